@@ -164,9 +164,14 @@ fn a_request_to_fence_is_carried_out_once() {
     assert_eq!(stage.fenced, ["b"], "its new life is healthy");
 }
 
-/// 23: the device answers while another node leads for a moment.
+/// 23: the device answers while another node leads for a moment, or for longer than the fencing may take.
 #[test]
 fn what_a_device_confirmed_is_not_done_again() {
+    confirmed_while_another_leads(0);
+    confirmed_while_another_leads(120_000);
+}
+
+fn confirmed_while_another_leads(for_ms: u64) {
     let mut stage = serving_on_b(false);
     stage.heard.remove("b");
     stage.pass(3_000);
@@ -183,9 +188,13 @@ fn what_a_device_confirmed_is_not_done_again() {
             by: "a".into(),
         },
     });
+    stage.pass(for_ms);
     stage.lead(4);
     stage.pass(3_000);
     assert_eq!(stage.fenced, ["b"]);
+    let fencings = stage.node.replicated().fencing.iter();
+    let results: Vec<_> = fencings.map(|f| f.result.clone()).collect();
+    assert_eq!(results, [Some(Ok(Grade::VerifiedOff))]);
     assert_eq!(stage.node.replicated().members["b"].ended, 1);
 }
 

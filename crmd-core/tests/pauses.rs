@@ -8,7 +8,7 @@ use crmd_core::{
     Identity, Node,
     entry::{Entry, Grade},
     ids::Now,
-    pause::{Held, PauseChange, PauseEventKind},
+    pause::{Held, PauseChange, PauseEventKind, Remaining},
     request::{Request, Response},
     settings::Settings,
 };
@@ -264,4 +264,28 @@ fn of_two_nodes_the_one_that_is_left_obeys_it_too() {
     stage.pass(2_000 + 2 * Settings::default().takeover_delay_ms);
     assert_eq!(stage.fenced, ["b"]);
     assert_eq!(stage.took_over.len(), 1);
+}
+
+/// The previous coordinator's clock is half a minute behind, and its last entry is committed in the next term.
+#[test]
+fn clocks_that_differ_do_not_shorten_a_pause() {
+    let mut stage = b_serves();
+    pause(&mut stage, None, MINUTE_MS, false);
+    stage.pass(5_000);
+    let pause = stage
+        .node
+        .replicated()
+        .pauses
+        .current
+        .keys()
+        .next()
+        .unwrap()
+        .clone();
+    let change = PauseChange::Remains(Remaining {
+        ms: MINUTE_MS - 4_000,
+        at_s: stage.moment().wall_s - 31,
+        term: stage.term - 1,
+    });
+    stage.apply(Entry::FencingPause { pause, change });
+    assert_eq!(left_ms(&stage), [MINUTE_MS - 5_000]);
 }

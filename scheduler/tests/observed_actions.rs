@@ -461,6 +461,34 @@ fn a_migration_whose_source_is_fenced_is_stopped_at_its_target_too() {
     );
 }
 
+/// Without probes, nothing will ever report what has arrived on a node that has no history of it.
+#[test]
+fn without_probes_a_migration_goes_on_where_it_was_interrupted() {
+    let migratable = r#"<meta_attributes id="m"><nvpair id="p" name="allow-migrate" value="true"/></meta_attributes>"#;
+    let halfway = format!(
+        r#"{} migrate_source="node1" migrate_target="node2""#,
+        digest()
+    );
+    let graph = |rc| {
+        let small = Small {
+            options: &[
+                ("stonith-enabled", "false"),
+                ("enable-startup-probes", "false"),
+            ],
+            nodes: &["node1", "node2"],
+            resources: &format!(r#"<primitive id="vm" {DUMMY}>{migratable}</primitive>"#),
+            constraints: r#"<rsc_location id="l" rsc="vm" node="node2" score="100"/>"#,
+            status: &[("node1", history("vm", DUMMY, "migrate_to", rc, &halfway))],
+            ..Small::default()
+        };
+        small.graph("")
+    };
+    assert!(graph(0).contains("vm_migrate_from_0"), "{}", graph(0));
+    assert!(!graph(0).contains("vm_migrate_to_0"), "{}", graph(0));
+    let stops_at_target = |line: &str| line.contains("vm_stop_0") && line.contains("node2");
+    assert!(graph(1).lines().any(stops_at_target), "{}", graph(1));
+}
+
 /// A probe that ran before the resource arrived says nothing new, even if the node's clock runs ahead.
 #[test]
 fn clocks_do_not_say_what_came_last() {

@@ -2,7 +2,7 @@
 
 use super::Lead;
 use crate::{
-    command::{AgentAction, Severity},
+    command::{AgentAction, NO_RESULT, Severity},
     document::Standing,
     entry::THE_CLUSTER,
     executor::{FAIL_OFFSET, LOCK, start_delay_ms},
@@ -467,13 +467,8 @@ impl Lead<'_> {
         let late = transition.overdue(ms).into_iter();
         let late: Vec<Action> = late.filter_map(|a| transition.action(a).cloned()).collect();
         for action in late {
-            self.local.log(
-                Severity::Error,
-                format!(
-                    "{}: timed out waiting for the result; recalculating",
-                    action.key
-                ),
-            );
+            self.local
+                .log(Severity::Error, format!("{}: {NO_RESULT}", action.key));
             if let Some(t) = self.transition_mut(id) {
                 t.fail(action.id);
             }

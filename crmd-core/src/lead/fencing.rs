@@ -139,7 +139,8 @@ impl Lead<'_> {
             .collect();
         for (intent, i) in known {
             let left_s = (i.deadline_s - self.local.now.wall_s).clamp(0, 3_600);
-            let phase = if left_s == 0 {
+            // A confirmation that this node already has does not expire.
+            let phase = if left_s == 0 && !self.local.late_outcomes.contains_key(&intent) {
                 Phase::Ended {
                     result: Err(
                         "the coordinator that started it was lost, and it has timed out".to_owned(),

@@ -54,7 +54,7 @@ pub(crate) fn to_success(c: &mut Cluster, rsc: RscIx, source: NodeIx, entry: &En
         }
         return;
     }
-    if up.is_some() && unknown_on(c, rsc, target_name) {
+    if up.is_some() && is_left_to_a_probe(c, rsc, target_name, source_newer) {
         // Its history on the target was erased: a probe will find its state.
         return;
     }
@@ -85,13 +85,14 @@ pub(crate) fn to_failure(c: &mut Cluster, rsc: RscIx, source: NodeIx, entry: &En
         Some(0),
     );
     let from = from.filter(|from| belongs(entry.xml, from));
-    let unknown = unknown_on(c, rsc, target_name);
+    let source_newer = non_monitor_after(c, rsc, source_name, entry.xml, true);
+    let unknown = is_left_to_a_probe(c, rsc, target_name, source_newer);
     if !unknown && !newer_state(c, rsc, target_name, Some(entry.xml), from) {
         let target = c.node_names.get(target_name).copied();
         if let Some(target) = target.filter(|t| c.nodes[*t].online) {
             add_running(c, rsc, target, false);
         }
-    } else if !non_monitor_after(c, rsc, source_name, entry.xml, true) {
+    } else if !source_newer {
         c.rscs[rsc].dangling_migrations.push(source);
     }
 }
@@ -180,6 +181,12 @@ fn find_op<'a>(
     let fits = wanted_rc
         .is_none_or(|rc| number("rc-code") == Some(rc) && number("op-status") == Some(exec::DONE));
     fits.then_some(found)
+}
+
+/// Whether a migration says nothing about its target, because the resource has no history there. Without probes, no
+/// history is the normal state of a target: then the migration counts until something else has happened on its source.
+fn is_left_to_a_probe(c: &Cluster, rsc: RscIx, target: &str, source_newer: bool) -> bool {
+    unknown_on(c, rsc, target) && (c.options.probes || source_newer)
 }
 
 /// Whether a resource has no completed operation on a node.
