@@ -170,6 +170,7 @@ impl Element {
     }
 
     /// Returns the first child element with this name.
+    #[inline]
     pub fn child(&self, name: &str) -> Option<&Element> {
         self.children().find(|c| c.name() == name)
     }

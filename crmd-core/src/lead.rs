@@ -128,13 +128,6 @@ impl Lead<'_> {
     /// or its disk fails (safety.md, 5).
     fn hand_over_if_better(&mut self) {
         let ms = self.local.ms();
-        let others: BTreeSet<NodeName> = self
-            .local
-            .voter_names()
-            .into_iter()
-            .filter(|n| n != self.local.me() && self.is_ready(n) && !self.local.is_leaving(n))
-            .filter(|n| !self.local.storage_fails(n) && !self.local.is_witness(n))
-            .collect();
         let cannot_fence = self.c.cannot_fence;
         let unfit = if self.local.is_leaving(self.local.me()) {
             Some("it is leaving")
@@ -146,12 +139,24 @@ impl Lead<'_> {
             cannot_fence.then_some("its fencing daemon does not answer")
         };
         if let Some(why) = unfit {
-            return self.local.hand_over(&others, why);
+            return self.local.hand_over(&self.successors(), why);
         }
-        let better = self.local.membership.better_placed(ms, &others);
+        let better = self
+            .local
+            .membership
+            .better_placed(ms, || self.successors());
         let better = better.into_iter().collect();
         self.local
             .hand_over(&better, "it does not hear every member");
+    }
+
+    /// The other voters that are fit to lead.
+    fn successors(&self) -> BTreeSet<NodeName> {
+        let voters = self.local.voter_names().into_iter();
+        voters
+            .filter(|n| n != self.local.me() && self.is_ready(n) && !self.local.is_leaving(n))
+            .filter(|n| !self.local.storage_fails(n) && !self.local.is_witness(n))
+            .collect()
     }
 
     /// The unique part of this coordinator's transition keys. It ends in the term, which tells the scheduler which of

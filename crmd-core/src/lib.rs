@@ -22,6 +22,7 @@ pub use member::{
     what_if,
 };
 pub use node::Node;
+use protocol::attributes;
 pub use protocol::{
     agents, command, entry, ids, input, journal, message, pause, request, settings, view,
 };

@@ -30,6 +30,7 @@ pub mod what_if;
 mod witness;
 
 use crate::{
+    attributes::UNHEARD,
     broken::{self, Breakage},
     command::{Command, ProposalId, RunId, Severity},
     entry::{Entry, Member},
@@ -37,7 +38,6 @@ use crate::{
     input::FenceOutcome,
     journal::JournalRecord,
     message::{Message, NodeStatus, PeerIdentity},
-    request::{PRIVATE, UNHEARD},
     settings::Settings,
     view::MemberView,
 };
@@ -72,7 +72,7 @@ const JOURNAL_RECORDS: usize = 5_000;
 pub(crate) struct Appearance {
     standings: Vec<(NodeName, Standing)>,
     coordinator: Option<NodeName>,
-    quorate: bool,
+    pub(crate) quorate: bool,
 }
 
 /// The identity of this node when its daemon starts.
@@ -446,19 +446,29 @@ impl Local {
         }
     }
 
+    /// The node that this node regards as coordinator.
+    pub(crate) fn coordinator(&self) -> Option<&NodeName> {
+        match (self.leads, &self.obeyed) {
+            (Some(_), _) => Some(self.me()),
+            (None, Some((term, name))) if *term == self.executor.term() => Some(name),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn beat_if_due(&mut self) {
+        if self.membership.is_beat_due(self.ms()) {
+            let (ms, content) = (self.ms(), self.beat_content());
+            self.membership.beat_to_all(ms, &content, &mut self.out);
+        }
+    }
+
     pub(crate) fn beat_content(&self) -> BeatContent {
         // A node that must not start anything does not claim to lead: a leader that serves would give way to it.
         let until_ms = self.quorum_until().filter(|_| !self.another_may_lead());
         let lease_ms = until_ms.unwrap_or(0).saturating_sub(self.ms());
-        let term = self.executor.term();
-        let coordinator = match (self.leads, &self.obeyed) {
-            (Some(_), _) => Some(self.identity.node.clone()),
-            (None, Some((t, name))) if *t == term => Some(name.clone()),
-            _ => None,
-        };
         BeatContent {
-            term,
-            coordinator,
+            term: self.executor.term(),
+            coordinator: self.coordinator().cloned(),
             stamp: self.own.stamp().clone(),
             lease_ms,
             storage_failing: self.storage_trouble.is_some(),
@@ -510,7 +520,7 @@ impl Local {
     /// Members that the coordinator hears but this node does not: they are not lost, only the path between the two is
     /// broken.
     fn unheard(&self) -> Vec<NodeName> {
-        let follows = self.leads.is_none() && self.has_lease();
+        let follows = self.membership.has_lost_any() && self.leads.is_none() && self.has_lease();
         let coordinator = self.obeyed.as_ref().filter(|_| follows);
         let beat = coordinator.and_then(|(_, name)| self.membership.peer(name)?.beat.as_ref());
         let heard = beat.into_iter().flat_map(|b| &b.heard);
@@ -522,13 +532,12 @@ impl Local {
     pub(crate) fn tell_unheard(&mut self) {
         let unheard = self.unheard().join(" ");
         let value = Some(unheard).filter(|names| !names.is_empty());
-        self.own
-            .set_attribute(&format!("{PRIVATE}{UNHEARD}"), value, &mut self.out);
+        self.own.set_attribute(UNHEARD, value, &mut self.out);
     }
 
     fn unheard_by(&self, node: &NodeName) -> Vec<String> {
         let attributes = self.known(node).map(|k| &k.attributes);
-        let names = attributes.and_then(|a| a.get(&format!("{PRIVATE}{UNHEARD}")));
+        let names = attributes.and_then(|a| a.get(UNHEARD));
         let names = names.iter().flat_map(|names| names.split(' '));
         names.map(str::to_owned).collect()
     }
@@ -542,7 +551,7 @@ impl Local {
         let names = self.state.members.keys();
         Appearance {
             standings: names.map(|n| (n.clone(), standing(n))).collect(),
-            coordinator: self.beat_content().coordinator,
+            coordinator: self.coordinator().cloned(),
             quorate: self.has_lease(),
         }
     }
@@ -584,7 +593,7 @@ impl Local {
             return MemberView::default();
         };
         let peer = self.membership.peer(name);
-        let identity = peer.and_then(|p| p.identity.clone());
+        let identity = peer.and_then(|p| p.identity.as_ref());
         let (life, incarnation) = if name == self.me() {
             (self.identity.life.number, self.identity.incarnation)
         } else {
@@ -613,7 +622,7 @@ impl Local {
             unheard: self.unheard_by(name),
             silent_ms: peer.map_or(0, |p| now.mono_ms.saturating_sub(p.heard_ms)),
             waits: self.waits(name),
-            votes: self.voter_names().contains(name),
+            votes: self.raft.may_vote(state.member.raft_id),
             witness: self.is_witness(name),
             addresses: state.member.addresses.clone(),
             ports: state.member.ports,

@@ -34,6 +34,8 @@ pub struct Node {
     coordinator: Option<Coordinator>,
     /// The last term in which this node led.
     led: Term,
+    /// The next deadline, as of the last time that everything was looked at.
+    due_ms: Option<u64>,
 }
 
 impl Node {
@@ -43,11 +45,13 @@ impl Node {
             local: Local::new(identity, settings, now),
             coordinator: None,
             led: 0,
+            due_ms: None,
         }
     }
 
     /// Resumes what an earlier incarnation in the same life was doing. Call once, before any input.
     pub fn recover(&mut self, records: Vec<JournalRecord>) {
+        self.due_ms = None;
         self.local.recover(records);
     }
 
@@ -57,6 +61,7 @@ impl Node {
     /// If the snapshot cannot be read; nothing is changed then.
     pub fn install_snapshot(&mut self, snapshot: &[u8]) -> Result<(), SnapshotError> {
         self.local.state = Replicated::restore(snapshot)?;
+        self.due_ms = None;
         self.local.quarantine_told = false;
         self.local.trust();
         self.local.peers_changed();
@@ -85,8 +90,8 @@ impl Node {
             self.slept(gap_ms);
         }
         // The lease may have expired while no input came: check it before handling this one.
+        let lease = self.local.has_lease();
         if !broken::is(Breakage::LeaseOutlivesAPause) {
-            let lease = self.local.has_lease();
             self.local.executor.set_lease(
                 self.local.now,
                 lease,
@@ -94,8 +99,33 @@ impl Node {
                 &mut self.local.out,
             );
         }
+        let is_routine = lease && self.is_routine(&input);
         self.take(input);
+        if is_routine
+            && self.local.out.is_empty()
+            && !self.local.membership.is_beat_due(now.mono_ms)
+        {
+            return self.local.keep_own_lease();
+        }
         self.progress();
+        self.due_ms = self.next_deadline();
+    }
+
+    /// Whether an input is a heartbeat without news while nothing is due. Most inputs are. They only extend leases and
+    /// postpone deadlines, so nothing else is looked at before this node's own next heartbeat.
+    fn is_routine(&self, input: &Input) -> bool {
+        let Input::Received {
+            from,
+            message: Message::Beat(beat),
+        } = input
+        else {
+            return false;
+        };
+        let ms = self.local.ms();
+        self.due_ms.is_some_and(|due_ms| ms < due_ms)
+            && self.local.appearance.quorate
+            && self.local.membership.is_repetition(ms, from, beat)
+            && (self.coordinator.is_none() || self.local.may_coordinate())
     }
 
     /// Returns the next command to execute, oldest first. `None`: wait for an input or the deadline.
@@ -105,6 +135,10 @@ impl Node {
 
     /// When [`Input::Tick`] is due, in milliseconds of the monotonic clock.
     pub fn poll_timeout(&self) -> Option<u64> {
+        self.due_ms.or_else(|| self.next_deadline())
+    }
+
+    fn next_deadline(&self) -> Option<u64> {
         let deadlines = [
             Some(
                 self.local
@@ -294,7 +328,8 @@ impl Node {
                 .beat_to(ms, from, &content, &mut self.local.out);
         }
         self.member_events(events);
-        let identity = self.local.identity_of(from);
+        let peer = self.local.membership.peer(from);
+        let identity = peer.and_then(|p| p.identity.as_ref());
         if let Some(present) = identity.filter(|i| i.life == stamp.life) {
             self.local.others.keep_life(from, &stamp.life);
             if present.incarnation == stamp.incarnation {
@@ -599,10 +634,7 @@ impl Node {
                 break;
             }
         }
-        let content = self.local.beat_content();
-        self.local
-            .membership
-            .beat_if_due(ms, &content, &mut self.local.out);
+        self.local.beat_if_due();
         self.local.alert_operations();
         if self.local.has_lease() {
             let me = self.local.me().clone();
@@ -708,7 +740,7 @@ impl Node {
         NodeView {
             node: self.local.me().to_string(),
             version: self.local.identity.version.clone(),
-            coordinator: self.local.beat_content().coordinator,
+            coordinator: self.local.coordinator().cloned(),
             term: self.local.executor.term(),
             quorate: self.local.has_lease(),
             applied: self.local.state.applied,

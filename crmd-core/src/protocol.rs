@@ -1,6 +1,7 @@
 //! The data types of the core: inputs, commands, log entries, messages between nodes, and requests from local callers.
 
 pub mod agents;
+pub(crate) mod attributes;
 pub mod command;
 pub mod entry;
 pub mod ids;

@@ -22,6 +22,13 @@ use std::{
     time::Instant,
 };
 
+// With the C library's allocator, a fifth of a run is spent there.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+/// One seed in this many makes every decision twice. It is a prime, so that all kinds of universe get their turn.
+const VERIFIES_MEMORY_EVERY: u64 = 17;
+
 const USAGE: &str = "\
 sim: clusters of crmd's core under seeded faults
 
@@ -67,7 +74,8 @@ impl Options {
                 scheduler::schedule_again(cib, now_s, &mut memory)
             };
             assert!(
-                !seed.is_multiple_of(4) || decision == scheduler::schedule(cib, now_s),
+                !seed.is_multiple_of(VERIFIES_MEMORY_EVERY)
+                    || decision == scheduler::schedule(cib, now_s),
                 "a decision with a memory differs from the one without"
             );
             decision
@@ -240,6 +248,12 @@ fn gather(options: &Options, outcomes: &mpsc::Receiver<Outcome>, stop: &AtomicBo
             let keep = Keep::Tail(options.tail);
             report(options, &options.run(outcome.seed, keep));
             stop.store(!options.keep_going, Ordering::Relaxed);
+        }
+        if !progress && options.runs >= 100 && tally.runs % (options.runs / 20) == 0 {
+            eprintln!(
+                "{} of {} runs, {} with a violation",
+                tally.runs, options.runs, tally.failed
+            );
         }
         if progress && tally.runs % 20 == 0 {
             print!(

@@ -215,7 +215,7 @@ pub(crate) struct World<'a> {
     pub(crate) universe: Universe,
     pub(crate) now: u64,
     counter: u64,
-    queue: BTreeMap<(u64, u64), Event>,
+    queue: BTreeMap<(u64, u64), Box<Event>>,
     pub(crate) rng: Rng,
     pub(crate) hosts: Vec<Host>,
     pub(crate) net: Network<Parcel>,
@@ -321,14 +321,14 @@ impl<'a> World<'a> {
     /// Schedules an event.
     pub(crate) fn after(&mut self, delay_ms: u64, event: Event) {
         let key = (self.now + delay_ms, self.fresh());
-        self.queue.insert(key, event);
+        self.queue.insert(key, Box::new(event));
     }
 
     /// Takes the next event and advances the time to it. Returns `None` if there are no more events.
     pub(crate) fn next_event(&mut self) -> Option<Event> {
         let ((at_ms, _), event) = self.queue.pop_first()?;
         self.now = self.now.max(at_ms);
-        Some(event)
+        Some(*event)
     }
 
     /// Returns the index of a node.

@@ -26,8 +26,8 @@ impl Lead<'_> {
             *at_ms = again_ms;
             names.push(name.clone());
         }
-        let content = self.local.beat_content();
         for name in names {
+            let content = self.local.beat_content();
             self.local
                 .membership
                 .beat_to(ms, &name, &content, &mut self.local.out);

@@ -5,23 +5,18 @@
 
 use super::Lead;
 use crate::{
+    attributes::DOUBTS,
     broken::{self, Breakage},
     document::Standing,
     ids::NodeName,
     member::Local,
     recovery_without_fencing::without_instance,
-    request::PRIVATE,
 };
 use cib::Element;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Names of resources without instance numbers, by node.
 pub(crate) type Doubts = BTreeMap<NodeName, BTreeSet<String>>;
-
-/// Private attribute with the doubts of a coordinator: `NODE/RESOURCE`, separated by spaces.
-fn attribute() -> String {
-    format!("{PRIVATE}systole-doubts")
-}
 
 impl Lead<'_> {
     /// Notes that an order may have started a resource on a node that cannot be asked now.
@@ -108,13 +103,13 @@ impl Local {
         });
         let told = places.collect::<Vec<_>>().join(" ");
         let told = Some(told).filter(|told| !told.is_empty());
-        self.own.set_attribute(&attribute(), told, &mut self.out);
+        self.own.set_attribute(DOUBTS, told, &mut self.out);
     }
 
     /// The doubts of earlier coordinators, as the members told them.
     pub(crate) fn told_doubts(&self) -> Doubts {
         let members = self.state.members.keys();
-        let told = members.filter_map(|n| self.known(n)?.attributes.get(&attribute()));
+        let told = members.filter_map(|n| self.known(n)?.attributes.get(DOUBTS));
         read(told.map(String::as_str))
     }
 
@@ -122,7 +117,7 @@ impl Local {
     pub(crate) fn drop_old_doubts(&mut self) {
         let obeyed = self.obeyed.as_ref();
         if obeyed.is_some_and(|(_, coordinator)| coordinator != self.me()) {
-            self.own.set_attribute(&attribute(), None, &mut self.out);
+            self.own.set_attribute(DOUBTS, None, &mut self.out);
         }
     }
 

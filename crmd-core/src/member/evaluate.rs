@@ -45,7 +45,12 @@ pub(crate) fn patched(cib: &Element, patch: &str) -> Result<Element, String> {
 
 /// The patch that turns `old` into `new`; `None` if they are equal.
 pub(crate) fn patch(old: &Element, new: &Element) -> Option<String> {
-    patch::diff(old, new, patch::Style::EXACT).map(|p| p.to_xml_compact())
+    // The entry that carries the patch has a stronger digest.
+    let style = patch::Style {
+        digest: false,
+        ..patch::Style::EXACT
+    };
+    patch::diff(old, new, style).map(|p| p.to_xml_compact())
 }
 
 impl CibChange {

@@ -9,21 +9,22 @@ use crate::{
     input::ClientId,
     message::Message,
     request::{RefusalKind, Response, refused},
+    status::Known,
 };
 use cib::Element;
 
 impl Local {
     /// Whether a node is leaving: it has the attribute `shutdown`. A restart of its daemon cancels that.
     pub(crate) fn is_leaving(&self, node: &NodeName) -> bool {
-        let Some(known) = self.known(node) else {
+        let wishes = |k: &&Known| k.attributes.get("shutdown").is_some_and(|v| v != "0");
+        let Some(known) = self.known(node).filter(wishes) else {
             return false;
         };
         let present = self.identity_of(node);
         let earlier = present.is_some_and(|now| {
             (&now.life, now.incarnation) != (&known.stamp.life, known.stamp.incarnation)
         });
-        (!earlier || broken::is(Breakage::WishOutlivesItsRun))
-            && known.attributes.get("shutdown").is_some_and(|v| v != "0")
+        !earlier || broken::is(Breakage::WishOutlivesItsRun)
     }
 
     /// Whether any member is waiting to leave. It may be waiting for this node to hand over the leadership first.
@@ -57,8 +58,9 @@ impl Local {
     }
 
     pub(crate) fn leave_if_done(&mut self) {
-        self.exiting |= self.is_leaving(self.me()) && self.may_go_unasked();
-        if !self.exiting && !self.is_leaving(self.me()) {
+        let is_leaving = self.is_leaving(self.me());
+        self.exiting |= is_leaving && self.may_go_unasked();
+        if !self.exiting && !is_leaving {
             for client in std::mem::take(&mut self.requests.leaving) {
                 let response = refused(RefusalKind::Other, "the request to leave was cancelled");
                 self.out.push(Command::Reply { client, response });

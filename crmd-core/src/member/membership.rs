@@ -178,12 +178,24 @@ impl Membership {
         *self.me == *node || self.peer(node).is_some_and(|p| p.reach == Reach::Up)
     }
 
+    /// Whether any peer is lost.
+    pub(crate) fn has_lost_any(&self) -> bool {
+        self.peers
+            .values()
+            .any(|p| matches!(p.reach, Reach::Lost { .. }))
+    }
+
     /// The peers that this node currently hears.
     pub(crate) fn heard(&self, now_ms: u64) -> BTreeSet<NodeName> {
+        let mut heard = BTreeSet::new();
+        let peers = self.peers.iter().filter(|(_, p)| self.hears(now_ms, p));
+        heard.extend(peers.map(|(name, _)| name.clone()));
+        heard
+    }
+
+    fn hears(&self, now_ms: u64, peer: &Peer) -> bool {
         let fresh_ms = HEARD_BEATS * self.settings.heartbeat_interval_ms;
-        let fresh = |p: &Peer| p.reach == Reach::Up && now_ms < p.heard_ms + fresh_ms;
-        let names = self.peers.iter().filter(|(_, p)| fresh(p));
-        names.map(|(name, _)| name.clone()).collect()
+        peer.reach == Reach::Up && now_ms < peer.heard_ms + fresh_ms
     }
 
     /// Detects that this node itself was suspended for longer than a lease (safety.md, 10), and restarts the timing of
@@ -287,10 +299,12 @@ impl Membership {
                 peer.acked = None;
             }
         }
-        peer.identity = Some(PeerIdentity {
-            life: life.clone(),
-            incarnation: beat.stamp.incarnation,
-        });
+        if !same {
+            peer.identity = Some(PeerIdentity {
+                life: life.clone(),
+                incarnation: beat.stamp.incarnation,
+            });
+        }
         if peer.reach == Reach::Up {
             note_pause(
                 &self.settings,
@@ -631,7 +645,7 @@ impl Membership {
     pub(crate) fn better_placed(
         &self,
         now_ms: u64,
-        candidates: &BTreeSet<NodeName>,
+        candidates: impl FnOnce() -> BTreeSet<NodeName>,
     ) -> Option<NodeName> {
         let timeout_ms = self.settings.failure_timeout_ms;
         let unheard: Vec<&NodeName> = self
@@ -644,7 +658,7 @@ impl Membership {
         if unheard.is_empty() {
             return None;
         }
-        let heard = self.heard(now_ms);
+        let (heard, candidates) = (self.heard(now_ms), candidates());
         let hears_them = |name: &NodeName| {
             let beat = self.peers.get(name).and_then(|p| p.beat.as_ref());
             beat.is_some_and(|b| unheard.iter().all(|u| b.heard.contains(*u)))
@@ -655,17 +669,14 @@ impl Membership {
 
     /// Pairs of members that are both up but do not hear each other in at least one direction.
     pub(crate) fn broken_paths(&self, now_ms: u64) -> BTreeSet<[NodeName; 2]> {
-        let own = self.heard(now_ms);
         let up = self.peers.iter().filter(|(_, p)| p.reach == Reach::Up);
-        let told = up.filter_map(|(name, p)| Some((name, &p.beat.as_ref()?.heard)));
-        let hearing: BTreeMap<&NodeName, &BTreeSet<NodeName>> =
-            told.chain([(&self.me, &own)]).collect();
+        let up = up.filter_map(|(name, p)| Some((name, p, &p.beat.as_ref()?.heard)));
         let mut broken = BTreeSet::new();
-        for (one, heard) in &hearing {
-            for other in hearing.keys().filter(|n| *n != one && !heard.contains(**n)) {
-                let mut ends = [(*one).clone(), (*other).clone()];
-                ends.sort();
-                broken.insert(ends);
+        for (one, peer, heard) in up.clone() {
+            let others = up.clone().map(|(name, ..)| name).chain([&self.me]);
+            let unheard = others.filter(|n| !heard.contains(*n) && *n != one);
+            for other in unheard.chain((!self.hears(now_ms, peer)).then_some(&self.me)) {
+                broken.insert([one.min(other).clone(), one.max(other).clone()]);
             }
         }
         broken

@@ -1,18 +1,14 @@
 //! Remembers what was promoted in lives that have ended, because the next coordinator must know it (safety.md, 13).
 
 use super::Local;
-use crate::{history, ids::NodeName, request::PRIVATE};
+use crate::{attributes::LOST_PROMOTIONS, history, ids::NodeName};
 use cib::Element;
 use std::collections::{BTreeMap, BTreeSet};
-
-fn lost_attribute() -> String {
-    format!("{PRIVATE}systole-lost-promotions")
-}
 
 /// The resources that a node recorded as promoted on machines whose lives have ended, read from its attributes. They
 /// may have been promoted elsewhere since.
 pub(crate) fn lost_promotions(attributes: &BTreeMap<String, String>) -> impl Iterator<Item = &str> {
-    let lost = attributes.get(&lost_attribute());
+    let lost = attributes.get(LOST_PROMOTIONS);
     lost.into_iter().flat_map(|names| names.split(' '))
 }
 
@@ -45,6 +41,6 @@ impl Local {
         lost.extend(lost_promotions(&self.own.known().attributes));
         let lost = lost.into_iter().collect::<Vec<_>>().join(" ");
         self.own
-            .set_attribute(&lost_attribute(), Some(lost), &mut self.out);
+            .set_attribute(LOST_PROMOTIONS, Some(lost), &mut self.out);
     }
 }

@@ -6,12 +6,12 @@
 //! configuration the member had when it was cut off.
 
 use crate::{
+    attributes::WITHOUT_QUORUM,
     broken::{self, Breakage},
     command::RunId,
     ids::NodeName,
     member::Local,
     membership::Reach,
-    request::PRIVATE,
     view::Waits,
 };
 use scheduler::{
@@ -26,10 +26,6 @@ const RUNS_ON: &str = "runs-on";
 /// Delay while fencing is enabled: the answer is needed only if fencing is disabled later, so several changes can be
 /// combined.
 const LAZY_MS: u64 = 5_000;
-
-fn attribute() -> String {
-    format!("{PRIVATE}systole-without-quorum")
-}
 
 /// The scheduler run that finds out what this node would do without a quorum.
 #[derive(Debug, Default)]
@@ -105,10 +101,10 @@ impl Local {
         } else {
             0
         };
-        if wait_ms > 0 && self.own.known().attributes.contains_key(&attribute()) {
+        if wait_ms > 0 && self.own.known().attributes.contains_key(WITHOUT_QUORUM) {
             // If this node is lost before it has recalculated, nobody may rely on what it published earlier.
             self.own
-                .set_attribute(&attribute(), Some(RUNS_ON.to_owned()), &mut self.out);
+                .set_attribute(WITHOUT_QUORUM, Some(RUNS_ON.to_owned()), &mut self.out);
         }
         let due_ms = self.ms() + wait_ms;
         let earlier = self.forecast.due_ms.unwrap_or(due_ms);
@@ -117,13 +113,13 @@ impl Local {
 
     /// Whether this node has published that it would keep its resources running.
     pub(crate) fn has_said_that_it_runs_on(&self) -> bool {
-        let said = self.own.known().attributes.get(&attribute());
+        let said = self.own.known().attributes.get(WITHOUT_QUORUM);
         said.is_some_and(|said| said == RUNS_ON)
     }
 
     pub(crate) fn rehearsal_deadline(&self) -> Option<u64> {
-        let free = self.forecast.run.is_none() && self.has_lease();
-        self.forecast.due_ms.filter(|_| free)
+        let is_free = |_: &u64| self.forecast.run.is_none() && self.has_lease();
+        self.forecast.due_ms.filter(is_free)
     }
 
     pub(crate) fn forecast_no_quorum(&mut self) {
@@ -133,7 +129,7 @@ impl Local {
         }
         self.forecast.due_ms = None;
         if !self.may_run_here() {
-            self.own.set_attribute(&attribute(), None, &mut self.out);
+            self.own.set_attribute(WITHOUT_QUORUM, None, &mut self.out);
             self.tell_importance(0);
             return;
         }
@@ -164,7 +160,7 @@ impl Local {
             (stops_ms + unseen_ms + self.executor.longest_ms()).to_string()
         };
         self.own
-            .set_attribute(&attribute(), Some(answer), &mut self.out);
+            .set_attribute(WITHOUT_QUORUM, Some(answer), &mut self.out);
         true
     }
 
@@ -197,7 +193,7 @@ impl Local {
 
     fn fate(&self, node: &NodeName) -> Fate {
         let known = self.known(node);
-        let said = known.and_then(|k| k.attributes.get(&attribute()));
+        let said = known.and_then(|k| k.attributes.get(WITHOUT_QUORUM));
         match self.options.no_quorum {
             NoQuorum::Ignore => return Fate::NotWaitedFor,
             NoQuorum::Freeze => return Fate::RunsOn,
@@ -258,9 +254,9 @@ impl Local {
 
     /// Whether a node that may be running resources is lost.
     pub(crate) fn is_lost(&self, node: &NodeName) -> bool {
-        let active = self.state.members.get(node).is_some_and(|m| m.is_active());
         let reach = self.membership.peer(node).map(|p| p.reach);
-        active && matches!(reach, Some(Reach::Lost { .. }))
+        matches!(reach, Some(Reach::Lost { .. }))
+            && self.state.members.get(node).is_some_and(|m| m.is_active())
     }
 
     pub(crate) fn unfenced(&self) -> Vec<NodeName> {

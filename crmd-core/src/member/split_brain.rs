@@ -150,12 +150,15 @@ impl Local {
     /// The other node, if this one is the only voter merely because an operator declared the other down, and has booted
     /// since. If the operator was wrong, the other node may have fenced this one and may be leading.
     pub(crate) fn down_by_word_only(&self) -> Option<&NodeName> {
+        if !self.votes_alone() {
+            return None;
+        }
         let own = self.state.members.get(self.me())?;
         let booted = own
             .admitted
             .as_ref()
             .is_some_and(|l| *l != self.identity.life);
-        if !booted || !self.votes_alone() {
+        if !booted {
             return None;
         }
         let others = self.state.members.iter();

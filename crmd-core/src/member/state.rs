@@ -327,23 +327,19 @@ impl Replicated {
         for request in requests {
             self.recent.note(request, ());
         }
-        match evaluate::patched(&self.cib, patch) {
-            Ok(cib) => {
-                self.digest = evaluate::digest(&cib);
-                self.cib = cib;
+        let index = self.applied;
+        match evaluate::patched(&self.cib, patch).map(|cib| (evaluate::digest(&cib), cib)) {
+            Ok((own, cib)) if own == digest => (self.digest, self.cib) = (own, cib),
+            Ok((own, _)) => {
+                self.quarantined = Some(format!(
+                    "the configuration digest is {own} at log index {index}, but the leader computed {digest}"
+                ));
             }
             Err(reason) => {
                 self.quarantined = Some(format!(
-                    "the patch at log index {} does not apply: {reason}",
-                    self.applied
+                    "the patch at log index {index} does not apply: {reason}"
                 ));
             }
-        }
-        if self.digest != digest && self.quarantined.is_none() {
-            self.quarantined = Some(format!(
-                "the configuration digest is {} at log index {}, but the leader computed {digest}",
-                self.digest, self.applied
-            ));
         }
         true
     }

@@ -7,6 +7,7 @@
 //! prove this node to be down.
 
 use crate::{
+    attributes::{IMPORTANCE, PATIENCE, PREFERENCE},
     broken::{self, Breakage},
     command::{self, Command, FenceOrder, Severity, is_half},
     entry::{Entry, Grade, THE_CLUSTER},
@@ -14,7 +15,7 @@ use crate::{
     input::{ClientId, FenceOutcome},
     member::Local,
     membership::{Peer, Reach},
-    request::{PRIVATE, RefusalKind, Response, refused},
+    request::{RefusalKind, Response, refused},
     view::Alone,
 };
 use std::{
@@ -116,22 +117,6 @@ impl Takeover {
     }
 }
 
-/// Name of the attribute that tells the index of the latest preference entry a node knows.
-fn preference() -> String {
-    format!("{PRIVATE}systole-preference")
-}
-
-/// Name of the attribute with the sum of the priorities of everything that runs on a node.
-fn importance() -> String {
-    format!("{PRIVATE}systole-importance")
-}
-
-/// Name of the attribute with the time, in milliseconds, for which a node will ignore the next silence because its own
-/// last fencing command may have caused it. The node that fires second waits for that much longer.
-fn patience() -> String {
-    format!("{PRIVATE}systole-patience")
-}
-
 impl Local {
     /// The other voters, if this node may lead alone once they are proven down. It must be half of the voters, and the
     /// log must list it as a member in its current life: after a reboot, the other one may have led alone in the
@@ -205,7 +190,10 @@ impl Local {
 
     /// The other voters, if all of them are lost and this node may lead alone.
     fn lost_rivals(&self) -> Option<BTreeSet<NodeName>> {
-        let rivals = self.rivals().filter(|_| self.has_listened())?;
+        if !self.membership.has_lost_any() || !self.has_listened() {
+            return None;
+        }
+        let rivals = self.rivals()?;
         rivals.iter().all(|n| self.is_gone(n)).then_some(rivals)
     }
 
@@ -215,8 +203,7 @@ impl Local {
         self.tell_patience();
         let Some(rivals) = self.lost_rivals() else {
             // A node is not back merely because the timing of its silence was restarted.
-            let others = self.rivals().into_iter().flatten();
-            if self.has_lease() || others.into_iter().any(|n| self.may_return(&n)) {
+            if self.has_lease() || self.rivals().iter().flatten().any(|n| self.may_return(n)) {
                 self.takeover.reset();
             }
             return;
@@ -375,10 +362,12 @@ impl Local {
         if self.down_by_word_only().is_some() {
             return Some(Alone::ForPerson);
         }
-        let me = self.me();
+        if self.has_lease() {
+            return None;
+        }
         let voters = self.voter_names();
-        let mut others = voters.iter().filter(|n| *n != me);
-        if self.has_lease() || voters.is_empty() || others.any(|n| !self.is_gone(n)) {
+        let mut others = voters.iter().filter(|n| *n != self.me());
+        if voters.is_empty() || others.any(|n| !self.is_gone(n)) {
             return None;
         }
         let Some(rivals) = self.rivals() else {
@@ -689,7 +678,7 @@ impl Local {
         let preferred = self.state.preferred.as_ref();
         let delay_ms = delay_ms.max(preferred.map_or(0, |p| 2 * p.slowest_ms));
         let known = self.known(rival);
-        let said = known.and_then(|k| k.attributes.get(&preference()));
+        let said = known.and_then(|k| k.attributes.get(PREFERENCE));
         let is_agreed = said.map_or("0", String::as_str) == self.preference().to_string();
         let comes_first = self.raft_id_of(me) < self.raft_id_of(rival);
         let is_preferred = match preferred.map(|p| &p.node) {
@@ -703,7 +692,7 @@ impl Local {
             // The preference has just changed, and one of the two may not know it yet.
             (false, _) => 2 + u64::from(!comes_first),
         };
-        let patience = known.and_then(|k| k.attributes.get(&patience())?.parse().ok());
+        let patience = known.and_then(|k| k.attributes.get(PATIENCE)?.parse().ok());
         match turns {
             0 => 0,
             _ => turns * delay_ms + patience.unwrap_or(0),
@@ -718,14 +707,14 @@ impl Local {
     fn tell_preference(&mut self) {
         let value = Some(self.preference()).filter(|index| *index > 0);
         let value = value.map(|index| index.to_string());
-        self.own.set_attribute(&preference(), value, &mut self.out);
+        self.own.set_attribute(PREFERENCE, value, &mut self.out);
     }
 
     fn tell_patience(&mut self) {
         let rivals = self.takeover.echoes.keys();
         let value = rivals.map(|rival| self.echo_ms(rival)).max();
         let value = value.filter(|ms| *ms > 0).map(|ms| ms.to_string());
-        self.own.set_attribute(&patience(), value, &mut self.out);
+        self.own.set_attribute(PATIENCE, value, &mut self.out);
     }
 
     fn raft_id_of(&self, node: &NodeName) -> Option<RaftId> {
@@ -735,7 +724,7 @@ impl Local {
     pub(crate) fn tell_importance(&mut self, sum: i64) {
         let value = Some(sum).filter(|sum| *sum != 0);
         let value = value.map(|sum| sum.to_string());
-        self.own.set_attribute(&importance(), value, &mut self.out);
+        self.own.set_attribute(IMPORTANCE, value, &mut self.out);
     }
 
     /// The entry that states the preferred node and the slowest device, if the log does not say so yet.
@@ -753,13 +742,10 @@ impl Local {
     /// Of two voters, the one whose resources are more important, or simply more numerous. Called for every input, but
     /// recalculated only when the status of either has changed, because there may be thousands of resources.
     fn better_half(&mut self) -> Option<NodeName> {
-        let sets = self.voter_sets();
-        let [voters] = &sets[..] else {
-            return None;
-        };
-        if voters.len() != 2 {
+        if !matches!(&self.raft.voters[..], [set] if set.len() == 2) {
             return None;
         }
+        let voters = &self.voter_names();
         let stamp = |n: &NodeName| (n.clone(), self.known(n).map(|k| k.stamp.clone()));
         let now: Vec<_> = voters.iter().map(stamp).collect();
         let before = self.takeover.better.take().filter(|(then, _)| *then == now);
@@ -779,7 +765,7 @@ impl Local {
         };
         let worth = |node: &&NodeName| {
             let known = self.known(node);
-            let sum = known.and_then(|k| k.attributes.get(&importance())?.parse().ok());
+            let sum = known.and_then(|k| k.attributes.get(IMPORTANCE)?.parse().ok());
             (
                 sum.unwrap_or(0_i64),
                 runs(node),

@@ -5,6 +5,7 @@
 //! (safety.md, 8).
 
 use crate::{
+    attributes::UNSEEN,
     broken::{self, Breakage},
     command::{AgentAction, Severity},
     ids::NodeName,
@@ -12,9 +13,6 @@ use crate::{
     recovery_without_fencing::without_instance,
 };
 use std::collections::BTreeSet;
-
-/// Private attribute with the names of these resources, separated by spaces.
-const UNSEEN: &str = "private:systole-unseen";
 
 /// How long the coordinator has to probe for a resource before the node does it by itself. The coordinator does not
 /// while a node is being fenced, or where `resource-discovery` forbids it.

@@ -6,16 +6,15 @@ use crate::{ids::NodeName, member::Local, membership::Reach};
 impl Local {
     /// Whether this member is a witness.
     pub(crate) fn is_witness(&self, node: &NodeName) -> bool {
-        let member = self.state.members.get(node);
-        member.is_some_and(|m| self.state.witnesses.contains(&m.member.raft_id))
+        let mut witnesses = self.state.witnesses.iter();
+        witnesses.any(|id| self.state.name_of(*id) == Some(node))
     }
 
     /// Whether a witness has been away for so long that its vote does harm: if one of the two nodes were lost as well,
     /// the other could not continue.
     pub(crate) fn is_absent_witness(&self, node: &NodeName) -> bool {
-        let peer = self.membership.peer(node);
         self.is_witness(node)
-            && peer.is_some_and(|p| {
+            && self.membership.peer(node).is_some_and(|p| {
                 let is_gone = matches!(p.reach, Reach::Lost { .. } | Reach::DaemonDown { .. });
                 is_gone && self.ms() >= p.heard_ms + 3 * self.settings.failure_timeout_ms
             })

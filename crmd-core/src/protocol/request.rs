@@ -10,9 +10,6 @@ use serde::{Deserialize, Serialize};
 /// them for values that change often and concern nobody else.
 pub const PRIVATE: &str = "private:";
 
-/// Private attribute listing, separated by spaces, the members that others hear but this node does not.
-pub const UNHEARD: &str = "systole-unheard";
-
 /// A request. It is forwarded to the coordinator if necessary, and answered when it has taken effect.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Request {

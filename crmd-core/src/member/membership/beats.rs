@@ -12,21 +12,39 @@ impl Membership {
         }
     }
 
-    /// Sends heartbeats if they are due.
-    pub(crate) fn beat_if_due(
+    /// Whether it is time for this node's heartbeats.
+    pub(crate) fn is_beat_due(&self, now_ms: u64) -> bool {
+        now_ms >= self.next_beat_ms
+    }
+
+    /// Sends a heartbeat to every peer, and plans the next ones.
+    pub(crate) fn beat_to_all(
         &mut self,
         now_ms: u64,
         content: &BeatContent,
         out: &mut Vec<Command>,
     ) {
-        if now_ms < self.next_beat_ms {
-            return;
-        }
         self.next_beat_ms = now_ms + self.beat_interval_ms(content);
-        let names: Vec<NodeName> = self.peers.keys().cloned().collect();
-        for name in names {
-            self.beat_to(now_ms, &name, content, out);
+        for name in self.peers.keys() {
+            self.beat_to(now_ms, name, content, out);
         }
+    }
+
+    /// Whether a heartbeat comes in time from a peer that is up, and says about the cluster what its last one said.
+    pub(crate) fn is_repetition(&self, now_ms: u64, from: &str, beat: &Beat) -> bool {
+        let in_time = |p: &&Peer| {
+            p.reach == Reach::Up && now_ms < p.heard_ms + 2 * self.settings.heartbeat_interval_ms
+        };
+        let last = self
+            .peer(from)
+            .filter(in_time)
+            .and_then(|p| p.beat.as_ref());
+        last.is_some_and(|last| {
+            (last.term, &last.coordinator) == (beat.term, &beat.coordinator)
+                && (&last.stamp.life, last.stamp.incarnation)
+                    == (&beat.stamp.life, beat.stamp.incarnation)
+                && (&last.heard, last.storage_failing) == (&beat.heard, beat.storage_failing)
+        })
     }
 
     /// The heartbeat interval. Followers send when their coordinator's heartbeat arrives, so that all nodes are awake

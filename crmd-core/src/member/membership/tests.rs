@@ -46,7 +46,7 @@ fn silence_counts_after_the_time_out_and_not_while_another_member_hears_the_peer
     m.beat(1_499, &name("c"), hears_b, 0, &mut out);
     assert!(m.tick(1_600, 1_500, &mut out).is_empty(), "c hears b");
     let candidates = [name("b"), name("c")].into();
-    assert_eq!(m.better_placed(1_600, &candidates), Some(name("c")));
+    assert_eq!(m.better_placed(1_600, || candidates), Some(name("c")));
     let mut deaf = beat(1, 1);
     deaf.sent_ms = 1_700;
     m.beat(1_700, &name("c"), deaf, 0, &mut out);
@@ -65,7 +65,9 @@ fn who_follows_beats_when_its_coordinator_does_and_a_little_later_without_it() {
     };
     let beats = |m: &mut Membership, now_ms| {
         let mut out = Vec::new();
-        m.beat_if_due(now_ms, &content, &mut out);
+        if m.is_beat_due(now_ms) {
+            m.beat_to_all(now_ms, &content, &mut out);
+        }
         !out.is_empty()
     };
     let leads = Beat {

@@ -1,0 +1,27 @@
+//! The node attributes in which members tell each other about themselves. They travel with a node's status, and are
+//! [private](crate::request::PRIVATE): no document shows them, and they cause no new decision.
+
+/// The members that the coordinator hears but this node does not, separated by spaces.
+pub(crate) const UNHEARD: &str = "private:systole-unheard";
+
+/// The resources that may run on this node although no history shows them, separated by spaces.
+pub(crate) const UNSEEN: &str = "private:systole-unseen";
+
+/// What a coordinator's orders may have started on nodes that cannot be asked: `NODE/RESOURCE`, separated by spaces.
+pub(crate) const DOUBTS: &str = "private:systole-doubts";
+
+/// The resources that were promoted on machines whose lives have ended.
+pub(crate) const LOST_PROMOTIONS: &str = "private:systole-lost-promotions";
+
+/// How long this node would take to stop its resources without a quorum, in milliseconds, or that it would not.
+pub(crate) const WITHOUT_QUORUM: &str = "private:systole-without-quorum";
+
+/// The index of the latest preference entry that this node knows.
+pub(crate) const PREFERENCE: &str = "private:systole-preference";
+
+/// The sum of the priorities of everything that runs on this node.
+pub(crate) const IMPORTANCE: &str = "private:systole-importance";
+
+/// For how many milliseconds this node will ignore the next silence, because its own last fencing command may have
+/// caused it. The node that fires second waits for that much longer.
+pub(crate) const PATIENCE: &str = "private:systole-patience";
