@@ -752,6 +752,7 @@ impl Node {
             alone: self.local.alone_state(),
             is_last: self.local.is_last() && !crate::document::has_unfencing(&self.local.state.cib),
             pauses: self.local.pause_views(),
+            doubts: self.local.current_doubts(),
             members: self
                 .local
                 .state

@@ -100,6 +100,11 @@ impl World<'_> {
         if let Some(pause) = leader.pauses.iter().find(|p| !p.held.is_empty()) {
             return Some(format!("{:?} will be fenced after a pause", pause.held));
         }
+        if let Some((node, resources)) = leader.doubts.iter().find(|(node, _)| serves(node)) {
+            return Some(format!(
+                "{coordinator} still suspects that {node} has started {resources:?}"
+            ));
+        }
         (idle && !leader.idle).then(|| format!("{coordinator} is not idle"))
     }
 

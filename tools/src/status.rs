@@ -130,6 +130,15 @@ fn state(source: &mut Source, before: Option<&NodeView>) -> Result<Option<NodeVi
     Ok(Some(state))
 }
 
+/// For each lost node that is waited for with fencing disabled, the resources that it may have been told to start.
+fn may_have_started(live: &NodeView) -> BTreeMap<String, Vec<String>> {
+    let waited_for = live.members.iter().filter(|m| m.waits.is_some());
+    let doubts = waited_for.filter_map(|m| live.doubts.get_key_value(&m.node));
+    doubts
+        .map(|(node, names)| (node.to_string(), names.iter().cloned().collect()))
+        .collect()
+}
+
 /// For each lost node the seconds until its resources start elsewhere, if that happens without a person.
 fn freed_in_s(live: &NodeView) -> BTreeMap<String, u64> {
     let waits = live.members.iter().filter_map(|m| match m.waits? {
@@ -257,6 +266,8 @@ struct Cluster {
     fencing_pauses: Vec<PauseView>,
     /// With fencing disabled: lost nodes, with the seconds until their resources start elsewhere.
     freed_in_s: BTreeMap<String, u64>,
+    /// Lost nodes, with the resources that wait because they may have been started there.
+    may_have_started: BTreeMap<String, Vec<String>>,
 }
 
 #[derive(Debug, Serialize)]
@@ -316,6 +327,7 @@ impl Answer {
             stopped: live.map_or_else(Vec::new, stopped),
             fencing_pauses: live.map_or_else(Vec::new, |l| l.pauses.clone()),
             freed_in_s: live.map_or_else(BTreeMap::new, freed_in_s),
+            may_have_started: live.map_or_else(BTreeMap::new, may_have_started),
         };
         let is_unheard = |n: &Node| cluster.hears_nobody && cluster.node.as_ref() != Some(&n.name);
         let nodes = view.nodes.iter().map(|n| NodeState {

@@ -106,11 +106,21 @@ impl Local {
         self.own.set_attribute(DOUBTS, told, &mut self.out);
     }
 
-    /// The doubts of earlier coordinators, as the members told them.
+    /// The doubts of coordinators, as the members told them. This node always knows what runs on itself.
     pub(crate) fn told_doubts(&self) -> Doubts {
         let members = self.state.members.keys();
         let told = members.filter_map(|n| self.known(n)?.attributes.get(DOUBTS));
-        read(told.map(String::as_str))
+        let mut doubts = read(told.map(String::as_str));
+        doubts.remove(self.me());
+        doubts
+    }
+
+    /// The doubts of the current coordinator.
+    pub(crate) fn current_doubts(&self) -> Doubts {
+        let told = self
+            .coordinator()
+            .and_then(|n| self.known(n)?.attributes.get(DOUBTS));
+        read(told.map(String::as_str).into_iter())
     }
 
     /// Drops the doubts of the time when this node coordinated, once it obeys another coordinator: that one has them.

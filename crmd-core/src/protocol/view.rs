@@ -2,6 +2,7 @@
 
 use crate::ids::{Index, NodeName, Term};
 use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The state of the daemon at one moment.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -31,6 +32,9 @@ pub struct NodeView {
     /// The fencing pauses in effect.
     #[serde(default)]
     pub pauses: Vec<PauseView>,
+    /// Nodes that cannot be asked, with the resources that they may have been told to start. Those start nowhere else.
+    #[serde(default)]
+    pub doubts: BTreeMap<NodeName, BTreeSet<String>>,
     /// All members.
     pub members: Vec<MemberView>,
 }

@@ -179,3 +179,24 @@ fn the_next_coordinator_has_the_doubts_of_the_last() {
     });
     assert_eq!(told.flatten().as_deref(), Some("b/svc"));
 }
+
+/// The last coordinator had lost this node for a moment, just after it had ordered a start here.
+#[test]
+fn a_coordinator_has_no_doubts_about_itself() {
+    let mut stage = serving();
+    let status = stage.statuses.entry("c".to_owned()).or_default();
+    status.stamp.sequence += 1;
+    let name = "private:systole-doubts".to_owned();
+    status.attributes.insert(name, "a/r".to_owned());
+    stage.publish("c");
+    stage.lead(stage.term + 1);
+    stage.pass(1_000);
+    stage.wishes_to_leave("b", true);
+    stage.ask(change(
+        "modify",
+        "constraints",
+        r#"<rsc_location id="l" node="c"/>"#,
+    ));
+    stage.pass(5_000);
+    assert!(stage.was_ordered(0, "c", "start"));
+}

@@ -301,7 +301,13 @@ pub(super) fn is_device(resource: &Resource) -> bool {
 
 /// The problem of a lost node, with what its resources wait for.
 fn unclean(view: &View, cluster: &Cluster, name: &str, running: &[&str]) -> Problem {
-    let waiting = match running {
+    let doubted = cluster.may_have_started.get(name).into_iter().flatten();
+    let doubted = doubted.filter(|r| !running.contains(&r.as_str()));
+    let certain = running.iter().map(|r| (*r).to_owned());
+    let running: Vec<String> = certain
+        .chain(doubted.map(|r| format!("perhaps {r}")))
+        .collect();
+    let waiting = match &running[..] {
         [] => "its resources wait".to_owned(),
         names => format!("its resources ({}) wait", names.join(", ")),
     };

@@ -57,6 +57,7 @@ fn a_wait_that_ends_by_itself_is_told() {
         version: "1".to_owned(),
         coordinator: Some("alpha".into()),
         quorate: true,
+        doubts: [("beta".into(), ["db".to_owned(), "web".to_owned()].into())].into(),
         members: vec![member("alpha", 0), lost, member("gamma", 100)],
         ..NodeView::default()
     };
@@ -78,7 +79,7 @@ fn a_wait_that_ends_by_itself_is_told() {
 
         1. Fencing is disabled: nothing proves that a lost node is down, so its resources have to wait or may run twice.
            -> crm_attribute -n fencing-enabled -v true
-        2. Node beta is UNCLEAN and fencing is disabled: its resources (fence, web) wait for another 12 s. By then they must have stopped there, and they start elsewhere.
+        2. Node beta is UNCLEAN and fencing is disabled: its resources (fence, web, perhaps db) wait for another 12 s. By then they must have stopped there, and they start elsewhere.
            -> wait; or, once you have seen that it is off: stonith_admin --confirm beta
 
         Good to know:
