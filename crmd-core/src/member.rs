@@ -154,7 +154,7 @@ impl Local {
             identity.incarnation,
         );
         Self {
-            own: Own::new(life.clone(), incarnation),
+            own: Own::new(identity.member.raft_id, life.clone(), incarnation),
             others: Others::default(),
             membership: Membership::new(me.clone(), settings.clone(), now.mono_ms),
             executor: Executor::new(me.clone(), life, incarnation),
@@ -205,7 +205,7 @@ impl Local {
             for record in records {
                 self.own.recover(record);
                 if let JournalRecord::StatusOf { node, status } = record {
-                    self.others.full(node, status);
+                    self.take_status(node, status);
                 }
             }
             self.executor.recover(self.now, records, &self.own);
@@ -223,7 +223,9 @@ impl Local {
     /// Takes over a complete status. That of a newer life is ignored until the older life is declared over; otherwise
     /// the record of what the older life was migrating, and where to, would be lost.
     pub(crate) fn take_status(&mut self, node: &NodeName, status: &NodeStatus) -> StatusUpdate {
-        match self.is_too_new(node, &status.stamp) {
+        let ids = status.member.zip(self.state.members.get(node));
+        let has_joined_since = ids.is_some_and(|(of, now)| of < now.member.raft_id);
+        match has_joined_since || self.is_too_new(node, &status.stamp) {
             true => StatusUpdate::Nothing,
             false => self.others.full(node, status),
         }
@@ -274,6 +276,9 @@ impl Local {
             self.others.forget(&gone);
             self.takeover.forget(&gone);
             self.power.forget(&gone);
+        }
+        for (name, m) in &self.state.members {
+            self.others.keep_member(name, m.member.raft_id);
         }
         self.membership.hurry(ms);
     }
@@ -477,15 +482,7 @@ impl Local {
 
     /// The id of a node in the configuration.
     pub(crate) fn node_id(&self, name: &str) -> String {
-        let nodes = self
-            .state
-            .cib
-            .child("configuration")
-            .and_then(|c| c.child("nodes"));
-        let mut listed = nodes.into_iter().flat_map(|n| n.children_named("node"));
-        let id = listed
-            .find(|n| n.attr("uname") == Some(name))
-            .and_then(Element::id);
+        let id = evaluate::listed(&self.state.cib, name).and_then(Element::id);
         match (id, self.state.members.get(name)) {
             (Some(id), _) => id.to_owned(),
             (None, Some(member)) => member.member.raft_id.to_string(),
@@ -503,7 +500,7 @@ impl Local {
             .and_then(|c| c.child("nodes"));
         let listed = nodes.into_iter().flat_map(|n| n.children_named("node"));
         let names = listed
-            .filter(|n| n.attr("type").is_none_or(|t| t == "member"))
+            .filter(|n| !evaluate::is_remote(n))
             .filter_map(|n| n.attr("uname"))
             .filter(|name| !standings.iter().any(|(n, _)| **n == **name));
         names.map(|name| (name.into(), Standing::Offline)).collect()

@@ -15,8 +15,8 @@ use std::collections::BTreeMap;
 use cib::Element;
 
 use crate::{
-    ledger::params,
-    model::{Cluster, Rsc},
+    ledger::{actions::op_meta, params},
+    model::{Cluster, Rsc, RscIx, Task},
     read::constraints,
     run::{self, Run, RunOptions, finish, read},
 };
@@ -447,12 +447,7 @@ impl Values {
     #[must_use]
     pub fn of(cib: &Element, now_s: i64, resource: &str, node: Option<&str>) -> Option<Self> {
         let mut c = run::read(cib, now_s);
-        let base = |id: &str| id.rsplit_once(':').map(|(base, _)| base.to_owned());
-        let exact = c.rscs.find(|r| *r.id == *resource);
-        let ix = exact.or_else(|| {
-            let instance = |r: &Rsc| base(&r.id).as_deref() == Some(resource);
-            c.rscs.find(instance)
-        })?;
+        let ix = resource_or_instance(&c, resource)?;
         let running = || c.rscs[ix].running_on.first().copied();
         let node = match node {
             Some(name) => c.node_names.get(name).copied(),
@@ -466,6 +461,23 @@ impl Values {
             utilization: (*r.utilization).clone(),
         })
     }
+}
+
+/// Finds a resource, or else the first instance that was made from it.
+fn resource_or_instance(c: &Cluster, name: &str) -> Option<RscIx> {
+    let is_instance = |r: &Rsc| r.id.rsplit_once(':').is_some_and(|(base, _)| base == name);
+    c.rscs
+        .find(|r| *r.id == *name)
+        .or_else(|| c.rscs.find(is_instance))
+}
+
+/// How long it may take to bring a resource down, in milliseconds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct StopLimits {
+    /// The time-out of its stop.
+    pub stop_ms: u64,
+    /// The time-out of its demotion.
+    pub demote_ms: u64,
 }
 
 impl View {
@@ -630,6 +642,16 @@ impl<'a> Reading<'a> {
     #[must_use]
     pub fn view(&self) -> View {
         View::read(&self.0)
+    }
+
+    /// Returns the time-outs that a decision would give to the stop and the demotion of a resource, if there is one.
+    pub fn stop_limits(&mut self, resource: &str) -> Option<StopLimits> {
+        let rsc = resource_or_instance(&self.0, resource)?;
+        let mut limit_ms = |task| u64::try_from(op_meta(&mut self.0, rsc, task, 0).timeout_ms).ok();
+        Some(StopLimits {
+            stop_ms: limit_ms(Task::Stop)?,
+            demote_ms: limit_ms(Task::Demote)?,
+        })
     }
 
     /// Runs the scheduler and records what is requested.

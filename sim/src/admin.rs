@@ -262,14 +262,24 @@ impl World<'_> {
                 }
                 Step::AskAt(node, request) => return self.ask_for_step(Some(node), request),
                 Step::AskBeside(node, request) => {
-                    let beside = (0..self.hosts.len()).find(|n| {
-                        let host = &self.hosts[*n];
-                        *n != node && host.daemon.is_some() && host.serves()
-                    });
-                    return self.ask_for_step(beside, request);
+                    return self.ask_for_step(self.beside(node), request);
                 }
             }
         }
+    }
+
+    /// Returns another working node. If one of them asks for a person, that is where the person goes.
+    fn beside(&self, node: usize) -> Option<usize> {
+        let others = self
+            .hosts
+            .iter()
+            .enumerate()
+            .filter(|(n, h)| *n != node && h.serves());
+        let views =
+            others.filter_map(|(n, h)| Some((n, h.daemon.as_ref()?.core.view(h.now(self.now)))));
+        views
+            .min_by_key(|(_, view)| view.alone != Some(Alone::ForPerson))
+            .map(|(n, _)| n)
     }
 
     /// Of two machines that are cut off from each other for good, either may have gone on; the other one is lost.

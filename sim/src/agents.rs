@@ -102,8 +102,7 @@ impl World<'_> {
             _ => return,
         };
         let (resource, _) = service(action);
-        let mut databases = self.wanted.iter().filter(|r| r.kind == Kind::Database);
-        if databases.any(|r| r.id == resource) {
+        if self.is_database(&resource) {
             let request = Request::Attribute {
                 node: self.hosts[node].name.clone(),
                 name: format!("master-{resource}"),
@@ -111,6 +110,12 @@ impl World<'_> {
             };
             self.ask_at(node, request, Purpose::Agent);
         }
+    }
+
+    fn is_database(&self, resource: &str) -> bool {
+        self.wanted
+            .iter()
+            .any(|r| r.kind == Kind::Database && r.id == resource)
     }
 
     /// Tells the checkers about an action that may start a resource.
@@ -265,6 +270,13 @@ impl World<'_> {
             return (OCF_NOT_INSTALLED, ExecStatus::Done);
         }
         let service = self.meant(node, action);
+        if probes
+            && self.is_database(&service.0)
+            && !action.parameters.contains_key("CRM_meta_promoted_max")
+        {
+            // As Debian's agent for PostgreSQL does if it is not told that it is promotable.
+            return (OCF_NOT_RUNNING, ExecStatus::Done);
+        }
         match action.operation.as_str() {
             "start" if !done => self.set_active(node, service, false),
             "start" | "notify" => self.copy(node, &service),

@@ -405,7 +405,7 @@ impl Lead<'_> {
         let cib = &self.local.state.cib;
         let members = self.listable_members().map(|(name, _)| name);
         members
-            .filter(|name| evaluate::listed(cib, name).is_none())
+            .filter(|name| !evaluate::is_listed_as_member(cib, name))
             .cloned()
             .collect()
     }
@@ -420,7 +420,13 @@ impl Lead<'_> {
         for name in self.unlisted_members() {
             if self.once(&name, "node entry") {
                 let id = self.local.node_id(&name);
-                let entry = evaluate::node_entry(&self.local.state.cib, &name, &id);
+                let entry = match evaluate::listed(&self.local.state.cib, &name) {
+                    Some(entry) => entry
+                        .clone()
+                        .with_attr("uname", &name)
+                        .with_attr("type", "member"),
+                    None => evaluate::node_entry(&self.local.state.cib, &name, &id),
+                };
                 self.change_nodes(&name, "modify", &entry);
             }
         }

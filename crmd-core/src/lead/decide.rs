@@ -20,7 +20,7 @@ impl Lead<'_> {
         }
         let open = self.unanswered();
         if !open.is_empty() {
-            return;
+            return self.doubt_the_silent(&open);
         }
         let c = &mut *self.c;
         c.settled = true;

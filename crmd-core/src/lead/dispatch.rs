@@ -129,7 +129,7 @@ impl Lead<'_> {
             (_, "stonith") => self.fence_step(step, action, &node),
             (_, "clear_failcount") => self.clear_failcount(transition, action.id, &node, &resource),
             (_, "delete" | "lrm_delete") if self.has_left(&node) => {
-                self.end_wait_for(&node, Some(&resource));
+                self.end_wait_for(&node, &resource);
                 self.step_complete(transition, action.id);
             }
             (_, "delete" | "lrm_delete") => {

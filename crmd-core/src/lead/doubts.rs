@@ -18,7 +18,20 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Names of resources without instance numbers, by node.
 pub(crate) type Doubts = BTreeMap<NodeName, BTreeSet<String>>;
 
+/// Stands for the resources that a coordinator cannot name before every member has answered.
+const ANYTHING: &str = "*";
+
 impl Lead<'_> {
+    /// Notes which of the members that have not answered may have been lost with the previous coordinator. If this one
+    /// does not last either, the next must not think that they were lost long before.
+    pub(super) fn doubt_the_silent(&mut self, unanswered: &[NodeName]) {
+        for node in unanswered {
+            if !self.local.is_present(node) && !self.c.lost_before.contains(node) {
+                self.doubt(node, ANYTHING);
+            }
+        }
+    }
+
     /// Notes that an order may have started a resource on a node that cannot be asked now.
     pub(super) fn doubt(&mut self, node: &NodeName, resource: &str) {
         if node == self.local.me() {
@@ -32,6 +45,11 @@ impl Lead<'_> {
     /// Until its lease ended, the previous coordinator may have started anything on the members that were lost with it.
     /// Only what runs elsewhere is certain not to have been among it.
     pub(super) fn doubt_the_lost(&mut self) {
+        for (node, resources) in &mut self.c.doubts {
+            if resources.remove(ANYTHING) {
+                self.c.lost_before.remove(node);
+            }
+        }
         if broken::is(Breakage::DecideWithoutAnswer) {
             return;
         }
@@ -120,7 +138,11 @@ impl Local {
         let told = self
             .coordinator()
             .and_then(|n| self.known(n)?.attributes.get(DOUBTS));
-        read(told.map(String::as_str).into_iter())
+        let mut doubts = read(told.map(String::as_str).into_iter());
+        doubts
+            .values_mut()
+            .for_each(|names| names.retain(|name| name != ANYTHING));
+        doubts
     }
 
     /// Drops the doubts of the time when this node coordinated, once it obeys another coordinator: that one has them.

@@ -103,13 +103,9 @@ impl Lead<'_> {
         self.c.dirty.is_none() && self.c.left_alone.contains(&place)
     }
 
-    /// Ends the wait of resources for a node that has left (`shutdown-lock`): of one resource, or of all. The log keeps
-    /// what waits, because the node itself is away. Returns the proposal, if anything did wait.
-    pub(super) fn end_wait_for(
-        &mut self,
-        node: &NodeName,
-        resource: Option<&str>,
-    ) -> Option<ProposalId> {
+    /// Ends the wait of a resource for a node that has left (`shutdown-lock`). The log keeps what waits, because the
+    /// node itself is away. Returns the proposal, if the resource did wait.
+    pub(super) fn end_wait_for(&mut self, node: &NodeName, resource: &str) -> Option<ProposalId> {
         let member = self.local.state.members.get(node).filter(|m| m.left)?;
         let life = member.admitted.clone()?;
         if self.is_being_admitted(node) {
@@ -122,7 +118,7 @@ impl Lead<'_> {
             let waits = history.filter(|h| {
                 h.attr(history::LOCKED).is_some() && !scheduler::history::is_running(h)
             });
-            waits.is_some_and(|h| resource.is_none_or(|r| h.id() == Some(r)))
+            waits.is_some_and(|h| h.id() == Some(resource))
         };
         let detached: Vec<String> = member
             .detached

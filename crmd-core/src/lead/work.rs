@@ -348,19 +348,6 @@ impl Lead<'_> {
         }
     }
 
-    /// Ends the wait for nodes that have left. Returns the last proposal.
-    fn end_waits(&mut self, node: Option<&str>, resource: Option<&str>) -> Option<ProposalId> {
-        let names = self.local.state.members.keys();
-        let names: Vec<NodeName> = names
-            .filter(|n| node.is_none_or(|w| w == &***n))
-            .cloned()
-            .collect();
-        let ends = names
-            .iter()
-            .filter_map(|name| self.end_wait_for(name, resource));
-        ends.last()
-    }
-
     /// Erases histories and fail counts so that the resources are probed again.
     fn cleanup(
         &mut self,
@@ -400,9 +387,10 @@ impl Lead<'_> {
                 ));
             }
         }
-        let waits_end = (!failed_only)
-            .then(|| self.end_waits(node, resource))
-            .flatten();
+        // Only naming both ends a `shutdown-lock` (Pacemaker Explained, "Cluster Options").
+        let locked = node.zip(resource).filter(|_| !failed_only);
+        let waits_end =
+            locked.and_then(|(node, resource)| self.end_wait_for(&node.into(), resource));
         if orders.is_empty() {
             match waits_end {
                 Some(proposal) => self.remember(proposal, Purpose::Reply(origin, Response::Done)),
@@ -652,7 +640,9 @@ impl Lead<'_> {
     /// Returns why a member that left cannot be removed or replaced yet: the record of what it still runs would be
     /// lost.
     fn runs_on_there(&self, node: &NodeName) -> Option<String> {
-        let running = self.local.state.left_running(node)?.resources;
+        let mut running = self.local.state.left_running(node)?.resources;
+        // The others are stopped, and wait for the node (`shutdown-lock`).
+        running.retain(|_, history| scheduler::history::is_running(history));
         let names: Vec<String> = running.into_keys().collect();
         (!names.is_empty()).then(|| {
             format!(
@@ -674,7 +664,13 @@ impl Lead<'_> {
             );
         };
         if member.is_active() || self.local.is_present(&node) {
-            let text = format!("{node} is still running: make it leave, or fence it, first");
+            let text = match self.local.is_lost(&node) {
+                true => format!(
+                    "{node} is lost and may still be running: first fence it, or confirm that it is down \
+                     (stonith_admin --confirm {node})"
+                ),
+                false => format!("{node} is still running: make it leave, or fence it, first"),
+            };
             return self.reply(&origin, refused(RefusalKind::Other, text));
         }
         if let Some(text) = self.runs_on_there(&node) {

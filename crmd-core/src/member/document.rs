@@ -64,7 +64,7 @@ pub(crate) fn assemble(
         }
         status.push(state);
     }
-    for id in remote_connections(cib) {
+    for id in remote_connections(cib).filter(|id| nodes.iter().all(|n| n.name != *id)) {
         // This cluster has no connection to it and so no reason to fence it, but without an entry it would count as
         // unclean.
         let state = Element::new("node_state")

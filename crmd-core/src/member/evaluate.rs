@@ -104,46 +104,74 @@ pub(crate) fn keep_members_listed<'a>(
     after: &mut Element,
     members: impl Iterator<Item = (&'a NodeName, RaftId)>,
 ) {
-    let missing: Vec<Element> = members
-        .filter(|(name, _)| listed(after, name).is_none())
-        .map(|(name, id)| match listed(before, name) {
-            // With its attributes: it may be in standby for a repair.
-            Some(entry) if is_new_in(after, entry) => entry.clone(),
-            known => {
-                let known = known.and_then(Element::id);
-                node_entry(after, name, known.unwrap_or(&id.to_string()))
-            }
-        })
-        .collect();
-    if !missing.is_empty() {
+    for (name, id) in members {
+        if is_listed_as_member(after, name) {
+            continue;
+        }
+        let entry = listed(after, name).cloned();
+        let mut entry = entry.unwrap_or_else(|| listed_again(before, after, name, id));
+        entry.set_attr("uname", name);
+        entry.remove_attr("type");
         let nodes = after
             .child_or_insert("configuration")
             .child_or_insert("nodes");
-        missing.into_iter().for_each(|entry| nodes.push(entry));
+        nodes.retain_children(|n| n.id() != entry.id());
+        nodes.push(entry);
     }
+}
+
+/// The entry for a member that a change has dropped. It keeps its attributes: it may be in standby for a repair.
+fn listed_again(before: &Element, after: &Element, name: &str, id: RaftId) -> Element {
+    let old = listed(before, name);
+    let mut entry = node_entry(
+        after,
+        name,
+        old.and_then(Element::id).unwrap_or(&id.to_string()),
+    );
+    let sets = old.into_iter().flat_map(Element::children);
+    sets.filter(|set| is_new_in(after, set))
+        .for_each(|set| entry.push(set.clone()));
+    entry
 }
 
 /// Whether nothing in a configuration has one of this element's ids.
 fn is_new_in(cib: &Element, element: &Element) -> bool {
-    let mut ids = element.descendants().filter_map(Element::id);
+    let mut ids = std::iter::once(element)
+        .chain(element.descendants())
+        .filter_map(Element::id);
     ids.all(|id| cib.find_id(id).is_none())
 }
 
 /// A new entry under `<nodes>`. In a configuration written elsewhere, something else may have that id.
 pub(crate) fn node_entry(cib: &Element, name: &str, id: &str) -> Element {
-    let entry = Element::new("node");
-    let entry = match cib.find_id(id) {
-        Some(_) => entry.with_attr("id", format!("{id}-{name}")),
-        None => entry.with_attr("id", id),
-    };
-    entry.with_attr("uname", name)
+    let mut id = id.to_owned();
+    while cib.find_id(&id).is_some() {
+        id = format!("{id}-{name}");
+    }
+    Element::new("node")
+        .with_attr("id", id)
+        .with_attr("uname", name)
 }
 
-/// A node's entry under `<nodes>`.
+/// A node's entry under `<nodes>`; if there is none with exactly this name, one that differs in case.
 pub(crate) fn listed<'a>(cib: &'a Element, name: &str) -> Option<&'a Element> {
-    let nodes = cib.child("configuration").and_then(|c| c.child("nodes"));
-    let mut entries = nodes.into_iter().flat_map(|n| n.children_named("node"));
-    entries.find(|n| n.attr("uname") == Some(name))
+    let nodes = cib.child("configuration")?.child("nodes")?;
+    let find = |is: fn(&str, &str) -> bool| {
+        nodes
+            .children_named("node")
+            .find(|n| n.attr("uname").is_some_and(|own| is(own, name)))
+    };
+    find(str::eq).or_else(|| find(str::eq_ignore_ascii_case))
+}
+
+/// Whether a node is listed in such a way that the scheduler reads its status as that of a member.
+pub(crate) fn is_listed_as_member(cib: &Element, name: &str) -> bool {
+    listed(cib, name).is_some_and(|n| n.attr("uname") == Some(name) && !is_remote(n))
+}
+
+/// Whether an entry under `<nodes>` is that of a remote node.
+pub(crate) fn is_remote(entry: &Element) -> bool {
+    entry.attr("type") == Some("remote")
 }
 
 /// Refuses a change that would make a resource bring up a member's own address: that member would be cut off, and
@@ -196,7 +224,7 @@ fn one_entry_for_each_node(cib: &Element) -> Result<(), Refusal> {
         let (Some(name), Some(id)) = (node.attr("uname"), node.id()) else {
             continue;
         };
-        if let Some(first) = ids.insert(name, id) {
+        if let Some(first) = ids.insert(name.to_ascii_lowercase(), id) {
             let text = format!(
                 "<node id=\"{id}\">: {name} is already listed with the id {first}: use that id"
             );

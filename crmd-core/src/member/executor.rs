@@ -6,7 +6,9 @@
 
 mod arrivals;
 mod due;
+mod forget;
 mod job;
+mod killed;
 mod outside;
 mod recovery;
 mod reports;
@@ -29,6 +31,7 @@ use cib::Element;
 use job::{count_failure, has_left, is_in_history, not_seen};
 pub(crate) use job::{evaluated, start_delay_ms};
 use reports::Reports;
+use scheduler::view::StopLimits;
 use started::Started;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -113,6 +116,8 @@ struct Current {
     ordered: Option<AgentAction>,
     /// A recurring operation that was cancelled while running: its result is discarded.
     unwanted: bool,
+    /// The configured time-outs for taking it back, once it is being killed.
+    undo_limits: Option<StopLimits>,
 }
 
 #[derive(Debug)]
@@ -186,19 +191,6 @@ impl Executor {
     /// Drops orders that have not started (safety.md, 8 and 10), and reports that to the coordinators that gave them.
     pub(crate) fn drop_queued(&mut self, reason: &str) {
         self.drop_orders(reason, |_| true);
-    }
-
-    /// Kills what is bringing up a resource: this node must have stopped everything within a limited time. That is no
-    /// failure: a start is followed by a stop, a promotion by a demotion ([`Self::undo`]).
-    pub(crate) fn end_starts(&mut self, out: &mut Vec<Command>) {
-        let current = self
-            .slots
-            .values_mut()
-            .filter_map(|slot| slot.current.as_mut());
-        for current in current.filter(|c| c.job.brings_up()) {
-            current.job.record.remove(FAIL_OFFSET);
-            out.push(Command::KillAgent { exec: current.exec });
-        }
     }
 
     fn drop_orders(&mut self, reason: &str, which: impl Fn(u64) -> bool) {
@@ -463,6 +455,7 @@ impl Executor {
                 job,
                 ordered,
                 unwanted: false,
+                undo_limits: None,
             });
         }
     }
@@ -587,41 +580,6 @@ impl Executor {
                 "its result was replaced by an operation that this node ran on its own",
             );
         }
-    }
-
-    /// Takes back what was killed while it was coming up, because nobody knows how far it got.
-    fn undo(&mut self, now: Now, current: Current, own: &mut Own, out: &mut Vec<Command>) {
-        let was = &current.job.action;
-        let operation = match was.operation.as_str() {
-            "promote" => "demote",
-            _ => "stop",
-        };
-        let parameters = was.parameters.iter();
-        let parameters = parameters.filter(|(name, _)| !scheduler::digest::is_meta(name));
-        let action = AgentAction {
-            operation: operation.to_owned(),
-            timeout_ms: self.stop_limit_ms(&was.resource),
-            parameters: parameters.map(|(n, v)| (n.clone(), v.clone())).collect(),
-            ..was.clone()
-        };
-        let resource = action.resource.clone();
-        let job = Job {
-            action,
-            transition_key: format!("0:0:0:killed-{}", current.exec),
-            target_rc: 0,
-            record: BTreeMap::new(),
-            order: None,
-            queued_ms: now.mono_ms,
-            cut_off: None,
-        };
-        if let Some(slot) = self.slots.get_mut(&resource) {
-            self.queued.insert(resource.clone());
-            slot.queue.push_front(job);
-        }
-        self.begin(now, &resource, own, out);
-        let exec = current.exec;
-        out.push(Command::Journal(JournalRecord::Ended { exec }));
-        self.say_void(current.job.order.as_ref(), "killed: the node has no quorum");
     }
 
     fn probe_as_ordered(
@@ -764,59 +722,15 @@ impl Executor {
         own.set_resource(name, Some(element), out);
     }
 
-    fn cancel(
-        &mut self,
-        resource: &str,
-        operation: &str,
-        interval_ms: u64,
-        own: &mut Own,
-        out: &mut Vec<Command>,
-    ) {
-        let same = |a: &AgentAction| a.operation == operation && a.interval_ms == interval_ms;
-        if let Some(slot) = self.slots.get_mut(resource) {
-            slot.recurring.remove(&(operation.to_owned(), interval_ms));
-            if let Some(current) = slot.current.as_mut().filter(|c| same(&c.job.action)) {
-                current.unwanted = true;
-            }
-        }
-        self.drop_recurring(resource, same);
-        if let Some(old) = own.known().resources.get(resource) {
-            let new = history::without_recurring(old, resource, operation, interval_ms);
-            own.set_resource(resource, Some(new), out);
-        }
-    }
-
-    fn forget(&mut self, resource: &str, own: &mut Own, out: &mut Vec<Command>) {
-        self.drop_recurring(resource, |_| true);
-        if let Some(slot) = self.slots.get_mut(resource) {
-            slot.recurring.clear();
-            if slot.current.is_none() && slot.queue.is_empty() && slot.delayed.is_empty() {
-                self.slots.remove(resource);
-            }
-        }
-        let by_hand = self.left_alone.contains(resource);
-        self.started.forget(resource, by_hand, out);
-        if self.started.is_stopped(resource) {
-            self.stop_limits_ms.remove(resource);
-        }
-        // What is under way stays in the history: until it ends, nobody knows where the resource runs.
-        let slot = self.slots.get(resource);
-        let changing = slot.and_then(|s| s.current.as_ref()).map(|c| &c.job);
-        let changing = changing.filter(|job| job.changes_state());
-        if changing.is_none_or(|job| job.action.operation != "migrate_to") {
-            own.set_move(resource, None, out);
-        }
-        let history = own.known().resources.get(resource);
-        let left = history
-            .filter(|_| changing.is_some())
-            .and_then(history::only_pending);
-        own.set_resource(resource, left, out);
-    }
-
     /// Time-out for a stop that nobody ordered.
     fn stop_limit_ms(&self, resource: &str) -> u64 {
         let limit_ms = self.stop_limits_ms.get(resource);
         limit_ms.copied().unwrap_or(DEFAULT_LIMIT_MS)
+    }
+
+    /// Whether anything was started or found here, and has not been stopped since.
+    pub(crate) fn has_started_any(&self) -> bool {
+        self.started.all().next().is_some()
     }
 
     /// Whether an operation for this resource is running or queued.
@@ -831,7 +745,12 @@ impl Executor {
         self.arrivals.expect(with, out);
     }
 
-    /// Notes that the node that was migrating a resource here has ended.
+    /// The resources that other nodes have started to migrate here.
+    pub(crate) fn arriving(&self) -> impl Iterator<Item = &str> {
+        self.arrivals.settled_by().map(|by| by.resource.as_str())
+    }
+
+    /// Notes that the node that was migrating a resource here has ended, or has given that up.
     pub(crate) fn source_ended(&mut self, resource: &str, out: &mut Vec<Command>) {
         self.arrivals.source_ended(resource, out);
     }

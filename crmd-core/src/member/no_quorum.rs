@@ -91,7 +91,8 @@ impl Local {
         }
         if !std::mem::replace(&mut self.isolated.has_killed, true) {
             // Otherwise a slow start would hold up every stop.
-            self.executor.end_starts(&mut self.out);
+            self.executor
+                .end_starts(self.now, &self.state.cib, &mut self.out);
         }
         self.settle_unseen(|_| true);
         self.isolated_results();

@@ -101,8 +101,10 @@ impl Local {
         } else {
             0
         };
-        if wait_ms > 0 && self.own.known().attributes.contains_key(WITHOUT_QUORUM) {
-            // If this node is lost before it has recalculated, nobody may rely on what it published earlier.
+        let has_said = self.own.known().attributes.contains_key(WITHOUT_QUORUM);
+        if wait_ms > 0 && (has_said || self.executor.has_started_any()) {
+            // If this node is lost before it has recalculated, nobody may rely on what it published earlier, nor on its
+            // having published nothing.
             self.own
                 .set_attribute(WITHOUT_QUORUM, Some(RUNS_ON.to_owned()), &mut self.out);
         }

@@ -7,7 +7,7 @@
 use crate::{
     command::{AgentAction, Command},
     history,
-    ids::{Incarnation, Life, NodeName, Stamp},
+    ids::{Incarnation, Life, NodeName, RaftId, Stamp},
     journal::JournalRecord,
     message::{Message, NodeStatus},
 };
@@ -17,6 +17,8 @@ use std::collections::BTreeMap;
 /// The status of one node.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Known {
+    /// See [`NodeStatus::member`].
+    pub member: Option<RaftId>,
     /// The owner's stamp for this status.
     pub stamp: Stamp,
     /// `<lrm_resource>` elements, by resource.
@@ -56,6 +58,7 @@ impl Known {
     pub(crate) fn to_status(&self) -> NodeStatus {
         let resources = self.resources.iter();
         NodeStatus {
+            member: self.member,
             stamp: self.stamp.clone(),
             resources: resources
                 .map(|(name, e)| (name.clone(), e.to_xml_compact()))
@@ -72,6 +75,7 @@ impl Known {
             Some((name.clone(), element))
         });
         Self {
+            member: status.member,
             stamp: status.stamp.clone(),
             resources: parsed.collect(),
             attributes: status.attributes.clone(),
@@ -90,7 +94,7 @@ pub(crate) struct Own {
 
 impl Own {
     /// Creates an empty status at the start of an incarnation.
-    pub(crate) fn new(life: Life, incarnation: Incarnation) -> Self {
+    pub(crate) fn new(member: RaftId, life: Life, incarnation: Incarnation) -> Self {
         let stamp = Stamp {
             life,
             incarnation,
@@ -98,6 +102,7 @@ impl Own {
         };
         Self {
             known: Known {
+                member: Some(member),
                 stamp: stamp.clone(),
                 ..Known::default()
             },
@@ -305,6 +310,18 @@ impl Others {
         self.seen.retain(|name, s| name != node || !later(s));
     }
 
+    /// Forgets a status from before the node joined under this id. Its stamp may be ahead of the current one.
+    pub(crate) fn keep_member(&mut self, node: &str, id: RaftId) {
+        if self
+            .known
+            .get(node)
+            .and_then(|k| k.member)
+            .is_some_and(|of| of < id)
+        {
+            self.known.remove(node);
+        }
+    }
+
     /// Forgets a node that is no longer a member.
     pub(crate) fn forget(&mut self, node: &str) {
         self.ended.remove(node);
@@ -423,6 +440,7 @@ mod tests {
 
     fn own(life: u64, incarnation: u64) -> Own {
         Own::new(
+            1,
             Life {
                 number: life,
                 id: "x".into(),

@@ -31,6 +31,7 @@ impl Local {
 
     /// Tells the other nodes what may run here without a history. What is being migrated here is known to them.
     pub(crate) fn tell_unseen(&mut self) {
+        self.notice_abandoned_migrations();
         let names: BTreeSet<String> = match self.executor.has_seen_all(&self.own) {
             true => BTreeSet::new(),
             false => {
@@ -51,6 +52,23 @@ impl Local {
         let names = names.into_iter().collect::<Vec<_>>().join(" ");
         let value = Some(names).filter(|names| !names.is_empty());
         self.own.set_attribute(UNSEEN, value, &mut self.out);
+    }
+
+    /// A source may stop or forget a resource halfway through its migration, for example when it has no quorum. Then
+    /// nothing but this node's own record says that it may have arrived.
+    fn notice_abandoned_migrations(&mut self) {
+        let may_send = |node: &NodeName, resource: &str| {
+            self.known(node)
+                .is_none_or(|k| k.moves.contains_key(resource))
+        };
+        let is_abandoned = |resource: &&str| {
+            let mut active = self.state.members.iter().filter(|(_, m)| m.is_active());
+            self.has_lease() && !active.any(|(node, _)| may_send(node, resource))
+        };
+        let abandoned = self.executor.arriving().filter(is_abandoned);
+        for resource in abandoned.map(str::to_owned).collect::<Vec<_>>() {
+            self.executor.source_ended(&resource, &mut self.out);
+        }
     }
 
     /// Whether a node has reported that this resource may run there without a history.

@@ -231,7 +231,36 @@ pub struct AgentAction {
     pub parameters: BTreeMap<String, String>,
 }
 
+/// The attributes of an order that describe its resource and not its operation. Agents rely on them: one that finds no
+/// `promoted_max` may report a running database as stopped.
+const ABOUT_THE_RESOURCE: [&str; 10] = [
+    "crm_feature_set",
+    "CRM_meta_clone",
+    "CRM_meta_clone_max",
+    "CRM_meta_clone_node_max",
+    "CRM_meta_globally_unique",
+    "CRM_meta_notify",
+    "CRM_meta_promoted_max",
+    "CRM_meta_promoted_node_max",
+    "CRM_meta_master_max",
+    "CRM_meta_master_node_max",
+];
+
 impl AgentAction {
+    /// Returns another operation on the same resource, for a node that has to act without an order.
+    pub(crate) fn with_operation(&self, operation: &str, timeout_ms: u64) -> Self {
+        let mut action = Self {
+            operation: operation.to_owned(),
+            interval_ms: 0,
+            timeout_ms,
+            ..self.clone()
+        };
+        let stays =
+            |name: &str| !scheduler::digest::is_meta(name) || ABOUT_THE_RESOURCE.contains(&name);
+        action.parameters.retain(|name, _| stays(name));
+        action
+    }
+
     /// Returns this operation with the agent and the parameters of `other`, but with its own `CRM_meta_*` attributes.
     #[must_use]
     pub fn with_identity_of(&self, other: &Self) -> Self {

@@ -2,7 +2,7 @@
 
 use crate::{
     command::AgentAction,
-    ids::{Incarnation, Life, NodeName, RequestId, Stamp, Term},
+    ids::{Incarnation, Life, NodeName, RaftId, RequestId, Stamp, Term},
     journal::JournalRecord,
     request::{Request, Response},
 };
@@ -145,6 +145,10 @@ pub struct Beat {
 /// The status that a node publishes about itself.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct NodeStatus {
+    /// The node's Raft id. Stamps begin again when a node joins again, so they compare only under one id (safety.md, 2).
+    /// Older versions do not send it.
+    #[serde(default)]
+    pub member: Option<RaftId>,
     /// Orders the statuses of this node.
     pub stamp: Stamp,
     /// `<lrm_resource>` elements in XML, by resource name.

@@ -338,3 +338,113 @@ fn who_is_to_stay_off_is_not_told_to_boot() {
     let actions: Vec<&str> = intents.values().map(|i| &*i.action).collect();
     assert_eq!(actions, ["off"]);
 }
+
+/// c has joined again without a reboot, and is in the same run of its daemon as when it left. This daemon starts from a
+/// snapshot, which does not tell of the removal.
+#[test]
+fn a_status_is_that_of_one_membership() {
+    let mut before = Stage::coordinating();
+    before.apply(Entry::MemberAdded(stage::member("c", 4)));
+    let status = NodeStatus {
+        member: Some(3),
+        stamp: Stamp {
+            life: life(1, "c"),
+            incarnation: 1,
+            sequence: 9,
+        },
+        attributes: [("old".to_owned(), "1".to_owned())].into(),
+        ..NodeStatus::default()
+    };
+    let identity = crmd_core::Identity {
+        node: "a".into(),
+        life: life(1, "a"),
+        incarnation: 2,
+        version: String::new(),
+        member: stage::member("a", 1),
+    };
+    let mut stage = Stage::new();
+    stage.node = crmd_core::Node::new(identity, Default::default(), stage.moment());
+    let node = "c".into();
+    stage.node.recover(vec![
+        JournalRecord::Life(life(1, "a")),
+        JournalRecord::StatusOf {
+            node,
+            status: status.clone(),
+        },
+    ]);
+    stage
+        .node
+        .install_snapshot(&before.node.snapshot())
+        .unwrap();
+    stage.pass(1_000);
+    let now = stage.statuses.entry("c".to_owned()).or_default();
+    now.member = Some(4);
+    now.attributes.insert("new".to_owned(), "1".to_owned());
+    stage.publish("c");
+    stage.hear("c", Message::StatusFull(status));
+    let shown = stage.node.document().to_xml();
+    assert!(
+        shown.contains(r#""new""#) && !shown.contains(r#""old""#),
+        "{shown}"
+    );
+}
+
+/// r is stopped, and waits for b to come back.
+fn locked_to_b() -> Stage {
+    let mut stage = serving_on_b();
+    stage.ask(option("shutdown-lock", "true"));
+    stage.heard.remove("b");
+    stage.wishes_to_leave("b", true);
+    let locked = r#"<lrm_resource id="r" class="ocf" provider="heartbeat" type="Dummy" shutdown-lock="1800000001"><lrm_rsc_op id="r_last_0" operation="stop" interval="0" call-id="9" rc-code="0" op-status="0" transition-key="1:1:0:x" transition-magic="0:0;1:1:0:x"/></lrm_resource>"#;
+    stage.apply(Entry::Left {
+        node: "b".into(),
+        life: life(1, "b"),
+        detached: vec![locked.to_owned()],
+    });
+    stage.pass(5_000);
+    stage
+}
+
+#[test]
+fn a_lock_ends_only_if_resource_and_node_are_named() {
+    let mut stage = locked_to_b();
+    let mut is_locked_after = |resource: Option<&str>, node: Option<&str>| {
+        stage.ask(Request::Cleanup {
+            resource: resource.map(Into::into),
+            node: node.map(Into::into),
+            failed_only: false,
+        });
+        !stage.node.replicated().members["b"].detached.is_empty()
+    };
+    assert!(is_locked_after(None, None));
+    assert!(is_locked_after(Some("r"), None));
+    assert!(!is_locked_after(Some("r"), Some("b")));
+}
+
+#[test]
+fn a_lock_does_not_keep_a_node_from_being_removed() {
+    let mut stage = locked_to_b();
+    let starts = stage.starts().len();
+    stage.ask(Request::RemoveMember { node: "b".into() });
+    stage.pass(2_000);
+    assert!(!stage.node.replicated().members.contains_key("b"));
+    assert_eq!(stage.starts().len(), starts + 1);
+}
+
+/// b has no quorum for a moment and stops r, which it has just sent here. Nobody orders the second half of the migration.
+#[test]
+fn what_was_sent_here_and_given_up_is_looked_for() {
+    let mut stage = Stage::coordinating();
+    stage.leader = "b";
+    let leader = Some("b".into());
+    stage.tell(Input::Leader { term: 3, leader });
+    let mut status = on_its_way_from_b();
+    stage.hear("b", Message::StatusFull(status.clone()));
+    stage.pass(15_000);
+    assert_eq!(stage.ran, []);
+    status.stamp.sequence += 1;
+    status.moves.clear();
+    stage.hear("b", Message::StatusFull(status));
+    stage.pass(15_000);
+    assert_eq!(stage.ran, [("r".to_owned(), "monitor".to_owned())]);
+}

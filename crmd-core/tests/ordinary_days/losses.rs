@@ -200,3 +200,48 @@ fn a_coordinator_has_no_doubts_about_itself() {
     stage.pass(5_000);
     assert!(stage.was_ordered(0, "c", "start"));
 }
+
+/// The stop of r takes minutes, and its agent does nothing unless it is told that r is promotable.
+#[test]
+fn what_was_killed_is_stopped_as_an_order_would_stop_it() {
+    let mut stage = Stage::serving();
+    stage.ask(options());
+    stage.ask(device());
+    stage.pass(10_000);
+    stage.hangs.insert("start");
+    let xml = r#"<clone id="db"><meta_attributes id="db-m"><nvpair id="db-p" name="promotable" value="true"/></meta_attributes><primitive id="r" class="ocf" provider="heartbeat" type="Dummy"><operations><op id="rs" name="stop" interval="0" timeout="300s"/></operations></primitive></clone>"#;
+    stage.ask(change("create", "resources", xml));
+    stage.heard.clear();
+    stage.stalls = true;
+    stage.pass(8_000);
+    let stop = stage.journal.iter().find_map(|record| match record {
+        JournalRecord::Began { action, .. }
+            if action.resource == "r" && action.operation == "stop" =>
+        {
+            Some(action)
+        }
+        _ => None,
+    });
+    let stop = stop.unwrap();
+    assert_eq!(stop.timeout_ms, 300_000);
+    assert_eq!(stop.parameters["CRM_meta_promoted_max"], "1");
+}
+
+/// b may have started anything when it was lost with the last coordinator. The next one does not last until it can tell what.
+#[test]
+fn a_short_term_does_not_end_a_doubt() {
+    let mut stage = serving();
+    stage.ask(fencing_off());
+    stage.ask(another("Stopped"));
+    stage.pass(2_000);
+    stage.heard.remove("b");
+    stage.finding = Some(HostFinding::HostLives);
+    stage.lead(stage.term + 1);
+    stage.pass(8_000);
+    stage.lead(stage.term + 1);
+    stage.pass(60_000);
+    stage.ask(another("Started"));
+    stage.pass(60_000);
+    assert_eq!(starts(&stage), 0);
+    assert!(stage.node.view(stage.moment()).doubts["b"].contains("svc"));
+}

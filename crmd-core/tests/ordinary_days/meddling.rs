@@ -27,10 +27,16 @@ fn nodes(stage: &Stage) -> Vec<String> {
         .collect()
 }
 
-/// The entry of b is deleted, or a backup without it is loaded: b is still a member and runs r.
+/// The entry of b is deleted or spoilt, or a backup without it is loaded: b is still a member and runs r.
 #[test]
 fn who_is_not_listed_any_more_keeps_its_resources() {
-    for (action, xml) in [("delete", r#"<node id="2"/>"#), ("replace", "<nodes/>")] {
+    for (action, xml) in [
+        ("delete", r#"<node id="2"/>"#),
+        ("replace", "<nodes/>"),
+        ("replace", r#"<nodes><node id="2" uname="c"/></nodes>"#),
+        ("modify", r#"<node id="2" type="remote"/>"#),
+        ("modify", r#"<node id="2" uname="B"/>"#),
+    ] {
         let mut stage = serving_on_b();
         let starts = stage.starts().len();
         stage.ask(change(action, "nodes", xml));
@@ -38,7 +44,8 @@ fn who_is_not_listed_any_more_keeps_its_resources() {
         listed.sort();
         assert_eq!(listed, ["a", "b", "c"], "listed again by the same change");
         stage.pass(5_000);
-        assert_eq!(stage.starts().len(), starts);
+        assert_eq!(stage.starts().len(), starts, "{xml}");
+        assert!(stage.fenced.is_empty(), "{xml}");
     }
 }
 
@@ -168,4 +175,40 @@ fn an_operator_helps_only_a_leader_that_is_stuck() {
     assert!(!takes_over("a", vec![all.clone()]));
     assert!(takes_over("a", vec![all.clone(), without_a.clone()]));
     assert!(!takes_over("b", vec![all, without_a]));
+}
+
+/// A configuration from elsewhere has a connection to a remote node that is a member by now.
+#[test]
+fn a_member_is_no_remote_node() {
+    let mut stage = serving_on_b();
+    let starts = stage.starts().len();
+    let connection = r#"<primitive id="b" class="ocf" provider="pacemaker" type="remote"/>"#;
+    stage.ask(change("create", "resources", connection));
+    stage.pass(5_000);
+    assert_eq!((stage.starts().len(), stage.fenced.len()), (starts, 0));
+}
+
+#[test]
+fn a_former_remote_node_is_listed_as_a_member_when_it_joins() {
+    let mut stage = serving_on_b();
+    stage.ask(change(
+        "create",
+        "nodes",
+        r#"<node id="far" uname="D" type="remote"/>"#,
+    ));
+    stage.apply(Entry::MemberAdded(stage::member("d", 4)));
+    assert_eq!(nodes(&stage), ["a", "b", "c", "d"]);
+    let entry = stage.node.configuration().find_id("far").unwrap();
+    assert_eq!(entry.attr("type"), Some("member"));
+}
+
+/// A node that ran nothing had published nothing, which lets the others assume that it stops within the usual time.
+#[test]
+fn the_first_resource_on_a_node_is_not_assumed_to_stop() {
+    let mut stage = Stage::serving();
+    stage.ask(options());
+    stage.pass(10_000);
+    stage.ask(device());
+    let runs_on = |r: &JournalRecord| matches!(r, JournalRecord::Attribute { value: Some(v), .. } if v == "runs-on");
+    assert!(stage.journal.iter().any(runs_on));
 }

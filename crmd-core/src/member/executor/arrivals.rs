@@ -17,13 +17,7 @@ pub(super) struct Arrivals(BTreeMap<String, AgentAction>);
 impl Arrivals {
     /// Notes a `migrate_to` that another node has started.
     pub(super) fn expect(&mut self, moves: &AgentAction, out: &mut Vec<Command>) {
-        let own = moves.parameters.iter();
-        let own = own.filter(|(name, _)| !scheduler::digest::is_meta(name));
-        let stop = AgentAction {
-            operation: "stop".to_owned(),
-            parameters: own.map(|(n, v)| (n.clone(), v.clone())).collect(),
-            ..moves.clone()
-        };
+        let stop = moves.with_operation("stop", moves.timeout_ms);
         self.change(&moves.resource, Some(stop), out);
     }
 

@@ -9,6 +9,8 @@ impl Job {
         if self.is_cut_off_move() {
             "monitor".clone_into(&mut action.operation);
         }
+        let timeout = action.parameters.entry("CRM_meta_timeout".to_owned());
+        timeout.or_insert_with(|| self.action.timeout_ms.to_string());
         action
     }
 

@@ -66,7 +66,7 @@ impl Started {
         let absent = is_probe(action) && outcome.rc == NOT_RUNNING;
         if is_probe(action) && self.by_hand.remove(&action.resource) {
             let before = self.with.get(&action.resource);
-            if absent && before.is_some_and(|w| *w != kept_as(action, &w.operation)) {
+            if absent && before.is_some_and(|w| action.with_identity_of(w) != *action) {
                 // It does not run as configured, but may still run as it was started.
                 return;
             }
@@ -161,7 +161,7 @@ impl Started {
     }
 
     fn keep(&mut self, action: &AgentAction, operation: &str, out: &mut Vec<Command>) {
-        let with = kept_as(action, operation);
+        let with = action.with_operation(operation, 0);
         if self.with.get(&action.resource) == Some(&with) {
             return;
         }
@@ -187,19 +187,6 @@ impl Started {
                 with: None,
             }));
         }
-    }
-}
-
-/// The part of an action that is stored: its agent and its own parameters.
-fn kept_as(action: &AgentAction, operation: &str) -> AgentAction {
-    let parameters = action.parameters.iter();
-    let own = parameters.filter(|(name, _)| !scheduler::digest::is_meta(name));
-    AgentAction {
-        operation: operation.to_owned(),
-        interval_ms: 0,
-        timeout_ms: 0,
-        parameters: own.map(|(n, v)| (n.clone(), v.clone())).collect(),
-        ..action.clone()
     }
 }
 

@@ -49,7 +49,7 @@ impl Bench {
     fn new() -> Self {
         let mut bench = Self {
             executor: Executor::new("n".into(), life(), 1),
-            own: Own::new(life(), 1),
+            own: Own::new(1, life(), 1),
             out: Vec::new(),
             number: 0,
         };
@@ -277,7 +277,7 @@ fn a_restarted_daemon_resumes_monitors_and_probes_what_was_under_way() {
         keep(&mut journal, &mut b.out);
     }
     let records = journal.clone();
-    let mut own = Own::new(life(), 2);
+    let mut own = Own::new(1, life(), 2);
     records.iter().for_each(|r| own.recover(r));
     let mut again = Executor::new("n".into(), life(), 2);
     again.recover(at(5), &records, &own);
@@ -296,7 +296,7 @@ fn a_restarted_daemon_resumes_monitors_and_probes_what_was_under_way() {
         &mut b.out,
     );
     keep(&mut journal, &mut b.out);
-    let mut own = Own::new(life(), 3);
+    let mut own = Own::new(1, life(), 3);
     journal.iter().for_each(|r| own.recover(r));
     let mut third = Executor::new("n".into(), life(), 3);
     third.recover(at(20), &journal, &own);
@@ -613,7 +613,7 @@ fn after_an_interrupted_move(found: i32) -> cib::Element {
         target_rc: 0,
         record: BTreeMap::new(),
     };
-    let mut own = Own::new(life(), 2);
+    let mut own = Own::new(1, life(), 2);
     let mut again = Executor::new("n".into(), life(), 2);
     again.recover(at(5), &[began], &own);
     let mut out = Vec::new();
