@@ -211,7 +211,19 @@ fn settings(cluster: &Cluster) {
     cluster.place("web");
 }
 
+/// A restart that would do nothing is refused.
+fn restarting(cluster: &Cluster) {
+    let node = cluster.place("web");
+    let other = if node == "alpha" { "beta" } else { "alpha" };
+    cluster.refused(&format!("crm_resource --restart -r web -N {other}"), 113);
+    cluster.run("crm_resource -r web --meta -p is-managed -v false");
+    cluster.refused("crm_resource --restart -r web", 113);
+    cluster.run("crm_resource -r web --meta -d is-managed");
+    cluster.rest();
+}
+
 fn mending(cluster: &Cluster) {
+    restarting(cluster);
     let before = cluster.starts("web");
     cluster.tells("crm_resource --restart -r web", &["web was restarted"]);
     assert_eq!(cluster.starts("web"), before + 1);

@@ -4,11 +4,10 @@
 use super::{
     Failure,
     call::{self, CallError, call},
-    waiting::{self, Waited},
+    waiting::{self, Active, Waited},
 };
 use cib::{Element, options::cluster};
 use crmd_core::request::Request;
-use scheduler::view::View;
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
 use transport::{config::Config, local::LocalError, lock};
@@ -145,22 +144,30 @@ impl<'a> Watch<'a> {
         };
         let (node, now_s) = (&self.config.node.name, jiff::Timestamp::now().as_second());
         let waited = waiting::before_leaving(&document, node, now_s);
+        let active = Active::on(&document, node, now_s);
         if state.quorate {
             self.alone = None;
         } else {
             let since = *self.alone.get_or_insert_with(Instant::now);
-            if since.elapsed() >= ALONE && waited.is_empty() && is_free(&document, node, now_s) {
+            if since.elapsed() >= ALONE && waited.is_empty() && active.managed.is_empty() {
                 tell(
                     "The cluster has no quorum, and nothing runs here any more: leaving without its consent.",
                 );
                 return true;
             }
         }
-        self.say(&waited, state.quorate, now_s, tell);
+        let otherwise = match state.quorate {
+            true => active
+                .blocked(node)
+                .unwrap_or_else(|| "the other members' consent".to_owned()),
+            false => "a quorum".to_owned(),
+        };
+        self.say(&waited, otherwise, now_s, tell);
         false
     }
 
-    fn say(&mut self, waited: &[Waited], quorate: bool, now_s: i64, tell: &impl Fn(&str)) {
+    /// `otherwise` is what is waited for if no operation is.
+    fn say(&mut self, waited: &[Waited], otherwise: String, now_s: i64, tell: &impl Fn(&str)) {
         let what: Vec<String> = waited.iter().map(ToString::to_string).collect();
         let old = |(said, at): &(Vec<String>, Instant)| *said == what && at.elapsed() < AGAIN;
         if self.said.as_ref().is_some_and(old) {
@@ -171,23 +178,13 @@ impl<'a> Watch<'a> {
             .saturating_duration_since(Instant::now())
             .as_secs();
         let told: Vec<String> = waited.iter().map(|w| w.told(now_s)).collect();
-        let told = match (told.is_empty(), quorate) {
-            (false, _) => told.join(", "),
-            (true, true) => "the other members' consent".to_owned(),
-            (true, false) => "a quorum".to_owned(),
+        let told = match told.is_empty() {
+            false => told.join(", "),
+            true => otherwise,
         };
         tell(&format!("Waiting for {told}; at most {left_s} s in total."));
         self.said = Some((what, Instant::now()));
     }
-}
-
-/// Returns whether nothing runs on this node except what the cluster does not manage.
-fn is_free(document: &cib::Element, node: &str, now_s: i64) -> bool {
-    let view = View::of(document, now_s);
-    let own = view.nodes.iter().find(|n| n.name == node);
-    let running = own.into_iter().flat_map(|n| &n.running);
-    let mut running = running.filter_map(|place| view.resources.get(*place));
-    running.all(|r| !r.managed)
 }
 
 impl LeaveError {
@@ -196,7 +193,7 @@ impl LeaveError {
         match self {
             Self::Stays => self.into(),
             Self::Failed(_) => {
-                format!("{self} (nothing was stopped, and the node is still a member; --force stops the daemons anyway)").into()
+                format!("{self} (its daemons keep running, and some resources may have moved; --force stops the daemons anyway)").into()
             }
         }
     }

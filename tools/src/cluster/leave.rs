@@ -6,6 +6,7 @@ use super::{
     init::forget_everything,
     output::say,
     stop,
+    waiting::Active,
 };
 use clap::Args;
 use crmd_core::{request::Request, view::MemberView};
@@ -53,6 +54,9 @@ async fn remove_self(config: &Config, path: &Path, limit: Duration) -> Result<()
     let own = &config.node.name;
     let others = others(config).await;
     let identity = Identity::load(&config.paths.identity_dir, own, &config.cluster.id)?;
+    if !others.is_empty() {
+        leaves_nothing_running(config).await?;
+    }
     stop::stop(config, Some(limit)).await?;
     struck_off(config, &identity, &others).await?;
     forget_everything(path, &config.paths)?;
@@ -61,6 +65,20 @@ async fn remove_self(config: &Config, path: &Path, limit: Duration) -> Result<()
         config.cluster.name
     ));
     Ok(())
+}
+
+/// The others do not remove a node that has left something running. That is better said while its daemons still run.
+async fn leaves_nothing_running(config: &Config) -> Result<(), Failure> {
+    let Ok(document) = call::document(config).await else {
+        return Ok(());
+    };
+    let (own, now_s) = (&config.node.name, jiff::Timestamp::now().as_second());
+    let names = Active::on(&document, own, now_s).unmanaged.join(", ");
+    if names.is_empty() {
+        return Ok(());
+    }
+    Err(format!("'{own}' stays a member, because it would leave {names} running: first end the maintenance, or make \
+         that managed again").into())
 }
 
 /// Returns the running members as crmd sees them; without crmd, those of the configuration file.

@@ -1,7 +1,10 @@
 //! Finds out what is being waited for: which operation on which resource and node, and for how much longer.
 
 use cib::Element;
-use scheduler::graph::{Action, ActionKind, Graph};
+use scheduler::{
+    graph::{Action, ActionKind, Graph},
+    view::View,
+};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
@@ -73,6 +76,46 @@ pub(super) fn before_leaving(document: &Element, node: &str, now_s: i64) -> Vec<
         found = first.map(|a| planned(a)).collect();
     }
     found
+}
+
+/// The names of the resources that are active on a node.
+#[derive(Debug, Default)]
+pub(super) struct Active {
+    /// Those that the cluster must stop before the node leaves.
+    pub(super) managed: Vec<String>,
+    /// Those that it leaves running.
+    pub(super) unmanaged: Vec<String>,
+}
+
+impl Active {
+    pub(super) fn on(document: &Element, node: &str, now_s: i64) -> Self {
+        let view = View::of(document, now_s);
+        let own = view.nodes.iter().filter(|n| n.name == node);
+        let mut active = Self::default();
+        for r in own
+            .flat_map(|n| &n.running)
+            .filter_map(|at| view.resources.get(*at))
+        {
+            match r.managed {
+                true => active.managed.push(r.name.clone()),
+                false => active.unmanaged.push(r.name.clone()),
+            }
+        }
+        active
+    }
+
+    /// Describes the wait for these resources when no stop is planned, if there is something to stop.
+    pub(super) fn blocked(&self, node: &str) -> Option<String> {
+        let first = self.managed.first()?;
+        let suspects = match self.unmanaged.is_empty() {
+            true => String::new(),
+            false => format!("not managed here: {}; ", self.unmanaged.join(", ")),
+        };
+        let names = self.managed.join(", ");
+        Some(format!(
+            "stop of {names} on {node}, which is BLOCKED ({suspects}see: systole explain {first})"
+        ))
+    }
 }
 
 /// Returns the document as it was before the operations in progress began, because the scheduler treats them as done.
@@ -257,6 +300,20 @@ mod tests {
             told(&document),
             ["stop of db on beta (for 12 s, at most 48 s more)"]
         );
+    }
+
+    #[test]
+    fn names_a_stop_that_an_unmanaged_resource_blocks() {
+        let runs = |resource| entry(resource, "start", 0, 0);
+        let unmanaged = r#"type="Dummy"><meta_attributes id="m"><nvpair id="u" name="is-managed" value="false"/></meta_attributes></primitive>"#;
+        let text = document(&runs("db"), &runs("web")).to_xml_compact();
+        let document = Element::parse(&text.replace(r#"type="Dummy"/>"#, unmanaged)).unwrap();
+        assert_eq!(before_leaving(&document, "beta", 1012), []);
+        assert_eq!(
+            Active::on(&document, "beta", 1012).blocked("beta").unwrap(),
+            "stop of db on beta, which is BLOCKED (see: systole explain db)"
+        );
+        assert_eq!(Active::on(&document, "alpha", 1012).unmanaged, ["web"]);
     }
 
     #[test]

@@ -16,6 +16,7 @@ use cib::{
     options::resource::TARGET_ROLE,
 };
 use crmd_core::request::{Refusal, RefusalKind, Request};
+use scheduler::view::{Kind, Resource};
 use std::time::{Duration, Instant};
 
 /// The default time limit of --restart.
@@ -126,11 +127,11 @@ fn meant(
     Ok(ids)
 }
 
-/// Runs `--restart`: stops the resource through its target-role (on one node, through a ban), undoes that to start it
+/// Runs `--restart`: stops the resource through its target-role (one instance through a ban), undoes that to start it
 /// again, and waits after each step. The previous configuration is restored in any case.
 ///
 /// # Errors
-/// The resource is unknown or not running, or the cluster was still busy when the time was over.
+/// The resource is unknown, not running or did not stop, or the cluster was still busy when the time was over.
 pub(super) fn restart(
     source: &mut Source,
     resource: &str,
@@ -143,10 +144,15 @@ pub(super) fn restart(
         let text = format!("{resource} is not running anywhere and so cannot be restarted");
         return Err(Failure::new(exit::UNSATISFIED, text));
     }
+    let node = arguments.node.as_deref();
+    may_restart(&state, resource, node)?;
     let limit = limit(arguments)?.unwrap_or(RESTART_LIMIT);
     let until = Instant::now() + limit;
     source.live()?;
-    let stop = match &arguments.node {
+    let top = state.resource(state.view.top_of(place));
+    // A ban would move a resource that runs only once.
+    let has_instances = top.is_some_and(|t| matches!(t.kind, Kind::Clone | Kind::Bundle));
+    let stop = match node.filter(|_| has_instances) {
         Some(node) => TemporaryStop::ban(&state.constrained_id(place), node),
         None => {
             let definition = state
@@ -156,11 +162,19 @@ pub(super) fn restart(
         }
     };
     source.apply(&stop.set)?;
-    let stopped = rest(source, Some(left(until)));
+    let stopped = rest(source, Some(left(until))).and_then(|()| State::read(source));
     let released = source.apply(&stop.release);
-    stopped?;
+    let stopped = stopped?;
     released?;
     rest(source, Some(left(until)))?;
+    if let Some(part) = active(&stopped, resource, node).next() {
+        let name = &part.name;
+        let text = format!(
+            "{resource} was NOT restarted, or only in part: {name} did not stop; it may have a target-role of its own, \
+             or wait for an unmanaged resource\nTo see why: systole explain {name}"
+        );
+        return Err(Failure::new(exit::ERROR, text));
+    }
     let state = State::read(source)?;
     let place = state.find(resource)?;
     if state.view.locations(place).is_empty() {
@@ -171,6 +185,39 @@ pub(super) fn restart(
     }
     output.line(&format!("{resource} was restarted"));
     Ok(exit::OK)
+}
+
+/// Refuses a restart that would do nothing.
+fn may_restart(state: &State, resource: &str, node: Option<&str>) -> Result<(), Failure> {
+    let parts: Vec<&Resource> = active(state, resource, node).collect();
+    let text = match (node, parts.is_empty()) {
+        (Some(node), true) => {
+            format!("{resource} is not running on {node} and so cannot be restarted")
+        }
+        (_, false) if parts.iter().all(|part| !part.managed) => {
+            format!("{resource} is unmanaged or in maintenance and so cannot be restarted")
+        }
+        _ => return Ok(()),
+    };
+    Err(Failure::new(exit::UNSATISFIED, text))
+}
+
+/// Returns the primitives of a resource, and of all its instances, that are active on this node or on any.
+fn active<'s>(
+    state: &'s State,
+    resource: &str,
+    node: Option<&str>,
+) -> impl Iterator<Item = &'s Resource> {
+    let view = &state.view;
+    let all = view.resources.iter().enumerate();
+    let meant = all.filter(move |(_, r)| r.id == resource || r.name == resource);
+    let parts = meant.flat_map(|(place, _)| view.primitives(place));
+    parts
+        .filter_map(|part| state.resource(part))
+        .filter(move |part| {
+            let mut hosts = part.running_on.iter().filter_map(|at| view.nodes.get(*at));
+            hosts.any(|host| node.is_none_or(|name| host.name.eq_ignore_ascii_case(name)))
+        })
 }
 
 /// Returns the message for a resource that was stopped and did not start again.

@@ -431,6 +431,12 @@ fn nodes(
 
 fn node(view: &View, cluster: &Cluster, node: &Node, running: &[&str]) -> Option<Problem> {
     let name = &node.name;
+    let is_here = |at: usize| view.nodes.get(at).is_some_and(|n| n.name == *name);
+    let locked = view
+        .resources
+        .iter()
+        .filter(|r| r.locked_to.is_some_and(is_here));
+    let locked: Vec<&str> = locked.map(|r| r.name.as_str()).collect();
     Some(match node {
         n if n.unclean => unclean(view, cluster, name, running),
         n if !n.online && !running.is_empty() => problem(
@@ -445,6 +451,15 @@ fn node(view: &View, cluster: &Cluster, node: &Node, running: &[&str]) -> Option
         n if n.pending => problem(
             format!("Node {name} is joining and not ready yet."),
             format!("wait a few seconds; if this persists, check the log of crmd on {name}"),
+        ),
+        n if !n.online && !locked.is_empty() => problem(
+            format!(
+                "Node {name} was shut down, and these stay stopped until it is back (shutdown-lock): {}.",
+                locked.join(", ")
+            ),
+            format!(
+                "on that node: systole cluster start; to start one elsewhere: crm_resource --refresh -N {name} -r RESOURCE"
+            ),
         ),
         n if !n.online && cluster.stopped.contains(name) => problem(
             format!("Node {name} was shut down cleanly: it runs nothing."),
