@@ -23,20 +23,22 @@ const DEADLINE: Duration = Duration::from_secs(20 * 60);
 const CLIENTS: [&str; 4] = ["crm", "pcs", "ha_cluster_exporter", "xmlstarlet"];
 /// The test scripts by name. Each begins in a fresh lab, because they leave a lot behind.
 const TRIALS: [&str; 5] = ["exporter", "folklore", "live-agents", "pcs", "crmsh"];
-/// Our own: the first steps from the guides of crmsh, pcs and PostgreSQL clusters, and configurations from older clusters.
-const OURS: [&str; 2] = ["vendors", "migrated"];
+/// Our own: the first steps from the guides of crmsh, pcs and PostgreSQL clusters, configurations from older clusters,
+/// and the command lines of Hawk, ansible, puppet and agents.
+const OURS: [&str; 3] = ["vendors", "migrated", "callers"];
 /// Scripts that complete the installation, and our own tests.
-const SCRIPTS: [(&str, &str); 4] = [
+const SCRIPTS: [(&str, &str); 5] = [
     ("installed.sh", include_str!("clients/installed.sh")),
     ("few.sh", include_str!("clients/few.sh")),
     ("vendors.sh", include_str!("clients/vendors.sh")),
     ("migrated.sh", include_str!("clients/migrated.sh")),
+    ("callers.sh", include_str!("clients/callers.sh")),
 ];
 
 /// Which tests to run.
 #[derive(Args)]
 pub(crate) struct ClientsArgs {
-    /// Run only these (exporter, folklore, live-agents, pcs, crmsh, vendors, migrated).
+    /// Run only these (exporter, folklore, live-agents, pcs, crmsh, vendors, migrated, callers).
     trials: Vec<String>,
     /// Run only the few commands that are part of `cargo xtask test`.
     #[arg(long, conflicts_with = "trials")]
