@@ -14,12 +14,20 @@ use crmd_core::{
 };
 use std::{ffi::OsString, process::ExitCode};
 
+/// Options of which the last one wins: fence_compute gives two (`-Q -U yes`).
+const COMMANDS: [&str; 6] = [
+    "update",
+    "update_both",
+    "update_delay",
+    "query",
+    "delete",
+    "refresh",
+];
+
 /// Shows and changes attributes that a node keeps until it restarts.
 #[derive(Debug, Parser)]
 #[command(name = "attrd_updater", version, disable_version_flag = true)]
-#[command(group = ArgGroup::new("command").required(true).args([
-    "update", "update_both", "update_delay", "query", "delete", "refresh",
-]))]
+#[command(group = ArgGroup::new("command").required(true).args(COMMANDS))]
 pub(crate) struct Arguments {
     /// The attribute.
     #[arg(short = 'n', long, value_name = "NAME")]
@@ -33,23 +41,24 @@ pub(crate) struct Arguments {
         long,
         value_name = "VALUE",
         short_alias = 'v',
-        allow_hyphen_values = true
+        allow_hyphen_values = true,
+        overrides_with_all = COMMANDS
     )]
     update: Option<String>,
     /// Set the attribute to this value (same as --update).
-    #[arg(short = 'B', long, value_name = "VALUE", allow_hyphen_values = true)]
+    #[arg(short = 'B', long, value_name = "VALUE", allow_hyphen_values = true, overrides_with_all = COMMANDS)]
     update_both: Option<String>,
     /// Only set the dampening to --delay. Has no effect here: every change has its own delay.
-    #[arg(short = 'Y', long)]
+    #[arg(short = 'Y', long, overrides_with_all = COMMANDS)]
     update_delay: bool,
     /// Show the attribute.
-    #[arg(short = 'Q', long)]
+    #[arg(short = 'Q', long, overrides_with_all = COMMANDS)]
     query: bool,
     /// Delete the attribute.
-    #[arg(short = 'D', long)]
+    #[arg(short = 'D', long, overrides_with_all = COMMANDS)]
     delete: bool,
     /// Write all attributes again (has no effect here: they are written immediately).
-    #[arg(short = 'R', long)]
+    #[arg(short = 'R', long, overrides_with_all = COMMANDS)]
     refresh: bool,
     /// The node (default: this one).
     #[arg(short = 'N', long, value_name = "NODE")]

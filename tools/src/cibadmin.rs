@@ -149,6 +149,9 @@ enum ShowAccess {
 
 /// Runs `cibadmin`.
 pub(crate) fn main(args: Vec<OsString>) -> ExitCode {
+    if args.first().is_some_and(|word| word == "-!") {
+        return crate::pacemaker::features();
+    }
     match daemon::arguments::<Arguments>("cibadmin", args.clone()) {
         Ok(arguments) => {
             let mut output = Output::new("cibadmin", &args, &arguments.output);

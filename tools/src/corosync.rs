@@ -38,8 +38,11 @@ pub(crate) struct Quorum {
 #[command(name = "corosync-cfgtool", version)]
 pub(crate) struct Links {
     /// Show the links and the nodes they reach.
-    #[arg(short = 's', required = true)]
+    #[arg(short = 's', required_unless_present = "reload")]
     status: bool,
+    /// Read corosync.conf again (has no effect here: the daemon only writes that file).
+    #[arg(short = 'R', conflicts_with = "status")]
+    reload: bool,
 }
 
 /// Corosync's exit code without quorum.
@@ -67,6 +70,10 @@ pub(crate) fn quorumtool(args: Vec<OsString>) -> ExitCode {
 /// Runs `corosync-cfgtool`.
 pub(crate) fn cfgtool(args: Vec<OsString>) -> ExitCode {
     match daemon::arguments::<Links>("corosync-cfgtool", args) {
+        Ok(wanted) if wanted.reload => tell("corosync-cfgtool", |_| {
+            let text = "Nothing to reload: Systole does not read corosync.conf\n";
+            (text.to_owned(), exit::OK)
+        }),
         Ok(_) => tell("corosync-cfgtool", |cluster| (cluster.links(), exit::OK)),
         Err(code) => code,
     }

@@ -51,7 +51,7 @@ pub(crate) fn main(args: Vec<OsString>) -> ExitCode {
 
 fn fresh_output(wanted: &Wanted, args: &[OsString]) -> Output {
     let form = OutputArguments::of(wanted.form == Form::Xml, wanted.to.clone());
-    Output::new("crm_mon", args, &form)
+    Output::new("crm_mon", args, &form).with_old_root(wanted.old_root)
 }
 
 /// Shows everything requested, once.

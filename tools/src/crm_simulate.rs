@@ -78,7 +78,9 @@ fn work(options: &Options, output: &mut Output) -> Result<u8, Failure> {
     });
     show::scores(&parts, &before, &run, output);
     show::plan(&parts, &run, output);
-    save(options.save_graph.as_deref(), || run.graph.to_xml(1))?;
+    save(options.save_graph.as_deref(), || {
+        closed_if_empty(run.graph.to_xml(1))
+    })?;
     save(options.save_dotfile.as_deref(), || run.graph.to_dot())?;
     if options.simulates() {
         let failing = inject::failing(&options.op_fail)?;
@@ -180,9 +182,23 @@ fn save(file: Option<&std::path::Path>, text: impl FnOnce() -> String) -> Result
     })
 }
 
-/// Writes the result back to where the input came from, if requested.
+/// Turns a graph without actions into a single tag, by which Hawk knows that nothing would happen.
+fn closed_if_empty(graph: String) -> String {
+    match graph.split_once(">\n") {
+        Some((head, "</transition_graph>\n")) => format!("{head}/>\n"),
+        _ => graph,
+    }
+}
+
+/// Returns whether a transition is simulated in a shadow. As in Pacemaker, the shadow keeps the result: Hawk reads it there.
+fn simulates_in_shadow(options: &Options) -> bool {
+    let is_in_shadow = std::env::var_os("CIB_shadow").is_some_and(|name| !name.is_empty());
+    is_in_shadow && options.simulates() && matches!(options.from, From::Live)
+}
+
+/// Writes the result back to where the input came from, if requested or if that is a shadow.
 fn store(options: &Options, result: &Element) -> Result<(), Failure> {
-    if !options.in_place {
+    if !options.in_place && !simulates_in_shadow(options) {
         return Ok(());
     }
     let file = match &options.from {

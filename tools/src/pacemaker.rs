@@ -9,7 +9,7 @@ use cib::{
 use std::{ffi::OsString, io::Write as _, process::ExitCode};
 
 /// The version of Pacemaker with which our tools, options and documents are compatible.
-const LIKE: &str = "3.0.2";
+pub(crate) const LIKE: &str = "3.0.2";
 
 /// What other programs can ask of a daemon.
 struct Daemon {
@@ -92,6 +92,11 @@ pub(crate) fn pacemakerd(args: Vec<OsString>) -> ExitCode {
         )),
         _ => refuse("pacemakerd"),
     }
+}
+
+/// `cibadmin -!`: the version and the optional features. Hawk offers access control only if it finds `acls`.
+pub(crate) fn features() -> ExitCode {
+    say(&format!("Pacemaker {LIKE} (Build: {}): acls\n", ours()))
 }
 
 fn answer(args: &[OsString], daemon: &Daemon) -> ExitCode {

@@ -85,6 +85,7 @@ pub(crate) struct Output {
     text: String,
     elements: Vec<Element>,
     errors: Vec<String>,
+    old_root: bool,
 }
 
 impl Output {
@@ -99,7 +100,14 @@ impl Output {
             text: String::new(),
             elements: Vec::new(),
             errors: Vec::new(),
+            old_root: false,
         }
+    }
+
+    /// Sets whether XML output has the tool's name as its root and no status, unless the tool fails (`crm_mon -X`).
+    pub(crate) fn with_old_root(mut self, old_root: bool) -> Self {
+        self.old_root = old_root;
+        self
     }
 
     /// Returns whether the output is XML.
@@ -163,7 +171,9 @@ impl Output {
                 failure.code
             }
         };
-        let all = if self.is_xml() {
+        let all = if self.is_xml() && self.old_root && code == exit::OK {
+            self.old_document()
+        } else if self.is_xml() {
             self.result_document(code)
         } else {
             std::mem::take(&mut self.text)
@@ -193,6 +203,12 @@ impl Output {
             Some(file) => File::create(file)?.write_all(text.as_bytes()),
             None => std::io::stdout().lock().write_all(text.as_bytes()),
         }
+    }
+
+    fn old_document(&self) -> String {
+        let (tool, version) = (self.tool, crate::pacemaker::LIKE);
+        let content: String = self.elements.iter().map(indented).collect();
+        format!("<{tool} version=\"{version}\">\n{content}</{tool}>\n")
     }
 
     fn result_document(&mut self, code: u8) -> String {

@@ -40,7 +40,7 @@ pub(crate) struct Arguments {
     /// Title of an HTML page.
     #[arg(long = "html-title", value_name = "TITLE")]
     html_title: Option<String>,
-    /// Print as XML, once (same as --output-as=xml).
+    /// Print as XML, once (like --output-as=xml, but the root element is `crm_mon`).
     #[arg(short = 'X', long = "as-xml")]
     as_xml: bool,
     /// Write an HTML page to this file (same as --output-as=html --output-to=FILE).
@@ -186,6 +186,8 @@ pub(super) enum Form {
 #[derive(Debug)]
 pub(super) struct Wanted {
     pub(super) form: Form,
+    /// Whether the root of XML output is `<crm_mon>`.
+    pub(super) old_root: bool,
     pub(super) to: Option<PathBuf>,
     /// The file to read the configuration from, instead of the cluster.
     pub(super) from: Option<PathBuf>,
@@ -263,6 +265,7 @@ fn wanted(arguments: Arguments, matches: &ArgMatches) -> Result<Wanted, String> 
     let background = background(&arguments)?;
     Ok(Wanted {
         form,
+        old_root: arguments.as_xml,
         to: arguments.output_to.or(arguments.as_html),
         from: arguments.xml_file,
         page: page(&arguments.html_title, &arguments.html_stylesheet, refresh),

@@ -29,7 +29,7 @@ pub(crate) struct Arguments {
     /// Show what the cluster would do.
     #[arg(short = 'R', long)]
     run: bool,
-    /// Simulate the transition and show the state afterwards.
+    /// Simulate the transition and show the state afterwards. A shadow (CIB_shadow) keeps that state.
     #[arg(short = 'S', long)]
     simulate: bool,
     /// Like --simulate, but also write the result back to where the input came from.
