@@ -522,12 +522,12 @@ impl Executor {
         let outcome = killed.as_ref().unwrap_or(outcome);
         self.reports.count(&current.job, outcome);
         let ran = current.job.run_as();
+        self.arrivals.ended(&ran, outcome, out);
         // A resource that is being migrated here may not have arrived yet.
         let early = current.job.is_probe() && outcome.rc == started::NOT_RUNNING;
         if !(early && self.arrivals.contains(&resource)) {
             self.started.ended(&ran, outcome, out);
         }
-        self.arrivals.ended(&ran, outcome, out);
         if current.job.action.operation == "stop" && !current.job.has_failed(outcome) {
             own.set_move(&resource, None, out);
         }

@@ -5,7 +5,7 @@
 //! (safety.md, 8).
 
 use crate::{
-    attributes::UNSEEN,
+    attributes::{ARRIVING, UNSEEN},
     broken::{self, Breakage},
     command::{AgentAction, Severity},
     ids::NodeName,
@@ -31,7 +31,7 @@ impl Local {
 
     /// Tells the other nodes what may run here without a history. What is being migrated here is known to them.
     pub(crate) fn tell_unseen(&mut self) {
-        self.notice_abandoned_migrations();
+        self.tell_arrivals();
         let names: BTreeSet<String> = match self.executor.has_seen_all(&self.own) {
             true => BTreeSet::new(),
             false => {
@@ -54,31 +54,42 @@ impl Local {
         self.own.set_attribute(UNSEEN, value, &mut self.out);
     }
 
-    /// A source may stop or forget a resource halfway through its migration, for example when it has no quorum. Then
-    /// nothing but this node's own record says that it may have arrived.
-    fn notice_abandoned_migrations(&mut self) {
-        let may_send = |node: &NodeName, resource: &str| {
-            self.known(node)
-                .is_none_or(|k| k.moves.contains_key(resource))
-        };
-        let is_abandoned = |resource: &&str| {
-            let mut active = self.state.members.iter().filter(|(_, m)| m.is_active());
-            self.has_lease() && !active.any(|(node, _)| may_send(node, resource))
-        };
-        let abandoned = self.executor.arriving().filter(is_abandoned);
-        for resource in abandoned.map(str::to_owned).collect::<Vec<_>>() {
-            self.executor.source_ended(&resource, &mut self.out);
+    /// Tells the other nodes what is being migrated here. What its source has given up is to be probed for.
+    fn tell_arrivals(&mut self) {
+        let names: Vec<String> = self.executor.arriving().map(str::to_owned).collect();
+        for name in &names {
+            if self.has_lease() && self.is_abandoned(name) {
+                self.executor.source_ended(name, &mut self.out);
+            }
         }
+        let value = (!names.is_empty()).then(|| names.join(" "));
+        self.own.set_attribute(ARRIVING, value, &mut self.out);
     }
 
-    /// Whether a node has reported that this resource may run there without a history.
+    /// Whether no member is migrating this resource any more. A source may stop or forget it halfway, for example when
+    /// it has no quorum. Then only the target's record says that it may have arrived.
+    fn is_abandoned(&self, resource: &str) -> bool {
+        let mut active = self.state.members.iter().filter(|(_, m)| m.is_active());
+        active.all(|(node, _)| {
+            self.known(node)
+                .is_some_and(|k| !k.moves.contains_key(resource))
+        })
+    }
+
+    /// Whether a node has reported that this resource may run there, although no history shows that.
     pub(crate) fn may_run_unseen(&self, node: &NodeName, resource: &str) -> bool {
+        let mut arriving = self.named_by(node, ARRIVING);
         self.unseen_on(node).any(|name| name == resource)
+            || arriving.any(|name| without_instance(name) == resource && self.is_abandoned(name))
     }
 
     /// What may run on a node without a history.
     pub(crate) fn unseen_on(&self, node: &NodeName) -> impl Iterator<Item = &str> {
-        let names = self.known(node).and_then(|k| k.attributes.get(UNSEEN));
+        self.named_by(node, UNSEEN)
+    }
+
+    fn named_by(&self, node: &NodeName, attribute: &'static str) -> impl Iterator<Item = &str> {
+        let names = self.known(node).and_then(|k| k.attributes.get(attribute));
         names.into_iter().flat_map(|names| names.split(' '))
     }
 

@@ -7,6 +7,9 @@ pub(crate) const UNHEARD: &str = "private:systole-unheard";
 /// The resources that may run on this node although no history shows them, separated by spaces.
 pub(crate) const UNSEEN: &str = "private:systole-unseen";
 
+/// The resources that other nodes have started to migrate to this one, separated by spaces.
+pub(crate) const ARRIVING: &str = "private:systole-arriving";
+
 /// What a coordinator's orders may have started on nodes that cannot be asked: `NODE/RESOURCE`, separated by spaces.
 pub(crate) const DOUBTS: &str = "private:systole-doubts";
 

@@ -212,3 +212,26 @@ fn the_first_resource_on_a_node_is_not_assumed_to_stop() {
     let runs_on = |r: &JournalRecord| matches!(r, JournalRecord::Attribute { value: Some(v), .. } if v == "runs-on");
     assert!(stage.journal.iter().any(runs_on));
 }
+
+/// b has sent r to c and then forgotten it. c has not heard of that yet.
+#[test]
+fn what_may_have_arrived_starts_nowhere_else() {
+    let mut stage = serving_on_b();
+    let starts = stage.starts().len();
+    let status = stage.statuses.entry("c".to_owned()).or_default();
+    status.stamp.sequence += 1;
+    let name = "private:systole-arriving".to_owned();
+    status.attributes.insert(name, "r".to_owned());
+    stage.publish("c");
+    let status = stage.statuses.get_mut("b").unwrap();
+    status.stamp.sequence += 1;
+    status.resources.clear();
+    stage.publish("b");
+    stage.pass(5_000);
+    assert_eq!(stage.starts().len(), starts);
+    let status = stage.statuses.get_mut("c").unwrap();
+    status.stamp.sequence += 1;
+    status.attributes.clear();
+    stage.publish("c");
+    assert_eq!(stage.starts().len(), starts + 1);
+}

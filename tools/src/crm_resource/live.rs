@@ -76,9 +76,10 @@ pub(super) fn clean(
 ) -> Result<u8, Failure> {
     let what = resource.unwrap_or("all resources");
     let on = arguments.node.as_deref().unwrap_or("all nodes");
-    if let Some(node) = &arguments.node {
-        placement::known_node(&source.document()?, node)?;
-    }
+    let node = match &arguments.node {
+        Some(node) => Some(placement::known_node(&source.document()?, node)?.name),
+        None => None,
+    };
     let meant = meant(source, resource, arguments.force)?;
     if source.is_file() {
         output.line(&format!(
@@ -90,7 +91,7 @@ pub(super) fn clean(
     for resource in meant {
         let request = Request::Cleanup {
             resource,
-            node: arguments.node.as_deref().map(Into::into),
+            node: node.as_deref().map(Into::into),
             failed_only: arguments.cleanup,
         };
         let answer = source.live()?.call(&request, limit);
@@ -152,7 +153,9 @@ pub(super) fn restart(
     let top = state.resource(state.view.top_of(place));
     // A ban would move a resource that runs only once.
     let has_instances = top.is_some_and(|t| matches!(t.kind, Kind::Clone | Kind::Bundle));
-    let stop = match node.filter(|_| has_instances) {
+    let node = node.filter(|_| has_instances);
+    let running = active(&state, resource, None).count();
+    let stop = match node {
         Some(node) => TemporaryStop::ban(&state.constrained_id(place), node),
         None => {
             let definition = state
@@ -177,7 +180,8 @@ pub(super) fn restart(
     }
     let state = State::read(source)?;
     let place = state.find(resource)?;
-    if state.view.locations(place).is_empty() {
+    // With `clone-max`, an instance may have started on another node instead.
+    if active(&state, resource, None).count() < running {
         return Err(Failure::new(
             exit::ERROR,
             not_again(&state, place, resource),
