@@ -289,3 +289,22 @@ fn clocks_that_differ_do_not_shorten_a_pause() {
     stage.apply(Entry::FencingPause { pause, change });
     assert_eq!(left_ms(&stage), [MINUTE_MS - 5_000]);
 }
+
+/// The operator pulls the cable as soon as the command returns. By then b must know that the pause is committed.
+#[test]
+fn of_two_nodes_both_know_of_a_pause_before_the_operator_does() {
+    let mut stage = Stage::pair();
+    stage.answers.clear();
+    stage.stalls = true;
+    stage.ask(Request::PauseFencing {
+        node: None,
+        for_ms: MINUTE_MS,
+        refuses: false,
+        reason: "new cable".to_owned(),
+        origin: "root".to_owned(),
+    });
+    stage.commit_held();
+    assert_eq!(stage.answers, []);
+    stage.commit_held();
+    assert_eq!(stage.answers, [Response::Done]);
+}

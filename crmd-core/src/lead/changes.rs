@@ -185,7 +185,7 @@ impl Lead<'_> {
 
     /// Sends an answer that is based on this node's copy alone. Another coordinator may already have changed the
     /// configuration; committing an entry of its own first proves that none has (safety.md, 7).
-    fn reply_if_still_leading(&mut self, origin: Option<Origin>, response: Response) {
+    pub(super) fn reply_if_still_leading(&mut self, origin: Option<Origin>, response: Response) {
         if let Some(origin) = origin {
             let proposal = self.local.propose(Entry::Blank);
             self.remember(proposal, Purpose::Reply(origin, response));

@@ -93,6 +93,8 @@ pub(crate) enum Purpose {
     Changes,
     /// Send this answer once it is committed.
     Reply(Origin, Response),
+    /// A fencing pause begins.
+    Pause(Origin),
     /// A fencing intent, by id.
     Intent(String),
     /// A fencing result, by intent.

@@ -56,11 +56,20 @@ impl Lead<'_> {
             held: Vec::new(),
         };
         let id = format!("{}-{}", origin.request_id.node, origin.request_id.unique);
-        self.propose_pause(
-            &id,
-            PauseChange::Begins(pause),
-            Some((origin, Response::Done)),
-        );
+        let change = PauseChange::Begins(pause);
+        let proposal = self
+            .local
+            .propose(Entry::FencingPause { pause: id, change });
+        self.remember(proposal, Purpose::Pause(origin));
+    }
+
+    /// Tells the operator that the pause is in force. Of two voters, the other one may fence on its own, and it learns
+    /// only with the next entry that this one is committed.
+    pub(super) fn pause_committed(&mut self, origin: Origin) {
+        match self.local.voter_names().len() {
+            2 => self.reply_if_still_leading(Some(origin), Response::Done),
+            _ => self.reply(&origin, Response::Done),
+        }
     }
 
     /// Enables fencing again before the pause expires, of one node or altogether.

@@ -247,7 +247,7 @@ impl Lead<'_> {
             Purpose::Changes => {
                 self.changes_failed((!lost).then(|| refused(RefusalKind::NoQuorum, text)));
             }
-            Purpose::Reply(origin, _) => {
+            Purpose::Reply(origin, _) | Purpose::Pause(origin) => {
                 self.forget_accepted(&origin.request_id);
                 if !lost {
                     self.reply(&origin, refused(RefusalKind::NoQuorum, text));

@@ -70,6 +70,7 @@ pub(crate) struct Stage {
     pub(crate) stalls: bool,
     /// The entries it has accepted since.
     pub(crate) held: Vec<Entry>,
+    last_held: ProposalId,
     /// The refused fencing intents, with their time.
     pub(crate) intents: Vec<(u64, ProposalId)>,
     /// Number of configuration changes that this node proposed.
@@ -180,6 +181,7 @@ impl Stage {
             asked_power: Vec::new(),
             stalls: false,
             held: Vec::new(),
+            last_held: 0,
             intents: Vec::new(),
             changes: 0,
             fenced: Vec::new(),
@@ -509,10 +511,21 @@ impl Stage {
             return self.tell(Input::Proposed { proposal, result });
         }
         if self.stalls {
+            self.last_held = proposal;
             return self.held.push(entry);
         }
         self.changes += usize::from(matches!(entry, Entry::Cib { .. }));
         self.apply(entry);
+        let result = Ok(self.index);
+        self.tell(Input::Proposed { proposal, result });
+    }
+
+    /// Commits what a stalled log holds now, and reports the last of it as committed.
+    pub(crate) fn commit_held(&mut self) {
+        let proposal = self.last_held;
+        for entry in std::mem::take(&mut self.held) {
+            self.apply(entry);
+        }
         let result = Ok(self.index);
         self.tell(Input::Proposed { proposal, result });
     }
