@@ -305,15 +305,18 @@ mod tests {
     #[test]
     fn names_a_stop_that_an_unmanaged_resource_blocks() {
         let runs = |resource| entry(resource, "start", 0, 0);
-        let unmanaged = r#"type="Dummy"><meta_attributes id="m"><nvpair id="u" name="is-managed" value="false"/></meta_attributes></primitive>"#;
-        let text = document(&runs("db"), &runs("web")).to_xml_compact();
-        let document = Element::parse(&text.replace(r#"type="Dummy"/>"#, unmanaged)).unwrap();
+        let and_web = r#"</lrm_resource><lrm_resource id="web" class="ocf" provider="heartbeat" type="Dummy">"#;
+        let mut document = document(&(runs("db") + and_web + &runs("web")), "");
+        let group = r#"<resources><group id="g"><primitive id="db" class="ocf" provider="heartbeat" type="Dummy"/>
+            <primitive id="web" class="ocf" provider="heartbeat" type="Dummy"><meta_attributes id="m">
+            <nvpair id="u" name="is-managed" value="false"/></meta_attributes></primitive></group></resources>"#;
+        let configuration = document.child_or_insert("configuration");
+        *configuration.child_or_insert("resources") = Element::parse(group).unwrap();
         assert_eq!(before_leaving(&document, "beta", 1012), []);
         assert_eq!(
             Active::on(&document, "beta", 1012).blocked("beta").unwrap(),
-            "stop of db on beta, which is BLOCKED (see: systole explain db)"
+            "stop of db on beta, which is BLOCKED (not managed here: web; see: systole explain db)"
         );
-        assert_eq!(Active::on(&document, "alpha", 1012).unmanaged, ["web"]);
     }
 
     #[test]

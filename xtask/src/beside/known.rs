@@ -67,6 +67,15 @@ pub(crate) const ALL: &[Known] = &[
         "after a failed start, the stop uses the parameters of that start",
     ),
     known(
+        Part::Environment,
+        "OCF_RESKEY_level",
+        "*stop",
+        "'1'",
+        "'2'",
+        "after a failed reload, the stop uses the parameters of that reload",
+    ),
+    environment("OCF_RESKEY_CRM_meta_on_node*", NONE, "*", BY_HAND),
+    known(
         Part::Delay,
         "* start",
         "*--restart*",

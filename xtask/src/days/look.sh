@@ -13,7 +13,12 @@ ps -e -o pid=,ppid=,args= | awk '
 	$3 ~ /redis-server$/ { sub(".*:", "", $4); print "process redis " $4 "\t" $1 }
 	/ lab hold run / { for (i = 4; i < NF; i++) if ($i == "--resource") print "process hold " $(i + 1) "\t" $1 }
 	$3 ~ /(^|\/)(crmd|stonithd)$/ || ($3 ~ /systole$/ && $4 ~ /^(crmd|stonithd|supervise)$/) {
-		name = $3 ~ /systole$/ ? $4 : $3; sub(".*/", "", name); print "daemon " name "\t" $1
+		name = $3 ~ /systole$/ ? $4 : $3; sub(".*/", "", name); daemon[$1] = name; parent[$1] = $2
+	}
+	# Between fork and exec, an agent looks like the daemon that starts it.
+	END {
+		for (pid in daemon)
+			if (!(parent[pid] in daemon) || daemon[parent[pid]] != daemon[pid]) print "daemon " daemon[pid] "\t" pid
 	}'
 for file in "$own"/role-*; do
 	[ -e "$file" ] && read -r role <"$file" && [ "$role" = promoted ] && printf 'promoted file %s\t-\n' "$file"
