@@ -77,6 +77,7 @@ impl Lead<'_> {
         self.voters();
         self.nodes_section();
         self.pump_changes();
+        self.pump_cleanups();
         self.resend_orders();
         self.pauses_step();
         self.fencing_tick();

@@ -302,6 +302,10 @@ impl World<'_> {
             return payload;
         };
         self.hosts[node].flips = false;
+        if self.hosts.iter().filter(|h| h.daemon.is_some()).count() == 1 {
+            // Nobody could give it the right configuration: it would rightly decide nothing until a person comes.
+            return payload;
+        }
         self.note(Some(node), format_args!("a bit has flipped in its memory"));
         let mut entry = (**fact).clone();
         if let Entry::Cib { patch, .. } = &mut entry {

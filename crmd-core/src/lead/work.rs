@@ -32,9 +32,20 @@ pub(crate) struct Work {
     pieces: BTreeMap<u64, Piece>,
     next_piece: u64,
     waiting: Vec<Origin>,
+    /// Clean-ups that wait for a member's answer.
+    cleanups: Vec<Cleanup>,
     answers: Recent<Response>,
     accepted: BTreeSet<RequestId>,
     joining: BTreeMap<NodeName, Origin>,
+}
+
+/// See [`Request::Cleanup`].
+#[derive(Debug)]
+struct Cleanup {
+    origin: Origin,
+    resource: Option<String>,
+    node: Option<NodeName>,
+    failed_only: bool,
 }
 
 /// A request that consists of several orders.
@@ -52,6 +63,7 @@ impl Default for Work {
             pieces: BTreeMap::new(),
             next_piece: 0,
             waiting: Vec::new(),
+            cleanups: Vec::new(),
             answers: Recent::new(ANSWERS),
             accepted: BTreeSet::new(),
             joining: BTreeMap::new(),
@@ -61,7 +73,7 @@ impl Default for Work {
 
 impl Work {
     pub(super) fn is_idle(&self) -> bool {
-        self.changes.is_idle() && self.pieces.is_empty()
+        self.changes.is_idle() && self.pieces.is_empty() && self.cleanups.is_empty()
     }
 }
 
@@ -130,7 +142,13 @@ impl Lead<'_> {
                 node,
                 failed_only,
             } => {
-                self.cleanup(origin, resource.as_deref(), node.as_deref(), failed_only);
+                c.work.cleanups.push(Cleanup {
+                    origin,
+                    resource,
+                    node,
+                    failed_only,
+                });
+                self.pump_cleanups();
             }
             Request::Fence {
                 target,
@@ -345,6 +363,20 @@ impl Lead<'_> {
                 Some(reason) => refused(RefusalKind::NoQuorum, reason),
             };
             self.reply(&piece.origin, response);
+        }
+    }
+
+    /// Begins the clean-ups whose nodes have all answered or are lost. A member that is just being queried takes no
+    /// orders, and would keep its failures although the operator is told that they are gone.
+    pub(super) fn pump_cleanups(&mut self) {
+        for asked in std::mem::take(&mut self.c.work.cleanups) {
+            let (resource, node) = (asked.resource.as_deref(), asked.node.as_deref());
+            let is_awaited =
+                |n: &NodeName| node.is_none_or(|node| node == &**n) && self.local.may_return(n);
+            match self.unanswered().iter().any(is_awaited) {
+                true => self.c.work.cleanups.push(asked),
+                false => self.cleanup(asked.origin, resource, node, asked.failed_only),
+            }
         }
     }
 

@@ -235,3 +235,23 @@ fn what_may_have_arrived_starts_nowhere_else() {
     stage.publish("c");
     assert_eq!(stage.starts().len(), starts + 1);
 }
+
+/// The request comes before b has answered a new coordinator.
+#[test]
+fn a_clean_up_leaves_out_no_member_that_is_up() {
+    let mut stage = serving_on_b();
+    stage.deaf.insert("b");
+    stage.lead(stage.term + 1);
+    stage.pass(400);
+    stage.answers.clear();
+    stage.ask(Request::Cleanup {
+        resource: Some("r".to_owned()),
+        node: Some("b".into()),
+        failed_only: false,
+    });
+    assert_eq!(stage.answers, []);
+    stage.deaf.clear();
+    stage.pass(1_000);
+    let forgets = |m: &Message| matches!(m, Message::Order { order, .. } if matches!(order.kind, OrderKind::Forget { .. }));
+    assert!(stage.said.iter().any(|(to, m)| &**to == "b" && forgets(m)));
+}

@@ -284,7 +284,7 @@ mod tests {
         format!(
             r#"<lrm_rsc_op id="{resource}_last_0" operation_key="{resource}_{operation}_0" operation="{operation}"
             transition-key="1:1:0:a" transition-magic="{status}:{rc};1:1:0:a" call-id="3" rc-code="{rc}"
-            op-status="{status}" interval="0" last-rc-change="1000"/>"#
+            op-status="{status}" interval="0" last-rc-change="1000" op-digest="f2317cad3d54cec5d7d7aa7d0bf35cf8"/>"#
         )
     }
 
