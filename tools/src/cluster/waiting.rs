@@ -312,6 +312,7 @@ mod tests {
             <nvpair id="u" name="is-managed" value="false"/></meta_attributes></primitive></group></resources>"#;
         let configuration = document.child_or_insert("configuration");
         *configuration.child_or_insert("resources") = Element::parse(group).unwrap();
+        *configuration.child_or_insert("constraints") = Element::new("constraints");
         assert_eq!(before_leaving(&document, "beta", 1012), []);
         assert_eq!(
             Active::on(&document, "beta", 1012).blocked("beta").unwrap(),
