@@ -140,8 +140,9 @@ impl Hosts {
                         lab.lab("on", &[node]);
                     }
                     IS_OFF => {
-                        off.lock().unwrap().insert(node.to_owned());
+                        // In this order: whoever sees that it is off may switch it on at once.
                         lab.lab("off", &[node]);
+                        off.lock().unwrap().insert(node.to_owned());
                     }
                     // The host was switched off from outside.
                     _ => sleep(Duration::from_millis(200)),
