@@ -12,6 +12,7 @@ mod host;
 mod leaving;
 pub(crate) mod membership;
 pub mod metrics;
+mod migrations;
 pub(crate) mod no_quorum;
 pub mod pauses;
 pub(crate) mod power;
@@ -242,30 +243,6 @@ impl Local {
         self.check_alerts();
         self.power.ask_anew();
         self.rehearse_soon();
-    }
-
-    /// Notes resources that other nodes migrate here. They keep the parameters they run with there, whatever the
-    /// configuration says by now.
-    pub(crate) fn note_arrivals(&mut self, changes: &[JournalRecord]) {
-        for change in changes {
-            let JournalRecord::Moves {
-                resource,
-                with: Some(action),
-            } = change
-            else {
-                continue;
-            };
-            let target = action.parameters.get("CRM_meta_migrate_target");
-            let history = self.own.known().resources.get(resource);
-            if target.is_some_and(|t| **t == **self.me())
-                && !history.is_some_and(scheduler::history::is_running)
-            {
-                self.executor.arrives(action, &mut self.out);
-                let me = self.me().clone();
-                self.isolated_moved(&me);
-                self.rehearse_soon();
-            }
-        }
     }
 
     pub(crate) fn peers_changed(&mut self) {

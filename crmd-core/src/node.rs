@@ -150,6 +150,7 @@ impl Node {
             self.local.dampened.deadline(),
             self.local.isolated_deadline(),
             self.local.unseen_deadline(),
+            self.local.departures_deadline(),
             self.local.takeover_deadline(),
             self.local.power_deadline(),
             self.local.pause_deadline(),
@@ -625,6 +626,7 @@ impl Node {
             }
             // Not before: what was found out since must first lead to another decision.
             self.local.tell_unseen();
+            self.local.departures_step();
             self.local.power_step();
             self.local.takeover_step();
             self.local.isolated_step();

@@ -306,10 +306,6 @@ fn ordered(number: u64, operation: &str, address: &str) -> Message {
 fn an_early_probe_does_not_forget_with_what_something_comes() {
     let mut stage = Stage::new();
     (stage.leader, stage.obey) = ("b", true);
-    stage.apply(Entry::Admitted {
-        node: "b".into(),
-        life: life(1, "b"),
-    });
     stage.pass(500);
     stage.hear("b", on_its_way("old"));
     stage.hear("b", ordered(1, "monitor", "new"));

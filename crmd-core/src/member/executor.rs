@@ -5,6 +5,7 @@
 //! refused (7, 13). Nothing is started without a lease (27). The executor never decides what should run.
 
 mod arrivals;
+mod departures;
 mod due;
 mod forget;
 mod job;
@@ -28,6 +29,8 @@ use crate::{
 };
 use arrivals::Arrivals;
 use cib::Element;
+pub(crate) use departures::Departure;
+use departures::Held;
 use job::{count_failure, has_left, is_in_history, not_seen};
 pub(crate) use job::{evaluated, start_delay_ms};
 use reports::Reports;
@@ -41,6 +44,8 @@ pub(crate) const FAIL_OFFSET: &str = "#fail-offset";
 /// Key for the time since which a resource is reserved for this node, which is shutting down (`shutdown-lock`). It is
 /// written to the history, where later decisions find it.
 pub(crate) const LOCK: &str = "#shutdown-lock";
+/// OCF exit code for an unspecified error.
+const GENERIC_ERROR: i32 = 1;
 /// OCF exit code for "failed in promoted role".
 const FAILED_PROMOTED: i32 = 9;
 
@@ -71,6 +76,8 @@ pub(crate) struct Executor {
     outbox: Vec<(NodeName, Message)>,
     started: Started,
     arrivals: Arrivals,
+    /// The resources whose migration waits for its target.
+    held: BTreeMap<String, Held>,
     declarations: Declarations,
     reports: Reports,
     /// The state of `started` and of the histories at which these were last found to cover everything that may run
@@ -150,6 +157,7 @@ impl Executor {
             outbox: Vec::new(),
             started: Started::default(),
             arrivals: Arrivals::default(),
+            held: BTreeMap::new(),
             declarations: Declarations::default(),
             reports: Reports::default(),
             all_seen: None,
@@ -435,18 +443,21 @@ impl Executor {
             self.arrivals.settle(resource, out);
         }
         self.started.begins(&job.action, out);
-        if job.action.operation == "migrate_to" && job.cut_off.is_none() {
+        let departs = job.action.operation == "migrate_to" && job.cut_off.is_none();
+        if departs {
             let moves = AgentAction {
                 timeout_ms: self.stop_limit_ms(resource),
                 ..job.action.clone()
             };
             own.set_move(resource, Some(moves), out);
         }
-        out.push(Command::RunAgent {
-            exec,
-            record: job.began(exec),
-            action: job.run_as(),
-        });
+        if departs && job.action.migrates_to().is_some() {
+            self.held
+                .insert(resource.to_owned(), Held::Since(now.mono_ms));
+            out.push(Command::Journal(job.began(exec)));
+        } else {
+            out.push(job.command(exec));
+        }
         self.running.insert(exec, resource.to_owned());
         if let Some(slot) = self.slots.get_mut(resource) {
             slot.current = Some(Current {
@@ -737,22 +748,6 @@ impl Executor {
     pub(crate) fn is_busy_with(&self, resource: &str) -> bool {
         let slot = self.slots.get(resource);
         slot.is_some_and(|s| s.current.is_some() || !s.queue.is_empty())
-    }
-
-    /// Notes that another node is migrating a resource here that does not run here yet.
-    pub(crate) fn arrives(&mut self, with: &AgentAction, out: &mut Vec<Command>) {
-        self.started.arrives(with, out);
-        self.arrivals.expect(with, out);
-    }
-
-    /// The resources that other nodes have started to migrate here.
-    pub(crate) fn arriving(&self) -> impl Iterator<Item = &str> {
-        self.arrivals.settled_by().map(|by| by.resource.as_str())
-    }
-
-    /// Notes that the node that was migrating a resource here has ended, or has given that up.
-    pub(crate) fn source_ended(&mut self, resource: &str, out: &mut Vec<Command>) {
-        self.arrivals.source_ended(resource, out);
     }
 
     /// Stores an agent's metadata.

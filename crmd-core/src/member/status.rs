@@ -258,6 +258,11 @@ impl Others {
         self.known.get(node)
     }
 
+    /// The statuses of all other nodes.
+    pub(crate) fn all(&self) -> impl Iterator<Item = &Known> {
+        self.known.values()
+    }
+
     /// Permanently erases the status of lives up to `life_number`. A resource that such a life was migrating to another
     /// member may have arrived there, whatever was found there before. Its history on the target is therefore erased
     /// too, so that it is probed again. Returns these resources with their targets.

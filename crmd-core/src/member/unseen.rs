@@ -5,7 +5,7 @@
 //! (safety.md, 8).
 
 use crate::{
-    attributes::{ARRIVING, UNSEEN},
+    attributes::UNSEEN,
     broken::{self, Breakage},
     command::{AgentAction, Severity},
     ids::NodeName,
@@ -54,33 +54,9 @@ impl Local {
         self.own.set_attribute(UNSEEN, value, &mut self.out);
     }
 
-    /// Tells the other nodes what is being migrated here. What its source has given up is to be probed for.
-    fn tell_arrivals(&mut self) {
-        let names: Vec<String> = self.executor.arriving().map(str::to_owned).collect();
-        for name in &names {
-            if self.has_lease() && self.is_abandoned(name) {
-                self.executor.source_ended(name, &mut self.out);
-            }
-        }
-        let value = (!names.is_empty()).then(|| names.join(" "));
-        self.own.set_attribute(ARRIVING, value, &mut self.out);
-    }
-
-    /// Whether no member is migrating this resource any more. A source may stop or forget it halfway, for example when
-    /// it has no quorum. Then only the target's record says that it may have arrived.
-    fn is_abandoned(&self, resource: &str) -> bool {
-        let mut active = self.state.members.iter().filter(|(_, m)| m.is_active());
-        active.all(|(node, _)| {
-            self.known(node)
-                .is_some_and(|k| !k.moves.contains_key(resource))
-        })
-    }
-
     /// Whether a node has reported that this resource may run there, although no history shows that.
     pub(crate) fn may_run_unseen(&self, node: &NodeName, resource: &str) -> bool {
-        let mut arriving = self.named_by(node, ARRIVING);
-        self.unseen_on(node).any(|name| name == resource)
-            || arriving.any(|name| without_instance(name) == resource && self.is_abandoned(name))
+        self.unseen_on(node).any(|name| name == resource) || self.may_have_arrived(node, resource)
     }
 
     /// What may run on a node without a history.
@@ -88,7 +64,12 @@ impl Local {
         self.named_by(node, UNSEEN)
     }
 
-    fn named_by(&self, node: &NodeName, attribute: &'static str) -> impl Iterator<Item = &str> {
+    /// The words in an attribute of a node.
+    pub(super) fn named_by(
+        &self,
+        node: &NodeName,
+        attribute: &'static str,
+    ) -> impl Iterator<Item = &str> {
         let names = self.known(node).and_then(|k| k.attributes.get(attribute));
         names.into_iter().flat_map(|names| names.split(' '))
     }

@@ -10,6 +10,9 @@ pub(crate) const UNSEEN: &str = "private:systole-unseen";
 /// The resources that other nodes have started to migrate to this one, separated by spaces.
 pub(crate) const ARRIVING: &str = "private:systole-arriving";
 
+/// The migrations to this node that may begin, by the transition keys of their `migrate_to`, separated by spaces.
+pub(crate) const EXPECTS: &str = "private:systole-expects";
+
 /// What a coordinator's orders may have started on nodes that cannot be asked: `NODE/RESOURCE`, separated by spaces.
 pub(crate) const DOUBTS: &str = "private:systole-doubts";
 

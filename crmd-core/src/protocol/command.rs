@@ -247,6 +247,13 @@ const ABOUT_THE_RESOURCE: [&str; 10] = [
 ];
 
 impl AgentAction {
+    /// The target node, if this is a half of a live migration.
+    #[must_use]
+    pub fn migrates_to(&self) -> Option<&str> {
+        let target = self.parameters.get("CRM_meta_migrate_target");
+        target.map(String::as_str)
+    }
+
     /// Returns another operation on the same resource, for a node that has to act without an order.
     pub(crate) fn with_operation(&self, operation: &str, timeout_ms: u64) -> Self {
         let mut action = Self {

@@ -1,7 +1,10 @@
 //! Resources that other nodes have started to migrate here. They may be running here before any history says so, and
 //! while the source node is alive, a probe that finds nothing may only have been too early.
 
-use super::started::{NOT_RUNNING, is_probe};
+use super::{
+    Executor,
+    started::{NOT_RUNNING, is_probe},
+};
 use crate::{
     command::{AgentAction, Command},
     input::{AgentOutcome, ExecStatus},
@@ -13,6 +16,30 @@ use std::collections::BTreeMap;
 /// node has ended.
 #[derive(Debug, Default)]
 pub(super) struct Arrivals(BTreeMap<String, AgentAction>);
+
+impl Executor {
+    /// Notes that another node is migrating a resource here that does not run here yet.
+    pub(crate) fn arrives(&mut self, with: &AgentAction, out: &mut Vec<Command>) {
+        self.started.arrives(with, out);
+        self.arrivals.expect(with, out);
+    }
+
+    /// The resources that other nodes have started to migrate here.
+    pub(crate) fn arriving(&self) -> impl Iterator<Item = &str> {
+        self.arrivals.settled_by().map(|by| by.resource.as_str())
+    }
+
+    /// Notes that the node that was migrating a resource here has ended, or has given that up.
+    pub(crate) fn source_ended(&mut self, resource: &str, out: &mut Vec<Command>) {
+        self.arrivals.source_ended(resource, out);
+    }
+
+    /// Whether a resource may arrive here at any moment, so that no probe can prove its absence.
+    pub(crate) fn expects(&self, resource: &str) -> bool {
+        let by = self.arrivals.0.get(resource);
+        by.is_some_and(|by| by.operation == "stop")
+    }
+}
 
 impl Arrivals {
     /// Notes a `migrate_to` that another node has started.

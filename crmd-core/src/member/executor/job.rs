@@ -14,6 +14,15 @@ impl Job {
         action
     }
 
+    /// The command that calls the agent.
+    pub(super) fn command(&self, exec: ExecId) -> Command {
+        Command::RunAgent {
+            exec,
+            record: self.began(exec),
+            action: self.run_as(),
+        }
+    }
+
     pub(super) fn began(&self, exec: ExecId) -> JournalRecord {
         JournalRecord::Began {
             exec,
@@ -70,7 +79,7 @@ pub(super) fn has_left(found: &AgentOutcome) -> AgentOutcome {
     let gone = found.status == ExecStatus::Done && found.rc == started::NOT_RUNNING;
     let (rc, reason) = match gone {
         true => (0, ""),
-        false => (1, "interrupted by a restart of crmd"),
+        false => (GENERIC_ERROR, "interrupted by a restart of crmd"),
     };
     AgentOutcome {
         rc,
@@ -88,7 +97,11 @@ pub(super) fn not_seen(found: &AgentOutcome, promoted: bool) -> AgentOutcome {
         reason => reason.to_owned(),
     };
     AgentOutcome {
-        rc: if promoted { FAILED_PROMOTED } else { 1 },
+        rc: if promoted {
+            FAILED_PROMOTED
+        } else {
+            GENERIC_ERROR
+        },
         status: ExecStatus::Done,
         reason: format!(
             "it was started here, but a probe cannot tell whether it is still running: {why}"

@@ -15,7 +15,10 @@ impl Executor {
             let reading = reading.get_or_insert_with(|| scheduler::Reading::of(cib, now.wall_s));
             current.undo_limits = reading.stop_limits(&current.job.action.resource);
             current.job.record.remove(FAIL_OFFSET);
-            out.push(Command::KillAgent { exec: current.exec });
+            match self.held.get_mut(&current.job.action.resource) {
+                Some(held) => *held = Held::Killed,
+                None => out.push(Command::KillAgent { exec: current.exec }),
+            }
         }
     }
 

@@ -1,0 +1,119 @@
+//! A live migration begins only when its target has written down that the resource may arrive (docs/safety.md, 8).
+
+#![allow(clippy::unwrap_used, clippy::panic)] // nothing here but tests
+
+mod stage;
+
+use crmd_core::{
+    entry::Entry,
+    journal::JournalRecord,
+    message::{Message, OrderKind},
+    request::Request,
+};
+use stage::{Stage, life, order};
+
+const EXPECTS: &str = "private:systole-expects";
+
+/// Node a, with b as its coordinator.
+fn member() -> Stage {
+    let mut stage = Stage::new();
+    stage.leader = "b";
+    for node in ["a", "b", "c"] {
+        let life = life(1, node);
+        let node = node.into();
+        stage.apply(Entry::Admitted { node, life });
+    }
+    stage.pass(500);
+    stage
+}
+
+/// Node a runs r and is ordered to migrate it. Returns the stage and the order's transition key.
+fn source(target: &str) -> (Stage, String) {
+    let mut stage = member();
+    stage.hear("b", order(1, "r"));
+    let mut message = order(2, "r");
+    let Message::Order { order, .. } = &mut message else {
+        panic!("no order")
+    };
+    if let OrderKind::Run { action, .. } = &mut order.kind {
+        "migrate_to".clone_into(&mut action.operation);
+        let name = "CRM_meta_migrate_target".to_owned();
+        action.parameters.insert(name, target.to_owned());
+    }
+    let key = order.transition_key.clone();
+    stage.hear("b", message);
+    (stage, key)
+}
+
+fn expects(stage: &mut Stage, node: &str, key: &str) {
+    let status = stage.statuses.entry(node.to_owned()).or_default();
+    status.stamp.sequence += 1;
+    status.attributes.insert(EXPECTS.to_owned(), key.to_owned());
+    stage.publish(node);
+}
+
+fn migrations(stage: &Stage) -> usize {
+    stage.ran.iter().filter(|(_, o)| o == "migrate_to").count()
+}
+
+fn status(stage: &Stage) -> String {
+    let document = stage.node.document();
+    document.child("status").unwrap().to_xml_compact()
+}
+
+/// Seed 50032488: the target heard nothing, then both other nodes lost their power, and r was started a second time.
+#[test]
+fn the_source_waits_for_its_target() {
+    let (mut stage, key) = source("c");
+    stage.pass(2_000);
+    expects(&mut stage, "c", "2:7:0:an-earlier-migration");
+    expects(&mut stage, "b", &key);
+    assert_eq!(migrations(&stage), 0);
+    expects(&mut stage, "c", &key);
+    stage.pass(20_000);
+    assert_eq!(migrations(&stage), 1);
+}
+
+#[test]
+fn a_migration_that_is_not_acknowledged_fails() {
+    let (mut stage, key) = source("c");
+    stage.pass(10_100);
+    let status = status(&stage);
+    assert!(status.contains("c has not acknowledged"), "{status}");
+    expects(&mut stage, "c", &key);
+    assert_eq!(migrations(&stage), 0);
+}
+
+#[test]
+fn a_source_without_a_quorum_does_not_begin() {
+    let (mut stage, key) = source("c");
+    stage.heard.clear();
+    stage.pass(2_000);
+    expects(&mut stage, "c", &key);
+    stage.pass(4_000);
+    let status = status(&stage);
+    assert!(status.contains("the node has no quorum"), "{status}");
+    assert_eq!(migrations(&stage), 0);
+}
+
+#[test]
+fn the_target_journals_a_migration_before_it_acknowledges_it() {
+    // What a source publishes is played to the target as the status of c.
+    let (mut source, key) = source("a");
+    source.hear("b", Message::StatusPull);
+    let Some((_, Message::StatusFull(mut published))) = source.said.pop() else {
+        panic!("no status")
+    };
+    published.member = None;
+    let mut stage = member();
+    stage.statuses.insert("c".to_owned(), published);
+    stage.publish("c");
+    let place = |is: fn(&JournalRecord) -> bool| stage.journal.iter().position(is).unwrap();
+    assert!(
+        place(|r| matches!(r, JournalRecord::Arrives { .. }))
+            < place(|r| matches!(r, JournalRecord::Attribute { name, .. } if name == EXPECTS))
+    );
+    stage.ask(Request::PrivateAttributes);
+    let answer = format!("{:?}", stage.answers.last());
+    assert!(answer.contains(&key), "{answer}");
+}
