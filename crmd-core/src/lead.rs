@@ -16,6 +16,7 @@ mod fencing;
 mod leaving;
 mod pauses;
 mod preference;
+mod relay;
 mod work;
 
 pub(crate) use coordinator::Coordinator;

@@ -440,7 +440,7 @@ impl Executor {
             slot.recurring.clear();
             self.drop_recurring(resource, |_| true);
             self.record_pending(now, &job, call_id, own, out);
-            self.arrivals.settle(resource, out);
+            self.overtakes_arrival(now, &job, out);
         }
         self.started.begins(&job.action, out);
         let departs = job.action.operation == "migrate_to" && job.cut_off.is_none();

@@ -236,6 +236,12 @@ pub(crate) fn pending(history: &Element) -> impl Iterator<Item = &Element> {
     entries.filter(|e| e.attr("op-status") == Some("-1"))
 }
 
+/// The transition key of a `migrate_to` in progress.
+pub(crate) fn pending_migration(history: &Element) -> Option<&str> {
+    let entry = pending(history).find(|e| e.attr("operation") == Some("migrate_to"));
+    entry?.attr("transition-key")
+}
+
 /// The history without everything that has ended; `None` if nothing is in progress.
 pub(crate) fn only_pending(history: &Element) -> Option<Element> {
     let mut left = history.clone();

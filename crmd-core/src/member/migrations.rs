@@ -60,9 +60,7 @@ impl Local {
             });
             here.filter_map(|(resource, _)| source.resources.get(resource))
         });
-        let pending = histories.flat_map(history::pending);
-        let pending = pending.filter(|entry| entry.attr("operation") == Some("migrate_to"));
-        let keys = pending.filter_map(|entry| entry.attr("transition-key"));
+        let keys = histories.filter_map(history::pending_migration);
         keys.map(str::to_owned).collect()
     }
 
@@ -114,8 +112,13 @@ impl Local {
     }
 
     fn waits_until_ms(&self, departure: &Departure) -> u64 {
-        let until = |since_ms| since_ms + self.settings.answer_timeout_ms;
+        let until = |since_ms| since_ms + self.acknowledgement_limit_ms();
         departure.since_ms.map_or(self.ms(), until)
+    }
+
+    /// The target's daemon may have to restart before it can answer.
+    fn acknowledgement_limit_ms(&self) -> u64 {
+        self.settings.daemon_grace_ms + self.settings.answer_timeout_ms
     }
 
     fn is_expected(&self, departure: &Departure) -> bool {
@@ -128,7 +131,7 @@ impl Local {
         if departure.since_ms.is_none() {
             return Some("not begun: the node has no quorum".to_owned());
         }
-        let limit_ms = self.settings.answer_timeout_ms;
+        let limit_ms = self.acknowledgement_limit_ms();
         (self.waits_until_ms(departure) <= self.ms()).then(|| {
             format!("not begun: {target} has not acknowledged the migration within {limit_ms} ms")
         })

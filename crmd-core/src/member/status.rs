@@ -429,7 +429,9 @@ fn differences(old: &Known, new: &Known) -> Vec<JournalRecord> {
         });
     }
     for (resource, action) in &new.moves {
-        if old.moves.get(resource) != Some(action) {
+        let [before, now] =
+            [old, new].map(|k| history::pending_migration(k.resources.get(resource)?));
+        if old.moves.get(resource) != Some(action) || now.is_some() && now != before {
             changes.push(JournalRecord::Moves {
                 resource: resource.clone(),
                 with: Some(action.clone()),

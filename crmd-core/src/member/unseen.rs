@@ -65,7 +65,7 @@ impl Local {
     }
 
     /// The words in an attribute of a node.
-    pub(super) fn named_by(
+    pub(crate) fn named_by(
         &self,
         node: &NodeName,
         attribute: &'static str,

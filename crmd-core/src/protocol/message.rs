@@ -44,9 +44,9 @@ pub enum Message {
         status: NodeStatus,
     },
     /// Sent along with an answer: the last known status of a lost member. A coordinator whose daemon was restarted has
-    /// never received it.
+    /// never received it. From a coordinator: the status of a member that the receiver does not hear.
     StatusOf {
-        /// The lost member.
+        /// That member.
         node: NodeName,
         /// Its status.
         status: NodeStatus,

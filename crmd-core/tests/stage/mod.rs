@@ -121,7 +121,7 @@ pub(crate) fn life(number: u64, boot: &str) -> Life {
     Life { number, id }
 }
 
-fn ended(rc: i32) -> AgentOutcome {
+pub(crate) fn ended(rc: i32) -> AgentOutcome {
     AgentOutcome {
         rc,
         status: ExecStatus::Done,

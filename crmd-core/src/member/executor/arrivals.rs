@@ -2,11 +2,12 @@
 //! while the source node is alive, a probe that finds nothing may only have been too early.
 
 use super::{
-    Executor,
+    DEFAULT_LIMIT_MS, Executor, Job,
     started::{NOT_RUNNING, is_probe},
 };
 use crate::{
     command::{AgentAction, Command},
+    ids::Now,
     input::{AgentOutcome, ExecStatus},
     journal::JournalRecord,
 };
@@ -15,7 +16,13 @@ use std::collections::BTreeMap;
 /// For each resource the action that settles it: its stop, with the parameters it runs with, or a probe once the source
 /// node has ended.
 #[derive(Debug, Default)]
-pub(super) struct Arrivals(BTreeMap<String, AgentAction>);
+pub(super) struct Arrivals {
+    settled_by: BTreeMap<String, AgentAction>,
+    /// The time-outs of their migrations.
+    limits_ms: BTreeMap<String, u64>,
+    /// Those that this node has stopped without an order, with the time until which they may arrive all the same.
+    stopped_early: BTreeMap<String, u64>,
+}
 
 impl Executor {
     /// Notes that another node is migrating a resource here that does not run here yet.
@@ -26,17 +33,44 @@ impl Executor {
 
     /// The resources that other nodes have started to migrate here.
     pub(crate) fn arriving(&self) -> impl Iterator<Item = &str> {
-        self.arrivals.settled_by().map(|by| by.resource.as_str())
+        self.arrivals.settled_by.keys().map(String::as_str)
     }
 
-    /// Notes that the node that was migrating a resource here has ended, or has given that up.
+    /// Notes that the node that was migrating a resource here has ended, or has given that up. While an operation
+    /// runs here, this has no effect and must be repeated: a probe may have looked before the resource arrived.
     pub(crate) fn source_ended(&mut self, resource: &str, out: &mut Vec<Command>) {
-        self.arrivals.source_ended(resource, out);
+        let slot = self.slots.get(resource);
+        if slot.is_none_or(|s| s.current.is_none()) {
+            self.arrivals.source_ended(resource, out);
+        }
+    }
+
+    /// Handles the start of an operation that changes a resource's state: from now on the history covers it. Not so a
+    /// stop for want of a quorum: nobody has made sure that the migration is over.
+    pub(super) fn overtakes_arrival(&mut self, now: Now, job: &Job, out: &mut Vec<Command>) {
+        let resource = &job.action.resource;
+        if job.order.is_some() || !self.expects(resource) {
+            return self.arrivals.settle(resource, out);
+        }
+        let until_ms = now.mono_ms + self.arrivals.limit_ms(resource);
+        self.arrivals
+            .stopped_early
+            .insert(resource.clone(), until_ms);
+        self.due.insert((until_ms, resource.clone()));
+    }
+
+    /// Has the resources that were stopped early probed for, once their migrations must have ended.
+    pub(super) fn look_for_late_arrivals(&mut self, now: Now, out: &mut Vec<Command>) {
+        let early = self.arrivals.stopped_early.iter();
+        let due = early.filter(|(_, until_ms)| **until_ms <= now.mono_ms);
+        for resource in due.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
+            self.source_ended(&resource, out);
+        }
     }
 
     /// Whether a resource may arrive here at any moment, so that no probe can prove its absence.
     pub(crate) fn expects(&self, resource: &str) -> bool {
-        let by = self.arrivals.0.get(resource);
+        let by = self.arrivals.settled_by.get(resource);
         by.is_some_and(|by| by.operation == "stop")
     }
 }
@@ -46,11 +80,25 @@ impl Arrivals {
     pub(super) fn expect(&mut self, moves: &AgentAction, out: &mut Vec<Command>) {
         let stop = moves.with_operation("stop", moves.timeout_ms);
         self.change(&moves.resource, Some(stop), out);
+        self.stopped_early.remove(&moves.resource);
+        let limit_ms = moves.parameters.get("CRM_meta_timeout");
+        if let Some(limit_ms) = limit_ms.and_then(|ms| ms.parse().ok()) {
+            self.limits_ms.insert(moves.resource.clone(), limit_ms);
+        }
+    }
+
+    /// How long the migration of a resource may take at most; 0 if there is none.
+    pub(super) fn limit_ms(&self, resource: &str) -> u64 {
+        let limit_ms = self.limits_ms.get(resource).copied();
+        match self.contains(resource) {
+            true => limit_ms.unwrap_or(DEFAULT_LIMIT_MS),
+            false => 0,
+        }
     }
 
     /// Notes that the source node has ended: the resource has arrived by now, or never will.
     pub(super) fn source_ended(&mut self, resource: &str, out: &mut Vec<Command>) {
-        if let Some(stop) = self.0.get(resource) {
+        if let Some(stop) = self.settled_by.get(resource) {
             let probe = AgentAction {
                 operation: "monitor".to_owned(),
                 ..stop.clone()
@@ -59,8 +107,8 @@ impl Arrivals {
         }
     }
 
-    /// Forgets a resource because an operation that changes its state starts here: from now on the history covers it.
-    pub(super) fn settle(&mut self, resource: &str, out: &mut Vec<Command>) {
+    /// Forgets a resource, because the history covers it.
+    fn settle(&mut self, resource: &str, out: &mut Vec<Command>) {
         self.change(resource, None, out);
     }
 
@@ -71,7 +119,7 @@ impl Arrivals {
         outcome: &AgentOutcome,
         out: &mut Vec<Command>,
     ) {
-        let Some(by) = self.0.get(&action.resource) else {
+        let Some(by) = self.settled_by.get(&action.resource) else {
             return;
         };
         let gone = by.operation == "monitor" && outcome.rc == NOT_RUNNING;
@@ -81,19 +129,20 @@ impl Arrivals {
         }
     }
 
-    /// The settling actions.
+    /// The settling actions that are of use now.
     pub(super) fn settled_by(&self) -> impl Iterator<Item = &AgentAction> {
-        self.0.values()
+        let all = self.settled_by.values();
+        all.filter(|by| !self.stopped_early.contains_key(&by.resource))
     }
 
     /// Whether no resource is being migrated here.
     pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.settled_by.is_empty()
     }
 
     /// Whether this resource may still arrive, or may have arrived.
     pub(super) fn contains(&self, resource: &str) -> bool {
-        self.0.contains_key(resource)
+        self.settled_by.contains_key(resource)
     }
 
     /// Replays a journal record of an earlier incarnation in the same life.
@@ -104,15 +153,15 @@ impl Arrivals {
         } = record
         {
             match settled_by {
-                Some(by) => self.0.insert(resource.clone(), by.clone()),
-                None => self.0.remove(resource),
+                Some(by) => self.settled_by.insert(resource.clone(), by.clone()),
+                None => self.settled_by.remove(resource),
             };
         }
     }
 
     /// The records for a rewritten journal.
     pub(super) fn records(&self) -> impl Iterator<Item = JournalRecord> {
-        let all = self.0.iter();
+        let all = self.settled_by.iter();
         all.map(|(resource, by)| JournalRecord::Arrives {
             resource: resource.clone(),
             settled_by: Some(by.clone()),
@@ -120,7 +169,7 @@ impl Arrivals {
     }
 
     fn change(&mut self, resource: &str, by: Option<AgentAction>, out: &mut Vec<Command>) {
-        if self.0.get(resource) == by.as_ref() {
+        if self.settled_by.get(resource) == by.as_ref() {
             return;
         }
         let record = JournalRecord::Arrives {
@@ -128,6 +177,8 @@ impl Arrivals {
             settled_by: by,
         };
         self.recover(&record);
+        self.stopped_early.remove(resource);
+        self.limits_ms.remove(resource);
         out.push(Command::Journal(record));
     }
 }

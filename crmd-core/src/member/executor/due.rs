@@ -18,6 +18,7 @@ impl Executor {
                 self.queue_due(now, &resource);
             }
         }
+        self.look_for_late_arrivals(now, out);
         self.begin_all(now, own, out);
     }
 

@@ -182,7 +182,9 @@ impl Executor {
     /// How long it may take to find and stop what the histories do not show, in milliseconds.
     pub(crate) fn unseen_ms(&self, own: &Own) -> u64 {
         let unseen = self.unseen(own).into_iter();
-        let ends = unseen.map(|by| by.timeout_ms + self.stop_limit_ms(&by.resource));
+        let ends = unseen.map(|by| {
+            self.arrivals.limit_ms(&by.resource) + by.timeout_ms + self.stop_limit_ms(&by.resource)
+        });
         ends.max().unwrap_or(0)
     }
 

@@ -32,7 +32,7 @@ pub(crate) fn to_success(c: &mut Cluster, rsc: RscIx, source: NodeIx, entry: &En
     };
     let (rc, status) = (number("rc-code", 0), number("op-status", exec::PENDING));
     let target_newer = newer_state(c, rsc, target_name, Some(entry.xml), from);
-    if source_newer && target_newer {
+    if source_newer && (target_newer || is_found_after(c, rsc, target_name, entry.xml)) {
         return;
     }
     if rc == 0 && status == exec::DONE {
@@ -237,6 +237,18 @@ fn newer_state(
                 && op.attr("op-status") == Some("0")
         })
         .is_some_and(|monitor| looked_after(monitor, than, same_node))
+}
+
+/// Whether a probe found the resource running on a node after another node's `migrate_to`. A clean-up erases the
+/// `migrate_from` and leaves such a probe: that migration is not partial, it was over long ago.
+fn is_found_after(c: &Cluster, rsc: RscIx, node: &str, to: &Element) -> bool {
+    history(c, rsc, node).into_iter().any(|op| {
+        op.attr("operation") == Some("monitor")
+            && op.attr("interval") == Some("0")
+            && op.attr("rc-code") == Some("0")
+            && op.attr("op-status") == Some("0")
+            && looked_after(op, to, false)
+    })
 }
 
 /// Whether a monitor's result is newer than half of a migration. A probe scheduled in the same transition ran first,

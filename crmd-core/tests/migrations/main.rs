@@ -2,15 +2,18 @@
 
 #![allow(clippy::unwrap_used, clippy::panic)] // nothing here but tests
 
+#[path = "../stage/mod.rs"]
 mod stage;
+mod three_cores;
 
 use crmd_core::{
     entry::Entry,
+    input::Input,
     journal::JournalRecord,
     message::{Message, OrderKind},
     request::Request,
 };
-use stage::{Stage, life, order};
+use stage::{Stage, ended, life, order};
 
 const EXPECTS: &str = "private:systole-expects";
 
@@ -29,14 +32,17 @@ fn member() -> Stage {
 
 /// Node a runs r and is ordered to migrate it. Returns the stage and the order's transition key.
 fn source(target: &str) -> (Stage, String) {
+    source_of_order(2, target)
+}
+
+fn source_of_order(number: u64, target: &str) -> (Stage, String) {
     let mut stage = member();
     stage.hear("b", order(1, "r"));
-    let mut message = order(2, "r");
+    let mut message = ordered(number, "migrate_to");
     let Message::Order { order, .. } = &mut message else {
         panic!("no order")
     };
     if let OrderKind::Run { action, .. } = &mut order.kind {
-        "migrate_to".clone_into(&mut action.operation);
         let name = "CRM_meta_migrate_target".to_owned();
         action.parameters.insert(name, target.to_owned());
     }
@@ -77,7 +83,7 @@ fn the_source_waits_for_its_target() {
 #[test]
 fn a_migration_that_is_not_acknowledged_fails() {
     let (mut stage, key) = source("c");
-    stage.pass(10_100);
+    stage.pass(20_100);
     let status = status(&stage);
     assert!(status.contains("c has not acknowledged"), "{status}");
     expects(&mut stage, "c", &key);
@@ -96,24 +102,73 @@ fn a_source_without_a_quorum_does_not_begin() {
     assert_eq!(migrations(&stage), 0);
 }
 
-#[test]
-fn the_target_journals_a_migration_before_it_acknowledges_it() {
-    // What a source publishes is played to the target as the status of c.
-    let (mut source, key) = source("a");
+/// Node c publishes that it is migrating r to a. Returns the transition key, which has this number.
+fn c_migrates(stage: &mut Stage, number: u64) -> String {
+    let (mut source, key) = source_of_order(number, "a");
     source.hear("b", Message::StatusPull);
     let Some((_, Message::StatusFull(mut published))) = source.said.pop() else {
         panic!("no status")
     };
-    published.member = None;
-    let mut stage = member();
+    (published.member, published.stamp.sequence) = (None, 100 * number);
     stage.statuses.insert("c".to_owned(), published);
     stage.publish("c");
+    key
+}
+
+fn ordered(number: u64, operation: &str) -> Message {
+    let mut message = order(number, "r");
+    if let Message::Order { order, .. } = &mut message
+        && let OrderKind::Run { action, .. } = &mut order.kind
+    {
+        operation.clone_into(&mut action.operation);
+    }
+    message
+}
+
+fn private_attributes(stage: &mut Stage) -> String {
+    stage.ask(Request::PrivateAttributes);
+    format!("{:?}", stage.answers.last())
+}
+
+#[test]
+fn the_target_journals_a_migration_before_it_acknowledges_it() {
+    let mut stage = member();
+    let key = c_migrates(&mut stage, 2);
     let place = |is: fn(&JournalRecord) -> bool| stage.journal.iter().position(is).unwrap();
     assert!(
         place(|r| matches!(r, JournalRecord::Arrives { .. }))
             < place(|r| matches!(r, JournalRecord::Attribute { name, .. } if name == EXPECTS))
     );
-    stage.ask(Request::PrivateAttributes);
-    let answer = format!("{:?}", stage.answers.last());
-    assert!(answer.contains(&key), "{answer}");
+    assert!(private_attributes(&mut stage).contains(&key));
+}
+
+/// The first migration failed, and the target has missed what the source did in between.
+#[test]
+fn a_second_migration_like_the_first_is_acknowledged() {
+    let mut stage = member();
+    c_migrates(&mut stage, 2);
+    stage.hear("b", ordered(1, "stop"));
+    let key = c_migrates(&mut stage, 3);
+    assert!(private_attributes(&mut stage).contains(&key));
+}
+
+#[test]
+fn a_probe_that_began_before_the_source_gave_up_proves_nothing() {
+    let mut stage = member();
+    stage.publish("b");
+    c_migrates(&mut stage, 2);
+    stage.hangs.insert("monitor");
+    stage.hear("b", ordered(1, "monitor"));
+    let began = stage.journal.iter().find_map(|record| match record {
+        JournalRecord::Began { exec, .. } => Some(*exec),
+        _ => None,
+    });
+    let source = stage.statuses.get_mut("c").unwrap();
+    source.moves.clear();
+    source.stamp.sequence += 1;
+    stage.publish("c");
+    let (exec, outcome) = (began.unwrap(), ended(7));
+    stage.tell(Input::AgentDone { exec, outcome });
+    stage.pass(15_000);
+    assert_eq!(stage.ran.len(), 2, "it is probed for again");
 }
