@@ -222,8 +222,24 @@ fn restarting(cluster: &Cluster) {
     cluster.rest();
 }
 
+/// Ctrl-C during a slow stop must not leave the resource stopped for good.
+fn interrupting_a_restart(cluster: &Cluster) {
+    let slow = r#"<primitive id="slow" class="ocf" provider="heartbeat" type="Delay"><instance_attributes id="s">
+      <nvpair id="s1" name="startdelay" value="0"/><nvpair id="s2" name="mondelay" value="0"/>
+      <nvpair id="s3" name="stopdelay" value="5"/></instance_attributes></primitive>"#;
+    cluster.run(&format!("cibadmin --create -o resources -X '{slow}'"));
+    cluster.rest();
+    let command = "timeout --preserve-status --signal INT 2 crm_resource --restart -r slow";
+    assert!(cluster.refused(command, 1).contains("interrupted"));
+    cluster.rest();
+    cluster.tells("crm_resource --locate -r slow", &["is running on"]);
+    cluster.run("crm_resource --delete -r slow -t primitive");
+    cluster.rest();
+}
+
 fn mending(cluster: &Cluster) {
     restarting(cluster);
+    interrupting_a_restart(cluster);
     let before = cluster.starts("web");
     cluster.tells("crm_resource --restart -r web", &["web was restarted"]);
     assert_eq!(cluster.starts("web"), before + 1);

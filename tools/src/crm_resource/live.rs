@@ -16,11 +16,17 @@ use cib::{
     options::resource::TARGET_ROLE,
 };
 use crmd_core::request::{Refusal, RefusalKind, Request};
+use nix::sys::{
+    signal::{SigSet, Signal},
+    signalfd::{SfdFlags, SignalFd},
+};
 use scheduler::view::{Kind, Resource};
 use std::time::{Duration, Instant};
 
 /// The default time limit of --restart.
 const RESTART_LIMIT: Duration = Duration::from_secs(10 * 60);
+/// How often a wait looks whether it was interrupted.
+const SIGNAL_CHECK: Duration = Duration::from_secs(1);
 
 /// Returns `--timeout` as a duration.
 ///
@@ -42,19 +48,31 @@ fn limit(arguments: &Arguments) -> Result<Option<Duration>, Failure> {
 /// The cluster was still busy when the time was over.
 pub(super) fn wait(source: &mut Source, arguments: &Arguments) -> Result<u8, Failure> {
     let limit = limit(arguments)?;
-    rest(source, limit)?;
+    rest(source, limit, None)?;
     Ok(exit::OK)
 }
 
 /// Waits until the cluster is idle. Repeats the request, because the daemon limits each one to `request_timeout_ms`,
-/// and a database may take longer to start.
-fn rest(source: &mut Source, limit: Option<Duration>) -> Result<(), Failure> {
+/// and a database may take longer to start. Ends early if one of the `signals` arrives.
+fn rest(
+    source: &mut Source,
+    limit: Option<Duration>,
+    signals: Option<&HeldSignals>,
+) -> Result<(), Failure> {
     let until = limit.map(|limit| Instant::now() + limit);
     loop {
         let left = until.map(|until| until.saturating_duration_since(Instant::now()));
         // The daemon takes 0 for its own limit.
         let left = left.map(|left| left.max(Duration::from_millis(1)));
-        let answer = source.live()?.call(&Request::WaitIdle, left);
+        let look = signals.map(|_| SIGNAL_CHECK);
+        let answer = source
+            .live()?
+            .call(&Request::WaitIdle, left.into_iter().chain(look).min());
+        if signals.is_some_and(HeldSignals::has_arrived) {
+            let text =
+                "interrupted: the configuration is as it was, so what has stopped starts again";
+            return Err(Failure::new(exit::ERROR, text));
+        }
         let is_over = until.is_some_and(|until| Instant::now() >= until);
         let goes_on = |r: &Refusal| r.kind == RefusalKind::TimedOut && !is_over;
         if !matches!(&answer, Err(DaemonError::Refused(refusal)) if goes_on(refusal)) {
@@ -164,12 +182,8 @@ pub(super) fn restart(
             TemporaryStop::target_role(&definition)
         }
     };
-    source.apply(&stop.set)?;
-    let stopped = rest(source, Some(left(until))).and_then(|()| State::read(source));
-    let released = source.apply(&stop.release);
-    let stopped = stopped?;
-    released?;
-    rest(source, Some(left(until)))?;
+    let stopped = stop.carry_out(source, left(until))?;
+    rest(source, Some(left(until)), None)?;
     if let Some(part) = active(&stopped, resource, node).next() {
         let name = &part.name;
         let text = format!(
@@ -247,6 +261,33 @@ fn left(until: Instant) -> Duration {
     left.max(Duration::from_secs(1))
 }
 
+/// Keeps the signals that end a program from doing so, as long as it exists.
+struct HeldSignals {
+    signals: SigSet,
+    arrived: SignalFd,
+}
+
+impl HeldSignals {
+    /// Returns `None` if the kernel refuses; the signals then end the program as usual.
+    fn new() -> Option<Self> {
+        let signals = SigSet::from_iter([Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP]);
+        let arrived = SignalFd::with_flags(&signals, SfdFlags::SFD_NONBLOCK).ok()?;
+        signals.thread_block().ok()?;
+        Some(Self { signals, arrived })
+    }
+
+    fn has_arrived(&self) -> bool {
+        matches!(self.arrived.read_signal(), Ok(Some(_)))
+    }
+}
+
+impl Drop for HeldSignals {
+    fn drop(&mut self) {
+        // If this fails, the program still ends by itself.
+        let _ = self.signals.thread_unblock();
+    }
+}
+
 /// An edit that keeps a resource from running, and the edit that undoes it.
 struct TemporaryStop {
     set: Operation,
@@ -254,6 +295,17 @@ struct TemporaryStop {
 }
 
 impl TemporaryStop {
+    /// Makes the edit, waits for its effect and undoes it, also after Ctrl-C or when the terminal is gone. Returns the
+    /// state in between.
+    fn carry_out(&self, source: &mut Source, limit: Duration) -> Result<State, Failure> {
+        let signals = HeldSignals::new();
+        source.apply(&self.set)?;
+        let stopped =
+            rest(source, Some(limit), signals.as_ref()).and_then(|()| State::read(source));
+        source.apply(&self.release)?;
+        stopped
+    }
+
     fn target_role(definition: &Definition) -> Self {
         let id = definition.id();
         let element = definition.element;
