@@ -80,6 +80,7 @@ impl Lead<'_> {
         self.pump_changes();
         self.pump_cleanups();
         self.resend_orders();
+        self.relay();
         self.pauses_step();
         self.fencing_tick();
         self.overdue();

@@ -509,7 +509,7 @@ impl Local {
         self.own.set_attribute(UNHEARD, value, &mut self.out);
     }
 
-    pub(crate) fn unheard_by(&self, node: &NodeName) -> Vec<String> {
+    fn unheard_by(&self, node: &NodeName) -> Vec<String> {
         let attributes = self.known(node).map(|k| &k.attributes);
         let names = attributes.and_then(|a| a.get(UNHEARD));
         let names = names.iter().flat_map(|names| names.split(' '));

@@ -259,8 +259,8 @@ impl Node {
                 self.status_taken(from, taken, true);
             }
             Message::StatusOf { node, status } => {
-                let is_relayed = self.local.coordinator() == Some(from);
-                if (self.coordinator.is_some() || is_relayed) && !self.local.is_present(&node) {
+                let is_relayed = self.local.coordinator() == Some(from) && node != *self.name();
+                if is_relayed || self.coordinator.is_some() && !self.local.is_present(&node) {
                     let taken = self.local.take_status(&node, &status);
                     self.status_taken(&node, taken, true);
                 }

@@ -523,7 +523,6 @@ impl Lead<'_> {
             }
         }
         self.settle_orders(node);
-        self.relay(node, changes);
     }
 
     fn is_ordered(&self, node: &NodeName, kind: impl Fn(&OrderKind) -> bool) -> bool {

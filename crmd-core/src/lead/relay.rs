@@ -1,32 +1,32 @@
-//! Passes statuses on between members that do not hear each other (safety.md, 4). The two ends of a live migration
-//! depend on them.
+//! Passes statuses on between members that do not hear each other (safety.md, 4), while one of them is an end of a live
+//! migration: source and target agree on it through their statuses.
 
 use super::Lead;
-use crate::{attributes::UNHEARD, ids::NodeName, journal::JournalRecord, message::Message};
+use crate::{attributes::UNHEARD, ids::NodeName, message::Message};
+use std::collections::BTreeSet;
 
 impl Lead<'_> {
-    /// Relays a changed status to the members that do not hear its owner. If the owner has just reported that it does not
-    /// hear some members, it gets their statuses.
-    pub(super) fn relay(&mut self, owner: &NodeName, changes: &[JournalRecord]) {
-        let members = self.local.state.members.keys();
-        let deaf = members.filter(|n| self.local.named_by(n, UNHEARD).any(|of| *of == **owner));
-        for to in deaf.cloned().collect::<Vec<_>>() {
-            self.pass_on(owner.clone(), &to);
+    /// Exchanges the statuses of such pairs, and again every `order_resend_ms`, because a message may be lost.
+    pub(super) fn relay(&mut self) {
+        let members = &self.local.state.members;
+        let ends = members.keys().filter(|n| self.local.is_migrating(n));
+        let pairs = ends.flat_map(|end| members.keys().map(move |other| (end, other)));
+        let cut = pairs.filter(|(a, b)| self.misses(a, b) || self.misses(b, a));
+        let both_ways = cut.flat_map(|(a, b)| [(a.clone(), b.clone()), (b.clone(), a.clone())]);
+        let ways: BTreeSet<(NodeName, NodeName)> = both_ways.collect();
+        if ways.is_empty() || !self.every("", "relay", self.local.settings.order_resend_ms) {
+            return;
         }
-        let is_report = |c: &JournalRecord| matches!(c, JournalRecord::Attribute { name, .. } if name == UNHEARD);
-        if changes.iter().any(is_report) {
-            for unheard in self.local.unheard_by(owner) {
-                self.pass_on(unheard.as_str().into(), owner);
+        for (node, to) in ways {
+            if let Some(known) = self.local.others.get(&node) {
+                let status = known.to_status();
+                self.local.send(&to, Message::StatusOf { node, status });
             }
         }
     }
 
-    fn pass_on(&mut self, node: NodeName, to: &NodeName) {
-        if let Some(known) = self.local.others.get(&node)
-            && self.local.membership.is_up(to)
-        {
-            let status = known.to_status();
-            self.local.send(to, Message::StatusOf { node, status });
-        }
+    /// Whether a member that is up has reported that it does not hear another.
+    fn misses(&self, node: &NodeName, other: &str) -> bool {
+        self.local.membership.is_up(node) && self.local.named_by(node, UNHEARD).any(|n| n == other)
     }
 }

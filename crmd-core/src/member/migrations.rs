@@ -14,6 +14,14 @@ use crate::{
     recovery_without_fencing::without_instance,
 };
 
+impl Local {
+    /// Whether a node is the source or the target of a migration that is not settled.
+    pub(crate) fn is_migrating(&self, node: &str) -> bool {
+        let known = self.known(node);
+        known.is_some_and(|k| !k.moves.is_empty() || k.attributes.contains_key(ARRIVING))
+    }
+}
+
 // The target.
 impl Local {
     /// Notes resources that other nodes migrate here. They keep the parameters they run with there, whatever the

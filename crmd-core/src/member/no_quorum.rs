@@ -53,9 +53,12 @@ impl Local {
     }
 
     /// Whether any resource may be running here: according to the histories, because an operation is in progress, or
-    /// because it was started and is not known to have stopped.
+    /// because it was started or is being migrated here, and is not known to have stopped.
     pub(crate) fn may_run_here(&self) -> bool {
-        !self.running().is_empty() || self.executor.is_changing() || !self.unseen().is_empty()
+        !self.running().is_empty()
+            || self.executor.is_changing()
+            || !self.unseen().is_empty()
+            || self.executor.may_arrive_late()
     }
 
     pub(crate) fn isolated_step(&mut self) {

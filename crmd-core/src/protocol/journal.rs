@@ -69,6 +69,9 @@ pub enum JournalRecord {
         /// The action that settles whether it runs here: its stop, or a probe once the source node has ended. `None`
         /// once the history covers it, or it can no longer arrive.
         settled_by: Option<AgentAction>,
+        /// The time-out of the migration; 0 once it is over, and in journals of older versions.
+        #[serde(default)]
+        limit_ms: u64,
     },
     /// The last known status of a lost member, which a restarted daemon could not get from anywhere else.
     StatusOf {

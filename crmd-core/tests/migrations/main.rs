@@ -13,7 +13,7 @@ use crmd_core::{
     message::{Message, OrderKind},
     request::Request,
 };
-use stage::{Stage, ended, life, order};
+use stage::{Stage, ended, life, option, order, resource};
 
 const EXPECTS: &str = "private:systole-expects";
 
@@ -45,6 +45,8 @@ fn source_of_order(number: u64, target: &str) -> (Stage, String) {
     if let OrderKind::Run { action, .. } = &mut order.kind {
         let name = "CRM_meta_migrate_target".to_owned();
         action.parameters.insert(name, target.to_owned());
+        let name = "CRM_meta_timeout".to_owned();
+        action.parameters.insert(name, "120000".to_owned());
     }
     let key = order.transition_key.clone();
     stage.hear("b", message);
@@ -171,4 +173,25 @@ fn a_probe_that_began_before_the_source_gave_up_proves_nothing() {
     stage.tell(Input::AgentDone { exec, outcome });
     stage.pass(15_000);
     assert_eq!(stage.ran.len(), 2, "it is probed for again");
+}
+
+#[test]
+fn a_restarted_target_still_knows_how_long_the_migration_may_take() {
+    let mut before = member();
+    c_migrates(&mut before, 2);
+    let mut records = vec![JournalRecord::Life(life(1, "a"))];
+    records.append(&mut before.journal);
+    let mut lead = Stage::serving();
+    lead.ask(option("stonith-enabled", "false"));
+    lead.ask(resource());
+    let mut stage = Stage::new();
+    stage.node.recover(records);
+    stage.node.install_snapshot(&lead.node.snapshot()).unwrap();
+    stage.obey = true;
+    stage.heard.clear();
+    let probes = |stage: &Stage| stage.ran.iter().filter(|(_, o)| o == "monitor").count();
+    stage.pass(100_000);
+    assert_eq!(stage.ran, [("r".to_owned(), "stop".to_owned())]);
+    stage.pass(60_000);
+    assert_eq!(probes(&stage), 1);
 }

@@ -30,6 +30,7 @@ struct Cluster {
     index: u64,
     inputs: VecDeque<(&'static str, Input)>,
     running: Vec<Call>,
+    /// From where to where no message passes.
     cuts: Vec<[&'static str; 2]>,
     /// Where r really runs.
     places: BTreeSet<&'static str>,
@@ -154,7 +155,7 @@ impl Cluster {
             }
             Command::Send { to, message } => {
                 let (from, to) = (node.into(), named(&to));
-                if !self.cuts.contains(&[node.min(to), node.max(to)]) {
+                if !self.cuts.contains(&[node, to]) {
                     self.inputs
                         .push_back((to, Input::Received { from, message }));
                 }
@@ -211,6 +212,7 @@ impl Cluster {
     }
 }
 
+const C_ALONE: [[&str; 2]; 4] = [["a", "c"], ["c", "a"], ["b", "c"], ["c", "b"]];
 const TO_C: [&str; 3] = ["migrate_to b", "migrate_from c", "stop b"];
 
 #[test]
@@ -227,13 +229,19 @@ fn a_clean_up_after_a_migration_restarts_nothing() {
 
 #[test]
 fn source_and_target_need_not_hear_each_other() {
-    for cut_for_ms in [0, 10_000] {
+    let (there, back) = (["b", "c"], ["c", "b"]);
+    for (cuts, cut_for_ms) in [
+        (vec![there, back], 0),
+        (vec![there, back], 10_000),
+        (vec![there], 10_000),
+        (vec![back], 10_000),
+    ] {
         let mut cluster = Cluster::new();
-        cluster.cuts = vec![["b", "c"]];
+        cluster.cuts = cuts;
         cluster.pass(cut_for_ms);
         cluster.prefer("c");
         cluster.pass(30_000);
-        assert_eq!(cluster.calls, TO_C);
+        assert_eq!(cluster.calls, TO_C, "{:?}", cluster.cuts);
     }
 }
 
@@ -242,7 +250,7 @@ fn a_target_without_a_quorum_stops_what_arrives_after_its_first_stop() {
     let mut cluster = Cluster::new();
     cluster.prefer("c");
     cluster.pass(200);
-    cluster.cuts = vec![["a", "c"], ["b", "c"]];
+    cluster.cuts = C_ALONE.into();
     cluster.pass(90_000);
     assert!(!cluster.places.contains("c"), "{:?}", cluster.calls);
     let stops = cluster.calls.iter().filter(|call| *call == "stop c");
@@ -254,7 +262,7 @@ fn a_target_that_is_back_looks_for_what_arrived_after_its_stop() {
     let mut cluster = Cluster::new();
     cluster.prefer("c");
     cluster.pass(200);
-    cluster.cuts = vec![["a", "c"], ["b", "c"]];
+    cluster.cuts = C_ALONE.into();
     cluster.pass(6_000);
     cluster.cuts.clear();
     cluster.prefer("a");

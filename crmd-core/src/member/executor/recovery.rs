@@ -181,11 +181,13 @@ impl Executor {
 
     /// How long it may take to find and stop what the histories do not show, in milliseconds.
     pub(crate) fn unseen_ms(&self, own: &Own) -> u64 {
-        let unseen = self.unseen(own).into_iter();
-        let ends = unseen.map(|by| {
-            self.arrivals.limit_ms(&by.resource) + by.timeout_ms + self.stop_limit_ms(&by.resource)
-        });
-        ends.max().unwrap_or(0)
+        let end_ms = |by: &AgentAction| by.timeout_ms + self.stop_limit_ms(&by.resource);
+        let unseen = self.unseen(own);
+        let late = self
+            .arrivals
+            .limits()
+            .map(|(by, limit_ms)| limit_ms + end_ms(by));
+        unseen.iter().map(end_ms).chain(late).max().unwrap_or(0)
     }
 
     /// The records about executions for a rewritten journal.
