@@ -186,7 +186,7 @@ impl World<'_> {
             return false;
         }
         let lost = self.hosts.iter().filter(|h| h.lost.is_some()).count();
-        if 2 * lost >= self.universe.nodes {
+        if 2 * lost >= self.universe.nodes || self.has_lost_its_only_voter() {
             return true;
         }
         let serving = || self.hosts.iter().filter(|h| h.serves());
@@ -205,6 +205,20 @@ impl World<'_> {
         let is_pair = serve.count() == 2;
         let mut decisive = sets.filter(|set| set.len() % 2 == 1 || is_pair && set.len() == 2);
         decisive.any(|set| set.iter().filter(serves).count() <= set.len() / 2)
+    }
+
+    /// Returns whether a node was lost while it led alone, and the others' logs still need its vote. Only it knows the latest
+    /// changes (safety.md, 21).
+    fn has_lost_its_only_voter(&self) -> bool {
+        let serving = self.hosts.iter().filter(|h| h.serves());
+        let newest = serving.map(Host::log).max_by_key(|log| log.last());
+        let mut lost = self.hosts.iter().filter(|h| h.lost.is_some());
+        lost.any(|host| {
+            let id = host.member.raft_id;
+            let needs_it = |set: &BTreeSet<RaftId>| set.len() == 2 && set.contains(&id);
+            host.log().config().1.voters == [BTreeSet::from([id])]
+                && newest.is_some_and(|log| log.config().1.voters.iter().any(needs_it))
+        })
     }
 
     /// Returns whether a surviving node can prove that the only other voter is down, and has not rebooted since it became a
