@@ -215,7 +215,7 @@ impl Alerts {
     fn start(&self, call: Call) {
         let run_as = self.0.run_as.get_or_init(|| RunAs::find(&self.0.user));
         let running = run_as
-            .program(&call.path)
+            .program(&call.path, &call.environment)
             .and_then(|program| self.equipped(program, &call).spawn());
         let running = match running {
             Ok(running) => running,
@@ -237,13 +237,11 @@ impl Alerts {
     }
 
     fn equipped(&self, program: Program, call: &Call) -> Program {
-        let program = program
+        program
             .capture_bytes(CAPTURE_BYTES)
             .deadline(Duration::from_millis(call.timeout_ms))
             .grace(GRACE)
-            .mark(&self.0.mark);
-        let variables = call.environment.iter();
-        variables.fold(program, |p, (name, value)| p.env(name, value))
+            .mark(&self.0.mark)
     }
 
     fn not_started(&self, call: &Call, error: &SpawnError) {

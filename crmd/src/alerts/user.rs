@@ -3,6 +3,7 @@
 use nix::unistd::{Gid, Uid, User, geteuid};
 use process::{Program, SpawnError};
 use std::{
+    collections::BTreeMap,
     fs::{self, Metadata},
     io,
     os::unix::fs::PermissionsExt,
@@ -11,6 +12,10 @@ use std::{
 
 /// Switches the user and executes the program (util-linux), so that this daemon does not have to fork.
 const SETPRIV: &str = "/usr/bin/setpriv";
+/// Sets the agent's variables after that (coreutils).
+const ENV: &str = "/usr/bin/env";
+/// The user for agents if the configured one does not exist.
+const NOBODY: &str = "nobody";
 
 /// The user whose rights an agent gets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,9 +27,16 @@ pub(super) enum RunAs {
 }
 
 impl RunAs {
-    /// Looks up the user. Logs a warning if agents have to run as the daemon's user instead.
+    /// Looks up the user. Logs a warning if agents have to run as another.
     pub(super) fn find(name: &str) -> Self {
-        match Self::look_up(name) {
+        let otherwise = |reason: String| {
+            let nobody = Self::look_up(NOBODY).map_err(|_| reason.clone())?;
+            tracing::warn!(
+                "alert agents run as {NOBODY}: {reason}; set alerts.user to another user"
+            );
+            Ok::<Self, String>(nobody)
+        };
+        match Self::look_up(name).or_else(otherwise) {
             Ok(user) => user,
             Err(reason) => {
                 tracing::warn!(
@@ -59,13 +71,18 @@ impl RunAs {
         Ok(Self::User(user.uid, user.gid))
     }
 
-    /// Returns the program that runs an agent.
+    /// Returns the program that runs an agent with these variables.
     ///
     /// # Errors
     /// The agent does not exist or is not executable.
-    pub(super) fn program(self, path: &str) -> Result<Program, SpawnError> {
+    pub(super) fn program(
+        self,
+        path: &str,
+        variables: &BTreeMap<String, String>,
+    ) -> Result<Program, SpawnError> {
         let Self::User(uid, gid) = self else {
-            return Ok(Program::new(path));
+            let all = variables.iter();
+            return Ok(all.fold(Program::new(path), |p, (name, value)| p.env(name, value)));
         };
         // Check this here, because otherwise the error would come from setpriv.
         let executable = |m: &Metadata| m.is_file() && m.permissions().mode() & 0o111 != 0;
@@ -82,8 +99,24 @@ impl RunAs {
             .arg(format!("--reuid={uid}"))
             .arg(format!("--regid={gid}"))
             .args(["--init-groups", "--"]);
-        Ok(program.arg(path))
+        Ok(with_variables_later(program, variables).arg(path))
     }
+}
+
+/// Adds a step that sets the variables after the user was switched. They come from the CIB, and `LD_PRELOAD` or the like
+/// must not reach a program that still runs as root. They may be secret, so they travel under other names, not as
+/// arguments.
+fn with_variables_later(mut program: Program, variables: &BTreeMap<String, String>) -> Program {
+    let (mut unset, mut set) = (String::new(), String::new());
+    for (number, (name, value)) in variables.iter().enumerate() {
+        let carrier = format!("SYSTOLE_VARIABLE_{number}");
+        unset.push_str(&format!("--unset={carrier} "));
+        set.push_str(&format!(" ${{{carrier}}}"));
+        program = program.env(carrier, format!("{name}={value}"));
+    }
+    program
+        .arg(ENV)
+        .arg(format!("--split-string={unset}--{set}"))
 }
 
 /// Returns whether an id exists in a namespace with this map (`inside outside count` lines).
@@ -123,10 +156,35 @@ mod tests {
             );
         }
         let user = RunAs::look_up("nobody").unwrap();
-        let run = user.program("/usr/bin/id").unwrap().arg("-un").run();
+        assert_eq!(RunAs::find("no-such-user"), user);
+        let none = BTreeMap::new();
+        let run = user.program("/usr/bin/id", &none).unwrap().arg("-un").run();
         assert_eq!(run.await.unwrap().stdout.text().trim(), "nobody");
-        let missing = user.program("/nowhere/at-all").unwrap_err();
+        let missing = user.program("/nowhere/at-all", &none).unwrap_err();
         assert!(missing.is_not_installed());
-        assert!(user.program("/etc/passwd").unwrap_err().is_not_installed());
+        assert!(
+            user.program("/etc/passwd", &none)
+                .unwrap_err()
+                .is_not_installed()
+        );
+    }
+
+    #[tokio::test]
+    async fn variables_are_set_only_after_root_was_given_up() {
+        let Ok(user @ RunAs::User(..)) = RunAs::look_up("nobody") else {
+            return println!(
+                "skipped: only root in the first user namespace becomes somebody else"
+            );
+        };
+        let odd = "two  words, \"${HOME}\" \\ #\nand a line";
+        let variables = [("LD_PRELOAD", "/nowhere/evil.so"), ("-odd.name", odd)];
+        let variables = variables.map(|(n, v)| (n.to_owned(), v.to_owned())).into();
+        let run = user.program("/usr/bin/printenv", &variables).unwrap().run();
+        let finished = run.await.unwrap();
+        let printed = finished.stdout.text();
+        assert!(printed.contains(&format!("-odd.name={odd}\n")), "{printed}");
+        assert!(!printed.contains("SYSTOLE_VARIABLE"), "{printed}");
+        // The loader complains once for each program that it starts with this variable.
+        assert_eq!(finished.stderr.text().matches("evil.so").count(), 1);
     }
 }
