@@ -242,11 +242,8 @@ fn rewrite(path: &Path, state: &State) -> io::Result<File> {
             text.push_str(&to_text(&Line::Group(ExecGroup { exec, group })));
         }
     }
-    let new = path.with_extension("new");
-    let mut file = File::create(&new)?;
-    file.write_all(text.as_bytes())?;
-    file.sync_all()?;
-    fs::rename(&new, path)?;
+    // The parameters of resources may be passwords.
+    transport::durable::write(path, text.as_bytes(), 0o600).map_err(io::Error::other)?;
     OpenOptions::new().append(true).open(path)
 }
 
@@ -385,5 +382,16 @@ mod tests {
         assert_eq!(found.records, [JournalRecord::Life(life(1)), began(2)]);
         assert_eq!(found.unfinished.len(), 1);
         assert_eq!(found.unfinished[0].group, Some(group(2).group));
+    }
+
+    #[test]
+    fn no_other_user_can_read_it() {
+        use std::os::unix::fs::PermissionsExt;
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("journal");
+        fs::write(&path, "").unwrap();
+        let _journal = Journal::open(&path, &life(1)).unwrap();
+        let mode = fs::metadata(&path).unwrap().permissions().mode();
+        assert_eq!(mode & 0o777, 0o600);
     }
 }

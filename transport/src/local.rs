@@ -151,7 +151,8 @@ fn user_name(uid: u32) -> String {
     }
 }
 
-fn group_id() -> Option<Gid> {
+/// Returns the id of the group whose members may use the daemons.
+pub(crate) fn group_id() -> Option<Gid> {
     Group::from_name(GROUP).ok().flatten().map(|g| g.gid)
 }
 

@@ -12,12 +12,13 @@
 //! # Ok::<(), lock::LockError>(())
 //! ```
 
-use crate::durable::FileError;
+use crate::{durable::FileError, local};
+use nix::unistd::Gid;
 use rustix::fs::{FlockOperation, flock};
 use std::{
     fs::{File, OpenOptions},
     io::{self, Read, Seek, Write},
-    os::unix::fs::OpenOptionsExt,
+    os::unix::fs::{OpenOptionsExt, fchown},
     path::{Path, PathBuf},
     thread::sleep,
     time::{Duration, Instant},
@@ -94,15 +95,20 @@ pub fn holder(path: &Path) -> Result<Option<u32>, LockError> {
     }
 }
 
+/// Opens the file for its owner and the group of administrators only: whoever can read it can lock it, and so keep a
+/// daemon from starting.
 fn open(path: &Path) -> Result<File, FileError> {
-    OpenOptions::new()
+    let file = OpenOptions::new()
         .read(true)
         .write(true)
         .create(true)
         .truncate(false)
-        .mode(0o644)
+        .mode(0o640)
         .open(path)
-        .map_err(|e| FileError::new(path, "open", e))
+        .map_err(|e| FileError::new(path, "open", e))?;
+    // Only root may do this. The sockets warn about the same.
+    let _ = fchown(&file, None, local::group_id().map(Gid::as_raw));
+    Ok(file)
 }
 
 fn try_lock(file: &File, path: &Path, how: FlockOperation) -> Result<bool, FileError> {
@@ -149,5 +155,14 @@ mod tests {
         for _ in 0..100 {
             assert_eq!(holder(&path).unwrap(), Some(std::process::id()));
         }
+    }
+
+    #[test]
+    fn other_users_cannot_open_and_so_cannot_hold_it() {
+        use std::os::unix::fs::PermissionsExt;
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("crmd.lock");
+        drop(acquire(&path).unwrap());
+        assert_eq!(path.metadata().unwrap().permissions().mode() & 0o007, 0);
     }
 }
