@@ -167,6 +167,25 @@ impl Client {
     }
 }
 
+/// The part of a request that says who made it, for the log and the history: `USER/TOOL`.
+fn origin_of(request: &mut CoreRequest) -> Option<&mut String> {
+    match request {
+        CoreRequest::Cib(change) => Some(&mut change.origin),
+        CoreRequest::Fence { origin, .. }
+        | CoreRequest::ConfirmDown { origin, .. }
+        | CoreRequest::TakeOver { origin }
+        | CoreRequest::PauseFencing { origin, .. }
+        | CoreRequest::ResumeFencing { origin, .. } => Some(origin),
+        _ => None,
+    }
+}
+
+/// Makes an origin begin with the user that the kernel names, whatever the caller claims.
+fn signed(origin: &str, user: &str) -> String {
+    let tool = origin.strip_prefix(&format!("{user}/")).unwrap_or(origin);
+    format!("{user}/{}", tool.replace(char::is_control, "?"))
+}
+
 fn ending() -> Status {
     Status::unavailable("the daemon is stopping")
 }
@@ -219,8 +238,14 @@ impl Local for Client {
     async fn call(&self, request: Request<CallRequest>) -> Result<Response<CallReply>, Status> {
         let caller = transport::local::caller(request.extensions())?;
         let call = request.into_inner();
-        let asked = serde_json::from_slice(&call.request)
+        let mut asked = serde_json::from_slice(&call.request)
             .map_err(|e| Status::invalid_argument(format!("invalid request: {e}")))?;
+        if let Some(origin) = origin_of(&mut asked).filter(|_| !transport::local::is_free(&caller))
+        {
+            let names = transport::local::names(caller).await;
+            let user = names.map_or_else(|_| caller.uid.to_string(), |(user, _)| user);
+            *origin = signed(origin, &user);
+        }
         let limit = (call.timeout_ms > 0).then(|| Duration::from_millis(call.timeout_ms));
         let answer = match self.check(caller, &asked).await? {
             Some(refusal) => CoreResponse::Refused(refusal),
@@ -277,5 +302,17 @@ impl Local for Client {
         let view = self.view().await?;
         let state = serde_json::to_vec(&view).map_err(|e| Status::internal(e.to_string()))?;
         Ok(Response::new(StateReply { state }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::signed;
+
+    #[test]
+    fn a_caller_cannot_sign_as_somebody_else() {
+        assert_eq!(signed("eve/cibadmin", "eve"), "eve/cibadmin");
+        assert_eq!(signed("root/cibadmin", "eve"), "eve/root/cibadmin");
+        assert_eq!(signed("eve/x\nroot/y", "eve"), "eve/x?root/y");
     }
 }
