@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use std::{
     fs, io,
     net::Ipv4Addr,
-    os::unix::fs::{DirBuilderExt, symlink},
+    os::unix::fs::{DirBuilderExt, MetadataExt, symlink},
     path::{Path, PathBuf},
 };
 
@@ -134,6 +134,7 @@ impl Layout {
             .mode(0o700)
             .create(&self.0);
         made.during(|| format!("make {}", self.0.display()))?;
+        self.check_owner()?;
         let mut entries = fs::read_dir(&self.0).during(|| format!("read {}", self.0.display()))?;
         if entries.next().is_some() {
             return said(format!(
@@ -165,6 +166,24 @@ impl Layout {
         self.write_spec(spec)
     }
 
+    /// Refuses a directory that another user has made, as anybody can below /tmp: the lab runs the programs in it.
+    fn check_owner(&self) -> Result<(), LabError> {
+        let owner = |m: io::Result<fs::Metadata>| m.map(|m| m.uid()).ok();
+        let me = rustix::process::geteuid().as_raw();
+        let owners = [fs::symlink_metadata(&self.0), fs::metadata(&self.0)].map(owner);
+        if owners
+            .into_iter()
+            .flatten()
+            .all(|uid| uid == me || uid == 0)
+        {
+            return Ok(());
+        }
+        let dir = self.0.display();
+        said(format!(
+            "{dir} belongs to another user: choose another --dir"
+        ))
+    }
+
     fn write_spec(&self, spec: &Spec) -> Result<(), LabError> {
         let text = serde_json::to_vec_pretty(spec).map_err(io::Error::from);
         text.and_then(|t| fs::write(self.spec(), t))
@@ -173,6 +192,7 @@ impl Layout {
 
     /// Reads what the lab in this directory consists of.
     pub fn read_spec(&self) -> Result<Spec, LabError> {
+        self.check_owner()?;
         let text = fs::read(self.spec()).map_err(|source| LabError::Io {
             what: format!("there is no lab in {}", self.0.display()),
             source,
@@ -285,5 +305,23 @@ impl Spec {
     /// valid.
     pub(crate) fn hardware_address(link: usize, number: u8) -> String {
         format!("02:00:5e:00:{link:02x}:{number:02x}")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_directory_of_another_user_is_refused() {
+        let dir = tempfile::tempdir().unwrap();
+        let layout = Layout::new(dir.path());
+        if std::os::unix::fs::chown(dir.path(), Some(4711), None).is_err() {
+            return println!("skipped: only root gives a directory away");
+        }
+        let made = layout.make(&Spec::new(3, 1).unwrap());
+        for error in [made.unwrap_err(), layout.read_spec().unwrap_err()] {
+            assert!(error.to_string().contains("another user"), "{error}");
+        }
     }
 }
