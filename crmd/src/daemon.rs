@@ -619,10 +619,12 @@ fn mark(path: &Path, text: &str) -> Result<(), StartError> {
     })
 }
 
-/// A server for short visits: connections are closed after a while, so that none holds a descriptor for ever.
+/// A server for short visits: connections are closed after a while, so that none holds a descriptor for ever, and
+/// each may have only a few unfinished requests.
 fn passing(limit_ms: u64) -> Server {
     let limit = Duration::from_millis(limit_ms);
     Server::builder()
+        .max_concurrent_streams(4)
         .max_connection_age(limit)
         .max_connection_age_grace(limit)
 }

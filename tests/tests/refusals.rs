@@ -122,11 +122,10 @@ fn a_token_works_once_and_not_for_ever() {
     assert!(late.text.contains("token"), "{}", late.text);
     println!("used: {}\nexpired: {}", again.text.trim(), late.text.trim());
     let good = token(&lab, "");
-    assert_eq!(
-        join(&lab, "gamma", "192.0.2.3", &good).code,
-        Some(0),
-        "a good one still works"
-    );
+    let (member, secret) = good.split_once(" --token ").unwrap();
+    let piped = format!("echo {secret} | systole cluster join {member} --token - --root {ROOT}");
+    let joined = lab.sh("gamma", &format!("{piped} --address 192.0.2.3"));
+    assert_eq!(joined.code, Some(0), "a good one: {}", joined.text);
 }
 
 #[test]

@@ -107,7 +107,8 @@ pub(super) struct Join {
     /// Address of a member: ADDRESS or ADDRESS:PORT.
     #[arg(value_name = "MEMBER")]
     member: String,
-    /// The token that `systole cluster token` printed there.
+    /// The token that `systole cluster token` printed there; `-` reads it from standard input, so that the list of
+    /// processes does not show it.
     #[arg(
         long,
         value_name = "TOKEN",
@@ -123,8 +124,17 @@ pub(super) struct Join {
 }
 
 impl Join {
+    fn token(&self) -> Result<Token, Failure> {
+        if self.token != "-" {
+            return Ok(self.token.parse()?);
+        }
+        let mut line = String::new();
+        std::io::stdin().read_line(&mut line)?;
+        Ok(line.trim().parse()?)
+    }
+
     pub(super) async fn run(&self, path: &Path) -> Result<(), Failure> {
-        let token: Token = self.token.parse()?;
+        let token = self.token()?;
         let member = resolve(&self.member)?;
         let paths = self.place.paths()?;
         // Check before the token is used up; the files are moved after that.

@@ -17,6 +17,12 @@ use std::{net::IpAddr, path::PathBuf, sync::Arc};
 use tonic::{Request, Response, Status};
 use tracing::{info, warn};
 
+/// Largest request. Anybody may send one, and a real one has about a kilobyte.
+const REQUEST_BYTES: usize = 16 * 1024;
+
+/// Longest log line about a refused request, in characters.
+const LOGGED_CHARACTERS: usize = 500;
+
 /// A node that presented a token and wants to become a member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Applicant {
@@ -90,7 +96,7 @@ impl JoinService {
     /// Returns the server for tonic's `add_service`.
     #[must_use]
     pub fn server(self) -> JoinServer<Self> {
-        JoinServer::new(self)
+        JoinServer::new(self).max_decoding_message_size(REQUEST_BYTES)
     }
 
     /// Decides on a request. Everything else is checked before the token is used up, because it works only once.
@@ -192,10 +198,8 @@ impl Join for JoinService {
                 Ok(Response::new(reply))
             }
             Err(status) => {
-                warn!(
-                    "join of node '{node}' from {remote} refused: {}",
-                    status.message()
-                );
+                let (node, reason) = (for_the_log(&node), for_the_log(status.message()));
+                warn!("join of node '{node}' from {remote} refused: {reason}");
                 Err(status)
             }
         }
@@ -222,4 +226,10 @@ impl Join for JoinService {
             }
         }
     }
+}
+
+/// Returns a stranger's text in a form that can neither forge a line of the log nor fill it.
+pub(super) fn for_the_log(text: &str) -> String {
+    let harmless = |c: char| if c.is_control() { '?' } else { c };
+    text.chars().take(LOGGED_CHARACTERS).map(harmless).collect()
 }

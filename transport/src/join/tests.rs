@@ -336,3 +336,19 @@ fn a_damaged_token_is_recognised() {
         assert!(error.contains("systole cluster token"), "{error}");
     }
 }
+
+#[tokio::test]
+async fn a_stranger_cannot_send_much_or_write_the_log() {
+    let cluster = Cluster1::start(1);
+    let timing = Timing::default();
+    let stranger = crate::tls::pinned_channel(cluster.address, &cluster.fingerprint, None, &timing);
+    let mut client = proto::join::join_client::JoinClient::new(stranger.await.unwrap());
+    let large = wire::JoinRequest {
+        node: "n".repeat(100_000),
+        ..Default::default()
+    };
+    let refusal = client.join(large).await.unwrap_err();
+    assert_eq!(refusal.code(), tonic::Code::OutOfRange, "{refusal}");
+    let logged = service::for_the_log(&"n2\nERROR forged\u{1b}[2J".repeat(100));
+    assert!(logged.starts_with("n2?ERROR forged?[2J") && logged.len() <= 500);
+}
