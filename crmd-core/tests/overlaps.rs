@@ -461,3 +461,27 @@ fn who_is_back_before_the_log_takes_the_intent_is_not_shot() {
     assert_eq!(stage.fenced, Vec::<String>::new());
     assert!(stage.node.replicated().members["b"].is_active());
 }
+
+/// 8, seed 50044000: a migration to b was given up, and its parameters have changed since. A start on b would run beside
+/// what may have arrived there. The same holds for what runs there without a history.
+#[test]
+fn nothing_starts_beside_what_may_run_on_the_same_node() {
+    for attribute in ["private:systole-arriving", "private:systole-unseen"] {
+        let mut stage = Stage::serving();
+        stage.ask(option("stonith-enabled", "false"));
+        let tell = |stage: &mut Stage, names: &str| {
+            let status = stage.statuses.entry("b".to_owned()).or_default();
+            status.stamp.sequence += 1;
+            status.attributes.insert(attribute.into(), names.into());
+            stage.publish("b");
+            stage.pass(1_000);
+        };
+        tell(&mut stage, "r");
+        stage.ask(machine(true));
+        stage.ask(prefers("b"));
+        stage.pass(2_000);
+        assert_eq!(stage.starts(), [""; 0], "{attribute}");
+        tell(&mut stage, "other");
+        assert_eq!(stage.starts(), ["b"], "{attribute}");
+    }
+}

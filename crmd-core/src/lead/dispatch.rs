@@ -81,6 +81,11 @@ impl Lead<'_> {
         if resource.is_some_and(|r| self.doubted_on(&r.id, Some(&name)).is_some()) {
             return false;
         }
+        // What may run there already may have other parameters, and a start would bring up a second instance beside it.
+        let starts = resource.filter(|_| action.operation == "start");
+        if starts.is_some_and(|r| self.local.may_run_unseen(&name, without_instance(&r.id))) {
+            return false;
+        }
         if resource.is_some() && self.is_let_go(&name) || self.is_awaited(action) {
             return false;
         }
