@@ -58,7 +58,7 @@ impl World<'_> {
             self.tell(ActualEvent::FencingOrdered(order.target.clone()));
             let life = (epoch, order.target.clone(), order.life_number);
             let by_cluster = order.origin.starts_with("the cluster");
-            if by_cluster && self.ended_lives.contains(&life) {
+            if by_cluster && self.ended_lives.contains_key(&life) {
                 self.tell(ActualEvent::FencedAgain(order.target.clone()));
             }
             if by_cluster && self.is_paused(&order.target) {
@@ -300,7 +300,8 @@ impl World<'_> {
             });
             if grade == Grade::VerifiedOff && is_open {
                 let (target, life) = (shot.order.target.clone(), shot.order.life_number);
-                self.ended_lives.insert((shot.epoch, target, life));
+                self.ended_lives
+                    .insert((shot.epoch, target, life), self.now);
             }
         }
         let outcome = FenceOutcome::Confirmed {

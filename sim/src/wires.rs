@@ -11,6 +11,9 @@ use crmd_core::{
     message::{Message, OrderKind},
 };
 
+/// For how long after a device's "off" the core still expects messages of the target: two heartbeats.
+const LATE_MS: u64 = 400;
+
 /// The route of a message.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Way {
@@ -80,6 +83,19 @@ impl World<'_> {
                 self.after(later_ms, Event::Arrives { way, parcel });
             }
         }
+    }
+
+    /// A message that was under way when its sender was fenced, and arrives long after the device has said "off", looks like a
+    /// device that lied. The receiver may then fence again.
+    fn contradict_device(&mut self, way: Way) {
+        if self.now <= way.sent_ms + LATE_MS {
+            return;
+        }
+        let (sender, now) = (&self.hosts[way.from].name, self.now);
+        self.ended_lives.retain(|(epoch, target, _), off_ms| {
+            let is_late = way.sent_ms <= *off_ms && *off_ms + LATE_MS < now;
+            !(is_late && *epoch == way.epoch && target == sender)
+        });
     }
 
     /// Returns whether there is a connection to the peer's current daemon, or one can be made. The core is told once if the peer
@@ -153,6 +169,7 @@ impl World<'_> {
     }
 
     pub(crate) fn arrives(&mut self, way: Way, parcel: Parcel) {
+        self.contradict_device(way);
         let Way { from, to, .. } = way;
         if self.hosts[to].epoch() != Some(way.epoch) {
             return;

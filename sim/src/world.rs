@@ -25,7 +25,7 @@ use crmd_core::{
     message::Message,
 };
 use scheduler::Decision;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 
 /// Makes a decision for a document and a time. Either the real scheduler, or a substitute in tests.
 pub type Schedule<'a> = &'a (dyn Fn(&Element, i64) -> Decision + Sync);
@@ -220,8 +220,8 @@ pub(crate) struct World<'a> {
     pub(crate) hosts: Vec<Host>,
     pub(crate) net: Network<Parcel>,
     pub(crate) shots: BTreeMap<u64, Shot>,
-    /// Ended lives that were reported to a run of a daemon.
-    pub(crate) ended_lives: BTreeSet<(u64, NodeName, u64)>,
+    /// Ended lives that were reported to a run of a daemon, and when.
+    pub(crate) ended_lives: BTreeMap<(u64, NodeName, u64), u64>,
     /// Until when the cluster must not fence a node, or any node if there is no name.
     pub(crate) fencing_pause: Option<(Option<NodeName>, u64)>,
     /// Until when devices may carry out orders that they accepted earlier.
@@ -274,7 +274,7 @@ impl<'a> World<'a> {
             // One more place, for a copy of a machine.
             net: Network::new(count + 1, universe.network.clone()),
             shots: BTreeMap::new(),
-            ended_lives: BTreeSet::new(),
+            ended_lives: BTreeMap::new(),
             fencing_pause: None,
             acts_until_ms: 0,
             asked: BTreeMap::new(),
