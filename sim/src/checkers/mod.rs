@@ -118,11 +118,14 @@ pub fn provoking(breakage: Breakage) -> Option<Course> {
 /// Returns the number of nodes that reveals the missing rule soonest, or `None` for the seed's.
 #[must_use]
 pub fn node_count_for(breakage: Breakage) -> Option<usize> {
-    let pair = matches!(
-        breakage,
-        Breakage::AloneWithoutProof | Breakage::AloneAfterABoot | Breakage::ReloadHidesTheRole
-    );
-    pair.then_some(2)
+    match breakage {
+        Breakage::AloneWithoutProof | Breakage::AloneAfterABoot | Breakage::ReloadHidesTheRole => {
+            Some(2)
+        }
+        // Of three, the survivor of two voters may lead alone.
+        Breakage::EvenVoters => Some(5),
+        _ => None,
+    }
 }
 
 /// Returns the kind of fault without which the missing rule is hardly ever detected.
