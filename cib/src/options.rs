@@ -237,10 +237,12 @@ macro_rules! options {
     (@advanced) => { true };
 }
 
+/// The id of the set in which tools expect cluster options, and which takes precedence over other sets.
+pub const BOOTSTRAP: &str = "cib-bootstrap-options";
+
 const JOIN: &str = "a node that joins and does not answer counts as lost within seconds";
 const REMOTE: &str =
     "the cluster does not connect to guest nodes: let the machine join as a full node";
-const WATCHDOG: &str = "watchdogs are not used for fencing: configure a fence device";
 
 options! {
     /// Cluster options.
@@ -265,10 +267,8 @@ options! {
     FENCING_MAX_ATTEMPTS = "fencing-max-attempts" or "stonith-max-attempts", Score, "10": "How often fencing a node may fail before it is no longer retried at once",
         unread: "fencing is retried until it succeeds, at least every 30 s";
     FENCING_TIMEOUT = "fencing-timeout" or "stonith-timeout", Duration, "60s": "How long one fencing attempt may take";
-    FENCING_WATCHDOG_TIMEOUT = "fencing-watchdog-timeout" or "stonith-watchdog-timeout", Duration, "0": "How long until a node with a watchdog is assumed to have reset itself",
-        unread: super::WATCHDOG;
-    HAVE_WATCHDOG = "have-watchdog", Boolean, "false", advanced: "Whether nodes have a watchdog (detected by the cluster)",
-        unread: super::WATCHDOG;
+    FENCING_WATCHDOG_TIMEOUT = "fencing-watchdog-timeout" or "stonith-watchdog-timeout", Duration, "0": "How long at least until a node with a watchdog counts as reset; 0: watchdogs prove nothing";
+    HAVE_WATCHDOG = "have-watchdog", Boolean, "false", advanced: "Whether nodes have a watchdog (detected by the cluster)";
     LOAD_THRESHOLD = "load-threshold", Percentage, "80%": "Load above which a node runs fewer actions at once",
         unread: "node-action-limit and batch-limit limit how many actions run at once";
     MAINTENANCE_MODE = "maintenance-mode", Boolean, "false": "Whether the cluster leaves every resource alone";

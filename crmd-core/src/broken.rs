@@ -53,7 +53,7 @@ breakages! {
     LivingHostIsForgotten,
     /// A new machine that joins under an old member's name is taken for the old one.
     NameIsIdentity,
-    /// Of three voters, one that is away loses its vote.
+    /// The number of voters is even although no half of them could take over.
     EvenVoters,
     /// A request to leave is still in force after the daemon was restarted.
     WishOutlivesItsRun,
@@ -66,7 +66,7 @@ breakages! {
     MissingProgramIsProof,
     /// A resource that was deleted while its node was away keeps running there unnoticed.
     DeletedIsForgotten,
-    /// Of two nodes, one that has lost the other leads alone without proof that the other is down.
+    /// Half of the voters take over without proof that the other half is down.
     AloneWithoutProof,
     /// A node leads alone even if it has booted since it was last a member; the other may have led alone meanwhile.
     AloneAfterABoot,
@@ -76,6 +76,10 @@ breakages! {
     AskersAreForgotten,
     /// A node is fenced although fencing is disabled.
     PauseIsForgotten,
+    /// A node without a quorum keeps feeding its watchdog, whatever runs there.
+    FedWithoutALease,
+    /// A node counts as reset by its watchdog as soon as its lease has ended.
+    WatchdogIsNotAwaited,
 }
 
 #[cfg(any(test, feature = "breakages"))]

@@ -77,6 +77,7 @@ impl Lead<'_> {
         self.lives();
         self.voters();
         self.nodes_section();
+        self.watchdogs();
         self.pump_changes();
         self.pump_cleanups();
         self.resend_orders();
@@ -291,6 +292,9 @@ impl Lead<'_> {
             | Entry::TokenEnds { .. }
             | Entry::TokenMade { .. }
             | Entry::TokenUsed { .. } => {}
+            Entry::Watchdog { node, .. } => {
+                c.proposed.remove(&(node.clone(), "watchdog"));
+            }
             Entry::Cib { .. } => c.dirty("the configuration changed"),
             Entry::MemberAdded(member) => {
                 c.proposed.remove(&("".into(), "member"));

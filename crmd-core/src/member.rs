@@ -6,6 +6,7 @@ pub(crate) mod dampening;
 pub(crate) mod document;
 pub(crate) mod evaluate;
 pub(crate) mod executor;
+mod fence_loop;
 pub(crate) mod hand_over;
 pub(crate) mod history;
 mod host;
@@ -28,6 +29,7 @@ pub(crate) mod status;
 pub(crate) mod takeover;
 pub(crate) mod transition;
 mod unseen;
+mod watchdog;
 pub mod what_if;
 mod witness;
 
@@ -65,6 +67,7 @@ use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
 };
 use takeover::Takeover;
+use watchdog::Watchdog;
 
 /// Number of records after which the journal is rewritten.
 const JOURNAL_RECORDS: usize = 5_000;
@@ -118,6 +121,7 @@ pub(crate) struct Local {
     pub(crate) forecast: NoQuorumForecast,
     pub(crate) takeover: Takeover,
     pub(crate) power: Power,
+    pub(crate) watchdog: Watchdog,
     pub(crate) split_brain: SplitBrain,
     /// When each fencing pause ends, by this machine's monotonic clock.
     pub(crate) pause_ends: BTreeMap<String, u64>,
@@ -167,6 +171,7 @@ impl Local {
             forecast: NoQuorumForecast::default(),
             takeover: Takeover::default(),
             power: Power::default(),
+            watchdog: Watchdog::default(),
             split_brain: SplitBrain::default(),
             pause_ends: BTreeMap::new(),
             handed_over: HandOver::default(),
@@ -599,6 +604,9 @@ impl Local {
             waits: self.waits(name),
             votes: self.raft.may_vote(state.member.raft_id),
             witness: self.is_witness(name),
+            watchdog_ms: state.watchdog_ms,
+            fence_loop: self.fence_loop(name),
+            slack_ms: peer.map_or(0, |p| self.membership.slack_ms(p)),
             addresses: state.member.addresses.clone(),
             ports: state.member.ports,
         }

@@ -233,6 +233,7 @@ impl Node {
             Input::Client { client, request } => self.client(client, request),
             Input::ClientGone { client } => self.client_gone(client),
             Input::Restarting => self.local.say_restarting(),
+            Input::WatchdogRuns => self.local.watchdog.runs = true,
             Input::Load(load) => self.local.membership.load = load,
             Input::Storage { trouble } => self.local.storage_is(trouble),
         }
@@ -302,6 +303,7 @@ impl Node {
                     self.local.finish(id, response);
                 }
             }
+            Message::Down(proof) => self.local.proof_received(from, proof),
             Message::StatePull => self.state_pulled(from),
             Message::State { snapshot } => self.state_received(from, &snapshot),
             Message::Restarting { back_in_ms } => {
@@ -607,6 +609,9 @@ impl Node {
             .membership
             .tick(ms, self.local.patience_ms(), &mut self.local.out);
         self.member_events(events);
+        // Before anything is started under a new lease.
+        self.local.keep_own_lease();
+        self.local.watchdog_step();
         self.local
             .executor
             .tick(self.local.now, &mut self.local.own, &mut self.local.out);
@@ -756,6 +761,7 @@ impl Node {
                 .is_some_and(|c| c.is_idle(&self.local)),
             alone: self.local.alone_state(),
             is_last: self.local.is_last() && !crate::document::has_unfencing(&self.local.state.cib),
+            relies_on_watchdogs: self.local.relies_on_watchdogs(),
             pauses: self.local.pause_views(),
             doubts: self.local.current_doubts(),
             intents: self.local.state.targets(),

@@ -174,7 +174,8 @@ fn members_that_come_go_and_boot_are_told_once() {
         NOTHING,
         "its older life is still being heard"
     );
-    daemon.wait(1_600);
+    // It has been silent before, so it gets the longest time.
+    daemon.wait(6_100);
     assert_eq!(daemon.told(), ["4 node b lost", "5 node b member"]);
     daemon.apply(Entry::MemberRemoved { node: "b".into() });
     assert_eq!(daemon.told(), ["6 node b lost"]);

@@ -13,7 +13,7 @@ use crmd_core::{
     view::Alone,
 };
 use stage::{Stage, life, option, prefers, resource};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// r runs on b, and the fence device confirms that its target is off.
 fn b_serves() -> Stage {
@@ -28,7 +28,11 @@ fn b_serves() -> Stage {
 
 fn prefer(stage: &mut Stage, node: &str) {
     let (node, slowest_ms) = (node.into(), 0);
-    stage.apply(Entry::Preferred { node, slowest_ms });
+    stage.apply(Entry::Preferred {
+        node,
+        slowest_ms,
+        worth: BTreeMap::new(),
+    });
     prefer_again(stage);
 }
 
@@ -122,7 +126,11 @@ fn while_the_log_changes_its_mind_both_wait_and_not_equally_long() {
     let mut stage = b_serves();
     prefer(&mut stage, "b");
     let (node, slowest_ms) = ("a".into(), 0);
-    stage.apply(Entry::Preferred { node, slowest_ms });
+    stage.apply(Entry::Preferred {
+        node,
+        slowest_ms,
+        worth: BTreeMap::new(),
+    });
     stage.lose_b();
     let settings = Settings::default();
     stage.pass(settings.failure_timeout_ms + 2 * settings.takeover_delay_ms - 500);
@@ -328,7 +336,11 @@ fn a_device_is_asked_anew_of_another_machine() {
 fn who_waits_does_so_for_longer_than_the_slowest_device_takes() {
     let mut stage = b_serves();
     let (node, slowest_ms) = ("b".into(), 20_000);
-    stage.apply(Entry::Preferred { node, slowest_ms });
+    stage.apply(Entry::Preferred {
+        node,
+        slowest_ms,
+        worth: BTreeMap::new(),
+    });
     prefer_again(&mut stage);
     stage.lose_b();
     stage.pass(Settings::default().failure_timeout_ms + 39_000);

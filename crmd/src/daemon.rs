@@ -27,6 +27,7 @@ use crate::{
     state_machine::StateMachine,
     storage_watch,
     voter_changes::VoterChanges,
+    watchdog::Watchdog,
     wire::Wire,
 };
 use crmd_core::{
@@ -250,6 +251,7 @@ async fn recovered_node(
     let settings = Settings {
         // As with Pacemaker, but of the coordinator's own cores: nodes of a cluster are mostly alike.
         node_action_limit: 2 * machine.cores,
+        watchdog_timeout_ms: config.watchdog.as_ref().map_or(0, |w| w.timeout_ms()),
         ..config.timing.core()?
     };
     let mut node = Node::new(identity, settings, machine.clock.now());
@@ -337,6 +339,7 @@ impl Start<'_> {
             ),
             alerts: alerts.clone(),
             fencing: self.fencing(),
+            watchdog: self.config.watchdog.clone().map(Watchdog::new),
             cib_file: CibFile::start(
                 &self.config.paths.state_dir,
                 self.machine.work,
@@ -344,6 +347,7 @@ impl Start<'_> {
             ),
             inputs: Inputs::start(self.config.paths.inputs_dir(), self.machine.work),
             log,
+            state_dir: self.config.paths.state_dir.clone(),
             published: published_sender,
             clock: self.machine.clock.clone(),
             network: self.machine.network.clone(),
@@ -583,6 +587,8 @@ impl Start<'_> {
             election_timeout_max: timing.raft_election_min_ms,
             enable_pre_vote: Some(true),
             enable_leader_restore: Some(false),
+            // A member may come back with an old copy of its disk (safety.md, 17); that must not end the leader.
+            allow_log_reversion: Some(true),
             snapshot_policy: SnapshotPolicy::LogsSinceLast(SNAPSHOT_EVERY),
             max_in_snapshot_log_to_keep: KEPT_BEHIND,
             // A new voter must first catch up with the log; being reachable is not enough.

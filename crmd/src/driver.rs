@@ -16,9 +16,11 @@ use crate::{
     log_store::distrust,
     machine::{Clock, Now, Work},
     raft_control::RaftControl,
+    raft_net::RaftNets,
     saved_inputs::Inputs,
     schedule,
     voter_changes::VoterChanges,
+    watchdog::Watchdog,
 };
 use cib::Element;
 use crmd_core::{
@@ -34,7 +36,7 @@ use crmd_core::{
 use scheduler::Decision;
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 use tokio::sync::{mpsc, oneshot, watch};
-use transport::{members::Members, net::Network};
+use transport::{life, members::Members, net::Network};
 
 /// An event for the driver.
 #[derive(Debug)]
@@ -139,12 +141,16 @@ pub(crate) struct Effects {
     pub(crate) alerts: Alerts,
     /// The fencing daemon.
     pub(crate) fencing: Fencing,
+    /// The watchdog, if one is configured.
+    pub(crate) watchdog: Option<Watchdog>,
     /// `cib.xml`.
     pub(crate) cib_file: CibFile,
     /// The saved inputs of scheduler runs.
     pub(crate) inputs: Inputs,
     /// Where Raft's log is.
     pub(crate) log: PathBuf,
+    /// Where the boot counter is.
+    pub(crate) state_dir: PathBuf,
     /// The document that tools read.
     pub(crate) published: watch::Sender<Snapshot>,
     /// The clock for the core.
@@ -328,7 +334,18 @@ impl Driver {
             Command::Campaign => effects.raft.campaign(),
             Command::TransferLeadership { to } => effects.raft.transfer(to),
             Command::ChangeVoters { voters, learners } => effects.voters.want(voters, learners),
-            Command::TakeOver(takeover) => effects.raft.take_over(takeover),
+            Command::TakeOver(takeover) => {
+                let nets = RaftNets::new(effects.links.clone(), effects.raft.pace().clone());
+                effects.raft.take_over(takeover, nets);
+            }
+            Command::FeedWatchdog { until_ms } => {
+                let watchdog = effects.watchdog.as_mut();
+                if watchdog.is_some_and(|w| w.feed(&*effects.clock, until_ms)) {
+                    // The driver holds the other end.
+                    let _ = effects.events.send(Event::Input(Input::WatchdogRuns));
+                }
+            }
+            Command::StopWatchdog => effects.watchdog.iter_mut().for_each(Watchdog::stop),
             Command::Journal(record) => self.journal(|j| j.append(&record)),
             Command::JournalRewrite(records) => self.journal(|j| j.rewrite(&records)),
             Command::RunAgent {
@@ -356,6 +373,13 @@ impl Driver {
             Command::Alert(calls) => effects.alerts.tell(calls),
             Command::DistrustLog => self.believe(false),
             Command::TrustLog => self.believe(true),
+            Command::RenumberLife { number } => {
+                let reason = match life::renumber(&effects.state_dir, number) {
+                    Ok(()) => "the boot counter was corrected".to_owned(),
+                    Err(error) => error.to_string(),
+                };
+                self.ending = Some(Ending::Broken(reason));
+            }
             Command::Exit { reason } => self.ending = Some(Ending::Left(reason)),
             Command::Log { severity, text } => log(severity, &text),
         }

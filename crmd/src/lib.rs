@@ -37,6 +37,7 @@ mod state_machine;
 mod storage_watch;
 mod takeover;
 mod voter_changes;
+mod watchdog;
 mod wire;
 
 use clap::Parser;

@@ -4,7 +4,10 @@
 //! an ordinary failover does not change the configuration.
 
 use crate::{driver::Snapshot, local_server::Client};
-use cib::{Element, options::cluster};
+use cib::{
+    Element,
+    options::{BOOTSTRAP as SET, cluster},
+};
 use crmd_core::request::{CibChange, Request, Response};
 
 /// The value of `cluster-infrastructure`, which in Pacemaker is the messaging layer.
@@ -18,9 +21,6 @@ pub const OF_COORDINATOR: [(&str, &str); 2] = [
     ("dc-version", DC_VERSION),
     ("cluster-infrastructure", STACK),
 ];
-
-/// The set in which Pacemaker's tools expect cluster options.
-const SET: &str = "cib-bootstrap-options";
 
 /// Runs as long as the daemon does. `new_cluster` is the name of the cluster if this daemon is creating it.
 pub(crate) async fn keep(client: Client, raft_id: u64, mut new_cluster: Option<String>) {

@@ -3,6 +3,7 @@
 use crate::{
     driver::{Ending, Event, Events},
     metrics::Histogram,
+    raft_net::RaftNets,
     raft_timers::{Pace, Rhythm},
     raft_types::{Fact, Raft, TypeConfig},
     takeover,
@@ -185,14 +186,14 @@ impl RaftControl {
         });
     }
 
-    /// Makes this node lead alone, because the other voters are proven down.
-    pub(crate) fn take_over(&self, takeover: Takeover) {
+    /// Makes this node lead its half of the voters, because the others are proven down.
+    pub(crate) fn take_over(&self, takeover: Takeover, nets: RaftNets) {
         let Some(raft) = self.raft.get().cloned() else {
             return;
         };
         self.spawn(async move {
-            if let Err(error) = takeover::lead_alone(&raft, takeover).await {
-                tracing::warn!(%error, "this node cannot lead alone");
+            if let Err(error) = takeover::take_over(&raft, takeover, nets).await {
+                tracing::warn!(%error, "this node cannot take over");
             }
         });
     }

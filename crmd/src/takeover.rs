@@ -1,26 +1,36 @@
-//! Lets this node lead Raft alone when the other voters are proven down and no majority is left to agree to it.
+//! Lets this node lead Raft when the other half of the voters is proven down and no majority is left to agree to it.
 //!
-//! The node appends an entry to its own log that makes it the only voter. The entry appears to come from a leader that does
-//! not exist, in a term higher than any seen so far. Everything already in the log is committed with it, because any of it
-//! may have been acknowledged by both nodes. Then the node elects itself.
+//! First the other voters of its half, if any, vote for it in a term higher than any seen so far. So its log has everything
+//! that was ever committed, and no earlier leader can commit more. Then it appends an entry to its own log that makes this half
+//! the only voters. The entry appears to come from a leader of that term that does not exist. Then it stands for election.
 //!
-//! Must never happen while another voter is not proven down.
+//! Must never happen while a voter of the other half is not proven down.
 
-use crate::raft_types::{Fact, LogEntry, LogId, PeerNode, Raft, TypeConfig, Vote};
+use crate::{
+    raft_net::RaftNets,
+    raft_types::{Fact, LogEntry, LogId, PeerNode, Raft, TypeConfig, Vote},
+};
 use crmd_core::{
     command::Takeover,
     ids::{RaftId, Term},
 };
 use openraft::{
-    Membership,
+    Membership, RaftNetworkFactory, RaftNetworkV2,
     entry::RaftEntry,
-    raft::{AppendEntriesRequest, AppendEntriesResponse},
+    network::RPCOption,
+    raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest},
 };
-use std::collections::{BTreeMap, BTreeSet};
+use std::{collections::BTreeMap, time::Duration};
 
 /// Upper bound of the random jump in terms. Two leaders must never share a term. If both halves of a cluster come to lead
-/// alone (because each was confirmed to be down), their terms still differ, as each jumps by a different amount.
+/// (because each was confirmed to be down), their terms still differ, as each jumps by a different amount.
 const LEAP: Term = 1_000_000;
+
+/// The leader that does not exist. Raft ids are given from 1 upwards and never reach this one.
+const NOBODY: RaftId = RaftId::MAX;
+
+/// How long a vote may take. The core tries again after that.
+const VOTE_LIMIT: Duration = Duration::from_millis(900);
 
 /// Raft's current state.
 struct Held {
@@ -30,11 +40,30 @@ struct Held {
     memberships: [Membership<RaftId, PeerNode>; 2],
 }
 
-/// Makes this node the only voter and has it elected.
+/// Why a takeover did not happen.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Refused {
+    /// A voter of this half has promised this term already.
+    #[error("a voter is in term {0} already")]
+    Term(Term),
+    /// Anything else.
+    #[error("{0}")]
+    Other(String),
+}
+
+fn refused(reason: impl ToString) -> Refused {
+    Refused::Other(reason.to_string())
+}
+
+/// Makes this node's half the only voters and has it elected.
 ///
 /// # Errors
-/// The reason why not; nothing has changed in that case.
-pub(crate) async fn lead_alone(raft: &Raft, takeover: Takeover) -> Result<(), String> {
+/// The reason why not; the log has not changed in that case.
+pub(crate) async fn take_over(
+    raft: &Raft,
+    takeover: Takeover,
+    mut nets: RaftNets,
+) -> Result<(), Refused> {
     let held = raft.with_raft_state(|state| Held {
         term: state.vote_ref().leader_id.term,
         last: state.log_ids.last().copied(),
@@ -43,49 +72,99 @@ pub(crate) async fn lead_alone(raft: &Raft, takeover: Takeover) -> Result<(), St
             state.membership_state.committed().membership().clone(),
         ],
     });
-    let held = held.await.map_err(|e| e.to_string())?;
+    let held = held.await.map_err(refused)?;
     let own = *raft.node_id();
     for membership in &held.memberships {
         let sets = membership.get_joint_config();
         if !takeover.is_allowed(own, sets) {
             let down = &takeover.down;
-            return Err(format!(
+            return Err(refused(format!(
                 "the voters are {sets:?}, but only {down:?} are proven down"
-            ));
+            )));
         }
     }
-    let rpc = entries_of_nobody(own, &held, takeover)?;
-    let answer = raft.append_entries(rpc).await.map_err(|e| e.to_string())?;
+    let term = match win_term(raft, &held, &takeover, &mut nets, held.term).await {
+        Err(Refused::Term(higher)) => win_term(raft, &held, &takeover, &mut nets, higher).await,
+        first => first,
+    };
+    let rpc = entries_of_nobody(own, term?, &held, takeover)?;
+    let answer = raft.append_entries(rpc).await.map_err(refused)?;
     if !matches!(answer, AppendEntriesResponse::Success) {
-        return Err(format!("its log has changed in the meantime: {answer}"));
+        return Err(refused(format!(
+            "its log has changed in the meantime: {answer}"
+        )));
     }
-    raft.trigger().elect(false).await.map_err(|e| e.to_string())
+    raft.trigger().elect(false).await.map_err(refused)
+}
+
+/// Returns a term above the given one that every voter of this half has promised, this node last.
+async fn win_term(
+    raft: &Raft,
+    held: &Held,
+    takeover: &Takeover,
+    nets: &mut RaftNets,
+    above: Term,
+) -> Result<Term, Refused> {
+    let term = above + 1 + rand::random_range(0..LEAP);
+    if takeover.with.is_empty() {
+        return Ok(term);
+    }
+    let request = |candidate| VoteRequest {
+        vote: Vote::new(term, candidate),
+        last_log_id: held.last,
+        // A leader in this half is still heard, but has no majority.
+        leadership_transfer: true,
+    };
+    let [membership, _] = &held.memberships;
+    for (id, node) in membership
+        .nodes()
+        .filter(|(id, _)| takeover.with.contains(id))
+    {
+        let mut net = nets.new_client(*id, node).await;
+        let asked = net.vote(request(*raft.node_id()), RPCOption::new(VOTE_LIMIT));
+        let answer = asked.await.map_err(refused)?;
+        if answer.last_log_id > held.last {
+            return Err(refused(format!(
+                "{} has the longer log and will do it",
+                node.node
+            )));
+        }
+        if !answer.vote_granted {
+            return Err(Refused::Term(answer.vote.leader_id.term));
+        }
+    }
+    let answer = raft.vote(request(NOBODY)).await.map_err(refused)?;
+    match answer.vote_granted {
+        true => Ok(term),
+        false => Err(refused("another node has been faster")),
+    }
 }
 
 /// Builds the entries as a leader that does not exist would send them.
 fn entries_of_nobody(
     own: RaftId,
+    term: Term,
     held: &Held,
     takeover: Takeover,
-) -> Result<AppendEntriesRequest<TypeConfig>, String> {
-    let term = held.term + 1 + rand::random_range(0..LEAP);
+) -> Result<AppendEntriesRequest<TypeConfig>, Refused> {
     let first = held.last.map_or(0, |id| id.index + 1);
     let [membership, _] = &held.memberships;
     let stay = membership
         .nodes()
         .filter(|(id, _)| !takeover.down.contains(id));
     let nodes: BTreeMap<_, _> = stay.map(|(id, node)| (*id, node.clone())).collect();
-    let alone = Membership::new(vec![BTreeSet::from([own])], nodes).map_err(|e| e.to_string())?;
+    let forced = Membership::new(takeover.voters(own), nodes).map_err(refused)?;
     let at = |index| LogId::new_term_index(term, index);
     let facts = (first + 1..).zip(takeover.facts);
     let facts = facts.map(|(index, fact)| LogEntry::new_normal(at(index), Fact(fact)));
-    let mut entries = vec![LogEntry::new_membership(at(first), alone)];
+    let mut entries = vec![LogEntry::new_membership(at(first), forced)];
     entries.extend(facts);
+    // On the only voter they are committed as they are. Otherwise the next leader commits them.
+    let last = entries.last().map(|e| e.log_id);
     Ok(AppendEntriesRequest {
-        // Raft ids are given from 1 upwards and never reach this one.
-        vote: Vote::new_committed(term, RaftId::MAX),
+        vote: Vote::new_committed(term, NOBODY),
         prev_log_id: held.last,
-        leader_commit: entries.last().map(|e| e.log_id),
+        leader_commit: last.filter(|_| takeover.with.is_empty()),
         entries,
     })
 }

@@ -6,6 +6,7 @@
 #[path = "../../scheduler/tests/changing/mod.rs"]
 mod changing;
 
+pub mod devices;
 pub mod stranger;
 
 use changing::{Dice, at_position};

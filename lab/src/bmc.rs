@@ -51,11 +51,13 @@ pub enum Power {
     HetznerCloud,
     /// Simulated dedicated servers of Hetzner, which can only be reset.
     HetznerRobot,
+    /// No fence device: each node has a simulated watchdog.
+    Watchdog,
 }
 
 impl Power {
     /// Whether each node has a management controller.
-    fn is_ipmi(self) -> bool {
+    pub(crate) fn is_ipmi(self) -> bool {
         matches!(self, Self::Ipmi | Self::FenceIpmilan | Self::ExternalIpmi)
     }
 
@@ -67,7 +69,7 @@ impl Power {
     /// Returns the machine description that the fencing daemon sees on a node, or `None` for the host's own.
     pub(crate) fn machine(self, spec: &Spec, node: &str) -> Result<Option<String>, LabError> {
         Ok(match self {
-            Self::Lab => None,
+            Self::Lab | Self::Watchdog => None,
             Self::HetznerCloud => Some("vendor=Hetzner\nproduct=vServer\nvirtual=1\n".to_owned()),
             Self::HetznerRobot => Some("vendor=A lab\nrented=1\n".to_owned()),
             _ => Some(format!(
@@ -87,6 +89,11 @@ impl Power {
         });
         match (self, found) {
             (Self::Lab, _) => Ok(configuration.to_owned()),
+            (Self::Watchdog, Some((before, after))) => {
+                let (end, option) = ("</cluster_property_set>", "stonith-watchdog-timeout");
+                let pair = format!(r#"<nvpair id="{option}" name="{option}" value="10s"/>{end}"#);
+                Ok(before.replacen(end, &pair, 1) + after)
+            }
             (_, Some((before, after))) => {
                 let devices: String = self.devices(spec)?.iter().map(Element::to_xml).collect();
                 Ok(format!("{before}{devices}{after}"))
@@ -181,7 +188,7 @@ fn device<'p>(
 }
 
 /// Returns the address of a node's controller.
-fn address(spec: &Spec, node: &str) -> Result<Ipv4Addr, LabError> {
+pub(crate) fn address(spec: &Spec, node: &str) -> Result<Ipv4Addr, LabError> {
     Ok(Spec::address(0, FIRST + spec.number(node)?))
 }
 

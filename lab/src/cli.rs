@@ -53,6 +53,9 @@ enum Verb {
         /// Number of additional machines in the same networks that are not part of the cluster.
         #[arg(long, default_value_t = 0)]
         guests: usize,
+        /// Let the machine guest1 join as a witness.
+        #[arg(long)]
+        witness: bool,
         /// How the nodes are fenced.
         #[arg(long, value_enum, default_value = "lab")]
         power: Power,
@@ -130,7 +133,36 @@ enum Verb {
         #[arg(long)]
         link: Option<usize>,
     },
-    /// Restore all links.
+    /// Suspend every process of a node. Its kernel keeps answering.
+    Pause {
+        #[command(flatten)]
+        at: Where,
+        /// Name of the node.
+        node: String,
+    },
+    /// Let the processes of a suspended node continue.
+    Resume {
+        #[command(flatten)]
+        at: Where,
+        /// Name of the node.
+        node: String,
+    },
+    /// Drop a share of all packets between the nodes.
+    Lose {
+        #[command(flatten)]
+        at: Where,
+        /// Packets out of a hundred.
+        #[arg(value_parser = clap::value_parser!(u8).range(0..100))]
+        percent: u8,
+    },
+    /// Let the fence device of a node stop answering: its management controller if it has one, else its switch.
+    BreakDevice {
+        #[command(flatten)]
+        at: Where,
+        /// Name of the node.
+        node: String,
+    },
+    /// Restore all links and fence devices.
     Heal {
         #[command(flatten)]
         at: Where,
@@ -219,6 +251,7 @@ fn act(verb: Verb) -> Result<ExitCode, LabError> {
             links,
             disk_mib,
             guests,
+            witness,
             power,
             ssh,
             bare,
@@ -227,7 +260,9 @@ fn act(verb: Verb) -> Result<ExitCode, LabError> {
                 disk_mib,
                 power,
                 ssh,
-                ..Spec::new(nodes, links)?.with_guests(guests)?
+                ..Spec::new(nodes, links)?
+                    .with_guests(guests)?
+                    .with_witness(witness)?
             };
             let lab = up::up(at.layout(), &spec)?;
             if !bare {
@@ -263,6 +298,10 @@ fn act(verb: Verb) -> Result<ExitCode, LabError> {
             one_way,
             link,
         } => open(&at)?.cut(&from, &to, !one_way, link)?,
+        Verb::Pause { at, node } => open(&at)?.pause(&node, true)?,
+        Verb::Resume { at, node } => open(&at)?.pause(&node, false)?,
+        Verb::Lose { at, percent } => open(&at)?.lose(percent)?,
+        Verb::BreakDevice { at, node } => open(&at)?.break_device(&node)?,
         Verb::Heal { at } => open(&at)?.heal()?,
         Verb::Audit { at } => return audit(&open(&at)?),
         Verb::Keep { at, tied } => isolate::keep(&at.layout(), tied)?,

@@ -2,11 +2,12 @@
 //! join` on the others, `systole supervise` on each. Then loads a configuration.
 
 use crate::{
+    bmc::Power,
     client::Client,
     error::{LabError, While, said},
     events::Event,
     init,
-    layout::{IN_NODE_ROOT, IN_NODE_SHARED},
+    layout::{IN_NODE_OWN, IN_NODE_ROOT, IN_NODE_SHARED},
     remote::Lab,
     wait::wait_for,
 };
@@ -44,14 +45,14 @@ impl<'a> Cluster<'a> {
         progress: &mut dyn FnMut(&str),
     ) -> Result<Self, LabError> {
         let cluster = Self { lab };
-        let Some((first, others)) = lab.spec().nodes.split_first() else {
+        let Some(first) = lab.spec().nodes.first() else {
             return said("cannot create a cluster: the lab has no nodes");
         };
         progress(&format!("{first} creates a cluster"));
         cluster.enter(first, &["cluster", "init", "--name", "lab"])?;
         cluster.supervise(first)?;
         cluster.wait_leader(first)?;
-        for node in others {
+        for node in lab.spec().members().skip(1) {
             progress(&format!("{node} joins"));
             let told = cluster.tool(first, &["cluster", "token"])?;
             let Some(join) = told
@@ -66,6 +67,7 @@ impl<'a> Cluster<'a> {
             let words: Vec<&str> = ["cluster", "join"]
                 .into_iter()
                 .chain(join.split_whitespace())
+                .chain(lab.spec().guests.contains(node).then_some("--witness"))
                 .collect();
             cluster.enter(node, &words)?;
             cluster.supervise(node)?;
@@ -79,7 +81,7 @@ impl<'a> Cluster<'a> {
     }
 
     /// Runs one of our programs in a node and returns its output if it succeeded.
-    fn tool(&self, node: &str, words: &[&str]) -> Result<String, LabError> {
+    pub(crate) fn tool(&self, node: &str, words: &[&str]) -> Result<String, LabError> {
         let program = format!("{IN_NODE_SHARED}/bin/systole");
         let all: Vec<&str> = std::iter::once(program.as_str())
             .chain(words.iter().copied())
@@ -120,9 +122,14 @@ impl<'a> Cluster<'a> {
         let text = fs::read_to_string(&file).during(|| format!("read {}", file.display()))?;
         let agents = format!("[paths]\nagents_dirs = [\"{IN_NODE_SHARED}/agents\"]");
         let lines = text.lines().filter(|l| !l.starts_with("agents_dirs"));
-        let text: String = lines
+        let mut text: String = lines
             .map(|l| format!("{}\n", if l == "[paths]" { &agents } else { l }))
             .collect();
+        if self.lab.spec().power == Power::Watchdog {
+            text += &format!(
+                "\n[watchdog]\ndevice = \"{IN_NODE_OWN}/watchdog\"\nallow_virtual = true\n"
+            );
+        }
         fs::write(&file, text).during(|| format!("write {}", file.display()))
     }
 
@@ -195,7 +202,14 @@ impl<'a> Cluster<'a> {
         wait_for("the joining of every node", SETTLE_LIMIT, POLL, || {
             let view = self.view()?;
             let online = view.members.iter().filter(|m| m.state == "online").count();
-            Ok((online >= self.lab.spec().nodes.len()).then_some(()))
+            Ok((online >= self.lab.spec().members().count()).then_some(()))
+        })
+    }
+
+    /// Waits until every node votes, so that half of them can be lost.
+    pub(crate) fn wait_voters(&self) -> Result<(), LabError> {
+        wait_for("a vote for every node", SETTLE_LIMIT, POLL, || {
+            Ok(self.view()?.members.iter().all(|m| m.votes).then_some(()))
         })
     }
 

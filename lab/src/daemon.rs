@@ -2,17 +2,17 @@
 //! every request with its time. When it ends, everything in the lab ends.
 
 use crate::{
-    bmc,
+    bmc::{self, Power},
     error::{LabError, While, said},
     events::Event,
     isolate,
     layout::{Layout, Spec},
-    network::{self, Cut},
+    network::{self, Cut, Faults},
     power::Machine,
     wire::{self, Answer, Ask},
 };
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeMap,
     fs,
     io::{self, Read},
     os::unix::{
@@ -34,7 +34,7 @@ struct Lab {
     layout: Layout,
     spec: Spec,
     machines: BTreeMap<String, Mutex<Machine>>,
-    cuts: Mutex<BTreeSet<Cut>>,
+    faults: Mutex<Faults>,
 }
 
 /// Runs the lab until it is told to end. If `tied`, it also ends when standard input is closed.
@@ -62,7 +62,7 @@ pub(crate) fn run(layout: Layout, tied: bool) -> Result<(), LabError> {
         layout,
         spec,
         machines,
-        cuts: Mutex::default(),
+        faults: Mutex::default(),
     });
     for node in lab.spec.machines() {
         lab.on(node)?;
@@ -160,6 +160,11 @@ impl Lab {
             ..Answer::default()
         };
         match ask {
+            Ask::Off { node } | Ask::On { node } | Ask::Status { node }
+                if by != "operator" && self.has_broken_switch(node) =>
+            {
+                said(format!("the switch of {node} does not answer"))
+            }
             Ask::Off { node } => self.fence(node, by),
             Ask::On { node } => self.switch_on(node, by),
             Ask::Status { node } => Ok(self.power(node)?),
@@ -180,7 +185,23 @@ impl Lab {
                 both,
                 link,
             } => self.cut(from, to, *both, *link).map(|()| done),
-            Ask::Heal => self.heal().map(|()| done),
+            Ask::Pause { node, paused } => self.pause(node, *paused).map(|()| done),
+            Ask::Lose { percent } => {
+                let event = Event::now("loss").detail(format!("of {percent} % of all packets"));
+                self.change_faults(event, |f| f.loss_percent = *percent)
+                    .map(|()| done)
+            }
+            Ask::BreakDevice { node } => {
+                let event =
+                    Event::now("device-broken").node(node, locked(self.machine(node)?).life());
+                let broken = |f: &mut Faults| f.broken_devices.extend([node.clone()]);
+                self.change_faults(event, broken).map(|()| done)
+            }
+            Ask::Heal => {
+                let healed = |f: &mut Faults| *f = Faults::default();
+                self.change_faults(Event::now("heal"), healed)
+                    .map(|()| done)
+            }
             Ask::Down => {
                 self.log(Event::now("down"));
                 Ok(Answer {
@@ -294,36 +315,46 @@ impl Lab {
                 self.spec.links.saturating_sub(1)
             ));
         }
-        let mut cuts = locked(&self.cuts);
-        let mut wanted = cuts.clone();
-        for link in (0..self.spec.links).filter(|l| link.is_none_or(|only| only == *l)) {
-            wanted.insert(Cut {
+        let links = (0..self.spec.links).filter(|l| link.is_none_or(|only| only == *l));
+        let ways = [(from, to)].into_iter().chain(both.then_some((to, from)));
+        let cuts = links.flat_map(|link| {
+            ways.clone().map(move |(from, to)| Cut {
                 from: from.into(),
                 to: to.into(),
                 link,
-            });
-            if both {
-                wanted.insert(Cut {
-                    from: to.into(),
-                    to: from.into(),
-                    link,
-                });
-            }
-        }
-        network::drop_only(&self.spec, &wanted)?;
-        *cuts = wanted;
+            })
+        });
         let arrow = if both { "<->" } else { "->" };
-        self.log(Event::now("cut").detail(format!("{from} {arrow} {to}")));
+        let event = Event::now("cut").detail(format!("{from} {arrow} {to}"));
+        self.change_faults(event, |f| f.cuts.extend(cuts))
+    }
+
+    fn change_faults(
+        &self,
+        event: Event,
+        change: impl FnOnce(&mut Faults),
+    ) -> Result<(), LabError> {
+        let mut faults = locked(&self.faults);
+        let mut wanted = faults.clone();
+        change(&mut wanted);
+        if wanted != *faults {
+            network::drop_only(&self.spec, &wanted)?;
+            *faults = wanted;
+        }
+        self.log(event);
         Ok(())
     }
 
-    fn heal(&self) -> Result<(), LabError> {
-        let mut cuts = locked(&self.cuts);
-        if !cuts.is_empty() {
-            network::drop_only(&self.spec, &BTreeSet::new())?;
-            cuts.clear();
-        }
-        self.log(Event::now("heal"));
+    /// Whether a node's switch is its broken fence device. Where there are management controllers, those are.
+    fn has_broken_switch(&self, node: &str) -> bool {
+        !self.spec.power.is_ipmi() && locked(&self.faults).broken_devices.contains(node)
+    }
+
+    fn pause(&self, node: &str, paused: bool) -> Result<(), LabError> {
+        let machine = locked(self.machine(node)?);
+        machine.pause(paused)?;
+        let event = if paused { "pause" } else { "resume" };
+        self.log(Event::now(event).node(node, machine.life()));
         Ok(())
     }
 
@@ -333,7 +364,8 @@ impl Lab {
             .values()
             .map(|m| locked(m).describe(&self.spec))
             .collect();
-        let cuts = locked(&self.cuts)
+        let cuts = locked(&self.faults)
+            .cuts
             .iter()
             .map(|c| format!("{} -> {} (link {})", c.from, c.to, c.link))
             .collect();
@@ -352,8 +384,26 @@ impl Lab {
                 if let Err(e) = locked(machine).tick(&self.spec) {
                     eprintln!("lab: the network of {name} could not be removed: {e}");
                 }
+                if self.has_starved(name)
+                    && let Err(e) = self
+                        .fence(name, "its watchdog")
+                        .and_then(|_| self.switch_on(name, "its watchdog"))
+                {
+                    eprintln!("lab: the watchdog of {name}: {e}");
+                }
             }
         }
+    }
+
+    /// Whether a node's watchdog is running and was not fed in time. It is a file with its time-out in milliseconds.
+    fn has_starved(&self, node: &str) -> bool {
+        let file = self.layout.watchdog(node);
+        let text = || fs::read_to_string(&file).ok();
+        let age = || fs::metadata(&file).ok()?.modified().ok()?.elapsed().ok();
+        let starves = || Some(age()? > Duration::from_millis(text()?.trim().parse().ok()?));
+        self.spec.power == Power::Watchdog
+            && self.machine(node).is_ok_and(|m| locked(m).power() == "on")
+            && starves() == Some(true)
     }
 
     fn log(&self, event: Event) {

@@ -104,7 +104,7 @@ fn watch(
     for expectation in drill.expectations() {
         println!("  - {expectation}");
     }
-    let run = drill.play(cluster, 0)?;
+    let run = drill.play(cluster, 0, false)?;
     println!("\n{}", paint.bold("What happened"));
     timeline::print(&run, paint);
     let mut report = Report::new(drill);

@@ -112,6 +112,11 @@ impl Layout {
         self.0.join("nodes").join(node)
     }
 
+    /// The file that stands in for a node's watchdog.
+    pub(crate) fn watchdog(&self, node: &str) -> PathBuf {
+        self.node(node).join("watchdog")
+    }
+
     /// The folder that a node sees at `/run`. Emptied when it boots.
     pub fn run(&self, node: &str) -> PathBuf {
         self.node(node).join("run")
@@ -222,6 +227,9 @@ pub struct Spec {
     /// Every node has an ssh server.
     #[serde(default)]
     pub ssh: bool,
+    /// The first guest is the cluster's witness.
+    #[serde(default)]
+    pub witness: bool,
 }
 
 impl Spec {
@@ -245,6 +253,7 @@ impl Spec {
             disk_mib: None,
             power: Power::default(),
             ssh: false,
+            witness: false,
         })
     }
 
@@ -258,6 +267,24 @@ impl Spec {
         }
         self.guests = (1..=count).map(|n| format!("guest{n}")).collect();
         Ok(self)
+    }
+
+    /// Makes the first guest a witness, if `wanted`. Adds one if there is none.
+    ///
+    /// # Errors
+    /// As [`Self::with_guests`].
+    pub fn with_witness(self, wanted: bool) -> Result<Self, LabError> {
+        let guests = self.guests.len().max(usize::from(wanted));
+        Ok(Self {
+            witness: wanted,
+            ..self.with_guests(guests)?
+        })
+    }
+
+    /// Returns the members of the cluster: the nodes, then the witness.
+    pub(crate) fn members(&self) -> impl Iterator<Item = &String> {
+        self.machines()
+            .take(self.nodes.len() + usize::from(self.witness))
     }
 
     /// Returns nodes and guests in order.

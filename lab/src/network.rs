@@ -2,6 +2,7 @@
 //! rules that drop the traffic of cut links.
 
 use crate::{
+    bmc,
     error::{LabError, While, said},
     layout::Spec,
 };
@@ -28,6 +29,16 @@ pub(crate) struct Cut {
     pub(crate) to: String,
     /// Which network.
     pub(crate) link: usize,
+}
+
+/// Everything that is wrong with links and fence devices.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Faults {
+    pub(crate) cuts: BTreeSet<Cut>,
+    /// Share of all packets between nodes that is dropped.
+    pub(crate) loss_percent: u8,
+    /// Nodes whose fence device does not answer.
+    pub(crate) broken_devices: BTreeSet<String>,
 }
 
 /// Creates the bridges. Each has its own hardware address: otherwise a bridge uses that of a port and changes it when that port
@@ -102,14 +113,21 @@ fn inner(link: usize) -> String {
     format!("link{link}")
 }
 
-/// Drops exactly the traffic in `cuts`, and nothing else.
-pub(crate) fn drop_only(spec: &Spec, cuts: &BTreeSet<Cut>) -> Result<(), LabError> {
+/// Drops exactly the traffic that these faults affect, and nothing else.
+pub(crate) fn drop_only(spec: &Spec, faults: &Faults) -> Result<(), LabError> {
     let mut rules = String::from("add table bridge lab\ndelete table bridge lab\n");
     rules.push_str("table bridge lab {\n chain cut {\n  type filter hook forward priority 0;\n");
-    for cut in cuts {
+    for cut in &faults.cuts {
         let from = Spec::hardware_address(cut.link, spec.number(&cut.from)?);
         let to = Spec::hardware_address(cut.link, spec.number(&cut.to)?);
         let _ = writeln!(rules, "  ether saddr {from} ether daddr {to} drop");
+    }
+    if let percent @ 1.. = faults.loss_percent {
+        let _ = writeln!(rules, "  numgen random mod 100 < {percent} drop");
+    }
+    rules.push_str(" }\n chain controllers {\n  type filter hook input priority 0;\n");
+    for node in &faults.broken_devices {
+        let _ = writeln!(rules, "  ip daddr {} drop", bmc::address(spec, node)?);
     }
     rules.push_str(" }\n}\n");
     feed("nft", &["-f", "-"], &rules)

@@ -110,6 +110,8 @@ impl Machine {
         self.life += 1;
         let life = layout.node(&self.name).join("life");
         fs::write(&life, self.life.to_string()).during(|| format!("write {}", life.display()))?;
+        let watchdog = layout.watchdog(&self.name);
+        fs::write(&watchdog, "").during(|| format!("write {}", watchdog.display()))?;
         self.plugged = true;
         self.state = State::Running(self.start(layout, spec)?);
         Ok(())
@@ -182,6 +184,33 @@ impl Machine {
                 self.name
             )),
         }
+    }
+
+    /// Suspends every process, or lets them continue. The kernel keeps answering.
+    pub(crate) fn pause(&self, paused: bool) -> Result<(), LabError> {
+        let State::Running(running) = &self.state else {
+            return said(format!("{} is not running", self.name));
+        };
+        let signal = if paused { Signal::STOP } else { Signal::CONT };
+        let is_inside = |pid: &u32| {
+            let network = fs::metadata(format!("/proc/{pid}/ns/net"));
+            *pid != running.booter.id() && network.is_ok_and(|m| self.owns_network(m.ino()))
+        };
+        // The second round finds processes that were started during the first.
+        for _ in 0..2 {
+            let all = fs::read_dir("/proc").during(|| "list the processes".into())?;
+            let all = all
+                .flatten()
+                .filter_map(|e| e.file_name().to_str()?.parse().ok());
+            for pid in all
+                .filter(is_inside)
+                .filter_map(|pid| Pid::from_raw(pid.try_into().ok()?))
+            {
+                // It may have ended since.
+                let _ = kill_process(pid, signal);
+            }
+        }
+        Ok(())
     }
 
     /// Kills every process with SIGKILL. The network stays for a moment, so that the others receive the kernel's last packets

@@ -99,7 +99,23 @@ impl Lab {
         .map(drop)
     }
 
-    /// Restores all links.
+    /// Suspends every process of a node, or lets them continue.
+    pub fn pause(&self, node: &str, paused: bool) -> Result<(), LabError> {
+        let node = node.into();
+        self.ask(&Ask::Pause { node, paused }).map(drop)
+    }
+
+    /// Drops this share of all packets between nodes.
+    pub fn lose(&self, percent: u8) -> Result<(), LabError> {
+        self.ask(&Ask::Lose { percent }).map(drop)
+    }
+
+    /// Lets a node's fence device stop answering: its management controller if it has one, else its switch.
+    pub fn break_device(&self, node: &str) -> Result<(), LabError> {
+        self.ask(&Ask::BreakDevice { node: node.into() }).map(drop)
+    }
+
+    /// Restores all links and fence devices.
     pub fn heal(&self) -> Result<(), LabError> {
         self.ask(&Ask::Heal).map(drop)
     }

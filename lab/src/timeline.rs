@@ -68,6 +68,8 @@ fn words(event: &Event, paint: Paint) -> Option<String> {
     Some(match event.event.as_str() {
         "crash" => paint.bad("SIGKILL for every process; only its kernel still answers"),
         "silence" => paint.bad("goes silent: its links are dead, no process is left"),
+        "pause" => paint.bad("is suspended: only its kernel still answers"),
+        "device-broken" => paint.bad("its fence device stops answering"),
         "fence-request" => paint.note(&format!("fencing requested {by}")),
         "fence-done" => paint.note("is off: no process is left"),
         "fence-failed" => paint.bad(&format!("could not be fenced {}", event.detail)),

@@ -65,7 +65,24 @@ pub(crate) enum Ask {
         /// The link, or all.
         link: Option<usize>,
     },
-    /// Restore all links (only from outside).
+    /// Suspend every process of a node, or let them continue (only from outside).
+    Pause {
+        /// Name of the node.
+        node: String,
+        /// Whether they stand still.
+        paused: bool,
+    },
+    /// Drop this share of all packets between nodes (only from outside).
+    Lose {
+        /// Packets out of a hundred.
+        percent: u8,
+    },
+    /// Let a node's fence device stop answering (only from outside).
+    BreakDevice {
+        /// Name of the node.
+        node: String,
+    },
+    /// Restore all links and fence devices (only from outside).
     Heal,
     /// End the lab (only from outside).
     Down,

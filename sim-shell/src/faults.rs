@@ -17,7 +17,12 @@ impl Harness<'_> {
         let one = self.random.random_range(0..count);
         let other = (one + self.random.random_range(1..count)) % count;
         let lasts = Duration::from_millis(self.random.random_range(300..7_000));
-        match self.random.random_range(0..120) {
+        let kinds = if count > 2 && count.is_multiple_of(2) {
+            150
+        } else {
+            120
+        };
+        match self.random.random_range(0..kinds) {
             0..15 => self.for_a_time(Event::PowerOff(one), Event::PowerOn(one), lasts),
             15..32 => {
                 let operations = self.random.random_range(1..60);
@@ -62,7 +67,8 @@ impl Harness<'_> {
                 let by_s = self.random.random_range(-JUMP_S..=JUMP_S);
                 self.happen(Event::Calendar(one, by_s));
             }
-            _ => self.all_off(),
+            116..120 => self.all_off(),
+            _ => self.halve(one, 2 * lasts),
         }
     }
 
@@ -83,6 +89,23 @@ impl Harness<'_> {
             match deaf {
                 true => self.cut_one_way(other, one, lasts),
                 false => self.cut_one_way(one, other, lasts),
+            }
+        }
+    }
+
+    /// Cuts off the half that begins with this machine, or its power.
+    fn halve(&mut self, first: usize, lasts: Duration) {
+        let machines: Vec<usize> = (first..first + self.count)
+            .map(|m| m % self.count)
+            .collect();
+        let (half, others) = machines.split_at(self.count / 2);
+        let is_cut = self.random.random_bool(0.5);
+        for &one in half {
+            match is_cut {
+                true => others.iter().for_each(|&other| {
+                    self.for_a_time(Event::Cut(one, other), Event::Mend(one, other), lasts)
+                }),
+                false => self.for_a_time(Event::PowerOff(one), Event::PowerOn(one), lasts),
             }
         }
     }

@@ -54,6 +54,8 @@ pub struct Outcome {
     pub simulated: Duration,
     /// Time from the last fault until the cluster had recovered, if it did.
     pub healed_after: Option<Duration>,
+    /// What the clients of the registers have seen, if it was recorded.
+    pub history: Vec<String>,
     /// Counters for people.
     pub statistics: BTreeMap<&'static str, u64>,
 }
@@ -165,6 +167,11 @@ impl<'a> Harness<'a> {
         for machine in &self.world.lock().machines {
             machine.disk.lie();
         }
+    }
+
+    /// Lets the clients use registers with compare-and-set, and records what they see.
+    pub fn record_history(&self) {
+        self.world.lock().history = Some(Vec::new());
     }
 
     /// Returns the simulated environment of the daemons.
@@ -519,6 +526,7 @@ impl<'a> Harness<'a> {
             violations: world.violations.clone(),
             simulated: self.now(),
             healed_after,
+            history: world.history.take().unwrap_or_default(),
             statistics: world.statistics.clone(),
         }
     }

@@ -12,6 +12,7 @@ pub mod harness;
 mod machine;
 pub mod network;
 mod node;
+mod registers;
 pub mod switches;
 pub mod trace;
 pub mod unix_sockets;

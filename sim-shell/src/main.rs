@@ -9,6 +9,7 @@ use sim_shell::{
 };
 use std::{
     io::Read,
+    path::PathBuf,
     process::{Child, Command, ExitCode, Stdio},
     sync::{
         Mutex, PoisonError,
@@ -35,7 +36,7 @@ struct Arguments {
     /// The first seed.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Number of nodes of each cluster [default: 3, or 5 in every fifth seed].
+    /// Number of nodes of each cluster [default: 5, 2, 4, 3, 3 and so on, by the seed].
     #[arg(long)]
     nodes: Option<usize>,
     /// Simulated seconds during which faults are injected.
@@ -56,6 +57,12 @@ struct Arguments {
     /// Let stonithd report "off" when a switch has only accepted the order. Succeeds if one of the runs detects it.
     #[arg(long, conflicts_with_all = ["lying_disks", "lying_switches"])]
     unproven_off: bool,
+    /// Let the clients use registers with compare-and-set, and write the history of each seed into this directory.
+    #[arg(long, value_name = "DIR", value_parser = |dir: &str| std::path::absolute(dir))]
+    histories: Option<PathBuf>,
+    /// Let crmd acknowledge changes before they are committed. The histories show it.
+    #[arg(long, requires = "histories")]
+    early_answers: bool,
     /// Run only this seed, in this process, with its log on stderr.
     #[arg(long)]
     show: bool,
@@ -113,19 +120,35 @@ fn simulate(arguments: &Arguments) -> Result<Outcome, Failure> {
     let mut outcome = ran.unwrap_or_else(|_| Ok(Outcome::default()))?;
     let panics = std::mem::take(&mut *panics.lock().unwrap_or_else(PoisonError::into_inner));
     outcome.violations.extend(panics);
+    if let Some(dir) = &arguments.histories {
+        std::fs::write(
+            dir.join(format!("seed-{}", arguments.seed)),
+            outcome.history.join("\n"),
+        )?;
+    }
     Ok(outcome)
 }
 
 /// Runs the seed. Failures become text, because they are passed between threads.
 fn in_its_universe(arguments: &Arguments) -> Result<Outcome, String> {
-    let five = arguments.seed.is_multiple_of(5);
-    let count = arguments.nodes.unwrap_or(if five { 5 } else { 3 });
+    let count = arguments.nodes.unwrap_or(match arguments.seed % 5 {
+        0 => 5,
+        1 => 2,
+        2 => 4,
+        _ => 3,
+    });
     determinism::enter(arguments.seed);
     if arguments.unproven_off {
         broken::choose(Some(Breakage::UnprovenOff));
     }
     let text = |e: Failure| e.to_string();
     let harness = Harness::new(arguments.seed, count, std::path::Path::new(".")).map_err(text)?;
+    if arguments.histories.is_some() {
+        harness.record_history();
+    }
+    if arguments.early_answers {
+        crmd_core::broken::choose(Some(crmd_core::broken::Breakage::ForgetAcknowledged));
+    }
     if arguments.lying_disks {
         harness.let_disks_lie();
     }
@@ -248,6 +271,10 @@ fn start(arguments: &Arguments, seed: u64) -> std::io::Result<Child> {
         .args(["--child", "--seed", &seed.to_string()])
         .args(["--faults-s", &arguments.faults_s.to_string()]);
     command.args(arguments.broken());
+    command.args(arguments.early_answers.then_some("--early-answers"));
+    if let Some(dir) = &arguments.histories {
+        command.arg("--histories").arg(dir);
+    }
     if let Some(nodes) = arguments.nodes {
         command.args(["--nodes", &nodes.to_string()]);
     }

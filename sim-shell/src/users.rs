@@ -3,6 +3,7 @@
 
 use crate::{
     network::MachineId,
+    registers,
     switches::{BMC, KIND, OUTLETS},
     world::{Order, World},
 };
@@ -37,7 +38,11 @@ pub(crate) const RESOURCES: [&str; 4] = ["r1", "r2", "r3", "r4"];
 /// Runs all users.
 pub(crate) async fn all(world: World) -> turmoil::Result {
     for writer in 1..=WRITERS {
-        tokio::spawn(write(world.clone(), writer));
+        let is_recorded = world.lock().history.is_some();
+        match is_recorded {
+            true => tokio::spawn(registers::use_them(world.clone(), writer)),
+            false => tokio::spawn(write(world.clone(), writer)),
+        };
     }
     tokio::spawn(observe(world.clone()));
     administer(&world).await;
@@ -141,11 +146,11 @@ pub(crate) fn online(view: &NodeView) -> usize {
     online.count()
 }
 
-fn client(world: &World, machine: MachineId) -> Option<Client> {
+pub(crate) fn client(world: &World, machine: MachineId) -> Option<Client> {
     world.lock().machines.get(machine)?.client.clone()
 }
 
-async fn ask(world: &World, machine: MachineId, request: Request) -> Option<Response> {
+pub(crate) async fn ask(world: &World, machine: MachineId, request: Request) -> Option<Response> {
     let client = client(world, machine)?;
     client.call(request, PATIENCE).await.ok()
 }
@@ -291,5 +296,6 @@ fn first_requests(machines: usize, wiring: &Wiring) -> Vec<Request> {
         change("replace", "resources", resources),
         change("replace", "fencing-topology", wiring.topology()),
         change("replace", "constraints", wiring.constraints()),
+        registers::create(),
     ]
 }

@@ -50,6 +50,8 @@ pub struct Inner {
     pub formed: bool,
     /// Acknowledged changes, as ids of nvpairs.
     pub acknowledged: BTreeSet<String>,
+    /// What the clients of the registers have seen; `None`: there are none.
+    pub history: Option<Vec<String>>,
     /// The view of each node at the last check.
     pub views: Vec<Option<NodeView>>,
     /// Counters for people.
@@ -167,6 +169,7 @@ impl World {
             quiet: false,
             formed: false,
             acknowledged: BTreeSet::new(),
+            history: None,
             views,
             statistics: BTreeMap::new(),
         })))

@@ -106,6 +106,9 @@ impl World<'_> {
         if self.universe.twist == Twist::SlowFencing {
             requests.push(option("stonith-timeout", "60s"));
         }
+        if self.universe.twist == Twist::Watchdogs {
+            requests.push(option("stonith-watchdog-timeout", "1s"));
+        }
         if !self.universe.twist.probes() {
             requests.push(option("enable-startup-probes", "false"));
         }

@@ -4,6 +4,7 @@ use crate::{
     configuration::{START_S, Start},
     network,
     rng::Rng,
+    watchdog,
 };
 use crmd_core::settings::Settings;
 
@@ -56,6 +57,10 @@ pub enum Twist {
     Twice,
     /// A node is cut off in maintenance. Meanwhile, fencing is disabled and maintenance ends.
     Disabled,
+    /// The machines have watchdogs, and mostly no fence device that proves anything.
+    Watchdogs,
+    /// Four or six nodes are in two rooms, which lose each other or their power.
+    Halves,
 }
 
 impl Twist {
@@ -70,6 +75,8 @@ impl Twist {
         Self::Parted,
         Self::Twice,
         Self::Disabled,
+        Self::Watchdogs,
+        Self::Halves,
     ];
 
     /// Returns the course in which it happens, or `None` if in all.
@@ -77,7 +84,7 @@ impl Twist {
         match self {
             Self::Usual => None,
             Self::Unlisted | Self::Unprobed | Self::Detached => Some(Course::Days),
-            Self::SlowFencing => Some(Course::Storm),
+            Self::SlowFencing | Self::Watchdogs | Self::Halves => Some(Course::Storm),
             Self::CutStarts | Self::Parted | Self::Twice | Self::Disabled => Some(Course::Unfenced),
         }
     }
@@ -93,6 +100,8 @@ impl Twist {
             (Course::Days, 12..20) => Self::Unprobed,
             (Course::Days, 20..28) => Self::Detached,
             (Course::Storm, 0..15) => Self::SlowFencing,
+            (Course::Storm, 15..27) | (Course::Lasting, 0..10) => Self::Watchdogs,
+            (Course::Storm, 27..42) => Self::Halves,
             (Course::Unfenced, 0..20) => Self::CutStarts,
             (Course::Unfenced, 20..35) => Self::Parted,
             (Course::Unfenced, 35..45) => Self::Twice,
@@ -206,13 +215,16 @@ impl Universe {
             0..48 => 3,
             48..76 => 5,
             76..88 => 2,
-            88..96 => 4,
+            88..95 => 4,
+            95..97 => 6,
             _ => 7,
         };
         let usual = match twist {
             // Of fewer nodes, no other one could leave while one is being fenced.
             Twist::Parted | Twist::SlowFencing => usual.max(5),
             Twist::Disabled => usual.max(3),
+            Twist::Halves if usual < 6 && usual != 2 => 4,
+            Twist::Halves => 6,
             _ => usual,
         };
         let nodes = wish.nodes.unwrap_or(usual);
@@ -234,7 +246,8 @@ impl Universe {
             user_timeout_ms: rng.range(600, 2_500),
         };
         let device = match (course, rng.below(100)) {
-            _ if twist == Twist::SlowFencing => Device::Sure,
+            _ if matches!(twist, Twist::SlowFencing | Twist::Halves) => Device::Sure,
+            (_, 0..60) if twist == Twist::Watchdogs => Device::Missing,
             (Course::Days | Course::Unfenced, _) | (_, 0..72) => Device::Sure,
             (_, 72..82) => Device::Trusted,
             (_, 82..90) => Device::Accepts,
@@ -342,6 +355,11 @@ impl Universe {
             probe_deadline_ms: 250,
             order_resend_ms: 1_000,
             request_timeout_ms: REQUEST_TIMEOUT_MS,
+            fence_loop_delay_ms: 1_000,
+            watchdog_timeout_ms: match self.twist {
+                Twist::Watchdogs => watchdog::TIMEOUT_MS,
+                _ => 0,
+            },
             ..Settings::default()
         }
     }

@@ -139,11 +139,13 @@ impl World<'_> {
             Command::TransferLeadership { to } => daemon.raft.transfer(to),
             Command::TakeOver(takeover) => {
                 let (proven, down) = (!takeover.by_person, takeover.down.clone());
-                daemon.raft.lead_alone(now, takeover);
+                daemon.raft.take_over(now, takeover);
                 if proven {
                     self.look_at(&down);
                 }
             }
+            Command::FeedWatchdog { .. } => self.feed_watchdog(node, epoch),
+            Command::StopWatchdog => host.reset_ms = None,
             Command::ChangeVoters { voters, learners } => {
                 daemon.raft.change(now, voters, learners);
             }
@@ -173,6 +175,11 @@ impl World<'_> {
             }
             Command::Fence(order) => self.fence(node, order),
             Command::Reply { client, response } => self.replied(client, &response),
+            Command::RenumberLife { number } => {
+                host.life.number = number;
+                host.empty_run();
+                self.end_daemon(node, true);
+            }
             Command::Exit { .. } => {
                 let member = daemon.core.replicated().members.get(&host.name);
                 let over = member.is_some_and(|m| host.life.number <= m.ended);

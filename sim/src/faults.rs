@@ -56,6 +56,12 @@ impl World<'_> {
             let at_ms = self.rng.below(span_ms / 4);
             self.after(at_ms, Event::Trouble);
         }
+        if self.universe.twist == Twist::Halves {
+            for _ in 0..2 {
+                let at_ms = self.rng.below(span_ms);
+                self.after(at_ms, Event::Trouble);
+            }
+        }
         for _ in 0..faults {
             let at_ms = self.rng.below(span_ms);
             self.after(at_ms, Event::Fault);
@@ -254,6 +260,33 @@ impl World<'_> {
         let pairs = (0..count).flat_map(|a| (0..count).map(move |b| (a, b)));
         let ways: Vec<_> = pairs.filter(|(a, b)| sides[*a] != sides[*b]).collect();
         self.note(None, format_args!("partition {sides:?} for {lasts_ms} ms"));
+        self.cut_all(ways, lasts_ms);
+    }
+
+    /// Parts the machines into two rooms. They lose each other, or one of them loses its power, while clients write.
+    pub(crate) fn halve(&mut self) {
+        let (count, lasts_ms) = (self.universe.nodes, self.rng.range(1_500, 40_000));
+        let mut room: Vec<usize> = (0..count).collect();
+        while room.len() > count / 2 {
+            room.remove(self.rng.index(room.len()));
+        }
+        for node in 0..count {
+            let at_ms = self.rng.below(3_000);
+            self.after(at_ms, Event::Write { node });
+        }
+        if self.rng.chance(400) {
+            for node in room {
+                if self.hosts[node].power == Power::On {
+                    self.power_off(node, "its room has no power");
+                }
+                self.maybe_switch_on(node, lasts_ms);
+            }
+            return;
+        }
+        let pairs = (0..count).flat_map(|a| (0..count).map(move |b| (a, b)));
+        let ways = pairs.filter(|(a, b)| room.contains(a) != room.contains(b));
+        let ways = ways.collect();
+        self.note(None, format_args!("{room:?} are cut off for {lasts_ms} ms"));
         self.cut_all(ways, lasts_ms);
     }
 

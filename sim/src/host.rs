@@ -73,6 +73,10 @@ pub(crate) struct Host {
     pub heard_ms: u64,
     /// When its processes last continued after a suspension.
     pub woke_ms: u64,
+    /// When its watchdog resets it, if that is running.
+    pub reset_ms: Option<u64>,
+    /// The run of its daemon that has last fed the watchdog.
+    pub fed_by: Option<u64>,
     /// Changes whenever a planned boot becomes invalid.
     pub boot: u64,
     /// Run of the daemon in this life.
@@ -152,6 +156,8 @@ impl Host {
             purged: false,
             heard_ms: 0,
             woke_ms: 0,
+            reset_ms: None,
+            fed_by: None,
             boot: 0,
             incarnation: 0,
             mono_ahead_ms: 0,
@@ -208,6 +214,7 @@ impl Host {
             id: format!("{}-{}-{random:016x}", self.name, self.boots),
         };
         self.incarnation = 0;
+        self.reset_ms = None;
         self.empty_run();
     }
 

@@ -25,6 +25,7 @@ mod run;
 mod trace;
 mod troubles;
 mod wanted;
+mod watchdog;
 mod wires;
 mod world;
 

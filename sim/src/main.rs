@@ -177,6 +177,7 @@ fn mutations(mut options: Options) -> ExitCode {
         options.broken = Some(*breakage);
         options.wish.course = wished.or_else(|| checkers::provoking(*breakage));
         options.wish.nodes = checkers::node_count_for(*breakage);
+        options.wish.twist = checkers::twist_for(*breakage);
         let noticed = side_by_side(&options, |outcomes, stop| {
             let found = outcomes.into_iter().find(|o| o.violation.is_some());
             stop.store(true, Ordering::Relaxed);

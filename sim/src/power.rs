@@ -37,11 +37,16 @@ impl World<'_> {
         let random = self.rng.next();
         let ahead_ms = self.rng.range(2_000, 20_000) as i64 - self.now as i64;
         let host = &mut self.hosts[node];
+        let reset = host.reset_ms.map(|_| host.place());
         host.begin_life(random);
         host.power = Power::On;
         host.mono_ahead_ms = ahead_ms;
         let number = host.life.number;
         self.note(Some(node), format_args!("boots into life {number}"));
+        if let Some(place) = reset {
+            // Its watchdog would have ended that life by the time anybody relies on it.
+            self.tell(ActualEvent::ProvenDown(place));
+        }
         self.start_soon(node, 1_500);
     }
 

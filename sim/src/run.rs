@@ -179,8 +179,8 @@ impl World<'_> {
     }
 
     /// Returns whether so many voters are permanently lost that the others can never make a decision again. Voters may have been
-    /// removed earlier because they were down; then fewer losses are enough. An even number of voters is no excuse, because one
-    /// of them should not vote.
+    /// removed earlier because they were down; then fewer losses are enough. An even number of voters is no excuse unless the
+    /// devices can prove nodes off, because one of them should not vote.
     fn has_lost_its_quorum(&self) -> bool {
         if self.given_up > 0 || self.goes_on_alone() {
             return false;
@@ -203,7 +203,9 @@ impl World<'_> {
         let serve = (0..self.universe.nodes).filter(|n| !self.universe.is_witness(*n));
         // With two voters, the survivor may lead alone. Here it was already found that it cannot.
         let is_pair = serve.count() == 2;
-        let mut decisive = sets.filter(|set| set.len() % 2 == 1 || is_pair && set.len() == 2);
+        let may_be_even = self.universe.is_fencing() && self.universe.device == Device::Sure;
+        let mut decisive =
+            sets.filter(|set| set.len() % 2 == 1 || may_be_even || is_pair && set.len() == 2);
         decisive.any(|set| set.iter().filter(serves).count() <= set.len() / 2)
     }
 

@@ -27,6 +27,7 @@ impl World<'_> {
                 let (node, lasts_ms) = (self.victim(), self.rng.range(10_000, 45_000));
                 self.part(node, lasts_ms);
             }
+            Twist::Halves if !self.healed => self.halve(),
             Twist::Twice => self.twice(),
             Twist::Disabled => self.disable(),
             // The device takes long to prove that it is off.

@@ -142,6 +142,13 @@ pub(crate) enum Event {
     },
     /// A fence device has verified that its target is off.
     FenceVerified(u64),
+    /// A machine's watchdog may have run out.
+    Watchdog {
+        /// The machine.
+        node: usize,
+        /// Number of its boot.
+        boots: u64,
+    },
     /// A fault begins.
     Fault,
     /// A permanent fault begins.
@@ -420,6 +427,7 @@ impl<'a> World<'a> {
             Event::FenceVerified(id) => self.fence_verified(id),
             Event::FenceActs { target, boots } => self.fence_acts(target, boots),
             Event::FenceNeglected { by, target, boots } => self.fence_neglected(by, target, boots),
+            Event::Watchdog { node, boots } => self.watchdog_due(node, boots),
             Event::Fault => self.fault(),
             Event::LastingFault => self.lasting_fault(),
             Event::Trouble => self.trouble(),

@@ -205,6 +205,7 @@ impl Driver {
             targets: self.fencer.targets(device),
             runs_here: self.fencer.runs_here(device),
             proves_down: device.proves().frees_resources(),
+            proves_off: device.proves() == stonithd_core::Grade::VerifiedOff,
             out_of_service: self
                 .fencer
                 .out_of_service(device)

@@ -18,7 +18,9 @@ mod service;
 
 use clap::Parser;
 pub use daemon::{Daemon, StartError};
-pub use plugin::{Declaration, Parameter, ParameterError, declaration, declarations, heartbeat};
+pub use plugin::{
+    Declaration, Parameter, ParameterError, declaration, declarations, heartbeat, understand,
+};
 use std::{ffi::OsString, path::PathBuf, process::ExitCode, time::Duration};
 use tokio::signal::unix::{SignalKind, signal};
 use transport::config::{self, Config};

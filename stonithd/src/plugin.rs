@@ -10,6 +10,8 @@ mod lab;
 mod secret;
 mod ssh;
 
+#[doc(hidden)]
+pub use agent::understand;
 pub use declaration::{Declaration, Parameter, ParameterError};
 use futures::future::BoxFuture;
 pub(crate) use ipmi::own_controller;

@@ -37,11 +37,18 @@ fn drills_make_the_lab_they_need() {
         return;
     };
     let place = tempfile::tempdir().unwrap();
-    for drill in ["double-crash", "link-loss", "disk-full"] {
+    for drill in [
+        "double-crash",
+        "link-loss",
+        "disk-full",
+        "partition --half",
+        "old-disk --nodes 2 --runs 2",
+    ] {
         let mut command = Command::new(&program);
         command
             .env("XDG_RUNTIME_DIR", place.path())
-            .args(["drill", drill]);
+            .arg("drill")
+            .args(drill.split(' '));
         as_expected(drill, &run(&mut command, Duration::from_secs(240)));
         let left: Vec<_> = fs::read_dir(place.path()).unwrap().collect();
         assert!(left.is_empty(), "{drill} left behind {left:?}");

@@ -3,11 +3,16 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // nothing here but tests
 
-use std::{path::Path, thread::sleep, time::Duration};
+use std::{
+    path::{Path, PathBuf},
+    process::Command,
+    thread::sleep,
+    time::Duration,
+};
 use tests::{
     CommandLab,
     cluster::{Cluster, NODES, eventually},
-    executable,
+    executable, run,
 };
 
 const WEB: &str = r#"<primitive id="web" class="ocf" provider="systole" type="Audited"><operations><op id="web-m" name="monitor" interval="1s" timeout="10s"/></operations></primitive>"#;
@@ -118,7 +123,7 @@ fn fencing_out_of_service_comes_back_by_itself() {
         )),
         "{status}"
     );
-    // Both daemons restart and still know it.
+    // All daemons restart and still know it.
     let third = NODES
         .into_iter()
         .find(|n| *n != from && *n != before)
@@ -144,15 +149,220 @@ fn fencing_out_of_service_comes_back_by_itself() {
     );
 }
 
-/// Runs drills with fencing over the network by IPMI.
-fn drilled(test: &str, power: &str, needs: &[&str], drills: &[&str]) {
-    let Some(program) = executable(test) else {
+/// Returns a lab with management controllers as the first level, and the lab's switch as the second.
+fn two_levels(test: &str) -> Option<Cluster> {
+    let cluster = Cluster {
+        lab: CommandLab::up(&with(test, &["/usr/bin/ipmi_sim"])?, &["--power", "ipmi"]),
+    };
+    cluster.add(&device("alpha:alpha;beta:beta;gamma:gamma"));
+    let level = |index, device| {
+        format!(
+            r#"<fencing-level id="l{index}" target-pattern=".*" index="{index}" devices="{device}"/>"#
+        )
+    };
+    let levels = format!(
+        "<fencing-topology>{}{}</fencing-topology>",
+        level(1, "fence-lab"),
+        level(2, "power")
+    );
+    cluster.on(
+        "alpha",
+        &format!("cibadmin --create -o configuration --allow-create --xml-text '{levels}'"),
+    );
+    cluster.rest();
+    Some(cluster)
+}
+
+/// Crashes the node of web, waits until web runs elsewhere, and returns the fencing history.
+fn crash(cluster: &Cluster) -> String {
+    let before = cluster.place("web");
+    assert_eq!(cluster.lab.lab("kill", &[&before]).code, Some(0));
+    eventually("web runs elsewhere", || {
+        cluster.places().get("web").is_some_and(|p| *p != before)
+    });
+    cluster.on(
+        other(&before),
+        &format!("stonith_admin --history {before} -V"),
+    )
+}
+
+#[test]
+fn a_second_level_takes_over_from_a_disabled_plugin_and_from_a_dead_controller() {
+    let Some(cluster) = two_levels("two levels") else {
         return;
     };
-    if let Some(missing) = needs.iter().find(|file| !Path::new(file).is_file()) {
-        println!("skipped: {test}: there is no {missing}");
+    cluster.on(
+        "alpha",
+        "systole fence disable --plugin ipmi --for 1h --reason firmware",
+    );
+    cluster.rest();
+    let history = crash(&cluster);
+    assert!(
+        history.contains("power") && history.contains("verified-off"),
+        "{history}"
+    );
+    eventually("all are back", || {
+        cluster
+            .lab
+            .sh("alpha", "crm_mon -1")
+            .text
+            .contains("[ alpha beta gamma ]")
+    });
+    cluster.on("alpha", "systole fence enable --plugin ipmi");
+    cluster.rest();
+
+    let target = cluster.place("web");
+    assert_eq!(cluster.lab.lab("break-device", &[&target]).code, Some(0));
+    let told = cluster.on(other(&target), &format!("stonith_admin --reboot {target}"));
+    assert!(
+        told.contains("power") && told.contains("verified-off"),
+        "{told}"
+    );
+    assert!(
+        told.contains("fence-lab") && told.contains("does not answer"),
+        "what was tried before: {told}"
+    );
+    eventually("web runs elsewhere", || {
+        cluster.places().get("web").is_some_and(|p| *p != target)
+    });
+}
+
+#[test]
+fn a_check_finds_a_broken_device_a_wrong_password_and_a_silent_controller() {
+    let Some(program) = with("three faults", &["/usr/bin/ipmi_sim"]) else {
         return;
+    };
+    let cluster = Cluster::with(&program, &["--power", "ipmi"], WEB, "");
+    let bmcs = |beta_password: &str| {
+        let bmc = |(node, number): (&str, u8)| {
+            let password = if node == "beta" {
+                beta_password
+            } else {
+                "open-sesame"
+            };
+            let pairs = [
+                ("pcmk_host_list", node),
+                ("ip", &format!("192.0.2.{number}")),
+                ("username", "admin"),
+                ("password", password),
+                ("cipher", "3"),
+            ];
+            let pairs = pairs
+                .map(|(n, v)| format!(r#"<nvpair id="{node}-{n}" name="{n}" value="{v}"/>"#))
+                .concat();
+            format!(
+                r#"<primitive id="bmc-{node}" class="stonith" type="ipmi"><instance_attributes id="{node}-p">{pairs}</instance_attributes></primitive>"#
+            )
+        };
+        NODES.into_iter().zip(101..).map(bmc).collect::<String>()
+    };
+    let problems = |devices: String| {
+        cluster.configure(&devices, "");
+        cluster.rest();
+        let told = cluster
+            .lab
+            .sh("alpha", "systole fence check --json --timeout 5s")
+            .text;
+        let report: serde_json::Value = serde_json::from_str(&told).unwrap();
+        let problems = report["problems"].as_array().unwrap().iter();
+        problems
+            .map(|p| p["what"].as_str().unwrap().to_owned())
+            .collect::<Vec<_>>()
+    };
+    assert_eq!(
+        problems(bmcs("open-sesame") + &device("alpha:alpha;beta:beta;gamma:gamma")),
+        [""; 0]
+    );
+    assert_eq!(cluster.lab.lab("break-device", &["gamma"]).code, Some(0));
+    let found = problems(bmcs("wrong") + &device("alpha:nothing;beta:beta;gamma:gamma"));
+    let expected = [
+        ("bmc-beta", "rejects"),
+        ("bmc-gamma", "does not answer"),
+        ("power cannot fence alpha", "no node 'nothing'"),
+    ];
+    assert_eq!(found.len(), expected.len(), "{found:#?}");
+    for (found, (device, reason)) in found.iter().zip(expected) {
+        assert!(
+            found.starts_with(device) && found.contains(reason),
+            "{found}"
+        );
     }
+    assert_eq!(cluster.fenced(), 0, "no controller was told to switch");
+}
+
+#[test]
+fn watchdogs_fence_without_a_device() {
+    let Some(program) = executable("watchdogs") else {
+        return;
+    };
+    let lab = CommandLab::up(&program, &["--power", "watchdog"]);
+    let status = lab.sh("alpha", "systole status").text;
+    assert!(
+        status.contains("watchdogs on alpha, beta, gamma"),
+        "{status}"
+    );
+    // Only its watchdog ends a suspended node.
+    let ended = lab.drill("pause", &[]);
+    assert_eq!(ended.code, Some(0), "{}", ended.text);
+    assert!(ended.text.contains("by its watchdog"), "{}", ended.text);
+}
+
+#[test]
+fn every_installed_agent_describes_itself_through_us() {
+    let Some(program) = with("fence agents", &["/usr/sbin/fence_ipmilan"]) else {
+        return;
+    };
+    let admin = |words: &[&str]| {
+        run(
+            Command::new(&program).arg("stonith_admin").args(words),
+            Duration::from_secs(60),
+        )
+    };
+    let listed = admin(&["--list-installed"]).text;
+    let agents: Vec<&str> = listed
+        .lines()
+        .map(str::trim)
+        .filter(|l| l.starts_with("fence_"))
+        .collect();
+    assert!(agents.len() > 50, "{listed}");
+    // Each is a program in Python. All of them take a minute.
+    let step = if std::env::var_os("SYSTOLE_RUNS").is_some() {
+        1
+    } else {
+        12
+    };
+    let is_mute = |agent: &&&str| {
+        !admin(&["--metadata", "--agent", agent])
+            .text
+            .contains("</resource-agent>")
+    };
+    assert_eq!(
+        agents
+            .iter()
+            .step_by(step)
+            .filter(is_mute)
+            .collect::<Vec<_>>(),
+        [&""; 0]
+    );
+    println!("{} agents", agents.len());
+}
+
+/// Returns our executable if these files are installed.
+fn with(test: &str, needs: &[&str]) -> Option<PathBuf> {
+    match needs.iter().find(|file| !Path::new(file).is_file()) {
+        Some(missing) => {
+            println!("skipped: {test}: there is no {missing}");
+            None
+        }
+        None => executable(test),
+    }
+}
+
+/// Runs drills with fencing over the network by IPMI.
+fn drilled(test: &str, power: &str, needs: &[&str], drills: &[&str]) {
+    let Some(program) = with(test, needs) else {
+        return;
+    };
     let lab = CommandLab::up(&program, &["--power", power]);
     // A busy machine needs time to start a program in Python.
     let check = lab.sh("alpha", "systole fence check --timeout 1min");

@@ -50,6 +50,16 @@ case "$SSH_ORIGINAL_COMMAND" in
 esac
 "#;
 
+/// An agent whose stop fails once it has started.
+const STUCK: &str = r#"#!/bin/sh
+case "$1" in
+start) touch /run/stuck ;;
+stop) test ! -e /run/stuck ;;
+monitor) test -e /run/stuck || exit 7 ;;
+*) exit 3 ;;
+esac
+"#;
+
 const CONFIGURATION: &str = "Port 22\nHostKey /run/lab/ssh/host\nPidFile none\nAuthorizedKeysFile /run/lab/ssh/key.pub\n\
     StrictModes no\nUsePAM no\nPasswordAuthentication no\nKbdInteractiveAuthentication no\n\
     PermitRootLogin yes\nUseDNS no\nForceCommand /run/lab/ssh/forced\n";
@@ -118,7 +128,7 @@ fn other(node: &str) -> &'static str {
 }
 
 #[test]
-fn a_crashed_node_is_fenced_through_its_hypervisor() {
+fn a_node_that_has_crashed_or_is_cut_off_is_fenced_through_its_hypervisor() {
     let Some(cluster) = cluster("a crash fenced through a hypervisor") else {
         return;
     };
@@ -152,7 +162,15 @@ fn a_crashed_node_is_fenced_through_its_hypervisor() {
         let shown = cluster.lab.sh(asked, "crm_mon -1").text;
         shown.contains("Online: [ alpha beta gamma ]")
     });
-    cluster.places();
+    let drilled = cluster.lab.drill("partition", &[]);
+    assert_eq!(drilled.code, Some(0), "{}", drilled.text);
+    if let Ok(runs) = std::env::var("SYSTOLE_RUNS") {
+        for drill in ["node-crash", "partition"] {
+            let drilled = cluster.lab.drill(drill, &["--runs", &runs]);
+            assert_eq!(drilled.code, Some(0), "{}", drilled.text);
+            println!("{}", drilled.text.split("Report: ").last().unwrap());
+        }
+    }
 }
 
 #[test]
@@ -169,15 +187,28 @@ fn a_node_that_was_only_asked_keeps_its_resources_until_its_new_life() {
             ("power_timeout", "10s"),
         ],
     );
-    cluster.configure(&format!("{ask}{WEB}"), "");
+    let agent = cluster.lab.dir().join("shared/agents/ocf/systole/Stuck");
+    fs::write(&agent, STUCK).unwrap();
+    fs::set_permissions(&agent, fs::Permissions::from_mode(0o755)).unwrap();
+    let stuck = r#"<primitive id="stuck" class="ocf" provider="systole" type="Stuck"/>"#;
+    cluster.configure(
+        &format!(r#"{ask}<group id="both">{WEB}{stuck}</group>"#),
+        "",
+    );
     cluster.rest();
     let before = cluster.place("web");
     let asked = other(&before);
-    let reboot = cluster.lab.sh(
+    // The stop fails, which only fencing can settle.
+    cluster.on(
         asked,
-        &format!("stonith_admin --reboot {before} --timeout 30s"),
+        &format!("crm_resource --ban --resource both --node {before}"),
     );
-    assert!(reboot.text.contains("with ask: asked"), "{}", reboot.text);
+    eventually("it was asked to reboot", || {
+        let history = cluster
+            .lab
+            .sh(asked, &format!("stonith_admin --history {before} -V"));
+        history.text.contains("asked")
+    });
     // The node is off, but only the test knows that, not the cluster.
     for _ in 0..20 {
         assert_eq!(cluster.places().get("web"), None, "nothing is proven");

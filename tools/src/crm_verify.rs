@@ -8,8 +8,9 @@ use crate::{
         Failure, exit,
         output::{Output, OutputArguments},
         source::{self, Source},
+        time,
     },
-    daemon,
+    daemon, status,
 };
 use cib::{
     Element,
@@ -74,6 +75,11 @@ fn run(arguments: &Arguments, output: &mut Output) -> Result<u8, Failure> {
     let mut said = Vec::new();
     if arguments.verbose > 0 && !arguments.quiet && !output.is_xml() {
         said = advise(&document, &name, output);
+    }
+    if arguments.live_check && arguments.verbose > 1 && !arguments.quiet && !output.is_xml() {
+        let mut source = Source::from_environment()?;
+        let votes = status::votes_now(&document, Some(&mut source), time::now_s());
+        output.line(&format!("quorum: {}", votes.survives()));
     }
     let ignored_settings = ignored_settings(&document);
     let is_new = |text: &&String| !said.iter().any(|value| text.contains(value));

@@ -12,6 +12,7 @@ mod services;
 mod settled_state;
 mod split_address;
 mod votes;
+pub(crate) mod watchdogs;
 
 use crate::{
     common::{
@@ -163,10 +164,9 @@ fn mark_offline(view: &mut View, live: &NodeView, links: &[Link]) {
 }
 
 /// The nodes that count towards quorum now.
-fn votes(view: &View, live: Option<&NodeView>, can_fence: &impl Fn(&str) -> bool) -> Votes {
-    let mut there = view.nodes.iter().filter(|n| loss::is_member(n));
-    let fences = view.summary.options.fencing && there.any(|n| can_fence(&n.name));
-    Votes::of(view, live, fences)
+fn votes(view: &View, live: Option<&NodeView>, fencing: &Fencing) -> Votes {
+    let is_paused = live.is_some_and(|live| !live.pauses.is_empty());
+    Votes::of(view, live, fencing.parts_halves() && !is_paused)
 }
 
 /// The same, for callers that have not asked the cluster yet.
@@ -179,7 +179,7 @@ pub(crate) fn votes_now(cib: &Element, source: Option<&mut Source>, now_s: i64) 
     let mut fencing = Fencing::of(&view);
     fencing.ask(&view, source);
     fencing.settle(&view);
-    votes(&view, live.as_ref(), &|node: &str| fencing.can(node))
+    votes(&view, live.as_ref(), &fencing)
 }
 
 /// Returns what would block recovery if `node` failed and cannot be read from the document: no working fence device.
@@ -231,6 +231,8 @@ struct Answer {
     fencing: Fencing,
     /// What the loss of a node would cost. `None` if there is nothing to lose.
     loss: Option<Loss>,
+    /// Which nodes can be lost at the same time.
+    at_once: Option<String>,
     /// Members that do not hear each other.
     cuts: Vec<Cut>,
     resources: Vec<ResourceState>,
@@ -355,6 +357,10 @@ impl Answer {
         problems.extend(problems::lost_nodes(view, &cluster));
         problems.extend(services.down);
         problems.extend(fencing.problems(view, &cluster.stopped));
+        if let Some(live) = live {
+            problems.extend(watchdogs::problems(live));
+            problems.extend(fencing::loops(live));
+        }
         problems.extend(cuts.iter().map(Cut::problem));
         let uncut: Vec<Link> = links
             .iter()
@@ -362,6 +368,7 @@ impl Answer {
             .cloned()
             .collect();
         problems.extend(network::problems(own, &uncut));
+        problems.extend(network::blocked_fencing(own, &uncut));
         let links_elsewhere = network::elsewhere(own, told);
         problems.extend(links_elsewhere.iter().map(DownLink::problem));
         problems.extend(live.into_iter().flat_map(network::unused));
@@ -373,12 +380,24 @@ impl Answer {
         problems.extend(problems::unmanaged(view));
         problems.extend(by_hand::stops(view));
         problems.extend(by_hand::bans(cib, view));
-        let votes = self::votes(view, live, &can_fence);
+        let votes = self::votes(view, live, &fencing);
         let loss = loss::find(cib, view, cluster.quorum, &votes, &can_fence, limit);
         let policy = view.summary.options.no_quorum_policy;
         let mut notes = loss.as_ref().map_or_else(Vec::new, |l| {
-            l.notes(policy, !paused.is_empty(), &fencing.unproven)
+            let weak = [
+                &fencing.unproven[..],
+                &fencing.only_trusted,
+                &fencing.watchdogs,
+            ];
+            l.notes(
+                policy,
+                !paused.is_empty(),
+                &fencing.unproven,
+                !weak.concat().is_empty(),
+            )
         });
+        notes.extend(live.into_iter().flat_map(fencing::past_loops));
+        notes.extend(live.and_then(network::late));
         notes.extend(problems::ignores_quorum(view));
         notes.extend(problems::stays_off(view, cib));
         notes.extend(problems::first_step(view));
@@ -396,6 +415,7 @@ impl Answer {
             links,
             links_elsewhere,
             fencing,
+            at_once: loss.as_ref().and(live).and_then(|_| votes.at_once()),
             loss,
             resources: resources(view, now_s),
             cuts,
@@ -417,6 +437,7 @@ impl Answer {
         lines.extend(pauses.map(|pause| format!("           {}", pauses::line(pause))));
         let online = self.nodes.iter().filter(|n| n.state == "online").count();
         lines.extend(self.loss.as_ref().map(|loss| loss.line(online)));
+        lines.extend(self.at_once.iter().map(|told| format!("           {told}")));
         let (seen, serving): (Vec<_>, Vec<_>) = self
             .resources
             .iter()

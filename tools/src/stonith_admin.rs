@@ -477,6 +477,8 @@ pub(crate) struct Unfenceable {
     pub(crate) out_of_reach: Vec<String>,
     /// Their devices cannot prove that they are off: they only accept commands, or ask the node itself.
     pub(crate) unproven: Vec<String>,
+    /// Their devices are trusted, but do not report them off: that is not enough without a majority.
+    pub(crate) only_trusted: Vec<String>,
 }
 
 /// Returns which of these nodes cannot be fenced, according to the fencing daemon of this node.
@@ -492,6 +494,8 @@ pub(crate) fn unfenceable(nodes: &[&str]) -> Result<Unfenceable, DaemonError> {
             found.out_of_reach.push((*node).to_owned());
         } else if !devices.iter().any(|d| d.proves_down) {
             found.unproven.push((*node).to_owned());
+        } else if !devices.iter().any(|d| d.proves_off) {
+            found.only_trusted.push((*node).to_owned());
         }
     }
     Ok(found)

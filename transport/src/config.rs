@@ -14,10 +14,12 @@
 mod alerts;
 mod check;
 mod timing;
+mod watchdog;
 
 pub use alerts::{Addresses, Alerts, Metrics};
 pub(crate) use check::bad_name;
 pub use timing::Timing;
+pub use watchdog::Watchdog;
 
 use crate::durable::{self, FileError};
 use serde::{Deserialize, Serialize};
@@ -61,6 +63,9 @@ pub struct Config {
     /// Metrics for Prometheus; none are served without this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub metrics: Option<Metrics>,
+    /// The watchdog that resets this host; none is used without this.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub watchdog: Option<Watchdog>,
 }
 
 /// The cluster this node belongs to.

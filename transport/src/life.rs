@@ -82,6 +82,18 @@ fn begin_with(state_dir: &Path, run_dir: &Path, id: &str) -> Result<HostLife, Li
     Ok(HostLife { number, id })
 }
 
+/// Gives the current life a higher number, because the counter was restored from a backup.
+///
+/// # Errors
+/// The counter cannot be read or written.
+pub fn renumber(state_dir: &Path, number: u64) -> Result<(), LifeError> {
+    let path = state_dir.join("life");
+    if let Some(HostLife { id, .. }) = recorded(&path)?.filter(|life| life.number < number) {
+        durable::write(&path, format!("{number} {id}\n").as_bytes(), 0o640)?;
+    }
+    Ok(())
+}
+
 /// Counts another run of `daemon` in `life` and returns its number, from 1.
 ///
 /// # Errors

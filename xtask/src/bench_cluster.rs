@@ -13,8 +13,14 @@ use std::{
 };
 
 /// In table order.
-pub(crate) const DRILLS: [&str; 10] = [
+pub(crate) const DRILLS: [&str; 16] = [
     "node-crash",
+    "power-loss",
+    "pause",
+    "one-way-cut",
+    "device-dead",
+    "old-disk",
+    "cold-start",
     "node-silent",
     "partition",
     "double-crash",

@@ -1,4 +1,4 @@
-//! `fuzz`: runs libFuzzer on the parser, on the whole scheduler and on everything that strangers can send, with the stable compiler.
+//! `fuzz`: runs libFuzzer on the parser, on the whole scheduler and on everything that strangers and fence devices can send, with the stable compiler.
 
 use crate::{
     run::{self, Show, cargo},
@@ -18,7 +18,7 @@ pub(crate) struct FuzzArgs {
     /// Minutes for each target.
     #[arg(long, default_value_t = 10)]
     pub(crate) minutes: u64,
-    /// Run only this target (parse, schedule, handshake, join, scrape).
+    /// Run only this target (parse, schedule, handshake, join, scrape, agent, hosts, hetzner).
     pub(crate) target: Option<String>,
 }
 
@@ -33,8 +33,8 @@ impl Default for FuzzArgs {
 
 /// Targets that take documents.
 const OF_DOCUMENTS: [&str; 2] = ["parse", "schedule"];
-/// Targets that take what strangers can send. They write their own first inputs.
-const OF_STRANGERS: [&str; 3] = ["handshake", "join", "scrape"];
+/// Targets that take what strangers and fence devices can send. They write their own first inputs.
+const OF_STRANGERS: [&str; 6] = ["handshake", "join", "scrape", "agent", "hosts", "hetzner"];
 /// Compiler flags for coverage counters. These options of LLVM are stable.
 const COVERAGE: &str = "-Cpasses=sancov-module -Ccodegen-units=1 \
      -Cllvm-args=-sanitizer-coverage-level=4 \

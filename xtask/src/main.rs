@@ -44,6 +44,8 @@ enum Task {
     Sim(simulate::SimArgs),
     /// Run clusters of the real shells, openraft and redb on a simulated network, clock and disk.
     SimShell(simulate::ShellArgs),
+    /// Check with Porcupine that clients of such clusters see a linearizable configuration.
+    Linearizability,
     /// Compare our decisions with those of Debian's Pacemaker for random configurations.
     Differential(differential::DifferentialArgs),
     /// Run the same steps on Debian's Pacemaker and on our cluster, and compare the calls to the agents.
@@ -111,6 +113,7 @@ fn main() -> ExitCode {
         Task::Fix => checks::fix(),
         Task::Sim(args) => finish(simulate::sim(&args, Tally::default())),
         Task::SimShell(args) => finish(simulate::sim_shell(&args, Tally::default())),
+        Task::Linearizability => finish(simulate::linearizability(Tally::default())),
         Task::Differential(args) => {
             let mut tally = Tally::default();
             differential::seeds(&args, &mut tally);

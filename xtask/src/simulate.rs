@@ -10,6 +10,7 @@ use crate::{
 };
 use clap::Args;
 use std::{
+    fs,
     process::Command,
     time::{Duration, Instant},
 };
@@ -141,6 +142,35 @@ pub(crate) fn sim_shell(args: &ShellArgs, mut tally: Tally) -> Tally {
     tally
 }
 
+/// Number of histories that are checked, and simulated seconds of faults in each.
+const HISTORIES: [&str; 4] = ["--runs", "20", "--faults-s", "60"];
+
+/// Checks that the histories of clients that compare and set are linearizable, and that they are not if crmd answers too early.
+pub(crate) fn linearizability(mut tally: Tally) -> Tally {
+    let checked = |name: &str, more: &[&str]| {
+        let dir = run::target().join("histories").join(name);
+        fs::create_dir_all(&dir).ok()?;
+        let mut record = program("sim-shell");
+        record
+            .args(HISTORIES)
+            .args(more)
+            .arg("--histories")
+            .arg(&dir);
+        let recorded = run::run(&mut record, Show::OnlyFailure, BUILD);
+        let mut check = run::cargo(&["run", "--quiet", "--locked", "--manifest-path"]);
+        check.arg(run::root().join("sim-shell/checker/Cargo.toml"));
+        check.arg("--target-dir").arg(run::target().join("checker"));
+        check.args(fs::read_dir(dir).ok()?.flatten().map(|file| file.path()));
+        Some((recorded.ok, run::run(&mut check, Show::Everything, BUILD)))
+    };
+    let sound = checked("sound", &[]).is_some_and(|(recorded, check)| recorded && check.ok);
+    tally.check("every history is linearizable", sound);
+    let broken = checked("broken", &["--early-answers"]);
+    let noticed = broken.is_some_and(|(_, check)| check.output.contains("NOT LINEARIZABLE"));
+    tally.check("a crmd that answers before the commit is detected", noticed);
+    tally
+}
+
 /// Disables each rule of crmd-core in turn, in a single build. A line for each says whether it was detected.
 fn mutations(tally: &mut Tally) {
     let runs = MUTATION_RUNS.to_string();
@@ -161,7 +191,22 @@ fn mutations(tally: &mut Tally) {
 }
 
 /// Endurance tests that take minutes.
-const ENDURANCE: [&[&str]; 2] = [
+const ENDURANCE: [&[&str]; 9] = [
+    &["bench", "loss", "--minutes", "10"],
+    &[
+        "bench",
+        "loss",
+        "--minutes",
+        "5",
+        "--percent",
+        "30",
+        "--may-lose-members",
+    ],
+    &["bench", "takeovers", "--nodes", "2"],
+    &["bench", "takeovers", "--nodes", "4"],
+    &["drill", "partition", "--half", "--runs", "5"],
+    &["drill", "one-by-one", "--nodes", "5", "--runs", "5"],
+    &["drill", "node-silent", "--power", "watchdog", "--runs", "5"],
     &["bench", "crashes", "--minutes", "5"],
     &["bench", "busy", "--minutes", "10"],
 ];
@@ -175,6 +220,7 @@ pub(crate) fn soak(minutes: u64, mut tally: Tally) -> Tally {
         let outcome = run::run(command.args(words), Show::Everything, BUILD);
         tally.check(&words.join(" "), outcome.ok);
     }
+    tally = linearizability(tally);
     differential::many(&mut tally);
     fuzz::fuzz(&FuzzArgs::default(), &mut tally);
     let mut seed = 1_000_000;

@@ -37,8 +37,6 @@ const OTHER_MEANINGS: &[(&str, &str)] = &[
 
 /// Options that only the scheduler uses, for compatibility with Pacemaker. No daemon follows them.
 const RECKONED_WITH: &[&str] = &[
-    "cluster::FENCING_WATCHDOG_TIMEOUT",
-    "cluster::HAVE_WATCHDOG",
     "cluster::NODE_PENDING_TIMEOUT",
     "cluster::STARTUP_FENCING",
     "resource::REMOTE_",

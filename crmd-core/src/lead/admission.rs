@@ -18,6 +18,7 @@ use crate::{
     state::MemberState,
     status::Known,
     transition::Transition,
+    view::FenceLoop,
 };
 use cib::Element;
 use std::collections::BTreeSet;
@@ -77,7 +78,7 @@ impl Lead<'_> {
         if !self.local.raft.votes(id) && self.wanted_voters().contains(&id) {
             return;
         }
-        if member.ended > 0 && self.waits_for_promotion(name) {
+        if member.ended > 0 && (self.waits_for_promotion(name) || self.waits_out_loop(name)) {
             return;
         }
         if self.once(name, "admit") {
@@ -89,6 +90,28 @@ impl Lead<'_> {
             });
             self.remember(proposal, Purpose::Admitted(name.clone()));
         }
+    }
+
+    /// Whether a node that keeps being fenced must wait for its admission. Not if it is the only one left.
+    fn waits_out_loop(&mut self, name: &NodeName) -> bool {
+        let Some(FenceLoop { times, waits_ms }) = self.local.fence_loop(name) else {
+            return false;
+        };
+        let mut members = self.local.state.members.iter();
+        let others_serve = members.any(|(n, m)| m.is_active() && !self.local.is_witness(n));
+        let waits = waits_ms > 0 && others_serve;
+        if self.every(name, "fence loop", waits_ms + RETRY_MS) {
+            let delay = match waits {
+                true => format!(", and gets no resources for {} s", waits_ms.div_ceil(1_000)),
+                false => String::new(),
+            };
+            let text = format!(
+                "{name} has been fenced {times} times within an hour{delay}: find the cause with 'systole history', \
+                 then run: stonith_admin --cleanup --history {name}"
+            );
+            self.local.log(Severity::Warning, text);
+        }
+        waits
     }
 
     /// Whether an entry that admits this node has been proposed and may be committed at any moment.
@@ -209,8 +232,8 @@ impl Lead<'_> {
     /// The voters that there should be: members that are present or may be running resources, at most seven. If that is
     /// an even number, a member that is away but has a vote keeps it: this changes nothing while it is away, and when
     /// another is lost after it has come back, the remaining two are a majority. If there is no such member, the fourth
-    /// or sixth (`odd_one_out`) only follows the log for now. Two nodes that can fence do not need a third one that
-    /// does not boot: the survivor leads alone. A leader never removes its own vote: if it failed with that entry in
+    /// or sixth (`odd_one_out`) only follows the log for now. Halves that can fence each other do not need a tie-breaker
+    /// that does not boot: the surviving half takes over. A leader never removes its own vote: if it failed with that entry in
     /// its log alone, nobody could be elected. The next leader does it.
     fn wanted_voters(&self) -> BTreeSet<RaftId> {
         let eligible: Vec<RaftId> = self
@@ -237,10 +260,10 @@ impl Lead<'_> {
                 voters.insert(*id);
             }
         }
-        let pair = voters.len() == 2 && self.local.options.fencing && !self.somebody_boots();
+        let boots = self.somebody_boots(&voters);
         let own = self.local.identity.member.raft_id;
         let mut witnesses = self.local.state.witnesses.iter();
-        if (voters.len() != 2 || !self.somebody_boots())
+        if (voters.len() != 2 || !boots)
             && voters.len().is_multiple_of(2)
             && let Some(witness) = witnesses.find(|id| **id != own && voters.contains(id))
         {
@@ -248,7 +271,9 @@ impl Lead<'_> {
             voters.remove(witness);
             return voters;
         }
-        if voters.len().is_multiple_of(2) && !pair && !broken::is(Breakage::EvenVoters) {
+        let may_be_even =
+            || !boots && self.may_be_halved(&voters) || broken::is(Breakage::EvenVoters);
+        if voters.len().is_multiple_of(2) && !may_be_even() {
             let members = self.local.state.members.values().map(|m| m.member.raft_id);
             let mut away =
                 members.filter(|id| !voters.contains(id) && self.local.raft.may_vote(*id));
@@ -261,7 +286,21 @@ impl Lead<'_> {
         voters
     }
 
-    /// Four voters tolerate no more losses than three, so one waits for a fifth: the newest, or the one with the most
+    /// Whether half of these voters could take over from the other half. Otherwise a cut down the middle would stop both.
+    /// A new coordinator that has not heard from the devices yet leaves it as it is.
+    fn may_be_halved(&self, voters: &BTreeSet<RaftId>) -> bool {
+        if voters.len() <= 2 {
+            return self.local.options.fencing;
+        }
+        // A watchdog's time counts only with a majority.
+        !self.local.relies_on_watchdogs()
+            && voters.is_disjoint(&self.local.state.witnesses)
+            && self.lasting_cuts().next().is_none()
+            && (self.local.can_prove_off(voters))
+                .unwrap_or_else(|| self.local.raft.is_settled(voters))
+    }
+
+    /// Unless a half can take over, four voters tolerate no more losses than three, so one waits for a fifth: the newest, or the one with the most
     /// broken paths. Otherwise, losing the node that both ends of a broken path hear would leave no majority although
     /// three nodes are healthy. Returns nothing while the voter that would take its place still has to catch up.
     fn odd_one_out(&self, voters: &BTreeSet<RaftId>) -> Option<RaftId> {
@@ -309,9 +348,15 @@ impl Lead<'_> {
         self.c.cuts_told = lasting;
     }
 
-    /// Whether a voter was fenced recently and may soon be back.
-    fn somebody_boots(&self) -> bool {
-        let patience_s = self.local.settings.return_timeout_ms / 1_000;
+    /// Whether a voter was fenced recently and may soon be back. If the remaining `voters` can prove each other off,
+    /// they wait only a moment: they survive the next loss better without it.
+    fn somebody_boots(&self, voters: &BTreeSet<RaftId>) -> bool {
+        let settings = &self.local.settings;
+        let patience_ms = match self.local.can_prove_off(voters) {
+            Some(true) => (2 * settings.failure_timeout_ms).min(settings.return_timeout_ms),
+            _ => settings.return_timeout_ms,
+        };
+        let patience_s = patience_ms / 1_000;
         let since_s = self.local.now.wall_s - i64::try_from(patience_s).unwrap_or(i64::MAX);
         let state = &self.local.state;
         let members = state.members.iter();
@@ -427,7 +472,7 @@ impl Lead<'_> {
                         .with_attr("type", "member"),
                     None => evaluate::node_entry(&self.local.state.cib, &name, &id),
                 };
-                self.change_nodes(&name, "modify", &entry);
+                self.change_own(&name, "nodes", "modify", &entry);
             }
         }
     }
@@ -442,19 +487,26 @@ impl Lead<'_> {
             .find_id(&self.local.node_id(name))
             .is_some()
         {
-            self.change_nodes(name, "delete", &element);
+            self.change_own(name, "nodes", "delete", &element);
         }
     }
 
-    fn change_nodes(&mut self, name: &NodeName, action: &str, element: &cib::Element) {
+    /// Changes the configuration on the coordinator's own account, because of this node.
+    pub(super) fn change_own(
+        &mut self,
+        name: &NodeName,
+        section: &str,
+        action: &str,
+        element: &Element,
+    ) {
         let (admin_epoch, epoch, _) = evaluate::version(&self.local.state.cib);
         let request_id = RequestId {
             node: name.to_string(),
-            unique: format!("node-entry-{action}-{admin_epoch}.{epoch}"),
+            unique: format!("{section}-{action}-{admin_epoch}.{epoch}"),
         };
         let change = CibChange {
             action: action.to_owned(),
-            section: Some("nodes".to_owned()),
+            section: Some(section.to_owned()),
             xpath: None,
             xml: element.to_xml_compact(),
             allow_create: true,

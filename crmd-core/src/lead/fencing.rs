@@ -1,5 +1,7 @@
 //! Fencing by the coordinator: commit the intent, fence, commit the result (safety.md, 9 and 23).
 
+mod watchdog;
+
 use super::{
     Lead,
     coordinator::Purpose,
@@ -38,6 +40,8 @@ pub(crate) struct Fencing {
     origin: String,
     /// The target was unreachable when this was requested.
     was_lost: bool,
+    /// When this coordinator started it, unless it has gone on to wait for a watchdog.
+    fired_ms: Option<u64>,
     phase: Phase,
     /// Transition actions that wait for it.
     steps: Vec<(u64, u32)>,
@@ -61,6 +65,8 @@ enum Phase {
         /// When to check again.
         look_ms: u64,
     },
+    /// No device has proven the target down; its watchdog will reset it.
+    Watchdog(watchdog::Wait),
     /// It has ended and the result must be committed.
     Ended {
         result: Result<Grade, String>,
@@ -120,6 +126,7 @@ impl Fencing {
             Phase::Fired { deadline_ms } => Some(*deadline_ms),
             Phase::Ended { propose_ms, .. } => Some(*propose_ms),
             Phase::Claimed { look_ms, .. } => Some(*look_ms),
+            Phase::Watchdog(wait) => Some(wait.look_ms),
             Phase::Proposed | Phase::Committed => None,
         }
     }
@@ -160,6 +167,7 @@ impl Lead<'_> {
                 timeout_ms: u64::try_from(left_s).unwrap_or(0) * 1_000,
                 origin: i.origin,
                 was_lost: false,
+                fired_ms: None,
                 phase,
                 steps: Vec::new(),
                 clients: Vec::new(),
@@ -209,6 +217,7 @@ impl Lead<'_> {
             timeout_ms,
             origin: origin.to_owned(),
             was_lost: !self.local.may_return(target),
+            fired_ms: None,
             phase: Phase::Proposed,
             steps: step.into_iter().collect(),
             clients: client.into_iter().collect(),
@@ -245,7 +254,7 @@ impl Lead<'_> {
                     Reach::Lost { proven: true } => "it has no power".to_owned(),
                     _ => format!("silent for {silent_ms} ms"),
                 };
-                format!("{node} is lost ({reason}; {sign})")
+                format!("{} ({reason}; {sign})", entry::is_lost(node))
             }
             _ => reason,
         }
@@ -301,6 +310,7 @@ impl Lead<'_> {
             Phase::Fired { .. } => {}
             Phase::Claimed { look_ms, .. } if *look_ms <= ms => self.weigh_claim(intent),
             Phase::Claimed { .. } => {}
+            Phase::Watchdog(_) => self.watchdog_step(intent),
             Phase::Ended { propose_ms, .. } if *propose_ms <= ms => self.commit_result(intent),
             Phase::Ended { .. } => {}
         }
@@ -371,7 +381,9 @@ impl Lead<'_> {
             .retain(|i, _| intents.contains_key(i));
         let under_way = self.local.late_shots.remove(intent);
         let deadline_ms = under_way.unwrap_or(ms + order.timeout_ms + MARGIN_MS);
-        self.set_phase(intent, Phase::Fired { deadline_ms });
+        if let Some(f) = self.c.fencing.get_mut(intent) {
+            (f.fired_ms, f.phase) = (Some(ms), Phase::Fired { deadline_ms });
+        }
         if under_way.is_some() {
             return;
         }
@@ -516,6 +528,9 @@ impl Lead<'_> {
         device: String,
         by: Option<NodeName>,
     ) {
+        if self.falls_back_on_watchdog(intent, &result) {
+            return self.watchdog_step(intent);
+        }
         let propose_ms = self.local.ms();
         self.set_phase(
             intent,

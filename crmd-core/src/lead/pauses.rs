@@ -63,12 +63,12 @@ impl Lead<'_> {
         self.remember(proposal, Purpose::Pause(origin));
     }
 
-    /// Tells the operator that the pause is in force. Of two voters, the other one may fence on its own, and it learns
-    /// only with the next entry that this one is committed.
+    /// Tells the operator that the pause is in force. Half of the voters may fence on their own, and they learn only with
+    /// the next entry that this one is committed.
     pub(super) fn pause_committed(&mut self, origin: Origin) {
-        match self.local.voter_names().len() {
-            2 => self.reply_if_still_leading(Some(origin), Response::Done),
-            _ => self.reply(&origin, Response::Done),
+        match self.local.raft.is_even() {
+            true => self.reply_if_still_leading(Some(origin), Response::Done),
+            false => self.reply(&origin, Response::Done),
         }
     }
 

@@ -1,4 +1,4 @@
-//! With two voters, the one that runs the more important resources should survive if they lose each other. That is
+//! With an even number of voters, the half that runs the more important resources should survive if they lose each other. That is
 //! committed in advance, because by then they can no longer agree ([`crate::member::takeover`]).
 
 use super::Lead;

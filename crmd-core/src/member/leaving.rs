@@ -97,6 +97,7 @@ impl Local {
         for name in transient {
             self.own.set_attribute(&name, None, &mut self.out);
         }
+        self.stop_watchdog();
         let reason = format!("{} has left the cluster", self.me());
         self.out.push(Command::Exit { reason });
     }

@@ -5,6 +5,7 @@
 //! 4, 10). Nothing here decides about fencing.
 
 mod beats;
+mod lateness;
 
 use crate::{
     broken::{self, Breakage},
@@ -14,6 +15,7 @@ use crate::{
     message::{Beat, Message, PeerIdentity},
     settings::Settings,
 };
+use lateness::Lateness;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// This node reports a peer as heard for this many heartbeat intervals. That is less than the failure time-out, so that
@@ -75,6 +77,7 @@ pub(crate) struct Peer {
     asked_ms: Option<u64>,
     /// Its host has answered without its daemon: nobody stops anything there, even if the host is silent later.
     unattended: bool,
+    lateness: Lateness,
 }
 
 /// A change in the reachability of a peer.
@@ -104,6 +107,8 @@ pub(crate) struct Membership {
     began_ms: u64,
     /// End of the lease granted by a coordinator.
     lease_end_ms: Option<u64>,
+    /// Of this node's own heartbeats.
+    lateness: Lateness,
     /// Load of this host, sent in heartbeats.
     pub load: f64,
 }
@@ -134,6 +139,7 @@ impl Membership {
             last_seen_ms: now_ms,
             began_ms: now_ms,
             lease_end_ms: None,
+            lateness: Lateness::default(),
             load: 0.0,
         }
     }
@@ -201,6 +207,7 @@ impl Membership {
     /// Detects that this node itself was suspended for longer than a lease (safety.md, 10), and restarts the timing of
     /// silence. Returns for how long it was suspended.
     pub(crate) fn notice_gap(&mut self, now_ms: u64) -> Option<u64> {
+        self.note_own_lateness(now_ms);
         let gap_ms = now_ms.saturating_sub(self.last_seen_ms);
         self.last_seen_ms = self.last_seen_ms.max(now_ms);
         if gap_ms <= self.settings.lease_ms {
@@ -227,6 +234,8 @@ impl Membership {
             && peer.reach == Reach::Up
             && peer.rival.is_none()
         {
+            let silent_ms = now_ms.saturating_sub(peer.heard_ms);
+            peer.lateness.note(now_ms, silent_ms, &self.settings);
             (peer.heard_ms, peer.spoke_ms) = (now_ms, now_ms);
             peer.closed_ms = None;
         }
@@ -299,19 +308,18 @@ impl Membership {
                 peer.acked = None;
             }
         }
-        if !same {
+        let silent_ms = now_ms.saturating_sub(peer.heard_ms);
+        if same {
+            peer.lateness.note(now_ms, silent_ms, &self.settings);
+        } else {
+            peer.lateness = Lateness::default();
             peer.identity = Some(PeerIdentity {
                 life: life.clone(),
                 incarnation: beat.stamp.incarnation,
             });
         }
         if peer.reach == Reach::Up {
-            note_pause(
-                &self.settings,
-                from,
-                now_ms.saturating_sub(peer.heard_ms),
-                out,
-            );
+            note_pause(&self.settings, from, silent_ms, out);
         } else {
             peer.reach = Reach::Up;
             events.push(Event::Up(from.clone()));
@@ -630,7 +638,7 @@ impl Membership {
         };
         // A new coordinator may never have heard the peer although the others do.
         let may_be_heard = matches!(peer.reach, Reach::Up | Reach::Unknown);
-        if !may_be_heard || now_ms >= peer.heard_ms + 3 * timeout_ms {
+        if !may_be_heard || now_ms >= peer.heard_ms + 3 * timeout_ms + self.slack_ms(peer) {
             return false;
         }
         self.peers.iter().any(|(other, p)| {
@@ -718,6 +726,7 @@ impl Peer {
             host: None,
             asked_ms: None,
             unattended: false,
+            lateness: Lateness::default(),
         }
     }
 }
@@ -740,8 +749,10 @@ fn note_pause(settings: &Settings, from: &NodeName, silent_ms: u64, out: &mut Ve
         out.push(Command::Log {
             severity: Severity::Warning,
             text: format!(
-                "{from} was silent for {silent_ms} ms; it counts as lost after {} ms",
-                settings.failure_timeout_ms
+                "{from} was silent for {silent_ms} ms: check the network and its load; it counts as lost after {} to \
+                 {} ms",
+                settings.failure_timeout_ms,
+                settings.failure_timeout_max_ms.max(settings.failure_timeout_ms)
             ),
         });
     }

@@ -4,7 +4,7 @@
 //! never starts anything.
 
 use crate::{
-    command::{RunId, Severity},
+    command::{Command, RunId, Severity},
     document::{self, Standing},
     history,
     ids::NodeName,
@@ -24,6 +24,8 @@ pub(crate) struct Isolated {
     active: bool,
     /// What was coming up has been killed.
     has_killed: bool,
+    /// The shell was told to restart the daemon in a life with another number.
+    is_renumbered: bool,
     dirty: bool,
     run: Option<RunId>,
     transition: Option<Transition>,
@@ -108,12 +110,16 @@ impl Local {
     fn end_with_life(&mut self) {
         // Like a host that is shutting down, whatever no-quorum-policy says.
         let since = self.now.wall_s.max(1).to_string();
-        if !self.is_leaving(self.me()) {
+        let stays = !self.may_run_here() && self.life_number_after_restore().is_some();
+        if !self.is_leaving(self.me()) && !stays {
             self.own
                 .set_attribute("shutdown", Some(since), &mut self.out);
         }
         if self.exiting || self.may_run_here() {
             return;
+        }
+        if let Some(number) = self.life_number_after_restore() {
+            return self.renumber_life(number);
         }
         let text = format!(
             "{} was declared down although it was up; it has stopped all its resources: reboot this host to make it a \
@@ -122,6 +128,29 @@ impl Local {
         );
         self.log(Severity::Error, text);
         self.exiting = true;
+    }
+
+    /// The number that this life should have, if the log knows another boot under its number or a later one: the state
+    /// directory was restored from a backup. What has ended is that other boot (safety.md, 17).
+    fn life_number_after_restore(&self) -> Option<u64> {
+        let (member, own) = (self.state.members.get(self.me())?, &self.identity.life);
+        let admitted = member.admitted.as_ref()?;
+        let is_other = admitted.id != own.id && admitted.number >= own.number;
+        (is_other && !member.is_active() && !self.gives_way())
+            .then(|| member.ended.max(admitted.number) + 1)
+    }
+
+    fn renumber_life(&mut self, number: u64) {
+        if std::mem::replace(&mut self.isolated.is_renumbered, true) {
+            return;
+        }
+        let text = format!(
+            "{} has booted from an old copy of its disk, and counts this boot as life {}: restarting in life {number}",
+            self.me(),
+            self.identity.life
+        );
+        self.log(Severity::Warning, text);
+        self.out.push(Command::RenumberLife { number });
     }
 
     fn isolated_decide(&mut self) {

@@ -153,13 +153,6 @@ impl Local {
         self.pause_of(node).map_or(0, |(_, _, end_ms)| end_ms)
     }
 
-    /// When this node may fence its only rival. A pause for either node applies to both: otherwise the node that is not
-    /// to be fenced would fence the one that serves.
-    pub(crate) fn fencing_of_pair_returns_ms(&self, rival: &str) -> u64 {
-        self.fencing_returns_ms(rival)
-            .max(self.fencing_returns_ms(self.me()))
-    }
-
     /// Whether this fencing action on a node is disabled now. Switching a node on is always allowed.
     pub(crate) fn is_paused(&self, node: &str, action: &str) -> bool {
         action != "on" && self.fencing_returns_ms(node) > self.ms()

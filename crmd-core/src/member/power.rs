@@ -8,10 +8,10 @@ use crate::{
     broken::{self, Breakage},
     command::{Command, Severity},
     entry::Grade,
-    ids::NodeName,
+    ids::{NodeName, RaftId},
     input::DeviceSays,
     member::Local,
-    membership::{Event, Reach},
+    membership::{Event, Peer, Reach},
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,9 +19,6 @@ use std::collections::{BTreeMap, BTreeSet};
 const AGAIN_MS: u64 = 500;
 /// Longest delay between two such questions.
 const AGAIN_MAX_MS: u64 = 5_000;
-/// Delay between the first "off" and the question that confirms it. A virtual machine that is being moved to another
-/// host is silent for a moment, and off at its old host.
-const SURE_AFTER_MS: u64 = 300;
 /// How long a device that had stopped answering must answer again before it is used. Whatever cut it off from this node
 /// may also have separated the two nodes, and they may find each other again a moment later.
 const SETTLED_MS: u64 = 3_000;
@@ -43,6 +40,8 @@ struct Watched {
     life_number: u64,
     /// Devices (id and configuration) that have reported it "on".
     on: BTreeSet<(String, u64)>,
+    /// The devices have answered while it was heard, or failed to again and again.
+    was_tried: bool,
     open: Option<Question>,
     asked_ms: Option<u64>,
     next_ms: u64,
@@ -81,7 +80,7 @@ impl Power {
 
 impl Local {
     /// Asks about the nodes that this node might have to replace: the coordinator asks about all, other voters about
-    /// the coordinator.
+    /// the coordinator, and about all if they may find themselves in a half.
     pub(crate) fn power_step(&mut self) {
         if !self.may_shoot() || self.settings.power_check_ms == 0 {
             return;
@@ -135,7 +134,7 @@ impl Local {
         let members = members.filter(|(name, _)| {
             // A node that has just handed over the lead does not obey anyone yet.
             let may_lead = coordinator.is_none_or(|c| c == *name || c == me);
-            self.leads.is_some() || votes && may_lead
+            self.leads.is_some() || votes && (may_lead || self.raft.is_even())
         });
         let members = members.filter(|(name, _)| self.fencing_returns_ms(name) <= self.ms());
         members.map(|(name, _)| name.clone()).collect()
@@ -144,18 +143,36 @@ impl Local {
     /// Whether a node is silent; `None`: there is no point in asking.
     fn is_doubtful(&self, node: &NodeName) -> Option<bool> {
         let peer = self.membership.peer(node)?;
-        let silent_ms = self.ms().saturating_sub(peer.heard_ms);
         match peer.reach {
-            Reach::Up => Some(silent_ms >= self.doubt_ms()),
+            Reach::Up => Some(self.ms() >= self.doubt_ms(peer)),
             Reach::Lost { .. } if self.known_off(node).is_some() || self.is_shot_at(node) => None,
             Reach::Lost { .. } => Some(true),
             Reach::Unknown | Reach::DaemonDown { .. } => None,
         }
     }
 
-    /// Silence for two and a half heartbeat intervals.
-    fn doubt_ms(&self) -> u64 {
-        self.settings.heartbeat_interval_ms * 5 / 2
+    /// When the first doubt about a peer comes: as soon as one heartbeat is missing, unless they have been late.
+    fn doubt_ms(&self, peer: &Peer) -> u64 {
+        let missing_ms = self.settings.heartbeat_interval_ms * 11 / 8;
+        peer.spoke_ms.max(self.woke_ms) + missing_ms + self.membership.slack_ms(peer) / 4
+    }
+
+    /// Whether fence devices can prove each of these nodes off; `None`: that is not known yet. This node's own devices
+    /// are assumed to be like the others'.
+    pub(crate) fn can_prove_off(&self, voters: &BTreeSet<RaftId>) -> Option<bool> {
+        if !self.options.fencing || self.settings.power_check_ms == 0 {
+            return Some(false);
+        }
+        let names = voters.iter().filter_map(|id| self.state.name_of(*id));
+        let mut is_known = true;
+        for node in names.filter(|n| *n != self.me()) {
+            match self.power.nodes.get(node).filter(|w| w.was_tried) {
+                Some(watched) if watched.on.is_empty() => return Some(false),
+                Some(_) => {}
+                None => is_known = false,
+            }
+        }
+        is_known.then_some(true)
     }
 
     /// When the next question is due.
@@ -168,10 +185,10 @@ impl Local {
             let next_ms = watched.map_or(0, |w| w.next_ms);
             match self.is_doubtful(node)? {
                 false => {
-                    let heard_ms = self.membership.peer(node)?.heard_ms;
+                    let doubt_ms = self.doubt_ms(self.membership.peer(node)?);
                     let is_open = watched.is_some_and(|w| w.open.is_some());
                     let next_ms = if is_open { u64::MAX } else { next_ms };
-                    Some(next_ms.min(heard_ms + self.doubt_ms()))
+                    Some(next_ms.min(doubt_ms))
                 }
                 true => watched.is_some_and(|w| w.open.is_none()).then_some(next_ms),
             }
@@ -205,8 +222,8 @@ impl Local {
     pub(crate) fn power_said(&mut self, node: &NodeName, said: &[DeviceSays]) -> Option<Event> {
         let (ms, life_number) = (self.ms(), self.life_to_end(node));
         let is_heard = self.is_doubtful(node) == Some(false);
-        let check_ms = self.settings.power_check_ms;
-        let spoke_ms = self.membership.spoke_ms(node);
+        let (check_ms, confirm_ms) = (self.settings.power_check_ms, self.settings.power_confirm_ms);
+        let spoke_ms = self.membership.last_word_ms(node).max(self.woke_ms);
         let watched = self.power.nodes.get_mut(node)?;
         let question = watched.open.take()?;
         watched.unanswered = if said.is_empty() {
@@ -244,8 +261,8 @@ impl Local {
             return None;
         }
         let first_ms = *watched.off_ms.get_or_insert(ms);
-        if ms < first_ms + SURE_AFTER_MS {
-            watched.next_ms = first_ms + SURE_AFTER_MS;
+        if ms < first_ms + confirm_ms {
+            watched.next_ms = first_ms + confirm_ms;
             return None;
         }
         let text = format!(
@@ -265,6 +282,7 @@ impl Local {
             return;
         };
         watched.doubts = 0;
+        watched.was_tried |= !said.is_empty() || watched.unanswered >= GONE_AFTER;
         if watched.unanswered >= GONE_AFTER {
             watched.on.clear();
         }

@@ -26,6 +26,11 @@ impl Raft {
         self.voters.iter().any(|set| set.contains(&id))
     }
 
+    /// Whether the voters can be parted into two halves.
+    pub(crate) fn is_even(&self) -> bool {
+        self.voters.iter().any(|set| set.len().is_multiple_of(2))
+    }
+
     /// Whether exactly these members vote and no change is in progress.
     pub(crate) fn is_settled(&self, voters: &BTreeSet<RaftId>) -> bool {
         matches!(self.voters.as_slice(), [set] if set == voters)

@@ -94,8 +94,8 @@ pub(crate) fn leaves_running(
 impl Local {
     /// Schedules a new calculation, because the configuration or the resources running here have changed.
     pub(crate) fn rehearse_soon(&mut self) {
-        // With two voters, a change may affect which one is preferred; the last node must keep its resources running.
-        let is_urgent = self.voter_names().len() == 2 || self.is_last();
+        // With two halves, a change may affect which one is preferred; the last node must keep its resources running.
+        let is_urgent = self.raft.is_even() || self.is_last();
         let wait_ms = if self.options.fencing && !is_urgent {
             LAZY_MS
         } else {

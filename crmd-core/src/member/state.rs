@@ -8,7 +8,7 @@ mod credentials;
 use super::records::Records;
 pub use crate::entry::FenceRecord;
 use crate::{
-    entry::{Entry, Grade, Member},
+    entry::{Entry, Grade, Member, Worth},
     evaluate,
     ids::{Index, Life, NodeName, RaftId, RequestId},
     pauses::Pauses,
@@ -59,6 +59,9 @@ pub struct MemberState {
     /// Resources deliberately left running there, as `<lrm_resource>` elements in XML. They start nowhere else until
     /// the node is admitted again or proven down.
     pub detached: Vec<String>,
+    /// It has a watchdog: this many milliseconds after it was last heard, it runs nothing any more.
+    #[serde(default)]
+    pub watchdog_ms: Option<u64>,
 }
 
 impl MemberState {
@@ -90,13 +93,16 @@ pub struct Token {
     pub gave: Option<(String, RaftId)>,
 }
 
-/// Which of two voters fences at once when they lose each other.
+/// Which half of the voters fences at once when they lose each other.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Preference {
     /// The preferred node.
     pub node: NodeName,
     /// The longest that a device has taken to fence a node, in milliseconds.
     pub slowest_ms: u64,
+    /// With more than two voters, what each runs.
+    #[serde(default)]
+    pub worth: BTreeMap<NodeName, Worth>,
     /// Index of the log entry that says so.
     pub index: Index,
 }
@@ -133,7 +139,7 @@ pub struct Replicated {
     pub fencing_seen: BTreeMap<NodeName, i64>,
     /// Fencing pauses.
     pub pauses: Pauses,
-    /// Which of two voters fences at once when they lose each other.
+    /// Which half of the voters fences at once when they lose each other.
     pub preferred: Option<Preference>,
     /// Requests already carried out, oldest first.
     recent: Recent<()>,
@@ -281,13 +287,23 @@ impl Replicated {
                     .extend(wanted.map(|node| (node.clone(), *at_s)));
             }
             Entry::FencingPause { pause, change } => self.pauses.apply(pause, change),
-            Entry::Preferred { node, slowest_ms } => {
+            Entry::Preferred {
+                node,
+                slowest_ms,
+                worth,
+            } => {
                 self.preferred = Some(Preference {
                     node: node.clone(),
                     slowest_ms: *slowest_ms,
+                    worth: worth.clone(),
                     index,
                 });
             }
+            Entry::Watchdog {
+                node,
+                life_number,
+                within_ms,
+            } => self.note_watchdog(node, *life_number, *within_ms),
             Entry::TokenMade { .. }
             | Entry::TokenUsed { .. }
             | Entry::TokenEnds { .. }
@@ -341,6 +357,7 @@ impl Replicated {
                     ended_by_word: false,
                     left: false,
                     detached: Vec::new(),
+                    watchdog_ms: None,
                 };
                 self.members.insert(member.node.clone(), state);
             }
@@ -357,6 +374,15 @@ impl Replicated {
             state.admitted = Some(life.clone());
             state.left = false;
             state.detached.clear();
+            state.watchdog_ms = None;
+        }
+    }
+
+    fn note_watchdog(&mut self, node: &NodeName, life_number: u64, within_ms: Option<u64>) {
+        if let Some(state) = self.members.get_mut(node)
+            && state.admitted.as_ref().map(|l| l.number) == Some(life_number)
+        {
+            state.watchdog_ms = within_ms;
         }
     }
 

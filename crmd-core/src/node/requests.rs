@@ -87,8 +87,11 @@ impl Node {
             }
             request => {
                 match &request {
-                    Request::ConfirmDown { target, origin } => {
-                        self.local.confirmed_by_person(target, origin);
+                    Request::ConfirmDown { target, origin }
+                        if self.local.confirmed_by_person(target, origin) =>
+                    {
+                        let response = Response::Done;
+                        return self.local.out.push(Command::Reply { client, response });
                     }
                     Request::TakeOver { .. } if self.local.is_witness(self.name()) => {
                         let text =

@@ -28,6 +28,12 @@ pub(crate) const PREFERENCE: &str = "private:systole-preference";
 /// The sum of the priorities of everything that runs on this node.
 pub(crate) const IMPORTANCE: &str = "private:systole-importance";
 
-/// For how many milliseconds this node will ignore the next silence, because its own last fencing command may have
-/// caused it. The node that fires second waits for that much longer.
+/// How many milliseconds later than usual this node will act on the next silence: heartbeats have been late, or its
+/// own last fencing command may have caused it. The node that fires second waits for that much longer.
 pub(crate) const PATIENCE: &str = "private:systole-patience";
+
+/// This node's watchdog runs: how many milliseconds after it was last heard it runs nothing any more.
+pub(crate) const WATCHDOG: &str = "private:systole-watchdog";
+
+/// This node, one of four or six voters, knows of a fencing pause. The node that fences for its half may not.
+pub(crate) const PAUSED: &str = "private:systole-paused";

@@ -69,8 +69,15 @@ pub enum Command {
         /// The members that only follow the log.
         learners: BTreeSet<RaftId>,
     },
-    /// Lead alone, if [`Takeover::is_allowed`] permits it.
+    /// Continue with half of the voters, if [`Takeover::is_allowed`] permits it.
     TakeOver(Takeover),
+    /// Start the watchdog or restart its timer. [`crate::input::Input::WatchdogRuns`] follows the first time.
+    FeedWatchdog {
+        /// Do nothing if the monotonic clock has passed this time.
+        until_ms: u64,
+    },
+    /// Stop the watchdog: this node leaves the cluster.
+    StopWatchdog,
     /// Append to the journal in the run directory *before* the next command.
     Journal(JournalRecord),
     /// Replace the whole journal, which has grown long, with these records: write a new file, fsync, rename.
@@ -121,6 +128,11 @@ pub enum Command {
     DistrustLog,
     /// Undoes `DistrustLog`: this node now has the cluster's state.
     TrustLog,
+    /// This host's boot counter has gone back: set it to this number, and restart the daemon. Nothing runs here.
+    RenumberLife {
+        /// A number that no life of this node has had.
+        number: u64,
+    },
     /// Exit the daemon: everything is stopped, and that is committed.
     Exit {
         /// Why, for the log.
@@ -180,9 +192,11 @@ impl Series {
     }
 }
 
-/// A request that this node lead alone (safety.md, 15).
+/// A request that this node lead without a majority (safety.md, 15 and 16).
 #[derive(Clone, Debug, PartialEq)]
 pub struct Takeover {
+    /// The other voters of its half. Each must vote for it first, which it does only if its log is no longer.
+    pub with: BTreeSet<RaftId>,
     /// Voters that are down and lose their vote.
     pub down: BTreeSet<RaftId>,
     /// Entries to commit along with it.
@@ -192,19 +206,30 @@ pub struct Takeover {
 }
 
 impl Takeover {
-    /// Whether `own` may lead alone with these voter sets: in each, it must be at least half, and all others must be
-    /// down. Called by the Raft layer with the membership that is in the log at that moment.
+    /// Whether `own` may take over with these voter sets: in each, its side must be at least half, and all others must
+    /// be down. Called by the Raft layer with the membership that is in the log at that moment.
     #[must_use]
     pub fn is_allowed(&self, own: RaftId, sets: &[BTreeSet<RaftId>]) -> bool {
-        let is_gone = |id: &RaftId| *id == own || self.down.contains(id);
-        let fits = |set: &BTreeSet<RaftId>| is_half(own, set) && set.iter().all(is_gone);
+        let is_known = |id: &RaftId| *id == own || self.with.contains(id) || self.down.contains(id);
+        let fits =
+            |set: &BTreeSet<RaftId>| is_half(own, &self.with, set) && set.iter().all(is_known);
         self.by_person || !sets.is_empty() && sets.iter().all(fits)
+    }
+
+    /// The forced voter sets. A majority of each is the whole half, which has a node in common with every majority of
+    /// the old voters: those that were down may boot at any moment.
+    #[must_use]
+    pub fn voters(&self, own: RaftId) -> Vec<BTreeSet<RaftId>> {
+        match self.with.is_empty() {
+            true => vec![[own].into()],
+            false => self.with.iter().map(|id| [own, *id].into()).collect(),
+        }
     }
 }
 
-/// Whether this voter alone is at least half of the set.
-pub(crate) fn is_half(own: RaftId, voters: &BTreeSet<RaftId>) -> bool {
-    voters.contains(&own) && voters.len() <= 2
+/// Whether this voter and those `with` it are at least half of the set.
+pub(crate) fn is_half(own: RaftId, with: &BTreeSet<RaftId>, voters: &BTreeSet<RaftId>) -> bool {
+    voters.contains(&own) && 2 * (1 + with.intersection(voters).count()) >= voters.len()
 }
 
 /// What a coordinator logs when it never got the result of an action.
@@ -341,14 +366,28 @@ pub struct Call {
 mod tests {
     use super::*;
 
-    fn may(sets: &[&[RaftId]], down: &[RaftId]) -> bool {
-        let sets: Vec<_> = sets.iter().map(|s| s.iter().copied().collect()).collect();
-        let takeover = Takeover {
+    fn takeover(with: &[RaftId], down: &[RaftId]) -> Takeover {
+        Takeover {
+            with: with.iter().copied().collect(),
             down: down.iter().copied().collect(),
             facts: Vec::new(),
             by_person: false,
-        };
-        takeover.is_allowed(1, &sets)
+        }
+    }
+
+    fn may(sets: &[&[RaftId]], down: &[RaftId]) -> bool {
+        let sets: Vec<_> = sets.iter().map(|s| s.iter().copied().collect()).collect();
+        takeover(&[], down).is_allowed(1, &sets)
+    }
+
+    #[test]
+    fn a_larger_half_needs_all_of_its_voters_for_everything() {
+        let (four, five) = ([(1..=4).collect()], [(1..=5).collect()]);
+        assert!(takeover(&[2], &[3, 4]).is_allowed(1, &four));
+        assert!(!takeover(&[2], &[3]).is_allowed(1, &four), "4 may be up");
+        assert!(!takeover(&[2], &[3, 4, 5]).is_allowed(1, &five));
+        let forced = takeover(&[2, 3], &[4, 5, 6]).voters(1);
+        assert_eq!(forced, [[1, 2].into(), [1, 3].into()]);
     }
 
     #[test]

@@ -6,6 +6,7 @@ use crate::{
     record::Record,
 };
 use serde::{Deserialize, Serialize};
+use std::{collections::BTreeMap, iter::Sum};
 
 /// Origin of a fencing request that no person made.
 pub(crate) const THE_CLUSTER: &str = "the cluster";
@@ -116,13 +117,25 @@ pub enum Entry {
         /// The change to it.
         change: PauseChange,
     },
-    /// With two voters: if they lose each other, this node fences at once and the other waits (safety.md, 19).
+    /// With an even number of voters: which half fences at once if they lose each other (safety.md, 19).
     Preferred {
         /// The preferred node.
         node: NodeName,
         /// The longest that a device has taken so far to fence a node, in milliseconds; the other node waits longer
         /// than that.
         slowest_ms: u64,
+        /// With more than two voters, what each runs. Then `node` decides only between halves that run as much.
+        #[serde(default)]
+        worth: BTreeMap<NodeName, Worth>,
+    },
+    /// A node has a running watchdog, or no longer (safety.md, 25).
+    Watchdog {
+        /// The node.
+        node: NodeName,
+        /// The life in which it is admitted.
+        life_number: u64,
+        /// This long after it was last heard, it runs nothing any more, in milliseconds.
+        within_ms: Option<u64>,
     },
     /// A join token was created; only its digest is stored.
     TokenMade {
@@ -180,6 +193,24 @@ impl Entry {
             Self::Recorded { record, .. } => std::slice::from_ref(record),
             _ => &[],
         }
+    }
+}
+
+/// What runs on a node or in a half. Priorities count first.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Worth {
+    /// The sum of the resources' priorities.
+    pub priority: i64,
+    /// The number of resources, without fence devices.
+    pub resources: usize,
+}
+
+impl Sum for Worth {
+    fn sum<I: Iterator<Item = Self>>(all: I) -> Self {
+        all.fold(Self::default(), |sum, one| Self {
+            priority: sum.priority.saturating_add(one.priority),
+            resources: sum.resources.saturating_add(one.resources),
+        })
     }
 }
 
@@ -290,4 +321,16 @@ pub struct FenceRecord {
     pub by: Option<NodeName>,
     /// When it ended, or its deadline while in progress, in seconds since the epoch.
     pub at_s: i64,
+}
+
+impl FenceRecord {
+    /// Whether the cluster requested it because the target was lost.
+    pub(crate) fn is_for_loss(&self) -> bool {
+        self.origin.contains(&is_lost(&self.target))
+    }
+}
+
+/// How the reason for fencing a lost node begins.
+pub(crate) fn is_lost(node: &str) -> String {
+    format!("{node} is lost")
 }

@@ -152,6 +152,8 @@ pub enum Input {
     },
     /// This daemon is about to restart (planned): announce it to the other members.
     Restarting,
+    /// The watchdog has been started, and resets this host unless it is fed.
+    WatchdogRuns,
     /// Measured load of this host, as a fraction of its cores (1.0: all busy).
     Load(f64),
 }

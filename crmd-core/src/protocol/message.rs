@@ -2,6 +2,7 @@
 
 use crate::{
     command::AgentAction,
+    entry::Grade,
     ids::{Incarnation, Life, NodeName, RaftId, RequestId, Stamp, Term},
     journal::JournalRecord,
     request::{Request, Response},
@@ -115,6 +116,25 @@ pub enum Message {
         /// Time limit.
         back_in_ms: u64,
     },
+    /// To the other voters of a half without a quorum: a node of the other half is down (safety.md, 16).
+    Down(Proof),
+}
+
+/// What proves that a node is down, before the log can say so.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Proof {
+    /// The node.
+    pub node: NodeName,
+    /// Its lives up to this one have ended.
+    pub life_number: u64,
+    /// The fencing operation; empty if the node was only reported down.
+    pub intent: String,
+    /// How certain it is.
+    pub grade: Grade,
+    /// The device or person that says so.
+    pub device: String,
+    /// The node that asked.
+    pub by: NodeName,
 }
 
 /// A heartbeat.

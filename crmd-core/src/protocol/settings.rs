@@ -8,8 +8,10 @@ use serde::{Deserialize, Serialize};
 pub struct Settings {
     /// Time between two heartbeats.
     pub heartbeat_interval_ms: u64,
-    /// How long a member may be silent before it counts as lost.
+    /// How long a member may be silent before it counts as lost, if its heartbeats have been on time.
     pub failure_timeout_ms: u64,
+    /// The same at most, if they have been late, or this node itself has.
+    pub failure_timeout_max_ms: u64,
     /// How long a crashed daemon may take to come back while its host is up.
     pub daemon_grace_ms: u64,
     /// How long a member that is heard may leave a coordinator's question unanswered before it counts as lost. Without
@@ -31,14 +33,24 @@ pub struct Settings {
     /// nothing answers there any more. Must be longer than a fence device takes to fence a node.
     /// `priority-fencing-delay` overrides it.
     pub takeover_delay_ms: u64,
-    /// When one of three voters is fenced: how long it keeps its vote, because it may boot again. After that the other
-    /// two are enough.
+    /// When one of three voters is fenced and the devices do not report power: how long it keeps its vote, because it
+    /// may boot again. After that the other two are enough.
     pub return_timeout_ms: u64,
     /// How often the fence devices of a node that is heard are asked whether it has power. 0: devices are never asked,
     /// and a power loss is noticed only by silence.
     pub power_check_ms: u64,
     /// How long a fence device may take to say whether a node has power.
     pub power_timeout_ms: u64,
+    /// Time between a device's first "off" for a silent node and the question that confirms it. A virtual machine that
+    /// is being moved to another host is silent for a moment, and off at its old host.
+    pub power_confirm_ms: u64,
+    /// How long a node that keeps being fenced for failed resources waits before it gets any again; doubled each time.
+    pub fence_loop_delay_ms: u64,
+    /// How long after its lease has ended a node that runs resources still feeds its watchdog.
+    pub watchdog_grace_ms: u64,
+    /// How long after the last feeding the watchdog resets this host; 0: there is none. From the section `[watchdog]`.
+    #[serde(skip)]
+    pub watchdog_timeout_ms: u64,
     /// How long after a cold start nodes that were never seen are not fenced.
     pub startup_grace_ms: u64,
     /// Time limit for probing a host's ports.
@@ -62,6 +74,7 @@ impl Default for Settings {
         Self {
             heartbeat_interval_ms: 200,
             failure_timeout_ms: 1_500,
+            failure_timeout_max_ms: 6_000,
             daemon_grace_ms: 10_000,
             answer_timeout_ms: 10_000,
             promotion_patience_ms: 20_000,
@@ -73,6 +86,10 @@ impl Default for Settings {
             return_timeout_ms: 300_000,
             power_check_ms: 60_000,
             power_timeout_ms: 5_000,
+            power_confirm_ms: 150,
+            fence_loop_delay_ms: 30_000,
+            watchdog_grace_ms: 3_000,
+            watchdog_timeout_ms: 0,
             startup_grace_ms: 10_000,
             probe_deadline_ms: 250,
             order_resend_ms: 500,

@@ -32,6 +32,9 @@ pub struct NodeView {
     /// No other node is left that could run resources or be fenced: it decides as if fencing were switched off.
     #[serde(default)]
     pub is_last: bool,
+    /// Fencing is enabled, and a node with a watchdog counts as reset after a while.
+    #[serde(default)]
+    pub relies_on_watchdogs: bool,
     /// The fencing pauses in effect.
     #[serde(default)]
     pub pauses: Vec<PauseView>,
@@ -67,11 +70,11 @@ pub struct PauseView {
 /// How a node without a quorum gets one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Alone {
-    /// It fences the other voter in this many milliseconds, then leads alone.
+    /// It, or another node of its half, fences the other voters in this many milliseconds, then takes over.
     FencesIn(u64),
-    /// Nothing proves that the other voter is down; an operator must confirm it.
+    /// Nothing proves that the other voters are down; an operator must confirm it.
     ForPerson,
-    /// It has booted since it was last a member, or more than one other node votes: the missing nodes may have
+    /// It has booted since it was last a member, or is less than half of the voters: the missing nodes may have
     /// continued without it.
     ForOthers,
     /// A member that it knows no longer accepts it as one: that member's cluster continues without this node.
@@ -85,6 +88,15 @@ pub enum Waits {
     ForMs(u64),
     /// Until an operator confirms that the node is down: the resources are, or may be, still running there.
     ForPerson,
+}
+
+/// A node that the cluster has fenced again and again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FenceLoop {
+    /// How often within the last hour.
+    pub times: usize,
+    /// For how many milliseconds more it gets no resources.
+    pub waits_ms: u64,
 }
 
 /// One member as seen from a node.
@@ -118,6 +130,15 @@ pub struct MemberView {
     /// It votes but runs no resources.
     #[serde(default)]
     pub witness: bool,
+    /// It has a watchdog: this many milliseconds after it was last heard, it runs nothing any more.
+    #[serde(default)]
+    pub watchdog_ms: Option<u64>,
+    /// The cluster keeps fencing it.
+    #[serde(default)]
+    pub fence_loop: Option<FenceLoop>,
+    /// For this many milliseconds more than usual it may be silent, because heartbeats have been late.
+    #[serde(default)]
+    pub slack_ms: u64,
     /// One address per link.
     #[serde(default)]
     pub addresses: Vec<String>,

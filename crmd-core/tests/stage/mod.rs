@@ -5,7 +5,7 @@
 use cib::Element;
 use crmd_core::{
     Identity, Node,
-    command::{AgentAction, Command, Progress, ProposalId, Series},
+    command::{AgentAction, Command, Progress, ProposalId, Series, Takeover},
     entry::{Entry, Grade, Member, Ports},
     ids::{Life, NodeName, Now, RaftId, Stamp},
     input::{AgentOutcome, DeviceSays, ExecStatus, FenceOutcome, HostFinding, Input, ProposeError},
@@ -101,6 +101,8 @@ pub(crate) struct Stage {
     pub(crate) kept: Vec<Series>,
     /// Operations that do not end on this node until they are killed.
     pub(crate) hangs: BTreeSet<&'static str>,
+    /// When it last fed its watchdog; `None`: that is not running.
+    pub(crate) fed_ms: Option<u64>,
     /// Its daemon has exited.
     pub(crate) has_left: bool,
     /// It will distrust its log at the next start.
@@ -140,6 +142,11 @@ impl Stage {
 
     /// The same in another life of a.
     pub(crate) fn in_life(life: Life) -> Self {
+        Self::with(life, Settings::default())
+    }
+
+    /// The same with other settings.
+    pub(crate) fn with(life: Life, settings: Settings) -> Self {
         let identity = Identity {
             node: "a".into(),
             life,
@@ -153,7 +160,7 @@ impl Stage {
         };
         let settings = Settings {
             node_action_limit: 2,
-            ..Settings::default()
+            ..settings
         };
         let mut stage = Self {
             node: Node::new(identity, settings, now),
@@ -197,6 +204,7 @@ impl Stage {
             decisions: 0,
             kept: Vec::new(),
             hangs: BTreeSet::new(),
+            fed_ms: None,
             has_left: false,
             distrusts_log: false,
         };
@@ -361,10 +369,12 @@ impl Stage {
                 let peer = target;
                 self.tell(Input::PowerSaid { peer, said });
             }
-            Command::TakeOver(takeover) => {
-                self.held.extend(takeover.facts);
-                self.take_over(takeover.down);
+            Command::TakeOver(takeover) => self.take_over(takeover),
+            Command::FeedWatchdog { .. } => {
+                self.fed_ms = Some(self.now_ms);
+                self.tell(Input::WatchdogRuns);
             }
+            Command::StopWatchdog => self.fed_ms = None,
             Command::TransferLeadership { to } => self.handed_to.push(to),
             Command::Transition(Progress::Begins { series, .. }) => self.kept.push(series),
             Command::Journal(record) => self.journal.push(record),
@@ -382,15 +392,16 @@ impl Stage {
         }
     }
 
-    /// Commits the entries held back, and makes this node the only voter.
-    fn take_over(&mut self, down: BTreeSet<RaftId>) {
-        self.took_over.push(down);
+    /// Commits the entries held back, and makes this node's half the only voters.
+    fn take_over(&mut self, takeover: Takeover) {
+        let voters = takeover.voters(1);
+        self.held.extend(takeover.facts);
+        self.took_over.push(takeover.down);
         self.stalls = false;
         for entry in std::mem::take(&mut self.held) {
             self.apply(entry);
         }
         let learners = BTreeSet::new();
-        let voters = vec![[1].into()];
         self.tell(Input::RaftMembers { voters, learners });
         self.lead(self.term + 10);
     }

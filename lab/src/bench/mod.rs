@@ -6,6 +6,7 @@ mod crashes;
 mod monitors;
 mod rest;
 mod shell;
+mod takeovers;
 mod writes;
 
 use crate::{
@@ -51,6 +52,10 @@ enum What {
     Crashes(crashes::Options),
     /// Keep all processors busy with other work: is any member lost by mistake?
     Busy(busy::Options),
+    /// Drop a share of all packets: is any member lost by mistake?
+    Loss(busy::Loss),
+    /// Crash half of the nodes again and again while clients write: does every acknowledged change survive?
+    Takeovers(takeovers::Options),
     /// A thousand recurring monitors on one node: how late they are, and how much processor time crmd uses for them.
     Monitors(monitors::Options),
 }
@@ -63,6 +68,8 @@ impl What {
             Self::Rest(_) => "rest",
             Self::Crashes(_) => "crashes",
             Self::Busy(_) => "busy",
+            Self::Loss(_) => "loss",
+            Self::Takeovers(_) => "takeovers",
             Self::Monitors(_) => "monitors",
         }
     }
@@ -74,6 +81,8 @@ impl What {
             Self::Rest(options) => rest::measure(cluster, options),
             Self::Crashes(options) => crashes::measure(cluster, options),
             Self::Busy(options) => busy::measure(cluster, options),
+            Self::Loss(options) => busy::measure_loss(cluster, options),
+            Self::Takeovers(options) => takeovers::measure(cluster, options),
             Self::Monitors(options) => monitors::measure(cluster, options),
         }
     }

@@ -5,14 +5,17 @@ mod daemon_crash;
 mod disk;
 mod link;
 mod node_loss;
+mod old_disk;
+mod one_by_one;
 mod planned_move;
 pub(crate) mod report;
 mod restart;
 mod service;
 
 use crate::{
+    bmc::Power,
     cluster::{self, Cluster},
-    error::{LabError, While},
+    error::{LabError, While, said},
     events::Event,
     interrupt::Guard,
     layout::{Layout, Spec},
@@ -32,7 +35,7 @@ use std::{
 };
 
 /// Time limit for the effect of a fault.
-const EFFECT_LIMIT: Duration = Duration::from_secs(30);
+const EFFECT_LIMIT: Duration = Duration::from_secs(45);
 /// Time limit for a fenced node to become a member again.
 const REJOIN_LIMIT: Duration = Duration::from_secs(60);
 const POLL: Duration = Duration::from_millis(2);
@@ -48,12 +51,24 @@ pub enum Drill {
     PowerLoss,
     /// The node is cut off from the others but keeps running. With two nodes, the one that runs less is fenced.
     Partition,
+    /// Nobody hears the node, but it hears the others.
+    OneWayCut,
+    /// Two halves are cut off from each other, and the fence devices of one do not answer. That one survives.
+    DeviceDead,
+    /// Every process of the node is suspended; its kernel keeps answering.
+    Pause,
+    /// The node crashes, and comes back with a disk from an earlier time.
+    OldDisk,
+    /// Nodes crash one after another and stay off, until one is left.
+    OneByOne,
     /// Two of five nodes crash at once, the coordinator among them.
     DoubleCrash,
     /// One of two networks fails.
     LinkLoss,
     /// All nodes lose power at once and are switched on again.
     FullRestart,
+    /// All nodes are shut down in order, then switched on at the same moment.
+    ColdStart,
     /// The coordinator's disk is full for a while.
     DiskFull,
     /// A resource is moved by an administrator.
@@ -72,6 +87,12 @@ impl Drill {
             Self::NodeSilent => "node-silent",
             Self::PowerLoss => "power-loss",
             Self::Partition => "partition",
+            Self::OneWayCut => "one-way-cut",
+            Self::DeviceDead => "device-dead",
+            Self::Pause => "pause",
+            Self::OldDisk => "old-disk",
+            Self::OneByOne => "one-by-one",
+            Self::ColdStart => "cold-start",
             Self::DoubleCrash => "double-crash",
             Self::LinkLoss => "link-loss",
             Self::FullRestart => "full-restart",
@@ -89,6 +110,12 @@ impl Drill {
             Self::NodeSilent => "power failure, not reported by the device",
             Self::PowerLoss => "power failure, reported by the device",
             Self::Partition => "the node is alive but cut off",
+            Self::OneWayCut => "the node is alive but not heard",
+            Self::DeviceDead => "cut in halves, and one cannot be fenced",
+            Self::Pause => "the node is suspended",
+            Self::OldDisk => "a crash, then a boot from an old backup",
+            Self::OneByOne => "crashes down to the last node",
+            Self::ColdStart => "all nodes shut down, then started at once",
             Self::DoubleCrash => "two nodes at once, kernels survive",
             Self::LinkLoss => "one of two networks",
             Self::FullRestart => "all nodes off and on",
@@ -106,9 +133,14 @@ impl Drill {
             | Self::NodeSilent
             | Self::PowerLoss
             | Self::Partition
+            | Self::OneWayCut
+            | Self::DeviceDead
+            | Self::Pause
             | Self::DoubleCrash => &node_loss::EXPECTATIONS,
+            Self::OldDisk => &old_disk::EXPECTATIONS,
+            Self::OneByOne => &one_by_one::EXPECTATIONS,
             Self::LinkLoss => &link::EXPECTATIONS,
-            Self::FullRestart => &restart::EXPECTATIONS,
+            Self::FullRestart | Self::ColdStart => &restart::EXPECTATIONS,
             Self::DiskFull => &disk::EXPECTATIONS,
             Self::PlannedMove => &planned_move::EXPECTATIONS,
             Self::ResourceCrash => &service::EXPECTATIONS,
@@ -149,16 +181,27 @@ impl Drill {
 
     /// Runs the drill once against an idle cluster. The resource, and with it the node, changes from run to run, so that the
     /// coordinator is also affected in some runs.
-    pub(crate) fn play(self, cluster: &Cluster<'_>, number: u32) -> Result<Run, LabError> {
-        let mut before = Baseline::look(cluster, number)?;
+    /// `half`: the fault strikes half of the nodes.
+    pub(crate) fn play(
+        self,
+        cluster: &Cluster<'_>,
+        number: u32,
+        half: bool,
+    ) -> Result<Run, LabError> {
+        let mut before = Baseline::look(cluster, number, half)?;
         match self {
             Self::NodeCrash
             | Self::NodeSilent
             | Self::PowerLoss
             | Self::Partition
-            | Self::DoubleCrash => node_loss::play(self, &mut before),
+            | Self::OneWayCut
+            | Self::DeviceDead
+            | Self::Pause
+            | Self::DoubleCrash => node_loss::play(self, &mut before, number),
+            Self::OldDisk => old_disk::play(&mut before, number),
+            Self::OneByOne => one_by_one::play(&mut before),
             Self::LinkLoss => link::play(&mut before, number),
-            Self::FullRestart => restart::play(&mut before),
+            Self::FullRestart | Self::ColdStart => restart::play(self, &mut before),
             Self::DiskFull => disk::play(&mut before),
             Self::PlannedMove => planned_move::play(&mut before),
             Self::ResourceCrash => service::play(&mut before),
@@ -177,12 +220,17 @@ pub(crate) struct Baseline<'a> {
     pub(crate) resource: String,
     /// The node that ran it.
     pub(crate) node: String,
+    /// The nodes that the fault strikes: that one, or a half that contains it.
+    pub(crate) struck: Vec<String>,
     seen_audit: usize,
     seen_lab: usize,
 }
 
 impl<'a> Baseline<'a> {
-    fn look(cluster: &'a Cluster<'a>, number: u32) -> Result<Self, LabError> {
+    fn look(cluster: &'a Cluster<'a>, number: u32, half: bool) -> Result<Self, LabError> {
+        if half {
+            cluster.wait_voters()?;
+        }
         let active = cluster.settle()?;
         let next = active.iter().cycle().nth(number as usize);
         let Some((resource, node)) = next.map(|(r, n)| (r.clone(), n.clone())) else {
@@ -190,12 +238,25 @@ impl<'a> Baseline<'a> {
                 "no audited resource is configured: there is nothing to measure".into(),
             ));
         };
+        let nodes = &cluster.lab.spec().nodes;
+        let others = nodes
+            .iter()
+            .filter(|n| **n != node)
+            .cycle()
+            .skip(number as usize);
+        let more = if half { nodes.len() / 2 - 1 } else { 0 };
+        let struck = [&node]
+            .into_iter()
+            .chain(others.take(more))
+            .cloned()
+            .collect();
         let (audit, lab) = (cluster.lab.audit_events()?, cluster.lab.events()?);
         Ok(Self {
             cluster,
             active,
             resource,
             node,
+            struck,
             seen_audit: audit.len(),
             seen_lab: lab.len(),
         })
@@ -292,9 +353,41 @@ struct Command {
     /// Number of networks if the drill creates the lab [default: 1, or what the drill needs].
     #[arg(long)]
     links: Option<usize>,
+    /// Let the fault strike half of the nodes at once, as when one of two rooms is lost.
+    #[arg(long)]
+    half: bool,
+    /// Add a witness if the drill creates the lab.
+    #[arg(long)]
+    witness: bool,
+    /// How the nodes are fenced if the drill creates the lab.
+    #[arg(long, value_enum, default_value = "lab")]
+    power: Power,
     /// Write the report to this file as JSON.
     #[arg(long)]
     json: Option<PathBuf>,
+}
+
+impl Command {
+    fn usual_nodes(&self) -> usize {
+        match self.drill {
+            _ if self.half => 4,
+            Drill::DeviceDead => 2,
+            _ => 3,
+        }
+    }
+
+    fn fits(&self, spec: &Spec) -> Result<(), LabError> {
+        let has_halves = spec.nodes.len().is_multiple_of(2) && !spec.witness;
+        let parts_them = self.half || spec.nodes.len() == 2;
+        if self.half && !has_halves
+            || self.drill == Drill::DeviceDead && !(has_halves && parts_them)
+        {
+            return said(
+                "this drill needs two halves: two nodes, or four or six with --half, and no witness",
+            );
+        }
+        self.drill.fits(spec)
+    }
 }
 
 /// The `systole drill` program.
@@ -322,7 +415,7 @@ fn drill(command: &Command) -> Result<Report, LabError> {
     match &command.lab {
         Some(dir) => {
             let lab = Lab::open(Layout::new(dir.clone()))?;
-            command.drill.fits(lab.spec())?;
+            command.fits(lab.spec())?;
             play_all(command, &Cluster::new(&lab), paint)
         }
         None => {
@@ -330,14 +423,17 @@ fn drill(command: &Command) -> Result<Report, LabError> {
             let (nodes, links) = command.drill.needs();
             let spec = Spec {
                 disk_mib: (command.drill == Drill::DiskFull).then_some(disk::DISK_MIB),
+                power: command.power,
                 ..Spec::new(
-                    command.nodes.unwrap_or(nodes.max(3)),
+                    command.nodes.unwrap_or(nodes.max(command.usual_nodes())),
                     command.links.unwrap_or(links),
                 )?
+                .with_witness(command.witness)?
             };
-            command.drill.fits(&spec)?;
+            command.fits(&spec)?;
+            let configuration = spec.power.configure(cluster::EXAMPLE, &spec)?;
             let lab = own_lab(&guard, "drill", &spec)?;
-            let made = Cluster::make(&lab, cluster::EXAMPLE, &mut |step| println!("  {step}"));
+            let made = Cluster::make(&lab, &configuration, &mut |step| println!("  {step}"));
             let result = made.and_then(|cluster| play_all(command, &cluster, paint));
             guard.end();
             result
@@ -367,7 +463,7 @@ fn play_all(command: &Command, cluster: &Cluster<'_>, paint: Paint) -> Result<Re
     }
     let mut report = Report::new(drill);
     for number in 1..=command.runs {
-        let run = drill.play(cluster, number)?;
+        let run = drill.play(cluster, number, command.half)?;
         println!(
             "\nRun {number} of {}: {} on {}",
             command.runs, run.resource, run.node
@@ -384,7 +480,7 @@ fn play_all(command: &Command, cluster: &Cluster<'_>, paint: Paint) -> Result<Re
 }
 
 /// Does something to several nodes at the same time.
-fn at_once(
+pub(crate) fn at_once(
     nodes: &[String],
     deed: impl Fn(&str) -> Result<(), LabError> + Sync,
 ) -> Result<(), LabError> {

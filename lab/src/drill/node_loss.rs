@@ -1,4 +1,4 @@
-//! node-crash, node-silent, power-loss, partition and double-crash: nodes that run resources are lost in different ways.
+//! node-crash, power-loss, partition, pause and the like: nodes that run resources are lost in different ways.
 //! Everything they ran must be recovered elsewhere, but only after they are proven down.
 
 use super::{Baseline, Drill, EFFECT_LIMIT, POLL, REJOIN_LIMIT, at_once, report::Run};
@@ -18,15 +18,22 @@ pub(super) const EXPECTATIONS: [&str; 5] = [
 /// same time are queried a little later.
 const KNOWN_AFTER: Duration = Duration::from_secs(5);
 
-pub(super) fn play(drill: Drill, before: &mut Baseline<'_>) -> Result<Run, LabError> {
+pub(super) fn play(drill: Drill, before: &mut Baseline<'_>, number: u32) -> Result<Run, LabError> {
     if drill == Drill::PowerLoss {
         sleep(KNOWN_AFTER);
     }
     let mut victims = victims(drill, before)?;
+    if drill == Drill::DeviceDead && number.is_multiple_of(2) {
+        victims = others(before.lab(), &victims);
+    }
     let began = Moment::now().boottime_ms;
     strike(drill, before.lab(), &victims)?;
-    if drill == Drill::Partition && before.lab().spec().nodes.len() == 2 {
-        victims = vec![loser(before)?];
+    let is_cut = matches!(
+        drill,
+        Drill::Partition | Drill::OneWayCut | Drill::DeviceDead
+    );
+    if is_cut && 2 * victims.len() == before.lab().spec().members().count() {
+        victims = losers(before, victims).or_else(|e| before.lab().heal().and(Err(e)))?;
     }
     let moving: Vec<String> = before
         .active
@@ -42,7 +49,7 @@ pub(super) fn play(drill: Drill, before: &mut Baseline<'_>) -> Result<Run, LabEr
     let starts = moving.iter().map(recovered).collect::<Result<Vec<_>, _>>();
     // In any case, restore the links before anybody else uses the lab.
     let fenced = fenced(before, &victims);
-    if drill == Drill::Partition {
+    if is_cut {
         before.lab().heal()?;
     }
     fenced?;
@@ -71,7 +78,7 @@ pub(super) fn play(drill: Drill, before: &mut Baseline<'_>) -> Result<Run, LabEr
 /// Returns the nodes to strike: the node of the resource. With double-crash also the coordinator, or another node if they are the
 /// same.
 fn victims(drill: Drill, before: &Baseline<'_>) -> Result<Vec<String>, LabError> {
-    let mut victims = vec![before.node.clone()];
+    let mut victims = before.struck.clone();
     if drill == Drill::DoubleCrash {
         let coordinator = before.cluster.view()?.node;
         let nodes = before.lab().spec().nodes.iter().cloned();
@@ -86,22 +93,42 @@ fn victims(drill: Drill, before: &Baseline<'_>) -> Result<Vec<String>, LabError>
 fn strike(drill: Drill, lab: &Lab, victims: &[String]) -> Result<(), LabError> {
     match drill {
         Drill::PowerLoss => at_once(victims, |v| lab.off(v)),
-        Drill::NodeSilent => victims.iter().try_for_each(|v| lab.silence(v)),
-        Drill::Partition => {
-            let nodes = &lab.spec().nodes;
-            let others = nodes.iter().filter(|n| !victims.contains(n));
-            let mut pairs = others.flat_map(|o| victims.iter().map(move |v| (v, o)));
-            pairs.try_for_each(|(victim, other)| lab.cut(victim, other, true, None))
+        Drill::NodeSilent => at_once(victims, |v| lab.silence(v)),
+        Drill::Pause => at_once(victims, |v| lab.pause(v, true)),
+        Drill::Partition => cut(lab, victims, true),
+        Drill::OneWayCut => cut(lab, victims, false),
+        Drill::DeviceDead => {
+            others(lab, victims)
+                .iter()
+                .try_for_each(|n| lab.break_device(n))?;
+            cut(lab, victims, true)
         }
         _ => at_once(victims, |v| lab.kill(v)),
     }
 }
 
-/// Waits until one of two partitioned nodes is fenced, and returns it.
-fn loser(before: &Baseline<'_>) -> Result<String, LabError> {
-    wait_for("the fencing of either node", EFFECT_LIMIT, POLL, || {
+fn cut(lab: &Lab, victims: &[String], both: bool) -> Result<(), LabError> {
+    let others = others(lab, victims);
+    let mut pairs = others
+        .iter()
+        .flat_map(|o| victims.iter().map(move |v| (v, o)));
+    pairs.try_for_each(|(victim, other)| lab.cut(victim, other, both, None))
+}
+
+fn others(lab: &Lab, nodes: &[String]) -> Vec<String> {
+    let members = lab.spec().members();
+    members.filter(|n| !nodes.contains(n)).cloned().collect()
+}
+
+/// Waits until a node of either half is fenced, and returns that half.
+fn losers(before: &Baseline<'_>, half: Vec<String>) -> Result<Vec<String>, LabError> {
+    let first = wait_for("the fencing of either half", EFFECT_LIMIT, POLL, || {
         let mut power = before.power()?.into_iter();
         Ok(power.find(|e| e.event == "fence-request").map(|e| e.node))
+    })?;
+    Ok(match half.contains(&first) {
+        true => half,
+        false => others(before.lab(), &half),
     })
 }
 
@@ -120,7 +147,7 @@ fn fenced(before: &Baseline<'_>, victims: &[String]) -> Result<(), LabError> {
 }
 
 /// Returns the moment at which the node is a member again.
-fn rejoin(before: &Baseline<'_>, victim: &str) -> Result<Event, LabError> {
+pub(super) fn rejoin(before: &Baseline<'_>, victim: &str) -> Result<Event, LabError> {
     wait_for("switching the node on again", EFFECT_LIMIT, POLL, || {
         Ok(before
             .power()?
@@ -164,6 +191,11 @@ fn measure(run: &mut Run, victims: &[String], starts: &[Event]) {
     run.span("fencing_ms", asked, fenced);
     run.span("start_ms", fenced, last);
     run.span("failover_ms", began, last);
+    if let (Some(boot), Some(member)) =
+        (moment(run, "boot", victims), moment(run, "member", victims))
+    {
+        run.span("rejoin_ms", boot.max(last), member);
+    }
     for start in starts {
         run.downtime_ms
             .insert(start.resource.clone(), start.at.boottime_ms - began);

@@ -1,6 +1,6 @@
-//! full-restart: all nodes lose power at once and are switched on again.
+//! full-restart and cold-start: all nodes lose power at once, or are shut down in order, and are switched on again.
 
-use super::{Baseline, EFFECT_LIMIT, POLL, REJOIN_LIMIT, at_once, report::Run};
+use super::{Baseline, Drill, EFFECT_LIMIT, POLL, REJOIN_LIMIT, at_once, report::Run};
 use crate::{clock::Moment, error::LabError, events::Event, remote::Lab, wait::wait_for};
 
 /// What must hold.
@@ -11,9 +11,16 @@ pub(super) const EXPECTATIONS: [&str; 4] = [
     "all nodes are members",
 ];
 
-pub(super) fn play(before: &mut Baseline<'_>) -> Result<Run, LabError> {
+pub(super) fn play(drill: Drill, before: &mut Baseline<'_>) -> Result<Run, LabError> {
     let configuration = configuration(before)?;
-    let nodes = &before.lab().spec().nodes;
+    let nodes: &[String] = &Vec::from_iter(before.lab().spec().members().cloned());
+    if drill == Drill::ColdStart {
+        // In turn, another node is the last.
+        let (last, first): (Vec<_>, Vec<_>) = nodes.iter().partition(|n| **n == before.node);
+        for node in first.into_iter().chain(last) {
+            before.cluster.tool(node, &["cluster", "stop"])?;
+        }
+    }
     let began = Moment::now().boottime_ms;
     at_once(nodes, |node| before.lab().silence(node))?;
     at_once(nodes, |node| switch(before.lab(), node))?;

@@ -141,6 +141,9 @@ pub struct Device {
     /// until when it is out of service, and why; empty: in service
     #[prost(string, tag = "6")]
     pub out_of_service: ::prost::alloc::string::String,
+    /// it reports the target off, so half of the voters may take over
+    #[prost(bool, tag = "7")]
+    pub proves_off: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct DevicesReply {

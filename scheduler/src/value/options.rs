@@ -95,8 +95,11 @@ pub struct Options {
     pub(crate) health_yellow: i32,
     pub(crate) health_red: i32,
     pub(crate) placement: Placement,
-    pub(crate) have_watchdog: bool,
-    pub(crate) watchdog_timeout_ms: i64,
+    /// Whether nodes have a watchdog (`have-watchdog`).
+    pub have_watchdog: bool,
+    /// How long a node's watchdog is given at least, in milliseconds; 0: watchdogs prove nothing
+    /// (`fencing-watchdog-timeout`).
+    pub watchdog_timeout_ms: i64,
 }
 
 impl Options {
@@ -132,7 +135,7 @@ impl Options {
                 now_s,
                 ..Context::default()
             };
-            let first = Some("cib-bootstrap-options");
+            let first = Some(cib::options::BOOTSTRAP);
             nvpairs::unpack(
                 ids,
                 config,

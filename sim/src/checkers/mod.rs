@@ -15,7 +15,11 @@ mod unheard_start;
 
 pub use convergence::BOUND_MS as CONVERGENCE_BOUND_MS;
 
-use crate::{actual_events::ActualEvent, character::Course, faults::FORGETS};
+use crate::{
+    actual_events::ActualEvent,
+    character::{Course, Twist},
+    faults::FORGETS,
+};
 use crmd_core::broken::Breakage;
 use std::fmt;
 
@@ -74,6 +78,9 @@ pub fn of_places() -> Vec<Box<dyn Checker>> {
 pub fn watching(breakage: Breakage) -> Option<Vec<&'static str>> {
     match breakage {
         Breakage::StartBeforeFencing => Some(vec!["start-before-down"]),
+        Breakage::FedWithoutALease | Breakage::WatchdogIsNotAwaited => {
+            Some(vec!["start-before-down"])
+        }
         Breakage::DoubleStart => Some(vec!["never-active-twice"]),
         Breakage::ForgetAcknowledged => Some(vec!["acknowledged-lost"]),
         Breakage::NeverConverge | Breakage::WaitForAnswersForEver | Breakage::EvenVoters => {
@@ -113,6 +120,16 @@ pub fn provoking(breakage: Breakage) -> Option<Course> {
         | Breakage::DecideWithoutAnswer => Some(Course::Storm),
         _ => None,
     }
+}
+
+/// Returns the twist without which the missing rule does not matter.
+#[must_use]
+pub fn twist_for(breakage: Breakage) -> Option<Twist> {
+    let of_watchdogs = matches!(
+        breakage,
+        Breakage::FedWithoutALease | Breakage::WatchdogIsNotAwaited
+    );
+    of_watchdogs.then_some(Twist::Watchdogs)
 }
 
 /// Returns the number of nodes that reveals the missing rule soonest, or `None` for the seed's.

@@ -46,27 +46,47 @@ impl Raft {
         self.count(now_ms);
     }
 
-    /// Lets this node vote and lead alone, because the other voters are proven down. This commits everything in its log. Its term
-    /// jumps, as with the real one.
-    pub(crate) fn lead_alone(&mut self, now_ms: u64, takeover: Takeover) {
-        let me = self.me;
-        let config = self.store.config().1;
-        if !takeover.is_allowed(me, &config.voters) {
+    /// Lets this node lead its half of the voters, because the others are proven down. Its term jumps, as with the real one, and
+    /// the other voters of its half must vote for it.
+    pub(crate) fn take_over(&mut self, now_ms: u64, takeover: Takeover) {
+        if !takeover.is_allowed(self.me, &self.store.config().1.voters) {
             return;
         }
-        let mut learners = config.everybody();
-        learners.retain(|id| *id != me && !takeover.down.contains(id));
-        let alone = Config {
-            voters: vec![[me].into()],
-            learners,
-        };
         let leap = self.rng.below(1_000_000);
         self.adopt(self.store.term + 1 + leap);
-        self.store.append(Payload::Config(alone));
+        self.store.voted = Some(self.me);
+        self.rest(now_ms);
+        let vote = Wire::Vote {
+            term: self.store.term,
+            last: self.store.last(),
+            pre: false,
+            overrule: true,
+        };
+        let missing = takeover.with.clone();
+        missing.iter().for_each(|id| self.send(*id, vote.clone()));
+        self.role = Role::Forcing { takeover, missing };
+        self.force(now_ms);
+    }
+
+    /// Forces the membership once no vote is missing. On the only voter, that commits everything in its log.
+    fn force(&mut self, now_ms: u64) {
+        let takeover = match &self.role {
+            Role::Forcing { takeover, missing } if missing.is_empty() => takeover.clone(),
+            _ => return,
+        };
+        let mut learners = self.store.config().1.everybody();
+        learners.retain(|id| {
+            *id != self.me && !takeover.with.contains(id) && !takeover.down.contains(id)
+        });
+        let voters = takeover.voters(self.me);
+        self.store
+            .append(Payload::Config(Config { voters, learners }));
         for fact in takeover.facts {
             self.store.append(Payload::Fact(Arc::new(fact)));
         }
-        self.commit(self.store.last().1);
+        if takeover.with.is_empty() {
+            self.commit(self.store.last().1);
+        }
         self.stand(now_ms, false, true);
     }
 
@@ -114,6 +134,13 @@ impl Raft {
             return;
         }
         let expected = self.store.term + u64::from(pre);
+        if let Role::Forcing { missing, .. } = &mut self.role
+            && !pre
+            && term == expected
+        {
+            missing.remove(&from);
+            return self.force(now_ms);
+        }
         if let Role::Candidate {
             pre: asking, votes, ..
         } = &mut self.role

@@ -188,8 +188,12 @@ impl Raft {
             return;
         }
         if let [_, new] = config.voters.as_slice() {
+            // Like openraft, it goes on from the last set. After a takeover, that is not what is wanted.
+            let is_forced =
+                !new.is_subset(&config.voters[0]) && config.voters.iter().all(|set| set.len() == 2);
+            let next = is_forced.then(|| config.voters.iter().flatten().copied().collect());
             let done = Config {
-                voters: vec![new.clone()],
+                voters: std::iter::once(new.clone()).chain(next).collect(),
                 learners: config.learners.clone(),
             };
             self.store.append(Payload::Config(done));

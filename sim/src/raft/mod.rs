@@ -15,7 +15,7 @@ pub(crate) use store::{Config, Payload, Record, Snapshot, Store};
 
 use crate::rng::Rng;
 use crmd_core::{
-    command::ProposalId,
+    command::{ProposalId, Takeover},
     entry::Entry,
     ids::{Index, RaftId, Term},
 };
@@ -116,6 +116,11 @@ enum Role {
         pre: bool,
         overrule: bool,
         votes: BTreeSet<RaftId>,
+    },
+    /// It takes over once these voters of its half have voted for it.
+    Forcing {
+        takeover: Takeover,
+        missing: BTreeSet<RaftId>,
     },
     Leader(Leading),
 }

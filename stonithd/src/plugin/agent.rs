@@ -196,6 +196,14 @@ fn read(metadata: &str) -> Option<About> {
     })
 }
 
+/// Reads a text as everything that an agent can print, and returns what the agent would then be given for this call. For fuzzing.
+#[doc(hidden)]
+#[must_use]
+pub fn understand(said: &str, call: &Call) -> (Vec<String>, String, String) {
+    let input = input(call, &read(said).unwrap_or_default());
+    (targets(said), last_words(said).to_owned(), input)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

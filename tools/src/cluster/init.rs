@@ -159,6 +159,7 @@ impl Init {
             timing: Timing::default(),
             alerts: Default::default(),
             metrics: None,
+            watchdog: None,
         })
     }
 }

@@ -285,6 +285,7 @@ fn configuration(joined: &Joined, newcomer: Newcomer, paths: transport::config::
         timing: Timing::default(),
         alerts: Default::default(),
         metrics: None,
+        watchdog: None,
     }
 }
 

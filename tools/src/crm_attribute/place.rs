@@ -83,7 +83,7 @@ impl Place {
             Self::Transient(node) => format!("status-{}", node.id),
             Self::Node(node) => format!("nodes-{}", node.id),
             Self::Utilization(node) => format!("nodes-{}-utilization", node.id),
-            Self::Section("crm_config") => "cib-bootstrap-options".to_owned(),
+            Self::Section("crm_config") => cib::options::BOOTSTRAP.to_owned(),
             Self::Section("op_defaults") => "op_defaults-options".to_owned(),
             Self::Section(_) => "rsc_defaults-options".to_owned(),
         }

@@ -123,7 +123,7 @@ fn set(cib: &mut Element, name: &str, value: &str) {
                 .child_or_insert("crm_config");
             let set = config.child_or_insert("cluster_property_set");
             if set.id().is_none() {
-                set.set_attr("id", "cib-bootstrap-options");
+                set.set_attr("id", cib::options::BOOTSTRAP);
             }
             set.retain_children(|pair| pair.attr("name") != Some(cluster::HAVE_WATCHDOG.name));
             let pair = Element::new("nvpair")

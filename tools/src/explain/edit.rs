@@ -377,7 +377,7 @@ fn set_option(cib: &mut Element, name: &str, value: &str) {
     let config = cib
         .child_or_insert("configuration")
         .child_or_insert("crm_config");
-    let id = "cib-bootstrap-options";
+    let id = cib::options::BOOTSTRAP;
     set_pair(config, "cluster_property_set", id, name, value);
 }
 

@@ -51,7 +51,7 @@ pub(super) fn left(
             }
             Edit::Node(NodeChange::Fail, node) => {
                 votes.fails(node);
-                then.is_fenced(node);
+                then.leaves(node);
             }
             _ => {}
         }

@@ -89,6 +89,13 @@ pub(super) fn lines(report: &Report) -> Vec<String> {
                 .iter()
                 .flat_map(|level| row(target, level, &report.from)),
         );
+        if target.has_watchdog {
+            rows.push(
+                [&target.node, "last", "watchdog", "running"]
+                    .map(str::to_owned)
+                    .into(),
+            );
+        }
     }
     let mut lines = match rows.len() {
         1 => Vec::new(),

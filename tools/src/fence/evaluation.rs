@@ -1,6 +1,6 @@
 //! Evaluates the answers that all nodes got from all fence devices: which nodes can be fenced, from where, and what is wrong.
 
-use crate::status::{Problem, is_cut, problem, proves_too_little};
+use crate::status::{Problem, is_cut, problem, proves_too_little, watchdogs};
 use crmd_core::view::NodeView;
 use proto::fencing::{Lookout, Way};
 use serde::Serialize;
@@ -29,6 +29,8 @@ pub(super) struct Target {
     pub(super) node: String,
     /// One of its levels can fence it and prove that, so its resources can start elsewhere.
     pub(super) can_be_fenced: bool,
+    /// Without any device, a majority can wait for its watchdog.
+    pub(super) has_watchdog: bool,
     pub(super) levels: Vec<Level>,
 }
 
@@ -142,9 +144,11 @@ impl Seen<'_> {
             let is_meant = |level: &Level| level.works || self.is_known(node, level);
             levels.retain(is_meant);
         }
+        let has_watchdog = watchdogs::relied_on(self.live).iter().any(|n| n == node);
         Target {
             node: node.to_owned(),
-            can_be_fenced,
+            can_be_fenced: can_be_fenced || has_watchdog,
+            has_watchdog,
             levels,
         }
     }
@@ -273,7 +277,8 @@ impl Seen<'_> {
         problem(
             format!("{there} did not check its fence devices: {}.", look.problem),
             format!(
-                "check the log of stonithd on {there}; to restart it, on that node: systole cluster restart"
+                "check that no firewall blocks TCP port 5561 of {there}, and the log of stonithd there; to restart it, on that \
+                 node: systole cluster restart"
             ),
         )
     }

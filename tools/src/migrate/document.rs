@@ -111,7 +111,7 @@ fn begin_in_maintenance(configuration: &mut Element, report: &mut Report) {
     if let Some(set) = options.children_mut().next() {
         set.push(pair);
     } else {
-        let set = Element::new("cluster_property_set").with_attr("id", "cib-bootstrap-options");
+        let set = Element::new("cluster_property_set").with_attr("id", cib::options::BOOTSTRAP);
         options.push(set.with_child(pair));
     }
     report.changed(format!("{option} is on until you turn it off"));
@@ -155,7 +155,7 @@ fn why_not(primitive: &Element) -> Option<&'static str> {
             "the distributed lock manager works only with Corosync: shared file systems that need it do not work"
         }
         ("stonith", _, "fence_sbd" | "external/sbd" | "fence_watchdog") => {
-            "fencing by watchdog is not supported: configure another fence device"
+            "sbd is not used: configure another fence device, or a watchdog without a disk (docs/fencing.md)"
         }
         ("stonith", _, kind) if !kind.starts_with("fence_") && !kind.starts_with("external/") => {
             "fence plugins of cluster-glue that are libraries are not supported: use a fence agent; to list them: 'stonith_admin \

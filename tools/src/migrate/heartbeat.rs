@@ -57,7 +57,7 @@ fn told(directive: &str, values: &[&str], found: &mut Found) {
             "{directive} {value}: configure a current fence device; to list them: 'stonith_admin --list-installed'"
         )),
         "watchdog" => report.open(format!(
-            "{directive} {value}: fencing by watchdog is not supported: configure a fence device"
+            "{directive} {value}: add [watchdog] to systole.toml on every node (docs/fencing.md)"
         )),
         "ping" | "ping_group" => report.open(format!(
             "{directive} {value}: use a clone of ocf:systole:ping with host_list='{value}' and a rule (docs/agents.md)"

@@ -12,6 +12,7 @@ use crate::{
         problems::{self, Problem, problem},
         services,
         settled_state::{self, Limit},
+        watchdogs,
     },
     stonith_admin,
 };
@@ -20,7 +21,7 @@ use crmd_core::{
     entry::Grade,
     request::{Request, Response},
     state::FenceRecord,
-    view::{NodeView, PauseView},
+    view::{FenceLoop, NodeView, PauseView},
 };
 use scheduler::view::{Node, NodeKind, View};
 use serde::Serialize;
@@ -49,6 +50,10 @@ pub(super) struct Fencing {
     /// Nodes whose devices cannot prove that the node is off: they only accept commands, or ask the node itself to shut down.
     /// Its resources wait all the same.
     pub(super) unproven: Vec<String>,
+    /// Nodes whose devices are trusted but do not report them off. That is enough only for a majority.
+    pub(super) only_trusted: Vec<String>,
+    /// Nodes that count as reset by their watchdog after a while. That, too, is enough only for a majority.
+    pub(super) watchdogs: Vec<String>,
     /// The last fencing attempt. `None` if there was none, or if the source is a file.
     pub(super) last: Option<Shot>,
 }
@@ -106,9 +111,13 @@ impl Fencing {
             self.silent = told.is_err();
             let told = told.unwrap_or_default();
             (self.out_of_reach, self.unproven) = (told.out_of_reach, told.unproven);
+            self.only_trusted = told.only_trusted;
             if let Ok(daemon) = source.live() {
                 self.checked = devices::ask(daemon.config(), &unwatched(view));
             }
+        }
+        if let Some(live) = source.live().ok().and_then(|daemon| daemon.state().ok()) {
+            self.watchdogs = watchdogs::relied_on(&live);
         }
         let request = Request::FenceHistory { target: None };
         let live = source.live().ok();
@@ -153,9 +162,16 @@ impl Fencing {
         self.works() && !self.out_of_reach.iter().any(|n| n == node)
     }
 
-    /// Whether a working device can power the node off and prove it.
+    /// Whether a majority can prove the node down: with a working device, or by waiting for its watchdog.
     pub(super) fn can(&self, node: &str) -> bool {
-        self.reaches(node) && !self.unproven.iter().any(|n| n == node)
+        let is_among = |nodes: &[String]| nodes.iter().any(|n| n == node);
+        self.reaches(node) && !is_among(&self.unproven) || is_among(&self.watchdogs)
+    }
+
+    /// Whether half of the voters can prove the other half down: the devices report whether a node is off.
+    pub(super) fn parts_halves(&self) -> bool {
+        let weak = [&self.out_of_reach, &self.unproven, &self.only_trusted];
+        self.enabled && self.works() && weak.iter().all(|nodes| nodes.is_empty())
     }
 
     fn works(&self) -> bool {
@@ -170,6 +186,7 @@ impl Fencing {
     pub(super) fn line(&self) -> String {
         let state = match self.devices.as_slice() {
             _ if !self.enabled => "OFF".to_owned(),
+            [] if !self.watchdogs.is_empty() => "on, without a device".to_owned(),
             [] => "NO DEVICE".to_owned(),
             devices if !self.works() => format!("NO WORKING DEVICE: {}", devices.join(", ")),
             devices => {
@@ -180,6 +197,10 @@ impl Fencing {
                     idle => format!("on, using {}, NOT {}", work.join(", "), idle.join(", ")),
                 }
             }
+        };
+        let state = match self.watchdogs.as_slice() {
+            [] => state,
+            nodes => format!("{state}; watchdogs on {}", nodes.join(", ")),
         };
         let last = match &self.last {
             None => return format!("Fencing    {state}"),
@@ -215,8 +236,10 @@ impl Fencing {
                 "check its log; to restart it: systole cluster restart",
             ));
         }
-        if self.works() && !self.out_of_reach.is_empty() {
-            let names = self.out_of_reach.join(", ");
+        let mut uncovered = self.out_of_reach.clone();
+        uncovered.retain(|node| !self.watchdogs.contains(node));
+        if self.works() && !uncovered.is_empty() {
+            let names = uncovered.join(", ");
             found.push(problem(
                 format!(
                     "No fence device covers {names}: if it is lost, its resources wait until it has rebooted or you confirm \
@@ -323,6 +346,8 @@ impl Fenceable {
         fencing.settle(settled);
         let mut problems: Vec<Problem> = pauses::problems(&live.pauses).collect();
         problems.extend(fencing.problems(&view, &super::stopped(&live)));
+        problems.extend(watchdogs::problems(&live));
+        problems.extend(loops(&live));
         Ok(Self {
             pauses: live.pauses,
             problems,
@@ -332,7 +357,8 @@ impl Fenceable {
     }
 
     pub(crate) fn is_well(&self) -> bool {
-        self.fencing.enabled && self.fencing.works() && self.problems.is_empty()
+        let can_fence = self.fencing.works() || !self.fencing.watchdogs.is_empty();
+        self.fencing.enabled && can_fence && self.problems.is_empty()
     }
 
     pub(crate) fn lines(&self) -> Vec<String> {
@@ -382,10 +408,35 @@ pub(crate) fn cost_of_losing(source: &mut Source, node: &str) -> Result<Vec<Stri
     fencing.ask(&view, source);
     fencing.settle(&view);
     let can_fence = |node: &str| fencing.can(node);
-    let votes = super::votes(&view, Some(&live), &can_fence);
+    let votes = super::votes(&view, Some(&live), &fencing);
     let limit = Limit::new(time::now_s());
     let loss = loss::find(&cib, &view, true, &votes, &can_fence, limit);
     Ok(loss.map_or_else(Vec::new, |loss| loss.costs(node)))
+}
+
+/// The nodes that the cluster keeps fencing, as long as they have to wait for that.
+pub(super) fn loops(live: &NodeView) -> impl Iterator<Item = Problem> {
+    told_loops(live, true)
+}
+
+/// The other nodes that it has fenced again and again.
+pub(super) fn past_loops(live: &NodeView) -> impl Iterator<Item = Problem> {
+    told_loops(live, false)
+}
+
+fn told_loops(live: &NodeView, waiting: bool) -> impl Iterator<Item = Problem> {
+    live.members.iter().filter_map(move |m| {
+        let FenceLoop { times, waits_ms } = m.fence_loop.filter(|l| (l.waits_ms > 0) == waiting)?;
+        let (node, wait_s) = (&m.node, waits_ms.div_ceil(1_000));
+        let delay = match waiting {
+            true => format!(", so it gets no resources for another {wait_s} s"),
+            false => String::new(),
+        };
+        Some(problem(
+            format!("{node} has been fenced {times} times within an hour{delay}."),
+            format!("find the cause: systole history; once it is fixed: stonith_admin --cleanup --history {node}"),
+        ))
+    })
 }
 
 /// Devices without a successful recurring monitor: it is unknown whether they work.
@@ -429,6 +480,8 @@ mod tests {
     #[test]
     fn who_is_out_of_reach_and_what_failed() {
         let mut fencing = Fencing {
+            only_trusted: Vec::new(),
+            watchdogs: Vec::new(),
             enabled: true,
             devices: vec!["ipmi-alpha".to_owned()],
             idle: Vec::new(),

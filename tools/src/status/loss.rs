@@ -191,14 +191,20 @@ impl Loss {
 
     /// Notes on what to do before a node is lost.
     /// `paused`: fencing is temporarily out of service, which is a problem of its own. `unproven`: nodes whose fence devices
-    /// cannot prove that they are off.
-    pub(super) fn notes(&self, policy: &str, paused: bool, unproven: &[String]) -> Vec<Problem> {
+    /// cannot prove that they are off. `is_weak`: there is fencing, but it proves too little for one of two nodes.
+    pub(super) fn notes(
+        &self,
+        policy: &str,
+        paused: bool,
+        unproven: &[String],
+        is_weak: bool,
+    ) -> Vec<Problem> {
         if self.without_quorum && self.of_two && paused {
             return Vec::new();
         }
         if self.without_quorum {
             return vec![match self.of_two {
-                true => half_is_left(&self.asked, !unproven.is_empty()),
+                true => half_is_left(&self.asked, is_weak),
                 false => too_few(&self.asked, &self.away, policy),
             }];
         }
@@ -295,7 +301,7 @@ pub(crate) fn proves_too_little(nodes: &[&str]) -> Problem {
 fn half_is_left(both: &[String], unproven: bool) -> Problem {
     let (why, what_to_do) = match unproven {
         true => (
-            "its fence device accepts commands but cannot prove that they worked",
+            "neither a watchdog nor a device that only accepts commands proves that to one of two nodes",
             "add a witness (docs/two-nodes.md), or a device that can tell whether the node is off",
         ),
         false => (

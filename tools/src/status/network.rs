@@ -28,6 +28,9 @@ const LIMIT: Duration = Duration::from_millis(1200);
 /// The silence after which a member counts as unreachable. Members send several heartbeats a second.
 const SILENCE_MS: u64 = 5_000;
 
+/// A single late heartbeat causes less extra time than this.
+const NOTABLE_SLACK_MS: u64 = 3_000;
+
 /// The link from this node to another on one network.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(super) struct Link {
@@ -37,6 +40,8 @@ pub(super) struct Link {
     pub(super) node: String,
     pub(super) address: String,
     pub(super) answers: bool,
+    /// The port of its fencing daemon does not answer, although the address does.
+    pub(super) blocks_fencing: bool,
     /// The cluster considers the node online.
     pub(super) online: bool,
 }
@@ -53,19 +58,59 @@ pub(super) struct Cut {
 
 /// Tries to connect to every address of the other members.
 pub(super) fn ask(live: &NodeView) -> Vec<Link> {
-    let asked: Vec<_> = others(live).flat_map(addresses).collect();
-    thread::scope(|scope| {
-        let asking = asked
+    let with_port = |m: &MemberView| {
+        let port = m.ports.stonithd;
+        addresses(m)
             .into_iter()
-            .map(|(link, socket)| (link, scope.spawn(move || answers(socket))));
+            .map(move |(link, socket)| (link, [socket, SocketAddr::new(socket.ip(), port)]))
+    };
+    thread::scope(|scope| {
+        let asking = others(live).flat_map(with_port);
+        let asking = asking
+            .map(|(link, sockets)| (link, sockets.map(|at| scope.spawn(move || answers(at)))));
         // All addresses are tried at once.
         let asking: Vec<_> = asking.collect();
-        let told = asking.into_iter().map(|(link, answer)| Link {
-            answers: answer.join().unwrap_or(true),
-            ..link
+        let told = asking.into_iter().map(|(link, asked)| {
+            let [answers, fences] = asked.map(|answer| answer.join().unwrap_or(true));
+            Link {
+                answers,
+                blocks_fencing: answers && !fences,
+                ..link
+            }
         });
         told.collect()
     })
+}
+
+/// The problem of nodes whose fencing daemon cannot be reached.
+pub(super) fn blocked_fencing(own: &str, links: &[Link]) -> Option<Problem> {
+    let blocked = links.iter().filter(|l| l.online && l.blocks_fencing);
+    let blocked: Vec<String> = blocked
+        .map(|l| format!("{} ({})", l.node, l.address))
+        .collect();
+    (!blocked.is_empty()).then(|| {
+        problem(
+            format!(
+                "{own} cannot reach the fencing daemon of {}: it cannot have that node fence for it, nor share passwords with it.",
+                blocked.join(", ")
+            ),
+            "open TCP ports 5560 to 5563 between the nodes (or those under [ports] in systole.toml)",
+        )
+    })
+}
+
+/// The note on members whose heartbeats have been so late that they get the longer time before they count as lost.
+pub(super) fn late(live: &NodeView) -> Option<Problem> {
+    let late = others(live).filter(|m| m.state == "online" && m.slack_ms >= NOTABLE_SLACK_MS);
+    let (names, slacks_ms): (Vec<&str>, Vec<u64>) = late.map(|m| (&*m.node, m.slack_ms)).unzip();
+    let most_ms = slacks_ms.iter().max()?;
+    Some(problem(
+        format!(
+            "Heartbeats from {} have been late in the last minutes: a failure would be noticed up to {most_ms} ms later than usual.",
+            names.join(", ")
+        ),
+        "check the network for lost packets and flapping links, and the load of the nodes",
+    ))
 }
 
 /// Updates which nodes the cluster considers online now.
@@ -251,6 +296,7 @@ pub(super) fn addresses(member: &MemberView) -> Vec<(Link, SocketAddr)> {
             node: member.node.to_string(),
             address: address.clone(),
             answers: false,
+            blocks_fencing: false,
             online: member.state == "online",
         };
         Some((link, SocketAddr::new(ip, member.ports.witness)))
@@ -341,6 +387,7 @@ mod tests {
             node: node.to_owned(),
             address: format!("198.51.{number}.{}", node.len()),
             answers,
+            blocks_fencing: false,
             online: true,
         }
     }

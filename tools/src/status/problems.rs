@@ -80,7 +80,7 @@ pub(super) fn whole(cib: &Element, view: &View, cluster: &Cluster) -> Vec<Proble
         );
         found.push(told.by(option(name, "true")));
     }
-    if options.fencing && !has_fence_device(view) && !view.resources.is_empty() {
+    if starts_nothing(view) && !view.resources.is_empty() {
         let effect = match cluster.is_last {
             true => "once a second node joins, nothing more is started",
             false => "nothing is started",
@@ -151,6 +151,41 @@ fn alone_told(view: &View, own: &str, alone: Alone) -> Problem {
     }
 }
 
+/// The problem of a node whose half of the voters has lost the other.
+fn half_told(view: &View, own: &str, alone: Alone) -> Option<Problem> {
+    let lost = view
+        .nodes
+        .iter()
+        .filter(|n| n.kind == NodeKind::Member && n.unclean);
+    let lost: Vec<&str> = lost.map(|n| n.name.as_str()).collect();
+    let confirm = format!(
+        "once you have seen that they are off, for each: stonith_admin --confirm {}",
+        lost.first()?
+    );
+    let what = format!(
+        "{} are lost, and the half with {own} has no quorum",
+        lost.join(" and ")
+    );
+    match alone {
+        Alone::FencesIn(ms) => Some(problem(
+            format!(
+                "{what}: in {} s it will fence them and take over. If they are alive, they fence first.",
+                ms.div_ceil(1_000)
+            ),
+            format!("wait; or, {confirm}"),
+        )),
+        Alone::ForPerson => Some(problem(
+            format!(
+                "{what}. Nothing has proven that they are down: resources keep running here, but nothing starts."
+            ),
+            format!(
+                "check the network and the fence devices (their answers are in the log); {confirm}"
+            ),
+        )),
+        Alone::ForOthers | Alone::Disowned => None,
+    }
+}
+
 /// The problem of an unreachable witness. It does no harm until a node is lost as well.
 fn witnesses(cluster: &Cluster) -> Option<Problem> {
     let away = cluster
@@ -175,6 +210,9 @@ fn quorum(view: &View, cluster: &Cluster) -> Option<Problem> {
     let own = cluster.node.as_deref().unwrap_or("This node");
     if let (Some(alone), true) = (cluster.alone, cluster.hears_nobody) {
         return Some(alone_told(view, own, alone));
+    }
+    if let Some(told) = cluster.alone.and_then(|alone| half_told(view, own, alone)) {
+        return Some(told);
     }
     if cluster.hears_nobody && !cluster.stopped.is_empty() {
         let stopped = cluster.stopped.join(", ");
@@ -279,9 +317,9 @@ pub(super) fn probable_mistake(cib: &Element) -> Option<Problem> {
     ))
 }
 
-/// Whether the cluster fences lost nodes by itself: fencing is enabled, and there is a device.
+/// Whether the cluster fences lost nodes by itself: fencing is enabled, and there is a device or a watchdog.
 pub(crate) fn can_fence(view: &View) -> bool {
-    view.summary.options.fencing && has_fence_device(view)
+    view.summary.options.fencing && !starts_nothing(view)
 }
 
 /// Whether the cluster starts nothing because it must be able to fence, and cannot.
@@ -354,7 +392,7 @@ fn unclean(view: &View, cluster: &Cluster, name: &str, running: &[&str]) -> Prob
             seen,
         );
     }
-    if !has_fence_device(view) {
+    if starts_nothing(view) {
         return problem(
             format!(
                 "Node {name} is UNCLEAN and cannot be fenced, because no fence device is configured: {waiting}."

@@ -8,6 +8,9 @@ use crmd_core::view::{MemberView, NodeView};
 use scheduler::view::View;
 use std::{collections::BTreeSet, fmt};
 
+/// At most seven nodes vote, so no cluster survives the loss of any four.
+const MOST_AT_ONCE: usize = 3;
+
 /// The nodes that vote, witnesses included.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Votes {
@@ -19,7 +22,7 @@ pub(crate) struct Votes {
     pub(super) away: BTreeSet<String>,
     /// Pairs of nodes that do not hear each other.
     cuts: Vec<Cut>,
-    /// The last of two nodes can prove by fencing that the other one is down.
+    /// Half of the voters can prove by fencing that the other half is down.
     can_fence: bool,
 }
 
@@ -65,26 +68,16 @@ impl Votes {
         }
     }
 
-    /// The node is shut down cleanly, or is known to be down.
+    /// The node is shut down cleanly, or is known to be down. The others become the voters. If their number is even, one
+    /// absent node keeps its vote, unless half of them could take over (`wanted_voters` in crmd-core).
     pub(crate) fn leaves(&mut self, node: &str) {
-        self.settle(node, false);
-    }
-
-    /// The node failed and was fenced. It may be back soon.
-    pub(crate) fn is_fenced(&mut self, node: &str) {
-        self.settle(node, true);
-    }
-
-    /// Makes the others the voters. If their number is even, one absent node keeps its vote, except when two nodes are left
-    /// that can fence and no node is rebooting (`wanted_voters` in crmd-core).
-    fn settle(&mut self, node: &str, boots: bool) {
         let mut left: Vec<String> = self.away.iter().cloned().collect();
         left.retain(|name| name != node);
         self.here.append(&mut self.spare);
         left.extend(self.here.take(node));
-        let is_pair = self.here.len() == 2 && self.can_fence && !boots;
+        let may_be_even = self.can_fence && (self.here.len() == 2 || self.cuts.is_empty());
         let is_even = self.here.len().is_multiple_of(2) && !self.here.is_empty();
-        let counted = usize::from(is_even && !is_pair);
+        let counted = usize::from(is_even && !may_be_even);
         self.away = left.into_iter().rev().take(counted).collect();
     }
 
@@ -101,16 +94,61 @@ impl Votes {
         self.here.iter().map(heard_by).max().unwrap_or(0)
     }
 
-    /// Whether the remaining nodes keep working: as a majority, or as one of two that can prove the other one down. Also true
+    /// Whether the remaining nodes keep working: as a majority, or as a half that can prove the other one down. Also true
     /// if all nodes have left cleanly.
     fn go_on(&self) -> bool {
         let are_more = has_majority(self.together(), self.all());
         are_more || self.can_fence && self.is_half() || self.all() == 0
     }
 
-    /// Whether one of two nodes is left.
+    /// Whether exactly half of the voters are left, and no other node.
     fn is_half(&self) -> bool {
-        (self.here.len(), self.all()) == (1, 2)
+        2 * self.together() == self.all() && self.together() == self.here.len() + self.spare.len()
+    }
+
+    /// Says in one line which losses leave a quorum.
+    pub(crate) fn survives(&self) -> String {
+        match self.needed().as_slice() {
+            _ if self.here.len() < 2 => "there is only one node".to_owned(),
+            [] => self
+                .at_once()
+                .unwrap_or_else(|| "either node can be lost".to_owned()),
+            needed => format!("{} cannot be lost", needed.join(" or ")),
+        }
+    }
+
+    /// Says how many nodes can be lost at the same time as far as quorum goes. `None` for fewer than three.
+    pub(crate) fn at_once(&self) -> Option<String> {
+        let nodes: Vec<&String> = self.here.iter().chain(&self.spare).collect();
+        let without = |lost: &[&String]| {
+            let mut rest = self.clone();
+            lost.iter().for_each(|node| rest.fails(node));
+            rest.go_on()
+        };
+        let mut groups: Vec<Vec<&String>> = vec![Vec::new()];
+        for size in 1..nodes.len().min(MOST_AT_ONCE + 2) {
+            groups = groups
+                .iter()
+                .flat_map(|group| with_one_more(group, &nodes))
+                .collect();
+            let fatal: Vec<_> = groups.iter().filter(|group| !without(group)).collect();
+            let Some(first) = fatal.first() else {
+                continue;
+            };
+            let first = Vec::from_iter(first.iter().map(|n| n.as_str())).join(" and ");
+            let more = match fatal.len() == groups.len() {
+                true => format!("{size} together cannot"),
+                false => format!("{first} together, for example, cannot"),
+            };
+            return (size > 1).then(|| {
+                format!(
+                    "at once, any {} of {} can be lost; {more}",
+                    size - 1,
+                    nodes.len()
+                )
+            });
+        }
+        None
     }
 
     /// Returns `None` if the remaining nodes keep quorum.
@@ -141,6 +179,12 @@ impl Votes {
     }
 }
 
+/// The groups that result from adding a node that comes after all of this one's.
+fn with_one_more<'n>(group: &[&'n String], nodes: &[&'n String]) -> Vec<Vec<&'n String>> {
+    let later = nodes.iter().filter(|node| group.iter().all(|n| n < *node));
+    later.map(|node| [group, &[*node]].concat()).collect()
+}
+
 /// Whether `rest` voters are more than half of `all`.
 pub(crate) fn has_majority(rest: usize, all: usize) -> bool {
     2 * rest > all
@@ -149,7 +193,7 @@ pub(crate) fn has_majority(rest: usize, all: usize) -> bool {
 impl Minority {
     /// Whether one of two nodes is left. It keeps its own resources.
     pub(crate) fn is_half(&self) -> bool {
-        self.0.is_half()
+        self.0.is_half() && self.0.all() == 2
     }
 }
 
@@ -239,6 +283,33 @@ mod tests {
         .assert_eq(&told(without_fencing, &["<beta", "-gamma"]));
     }
 
+    #[test]
+    fn how_many_can_be_lost_at_once() {
+        let of = |here: &str, spare: &str, can_fence| {
+            let names = |text: &str| text.split_whitespace().map(str::to_owned).collect();
+            let (here, spare) = (names(here), names(spare));
+            Votes {
+                here,
+                spare,
+                can_fence,
+                ..Votes::default()
+            }
+            .at_once()
+            .unwrap_or_default()
+        };
+        assert_eq!(of("a b", "", true), "");
+        assert_eq!(
+            of("a b c", "", true),
+            "at once, any 1 of 3 can be lost; 2 together cannot"
+        );
+        assert_eq!(
+            of("a b c d", "", true),
+            "at once, any 2 of 4 can be lost; 3 together cannot"
+        );
+        let uneven = "at once, any 1 of 4 can be lost; a and b together, for example, cannot";
+        assert_eq!(of("a b c", "d", false), uneven);
+    }
+
     /// Four nodes, of which alpha does not vote; beta and delta do not hear each other.
     #[test]
     fn who_stands_between_two_others_is_needed_unless_it_leaves_in_order() {
@@ -268,7 +339,7 @@ mod tests {
             "alpha votes in its place"
         );
         let mut then = votes;
-        then.is_fenced("gamma");
+        then.leaves("gamma");
         assert_eq!(then.needed(), ["alpha"], "both ends hear it");
     }
 }

@@ -110,7 +110,23 @@ pub(super) fn sense(config: &Config) -> Result<(), Wrong> {
     ports(&config.ports)?;
     members(config)?;
     alerts(config)?;
-    timing(config)
+    timing(config)?;
+    watchdog(config)
+}
+
+fn watchdog(config: &Config) -> Result<(), Wrong> {
+    let least_ms = 10 * config.timing.heartbeat_interval_ms;
+    match &config.watchdog {
+        Some(watchdog) if watchdog.timeout_ms() < least_ms => {
+            let reason = format!(
+                "{} is too short: use at least {} (10 x heartbeat_interval_ms), or a restart of the daemon resets the host",
+                watchdog.timeout_s,
+                least_ms.div_ceil(1_000)
+            );
+            Err(Wrong::new("watchdog", "timeout_s", reason))
+        }
+        _ => Ok(()),
+    }
 }
 
 fn alerts(config: &Config) -> Result<(), Wrong> {

@@ -10,8 +10,10 @@ pub struct Timing {
     // For the core; same names as in crmd_core::settings::Settings.
     /// Interval between two heartbeats.
     pub heartbeat_interval_ms: u64,
-    /// Silence after which a member counts as lost.
+    /// Silence after which a member counts as lost, if its heartbeats have been on time.
     pub failure_timeout_ms: u64,
+    /// The same at most, if they have been late, or this node itself has.
+    pub failure_timeout_max_ms: u64,
     /// How long a crashed daemon may take to return while its host is up.
     pub daemon_grace_ms: u64,
     /// How long a member that is still heard may leave a coordinator's question unanswered before it counts as lost.
@@ -31,13 +33,20 @@ pub struct Timing {
     /// When two nodes lose each other, the one that is not preferred waits this long before it fences the other, unless nothing
     /// answers there any more. Longer than a fence device takes to end a node. `priority-fencing-delay` replaces it.
     pub takeover_delay_ms: u64,
-    /// How long a fenced voter out of three keeps its vote, because it may boot again. After that the other two are enough.
+    /// How long a fenced voter out of three keeps its vote, because it may boot again, unless the fence devices report power.
+    /// After that the other two are enough.
     pub return_timeout_ms: u64,
     /// Interval at which fence devices are asked whether a node that is still heard has power; 0: never, so that a power loss is
     /// recognised by silence alone.
     pub power_check_ms: u64,
     /// How long a fence device may take to report whether a node has power.
     pub power_timeout_ms: u64,
+    /// Time between a device's first "off" for a silent node and the question that confirms it.
+    pub power_confirm_ms: u64,
+    /// How long a node that keeps being fenced for failed resources waits before it gets any again; doubled each time.
+    pub fence_loop_delay_ms: u64,
+    /// How long after its lease has ended a node that runs resources still feeds its watchdog.
+    pub watchdog_grace_ms: u64,
     /// Wait after a cold start before nodes that were never seen are fenced.
     pub startup_grace_ms: u64,
     /// Time limit for probing a host's ports.
@@ -103,6 +112,7 @@ impl Default for Timing {
         Self {
             heartbeat_interval_ms: 200,
             failure_timeout_ms: 1_500,
+            failure_timeout_max_ms: 6_000,
             daemon_grace_ms: 10_000,
             answer_timeout_ms: 10_000,
             promotion_patience_ms: 20_000,
@@ -114,6 +124,9 @@ impl Default for Timing {
             return_timeout_ms: 300_000,
             power_check_ms: 60_000,
             power_timeout_ms: 5_000,
+            power_confirm_ms: 150,
+            fence_loop_delay_ms: 30_000,
+            watchdog_grace_ms: 3_000,
             startup_grace_ms: 10_000,
             probe_deadline_ms: 250,
             order_resend_ms: 500,
@@ -147,6 +160,7 @@ impl Default for Timing {
 const CORE: &[&str] = &[
     "heartbeat_interval_ms",
     "failure_timeout_ms",
+    "failure_timeout_max_ms",
     "daemon_grace_ms",
     "answer_timeout_ms",
     "promotion_patience_ms",
@@ -158,6 +172,9 @@ const CORE: &[&str] = &[
     "return_timeout_ms",
     "power_check_ms",
     "power_timeout_ms",
+    "power_confirm_ms",
+    "fence_loop_delay_ms",
+    "watchdog_grace_ms",
     "startup_grace_ms",
     "probe_deadline_ms",
     "order_resend_ms",

@@ -152,6 +152,7 @@ fn config(dir: &Path) -> Config {
         timing: Timing::default(),
         alerts: Default::default(),
         metrics: None,
+        watchdog: None,
     }
 }
 

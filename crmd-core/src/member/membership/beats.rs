@@ -6,7 +6,7 @@ impl Membership {
     pub(super) fn silence_deadline(&self, peer: &Peer, patience_ms: u64) -> u64 {
         match peer.reach {
             Reach::Unknown => peer.heard_ms + patience_ms,
-            Reach::Up => peer.heard_ms + self.settings.failure_timeout_ms,
+            Reach::Up => peer.heard_ms + self.settings.failure_timeout_ms + self.slack_ms(peer),
             Reach::DaemonDown { until_ms } => until_ms,
             Reach::Lost { .. } => u64::MAX,
         }

@@ -177,6 +177,7 @@ mod tests {
             .into(),
         };
         Target {
+            has_watchdog: false,
             node: "alpha".to_owned(),
             can_be_fenced: proves.frees_resources(),
             levels: (1..=levels).map(level).collect(),

@@ -1,0 +1,40 @@
+//! Notices a node that the cluster fences again and again. If that is because resources fail there, it boots, gets them
+//! back and is fenced again, without end. So it has to wait longer each time before it is admitted.
+
+use crate::{
+    entry::{FenceRecord, THE_CLUSTER},
+    ids::NodeName,
+    member::Local,
+    view::FenceLoop,
+};
+
+/// From this many fencings within [`WITHIN_S`], it is a loop.
+const TIMES: usize = 3;
+const WITHIN_S: i64 = 3_600;
+/// How often the delay is doubled at most.
+const DOUBLINGS: usize = 4;
+
+impl Local {
+    /// Whether the cluster keeps fencing a node. Fencing that an operator has acknowledged does not count.
+    pub(crate) fn fence_loop(&self, node: &NodeName) -> Option<FenceLoop> {
+        let now_s = self.now.wall_s;
+        let counts = |r: &&FenceRecord| {
+            r.target == *node
+                && r.action != "on"
+                && r.origin.starts_with(THE_CLUSTER)
+                && matches!(r.result, Some(Ok(grade)) if grade.frees_resources())
+                && (now_s - r.at_s).abs() < WITHIN_S
+        };
+        let fenced: Vec<&FenceRecord> = self.state.fencing_to_tell().filter(counts).collect();
+        let last = fenced.first().filter(|_| fenced.len() >= TIMES)?;
+        // A node that crashes has no need to be kept from its resources: it is away by itself.
+        let for_failures = fenced.iter().take_while(|r| !r.is_for_loss()).count();
+        let delay_ms = for_failures.checked_sub(TIMES).map_or(0, |more| {
+            self.settings.fence_loop_delay_ms << more.min(DOUBLINGS)
+        });
+        Some(FenceLoop {
+            times: fenced.len(),
+            waits_ms: delay_ms.saturating_sub((now_s - last.at_s).unsigned_abs() * 1_000),
+        })
+    }
+}

@@ -1,0 +1,229 @@
+//! The race: which half fences first, and how long the other one waits (safety.md, 19).
+
+use super::{AGAIN_MS, ECHO_FORGOTTEN_MS, Half, shots::Phase};
+use crate::{
+    attributes::{IMPORTANCE, PATIENCE, PAUSED, PREFERENCE},
+    entry::{Entry, Worth},
+    ids::{NodeName, Stamp},
+    member::Local,
+    membership::Peer,
+};
+use std::{cmp::Reverse, collections::BTreeMap};
+
+/// Delay before a node is fenced again if the device only accepted the last reset command; doubled each time. The reset
+/// may come when the node has long since rebooted, and look like another loss.
+const ECHO_MS: u64 = 5_000;
+/// Longest such delay.
+const ECHO_MAX_MS: u64 = 60_000;
+
+/// What each voter runs, with the stamps of the statuses that this was calculated from.
+#[derive(Debug, Default)]
+pub(super) struct Weighing {
+    stamps: Vec<(NodeName, Option<Stamp>)>,
+    worth: BTreeMap<NodeName, Worth>,
+}
+
+impl Local {
+    /// When a lost node is to be fenced (again); `None`: it is down, or must not be fenced.
+    pub(super) fn shot_due_ms(&self, half: &Half, rival: &NodeName) -> Option<u64> {
+        if !self.may_shoot() || self.is_over_in_log(rival) {
+            return None;
+        }
+        let shot = self.shot_at(rival);
+        let turn_ms = self.turn_ms(half);
+        // Both halves count from the end of the pause, so that only one of them fires first.
+        let paused_ms = self.fencing_of_halves_returns_ms(half);
+        let due_ms = match shot.map(|s| &s.phase) {
+            Some(Phase::Fired { deadline_ms }) => paused_ms.max(*deadline_ms) + turn_ms,
+            Some(Phase::Failed { again_ms }) => paused_ms.max(*again_ms) + turn_ms,
+            Some(Phase::Down { at_ms, .. }) if !self.spoke_since(rival, *at_ms) => return None,
+            Some(Phase::Down { .. }) | None => {
+                paused_ms.max(self.takeover.since_ms?) + turn_ms.max(self.echo_ms(rival))
+            }
+        };
+        if self.refuses(rival) {
+            return Some(due_ms);
+        }
+        Some(due_ms.max(self.device_ready_ms(rival, turn_ms)?))
+    }
+
+    /// When this half may fence the other. A pause for any voter applies to all: otherwise the node that is not to be
+    /// fenced would fence the one that serves.
+    pub(super) fn fencing_of_halves_returns_ms(&self, half: &Half) -> u64 {
+        let voters = half.rivals.iter().chain(&half.with).chain([self.me()]);
+        let ends = voters.map(|n| self.fencing_returns_ms(n));
+        ends.max().unwrap_or(0)
+    }
+
+    /// For how long the silence of a node may be the late effect of this node's last fencing command.
+    fn echo_ms(&self, rival: &NodeName) -> u64 {
+        let echo = self.takeover.echoes.get(rival);
+        let echo = echo.filter(|(_, at_ms)| self.ms() < at_ms + ECHO_FORGOTTEN_MS);
+        echo.map_or(0, |(times, _)| {
+            (ECHO_MS << (times - 1).min(8)).min(ECHO_MAX_MS)
+        })
+    }
+
+    /// Whether nothing is left on a lost node that could fence anyone.
+    fn refuses(&self, rival: &NodeName) -> bool {
+        self.membership.peer(rival).is_some_and(Peer::refuses)
+    }
+
+    /// How long this half waits before it fences the other, which may be up and about to fence this one. It does not
+    /// wait if the other is no longer a half.
+    pub(super) fn turn_ms(&self, half: &Half) -> u64 {
+        let is_out =
+            |n: &NodeName| self.refuses(n) || half.rivals.len() > 1 && self.is_proven_down(n);
+        if half.rivals.iter().any(is_out) {
+            return 0;
+        }
+        let said = |rival: &NodeName, name: &str| -> u64 {
+            let value = self.known(rival).and_then(|k| k.attributes.get(name));
+            value.and_then(|v| v.parse().ok()).unwrap_or(0)
+        };
+        let mut rivals = half.rivals.iter();
+        let is_agreed = rivals.all(|n| said(n, PREFERENCE) == self.preference());
+        let turns = match (is_agreed, self.is_preferred(half)) {
+            (true, true) => return 0,
+            (true, false) => 1,
+            // The preference has just changed, and one of the two may not know it yet.
+            (false, _) => 2 + u64::from(!self.has_first_voter(half)),
+        };
+        let patience_ms = half.rivals.iter().map(|n| said(n, PATIENCE)).max();
+        turns * self.one_turn_ms() + patience_ms.unwrap_or(0)
+    }
+
+    /// The time that a half is given to fence the other.
+    pub(super) fn one_turn_ms(&self) -> u64 {
+        let delay_ms = match u64::try_from(self.options.priority_fencing_delay_ms) {
+            Ok(set_ms) if set_ms > 0 => set_ms,
+            _ => self.settings.takeover_delay_ms,
+        };
+        let preferred = self.state.preferred.as_ref();
+        delay_ms.max(preferred.map_or(0, |p| 2 * p.slowest_ms))
+    }
+
+    /// Whether the log prefers this half: it runs more, or as much and has the preferred node.
+    fn is_preferred(&self, half: &Half) -> bool {
+        let Some(preferred) = &self.state.preferred else {
+            return self.has_first_voter(half);
+        };
+        let weigh = |side: Vec<&NodeName>| {
+            let worth = side.iter().filter_map(|n| preferred.worth.get(*n));
+            (
+                worth.copied().sum::<Worth>(),
+                side.contains(&&preferred.node),
+            )
+        };
+        let ours = weigh(half.with.iter().chain([self.me()]).collect());
+        let theirs = weigh(half.rivals.iter().collect());
+        ours > theirs || ours == theirs && self.has_first_voter(half)
+    }
+
+    /// Whether the voter with the lowest Raft id is in this half.
+    fn has_first_voter(&self, half: &Half) -> bool {
+        let mut ours = self.raft_ids_of(&half.with);
+        ours.insert(self.identity.member.raft_id);
+        ours.first() < self.raft_ids_of(&half.rivals).first()
+    }
+
+    /// Index of the latest preference entry that this node knows.
+    fn preference(&self) -> u64 {
+        self.state.preferred.as_ref().map_or(0, |p| p.index)
+    }
+
+    pub(super) fn tell_preference(&mut self) {
+        let value = Some(self.preference()).filter(|index| *index > 0);
+        let value = value.map(|index| index.to_string());
+        self.own.set_attribute(PREFERENCE, value, &mut self.out);
+    }
+
+    pub(super) fn tell_patience(&mut self) {
+        let rivals = self.takeover.echoes.keys();
+        let echo_ms = rivals.map(|rival| self.echo_ms(rival)).max().unwrap_or(0);
+        let slack_ms = match self.raft.is_even() {
+            true => self.membership.most_slack_ms(),
+            false => 0,
+        };
+        let value = Some(echo_ms + slack_ms).filter(|ms| *ms > 0);
+        let value = value.map(|ms| ms.to_string());
+        self.own.set_attribute(PATIENCE, value, &mut self.out);
+    }
+
+    pub(super) fn tell_pause(&mut self) {
+        let is_paused = self.pause_deadline().is_some()
+            && self.raft.is_even()
+            && self.raft.voters.iter().any(|set| set.len() > 2)
+            && self.voter_names().iter().any(|n| self.is_paused(n, "off"));
+        let value = is_paused.then(|| "true".to_owned());
+        self.own.set_attribute(PAUSED, value, &mut self.out);
+    }
+
+    /// Whether another voter of this half knows of a fencing pause.
+    pub(super) fn is_told_of_pause(&self, half: &Half) -> bool {
+        let mut known = half.with.iter().filter_map(|n| self.known(n));
+        known.any(|k| k.attributes.contains_key(PAUSED))
+    }
+
+    pub(crate) fn tell_importance(&mut self, sum: i64) {
+        let value = Some(sum).filter(|sum| *sum != 0);
+        let value = value.map(|sum| sum.to_string());
+        self.own.set_attribute(IMPORTANCE, value, &mut self.out);
+    }
+
+    /// The entry that states what the voters run and the slowest device, if the log does not say so yet.
+    pub(crate) fn new_preference(&mut self) -> Option<Entry> {
+        if self.raft.voters.len() != 1 || !self.raft.is_even() {
+            return None;
+        }
+        self.weigh_voters();
+        let all = &self.takeover.weighing.worth;
+        let best = all
+            .iter()
+            .max_by_key(|(n, worth)| (**worth, Reverse(self.raft_id_of(n))));
+        let node = best?.0.clone();
+        // Of two voters, it only matters which one runs more.
+        let worth = Some(all)
+            .filter(|all| all.len() > 2)
+            .cloned()
+            .unwrap_or_default();
+        let known = self.state.preferred.as_ref();
+        let known_ms = known.map_or(0, |p| p.slowest_ms);
+        // Ignore small differences.
+        let is_slower = self.takeover.slowest_ms > known_ms + known_ms / 4 + AGAIN_MS;
+        let changes = is_slower || known.is_none_or(|p| p.node != node || p.worth != worth);
+        changes.then_some(Entry::Preferred {
+            node,
+            slowest_ms: self.takeover.slowest_ms.max(known_ms),
+            worth,
+        })
+    }
+
+    /// Called for every input, but recalculates only when a voter's status has changed, because there may be thousands
+    /// of resources.
+    fn weigh_voters(&mut self) {
+        let voters = self.voter_names();
+        let stamp = |n: &NodeName| (n.clone(), self.known(n).map(|k| k.stamp.clone()));
+        let stamps: Vec<_> = voters.iter().map(stamp).collect();
+        if stamps != self.takeover.weighing.stamps {
+            let worth = voters.iter().map(|n| (n.clone(), self.worth_of(n)));
+            let worth = worth.collect();
+            self.takeover.weighing = Weighing { stamps, worth };
+        }
+    }
+
+    fn worth_of(&self, node: &NodeName) -> Worth {
+        let Some(known) = self.known(node) else {
+            return Worth::default();
+        };
+        let histories = known.resources.values();
+        let services = histories.filter(|h| h.attr("class") != Some("stonith"));
+        let priority = known.attributes.get(IMPORTANCE);
+        Worth {
+            priority: priority.and_then(|sum| sum.parse().ok()).unwrap_or(0),
+            resources: services
+                .filter(|h| scheduler::history::is_running(h))
+                .count(),
+        }
+    }
+}

@@ -1,0 +1,225 @@
+//! Feeds this host's watchdog when the core says so (safety.md, 25).
+//!
+//! Must never open the device before the first such command, because opening feeds it; nor stop it, unless told to.
+
+use crate::machine::Clock;
+use rustix::ioctl::{Getter, Opcode, Updater, ioctl, opcode};
+use std::{
+    fmt::Debug,
+    fs::{self, File},
+    io::{self, Write},
+    os::unix::fs::FileTypeExt,
+    path::PathBuf,
+};
+use transport::config;
+
+/// Pause before a device that could not be used is tried again.
+const AGAIN_MS: u64 = 60_000;
+
+/// A running watchdog. If it is dropped, it keeps running.
+trait Device: Debug + Send {
+    /// Restarts its timer.
+    fn feed(&mut self) -> io::Result<()>;
+
+    /// Stops its timer.
+    fn stop(&mut self) -> io::Result<()>;
+}
+
+/// The configured watchdog.
+#[derive(Debug)]
+pub(crate) struct Watchdog {
+    settings: config::Watchdog,
+    device: Option<Box<dyn Device>>,
+    again_ms: u64,
+}
+
+impl Watchdog {
+    /// Does not touch the device yet.
+    pub(crate) fn new(settings: config::Watchdog) -> Self {
+        Self {
+            settings,
+            device: None,
+            again_ms: 0,
+        }
+    }
+
+    /// Feeds it, unless this process has been held up beyond `until_ms`. Returns whether that has started it.
+    pub(crate) fn feed(&mut self, clock: &dyn Clock, until_ms: u64) -> bool {
+        let now_ms = clock.now().mono_ms;
+        if now_ms > until_ms || now_ms < self.again_ms {
+            return false;
+        }
+        let path = self.settings.device.display();
+        if let Some(device) = &mut self.device {
+            if let Err(error) = device.feed() {
+                tracing::error!("cannot feed the watchdog {path}: {error}; it may reset this host");
+            }
+            return false;
+        }
+        match open(&self.settings) {
+            Ok(device) => {
+                let timeout_s = self.settings.timeout_s;
+                tracing::info!("the watchdog {path} is running, with a time-out of {timeout_s} s");
+                self.device = Some(device);
+            }
+            Err(error) => {
+                tracing::error!(
+                    "cannot use the watchdog {path}: {error}; only a device can fence this node"
+                );
+                self.again_ms = now_ms + AGAIN_MS;
+            }
+        }
+        self.device.is_some()
+    }
+
+    /// Stops it, also if an earlier run of the daemon has started it.
+    pub(crate) fn stop(&mut self) {
+        let device = self.device.take().or_else(|| open(&self.settings).ok());
+        if let Some(Err(error)) = device.map(|mut device| device.stop()) {
+            let path = self.settings.device.display();
+            tracing::error!("cannot stop the watchdog {path}: {error}; it will reset this host");
+        }
+    }
+}
+
+fn open(settings: &config::Watchdog) -> io::Result<Box<dyn Device>> {
+    let is_kernels = fs::metadata(&settings.device)?.file_type().is_char_device();
+    if !is_kernels {
+        consent(settings, "it is not a device")?;
+        let mut stand_in = StandIn(settings.device.clone(), settings.timeout_ms());
+        stand_in.feed()?;
+        return Ok(Box::new(stand_in));
+    }
+    if is_virtual_machine() {
+        consent(
+            settings,
+            "it stands still when this virtual machine is paused",
+        )?;
+    }
+    let mut device = Kernel(File::options().write(true).open(&settings.device)?);
+    match device.set_up(settings) {
+        Ok(()) => Ok(Box::new(device)),
+        Err(error) => device.stop().and(Err(error)),
+    }
+}
+
+fn consent(settings: &config::Watchdog, weakness: &str) -> io::Result<()> {
+    match settings.allow_virtual {
+        true => Ok(()),
+        false => Err(io::Error::other(format!(
+            "{weakness}, so resources could run twice (to accept that, set allow_virtual = true under [watchdog])"
+        ))),
+    }
+}
+
+fn is_virtual_machine() -> bool {
+    let processors = fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
+    processors
+        .split_whitespace()
+        .any(|flag| flag == "hypervisor")
+        || fs::exists("/sys/hypervisor/type").unwrap_or(false)
+}
+
+/// A device of the kernel's watchdog interface (Linux, `Documentation/watchdog/watchdog-api.rst`).
+#[derive(Debug)]
+struct Kernel(File);
+
+/// `struct watchdog_info`: options, the firmware's version, and the driver's name.
+type Info = [u8; 40];
+const GET_SUPPORT: Opcode = opcode::read::<Info>(b'W', 0);
+const SET_TIMEOUT: Opcode = opcode::read_write::<i32>(b'W', 6);
+
+impl Kernel {
+    #[allow(unsafe_code)]
+    fn set_up(&mut self, settings: &config::Watchdog) -> io::Result<()> {
+        // SAFETY: for this request the kernel writes one `watchdog_info`, which has the size of `Info`.
+        let info = unsafe { ioctl(&self.0, Getter::<GET_SUPPORT, Info>::new()) }?;
+        if info[8..].starts_with(b"Software Watchdog") {
+            consent(
+                settings,
+                "it is softdog, which stands still when the kernel does",
+            )?;
+        }
+        let mut timeout_s = i32::from(settings.timeout_s);
+        // SAFETY: for this request the kernel reads one `int` and writes it back.
+        unsafe { ioctl(&self.0, Updater::<SET_TIMEOUT, i32>::new(&mut timeout_s)) }?;
+        match timeout_s <= i32::from(settings.timeout_s) {
+            true => Ok(()),
+            false => Err(io::Error::other(format!(
+                "its time-out cannot be less than {timeout_s} s (set timeout_s = {timeout_s} under [watchdog])"
+            ))),
+        }
+    }
+}
+
+impl Device for Kernel {
+    fn feed(&mut self) -> io::Result<()> {
+        self.0.write_all(b".")
+    }
+
+    /// The kernel stops the timer when the file is closed after this character.
+    fn stop(&mut self) -> io::Result<()> {
+        self.0.write_all(b"V")
+    }
+}
+
+/// A file with the time-out in milliseconds, for a lab: it resets the node if the file is older than that.
+#[derive(Debug)]
+struct StandIn(PathBuf, u64);
+
+impl Device for StandIn {
+    fn feed(&mut self) -> io::Result<()> {
+        // Not emptied first: it must never look stopped.
+        let mut file = File::options().write(true).open(&self.0)?;
+        file.write_all(format!("{:<20}", self.1).as_bytes())
+    }
+
+    fn stop(&mut self) -> io::Result<()> {
+        fs::write(&self.0, "")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::machine::Now;
+
+    #[derive(Debug)]
+    struct At(u64);
+
+    impl Clock for At {
+        fn now(&self) -> Now {
+            let (mono_ms, wall_s) = (self.0, 0);
+            Now { mono_ms, wall_s }
+        }
+    }
+
+    fn watchdog(device: &std::path::Path, allow_virtual: bool) -> Watchdog {
+        Watchdog::new(config::Watchdog {
+            device: device.to_owned(),
+            allow_virtual,
+            ..config::Watchdog::default()
+        })
+    }
+
+    #[test]
+    fn it_runs_from_the_first_feeding_in_time_until_it_is_stopped() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let timeout = || fs::read_to_string(file.path()).unwrap().trim().to_owned();
+        let mut first = watchdog(file.path(), true);
+        assert!(!first.feed(&At(101), 100), "the process was held up");
+        assert_eq!(timeout(), "");
+        assert!(first.feed(&At(200), 300));
+        drop(first);
+        assert_eq!(timeout(), "5000", "a daemon that ends leaves it running");
+        watchdog(file.path(), true).stop();
+        assert_eq!(timeout(), "");
+    }
+
+    #[test]
+    fn what_is_no_hardware_needs_consent_and_what_is_no_watchdog_does_not_count() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        assert!(!watchdog(file.path(), false).feed(&At(0), 100));
+        assert!(!watchdog("/dev/null".as_ref(), true).feed(&At(0), 100));
+    }
+}
