@@ -197,6 +197,7 @@ impl Node {
                 self.local.raft.voters = voters;
                 self.local.raft.learners = learners;
                 self.local.membership.hurry(self.local.now.mono_ms);
+                self.local.rehearse_if_halved();
                 if let Some(mut lead) = self.leading() {
                     lead.voters_changed();
                 }

@@ -30,8 +30,8 @@ fn watched(home: &str) -> Stage {
     for request in [
         options(),
         option("stonith-watchdog-timeout", "1s"),
-        prefers(home),
         resource(),
+        prefers(home),
     ] {
         stage.ask(request);
     }
@@ -43,11 +43,12 @@ fn watched(home: &str) -> Stage {
     b.stamp.sequence += 1;
     stage.publish("b");
     stage.pass(3_000);
-    assert_eq!(
-        stage.starts(),
-        [home],
+    assert!(
+        stage.starts().contains(&home),
         "a watchdog is enough to start something"
     );
+    stage.said.clear();
+    stage.ran.clear();
     stage
 }
 
@@ -75,9 +76,9 @@ fn a_lost_node_counts_as_reset_after_what_it_promised_not_after_the_shorter_opti
     assert_eq!(member(&stage, "a").watchdog_ms, Some(PROMISE_MS));
     stage.heard.remove("b");
     stage.pass(PROMISE_MS + 1_000);
-    assert_eq!(stage.starts(), ["b"]);
+    assert!(stage.starts().is_empty());
     stage.pass(1_000);
-    assert_eq!(stage.starts().len(), 2);
+    assert_eq!(stage.starts().len(), 1);
     let last = stage.node.replicated().fencing.back().unwrap();
     assert_eq!(last.result, Some(Ok(Grade::WatchdogElapsed)));
 }
@@ -92,7 +93,7 @@ fn time_proves_nothing_without_a_promise_or_without_the_option() {
     without_option.heard.remove("b");
     for mut stage in [without_promise, without_option] {
         stage.pass(60_000);
-        assert_eq!(stage.starts().len(), 1);
+        assert!(stage.starts().is_empty());
     }
 }
 
@@ -140,16 +141,27 @@ fn a_node_that_is_to_be_fenced_stops_feeding() {
 
 /// The cluster fences b, which boots.
 fn fence_b(stage: &mut Stage, life_number: u64, reason: &str) {
-    let (intent, target) = (format!("intent-{life_number}"), "b".into());
+    let intent = format!("intent-{life_number}");
     stage.heard.remove("b");
+    stage.stalls = true;
     stage.apply(Entry::FenceIntent {
-        intent,
-        target,
+        intent: intent.clone(),
+        target: "b".into(),
         life_number,
         action: "reboot".to_owned(),
         deadline_s: stage.moment().wall_s + 60,
         origin: format!("the cluster: {reason}"),
     });
+    stage.apply(Entry::FenceResult {
+        intent,
+        target: "b".into(),
+        life_number,
+        result: Ok(Grade::VerifiedOff),
+        device: "power".to_owned(),
+        by: None,
+        at_s: stage.moment().wall_s,
+    });
+    stage.stalls = false;
     stage.pass(3_000);
     let boot = ["", "2nd", "3rd", "4th"][life_number as usize];
     stage.lives.insert("b", (life_number + 1, boot, 1));
@@ -163,9 +175,6 @@ fn fenced_three_times(reason: &str) -> Stage {
     stage.ask(device());
     for life_number in 1..=3 {
         assert_eq!(member(&stage, "b").state, "online");
-        stage.fences_with = Some(Grade::VerifiedOff);
-        stage.heard.remove("b");
-        stage.pass(1_000);
         fence_b(&mut stage, life_number, reason);
     }
     assert_eq!(member(&stage, "b").fence_loop.map(|l| l.times), Some(3));

@@ -6,6 +6,7 @@ mod stage;
 
 use crmd_core::{
     entry::{Entry, Grade},
+    input::Input,
     message::{Message, Proof},
     request::{Request, Response},
     settings::Settings,
@@ -22,7 +23,7 @@ fn four(home: &str, power: bool) -> Stage {
     stage.power = power.then_some(("power", true));
     stage.heard.insert("d");
     stage.apply(Entry::MemberAdded(member("d", 4)));
-    for request in [options(), device(), prefers(home), resource()] {
+    for request in [options(), device(), resource(), prefers(home)] {
         stage.ask(request);
     }
     stage.pass(20_000);
@@ -93,10 +94,10 @@ fn the_other_half_waits_then_takes_over_and_fences_nobody_twice() {
     part(&mut stage);
     stage.pass(Settings::default().takeover_delay_ms);
     assert_eq!(stage.fenced, NOBODY);
-    assert_eq!(stage.starts(), ["d"]);
+    let starts = stage.starts().len();
     stage.pass(10_000);
     assert_eq!(stage.fenced, ["c", "d"]);
-    assert_eq!(stage.starts().len(), 2, "r is recovered");
+    assert_eq!(stage.starts().len(), starts + 1, "r is recovered");
 }
 
 #[test]
@@ -142,6 +143,24 @@ fn a_waiting_half_stops_nothing_and_a_person_confirms_each_node() {
     );
     stage.ask(confirm("d"));
     assert_eq!(stage.took_over.len(), 1);
+}
+
+#[test]
+fn nothing_is_stopped_between_the_end_of_the_waiting_and_the_new_lease() {
+    let mut stage = four("a", true);
+    stage.fails_to_fence = true;
+    part(&mut stage);
+    stage.pass(20_000);
+    // b has taken over, and has not reached a as its coordinator yet.
+    let leader = Some("b".into());
+    stage.tell(Input::Leader {
+        term: 1_000,
+        leader,
+    });
+    let (voters, learners) = (vec![[1, 2].into()], BTreeSet::new());
+    stage.tell(Input::RaftMembers { voters, learners });
+    stage.pass(1_000);
+    assert!(!stage.ran.contains(&("r".into(), "stop".into())));
 }
 
 fn takes_nothing_over(mut stage: Stage) {
@@ -198,7 +217,11 @@ fn the_proofs_of_the_half_count_unless_they_are_of_an_earlier_life() {
             };
             stage.hear("b", Message::Down(proof));
         }
-        assert_eq!((stage.took_over.len(), stage.fenced.len()), (takeovers, 0));
+        assert_eq!(
+            (stage.took_over.len(), stage.fenced.len()),
+            (takeovers, takeovers),
+            "without c, d is no half and is fenced at once"
+        );
     }
 }
 

@@ -4,6 +4,7 @@
 use crate::{
     bmc::Power,
     client::Client,
+    clock::Moment,
     error::{LabError, While, said},
     events::Event,
     init,
@@ -12,7 +13,7 @@ use crate::{
     wait::wait_for,
 };
 use crmd_core::{request::Request, view::NodeView};
-use std::{collections::BTreeMap, fs, time::Duration};
+use std::{collections::BTreeMap, fs, thread::sleep, time::Duration};
 
 /// Configuration for the demo and the drills.
 pub(crate) const EXAMPLE: &str = include_str!("../../examples/three-nodes/cib.xml");
@@ -24,6 +25,8 @@ const TOOL_LIMIT: Duration = Duration::from_secs(30);
 const ASK_LIMIT: Duration = Duration::from_secs(5);
 /// Time limit until every node is a member and every resource is active.
 const SETTLE_LIMIT: Duration = Duration::from_secs(60);
+/// The default failure time-out, and the time to start a daemon.
+const LISTENS: Duration = Duration::from_millis(2_000);
 const POLL: Duration = Duration::from_millis(20);
 
 /// A cluster in a lab.
@@ -211,6 +214,18 @@ impl<'a> Cluster<'a> {
         wait_for("a vote for every node", SETTLE_LIMIT, POLL, || {
             Ok(self.view()?.members.iter().all(|m| m.votes).then_some(()))
         })
+    }
+
+    /// Waits until half of the voters could take over at once. A daemon listens for a while after its start before it does.
+    pub(crate) fn wait_listened(&self) -> Result<(), LabError> {
+        let voters = self.view()?.members.iter().filter(|m| m.votes).count();
+        let boots = self.lab.events()?.into_iter().filter(|e| e.event == "boot");
+        let last_ms = boots.map(|e| e.at.boottime_ms).reduce(f64::max);
+        let up = last_ms.map_or(0.0, |ms| Moment::now().boottime_ms - ms);
+        if voters.is_multiple_of(2) {
+            sleep(LISTENS.saturating_sub(Duration::from_millis(up as u64)));
+        }
+        Ok(())
     }
 
     fn load(&self, node: &str, configuration: &str) -> Result<(), LabError> {

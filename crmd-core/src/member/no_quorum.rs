@@ -46,7 +46,7 @@ impl Local {
             return 0;
         }
         let end_ms = self.lease_until().unwrap_or(0);
-        end_ms.max(self.woke_ms) + self.settings.quorum_grace_ms
+        end_ms.max(self.woke_ms).max(self.takeover.in_half_ms) + self.settings.quorum_grace_ms
     }
 
     pub(crate) fn isolated_deadline(&self) -> Option<u64> {

@@ -31,6 +31,11 @@ impl Raft {
         self.voters.iter().any(|set| set.len().is_multiple_of(2))
     }
 
+    /// Whether there are more than two voters.
+    pub(crate) fn is_more_than_pair(&self) -> bool {
+        self.voters.iter().any(|set| set.len() > 2)
+    }
+
     /// Whether exactly these members vote and no change is in progress.
     pub(crate) fn is_settled(&self, voters: &BTreeSet<RaftId>) -> bool {
         matches!(self.voters.as_slice(), [set] if set == voters)

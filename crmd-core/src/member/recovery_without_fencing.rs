@@ -113,6 +113,17 @@ impl Local {
         self.forecast.due_ms = Some(earlier.min(due_ms));
     }
 
+    /// The same because the voters have changed, if this node may now find itself in a half that keeps running.
+    pub(crate) fn rehearse_if_halved(&mut self) {
+        if self.may_be_in_half() {
+            self.rehearse_soon();
+        }
+    }
+
+    fn may_be_in_half(&self) -> bool {
+        self.options.fencing && self.raft.is_even() && self.raft.is_more_than_pair()
+    }
+
     /// Whether this node has published that it would keep its resources running.
     pub(crate) fn has_said_that_it_runs_on(&self) -> bool {
         let said = self.own.known().attributes.get(WITHOUT_QUORUM);
@@ -151,8 +162,9 @@ impl Local {
         let here = left_alone.filter(|(node, _)| **node == **self.me());
         self.executor.left_alone = here.map(|(_, name)| name.clone()).collect();
         let policy = self.options.no_quorum;
-        let runs_on =
-            self.runs_on_as_last() || leaves_running(policy, decision, self.me(), &self.running());
+        let runs_on = self.may_be_in_half()
+            || self.runs_on_as_last()
+            || leaves_running(policy, decision, self.me(), &self.running());
         let answer = if runs_on {
             RUNS_ON.to_owned()
         } else {

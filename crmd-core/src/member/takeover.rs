@@ -42,6 +42,8 @@ pub(crate) const LAST_NODE: &str = "no other node is available to switch it on a
 pub(crate) struct Takeover {
     /// Since when the other half has been lost.
     since_ms: Option<u64>,
+    /// When this node last belonged to a half with other voters. Once that ends, a coordinator needs a moment to reach it.
+    pub(crate) in_half_ms: u64,
     shots: BTreeMap<NodeName, Shot>,
     /// Number of fencing attempts so far, for unique ids.
     count: u64,
@@ -124,13 +126,16 @@ impl Local {
             let is_back = |half: Half| half.rivals.iter().any(|n| self.may_return(n));
             if self.has_lease() || self.half().is_some_and(is_back) {
                 self.takeover.reset();
-            } else if self.raft.voters.iter().any(|set| set.len() > 2) {
+            } else if self.raft.is_more_than_pair() {
                 // The next half may be another one, and the other side counts from then, too.
                 self.takeover.since_ms = None;
             }
             return;
         };
         let ms = self.ms();
+        if !half.with.is_empty() {
+            self.takeover.in_half_ms = ms;
+        }
         if self.takeover.since_ms.is_none() {
             self.takeover.since_ms = Some(ms);
             if !self.has_proven_all(&half) {

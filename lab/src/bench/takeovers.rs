@@ -52,6 +52,7 @@ pub(super) fn measure(cluster: &Cluster<'_>, options: &Options) -> Result<Figure
     for run in 1..=options.runs {
         cluster.wait_voters()?;
         cluster.settle()?;
+        cluster.wait_listened()?;
         let began = Instant::now();
         let (half, written) = take_over(cluster, options.rate)?;
         writing += began.elapsed();

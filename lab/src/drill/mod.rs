@@ -232,6 +232,7 @@ impl<'a> Baseline<'a> {
             cluster.wait_voters()?;
         }
         let active = cluster.settle()?;
+        cluster.wait_listened()?;
         let next = active.iter().cycle().nth(number as usize);
         let Some((resource, node)) = next.map(|(r, n)| (r.clone(), n.clone())) else {
             return Err(LabError::Message(

@@ -2,7 +2,9 @@
 //! Everything they ran must be recovered elsewhere, but only after they are proven down.
 
 use super::{Baseline, Drill, EFFECT_LIMIT, POLL, REJOIN_LIMIT, at_once, report::Run};
-use crate::{clock::Moment, error::LabError, events::Event, remote::Lab, wait::wait_for};
+use crate::{
+    bmc::Power, clock::Moment, error::LabError, events::Event, remote::Lab, wait::wait_for,
+};
 use std::{thread::sleep, time::Duration};
 
 /// What must hold.
@@ -26,6 +28,15 @@ pub(super) fn play(drill: Drill, before: &mut Baseline<'_>, number: u32) -> Resu
     if drill == Drill::DeviceDead && number.is_multiple_of(2) {
         victims = others(before.lab(), &victims);
     }
+    // A watchdog resets a node at once. It must not be back before the others have waited for that.
+    let by_watchdog = before.lab().spec().power == Power::Watchdog;
+    let kept = if by_watchdog {
+        victims.clone()
+    } else {
+        Vec::new()
+    };
+    kept.iter()
+        .try_for_each(|node| before.lab().keep_off(node, true))?;
     let began = Moment::now().boottime_ms;
     strike(drill, before.lab(), &victims)?;
     let is_cut = matches!(
@@ -48,9 +59,17 @@ pub(super) fn play(drill: Drill, before: &mut Baseline<'_>, number: u32) -> Resu
     };
     let starts = moving.iter().map(recovered).collect::<Result<Vec<_>, _>>();
     // In any case, restore the links before anybody else uses the lab.
+    if by_watchdog {
+        // A node that has stopped everything is reset only when it learns that it was given up.
+        before.lab().heal()?;
+    }
     let fenced = fenced(before, &victims);
     if is_cut {
         before.lab().heal()?;
+    }
+    for node in &kept {
+        before.lab().keep_off(node, false)?;
+        before.lab().on(node)?;
     }
     fenced?;
     let starts = starts?;
@@ -186,7 +205,8 @@ fn measure(run: &mut Run, victims: &[String], starts: &[Event]) {
     let last = starts
         .iter()
         .map(|e| e.at.boottime_ms)
-        .fold(fenced, f64::max);
+        .reduce(f64::max)
+        .unwrap_or(fenced);
     run.span("detection_ms", began, asked);
     run.span("fencing_ms", asked, fenced);
     run.span("start_ms", fenced, last);
@@ -212,7 +232,9 @@ fn check(
         let home = |r: &String| before.active.get(r) == Some(victim);
         let fenced = moment(run, "fence-done", std::slice::from_ref(victim));
         run.expect(fenced.is_some(), || format!("{victim} was not fenced"));
-        let proven = fenced.unwrap_or(f64::MAX);
+        let by_watchdog = before.lab().spec().power == Power::Watchdog;
+        let stopped = moment(run, "stopped", std::slice::from_ref(victim)).filter(|_| by_watchdog);
+        let proven = stopped.or(fenced).unwrap_or(f64::MAX);
         let early: Vec<String> = run
             .events
             .iter()

@@ -153,7 +153,7 @@ impl Local {
     pub(super) fn tell_pause(&mut self) {
         let is_paused = self.pause_deadline().is_some()
             && self.raft.is_even()
-            && self.raft.voters.iter().any(|set| set.len() > 2)
+            && self.raft.is_more_than_pair()
             && self.voter_names().iter().any(|n| self.is_paused(n, "off"));
         let value = is_paused.then(|| "true".to_owned());
         self.own.set_attribute(PAUSED, value, &mut self.out);
