@@ -18,6 +18,8 @@ pub enum Kind {
     Count,
     /// A time with its unit.
     Duration,
+    /// The same, or a negative time for "automatic".
+    DurationOrAutomatic,
     /// A whole number or INFINITY, with or without sign.
     Score,
     /// Like a score, but not negative.
@@ -40,7 +42,7 @@ impl Kind {
             Self::Boolean => "boolean",
             Self::Integer => "integer",
             Self::Count => "nonnegative_integer",
-            Self::Duration => "duration",
+            Self::Duration | Self::DurationOrAutomatic => "duration",
             Self::Score | Self::Limit => "score",
             Self::Percentage => "percentage",
             Self::Port => "port",
@@ -57,6 +59,7 @@ impl Kind {
             Self::Integer => "a whole number",
             Self::Count => "a whole number, 0 or more",
             Self::Duration => "a number with a unit, like 30s, 5min or 500ms",
+            Self::DurationOrAutomatic => "a number with a unit, like 30s, or -1 for automatic",
             Self::Score => "a whole number, INFINITY or -INFINITY",
             Self::Limit => "a whole number, 0 or more, or INFINITY",
             Self::Percentage => "a percentage, like 80%",
@@ -84,6 +87,7 @@ impl Kind {
             Self::Boolean => value::boolean(text).is_some(),
             Self::Integer | Self::Count | Self::Port => value::integer(text).is_some(),
             Self::Duration => value::duration_ms(text).is_some(),
+            Self::DurationOrAutomatic => Self::Duration.reads(text.trim_start_matches('-')),
             Self::Score | Self::Limit => value::score(text).is_some(),
             Self::Percentage | Self::Text => true,
             Self::OneOf(_) => self.word(text).is_some(),
@@ -104,7 +108,11 @@ impl Kind {
             }
             Self::Percentage => trimmed.trim_end_matches('%').parse::<f64>().is_ok(),
             Self::Port => trimmed.parse::<u16>().is_ok_and(|port| port > 0),
-            Self::Boolean | Self::Duration | Self::Text | Self::OneOf(_) => true,
+            Self::Boolean
+            | Self::Duration
+            | Self::DurationOrAutomatic
+            | Self::Text
+            | Self::OneOf(_) => true,
         };
         is_whole && self.reads(text)
     }
@@ -196,6 +204,16 @@ impl Setting {
         self.read(values, |text| self.kind.word(text))
     }
 
+    /// Returns a time in milliseconds that may be negative.
+    #[must_use]
+    pub fn signed_ms(&self, values: &BTreeMap<String, String>) -> i64 {
+        let ms = |text: &str| i64::try_from(value::duration_ms(text)?).ok();
+        self.read(values, |text| match text.strip_prefix('-') {
+            Some(rest) => ms(rest).map(|ms| -ms),
+            None => ms(text),
+        })
+    }
+
     /// Returns a time in milliseconds.
     #[must_use]
     pub fn ms(&self, values: &BTreeMap<String, String>) -> u64 {
@@ -267,7 +285,7 @@ options! {
     FENCING_MAX_ATTEMPTS = "fencing-max-attempts" or "stonith-max-attempts", Score, "10": "How often fencing a node may fail before it is no longer retried at once",
         unread: "fencing is retried until it succeeds, at least every 30 s";
     FENCING_TIMEOUT = "fencing-timeout" or "stonith-timeout", Duration, "60s": "How long one fencing attempt may take";
-    FENCING_WATCHDOG_TIMEOUT = "fencing-watchdog-timeout" or "stonith-watchdog-timeout", Duration, "0": "How long at least until a node with a watchdog counts as reset; 0: watchdogs prove nothing";
+    FENCING_WATCHDOG_TIMEOUT = "fencing-watchdog-timeout" or "stonith-watchdog-timeout", DurationOrAutomatic, "0": "How long at least until a node with a watchdog counts as reset; negative: as long as that node says; 0: watchdogs prove nothing";
     HAVE_WATCHDOG = "have-watchdog", Boolean, "false", advanced: "Whether nodes have a watchdog (detected by the cluster)";
     LOAD_THRESHOLD = "load-threshold", Percentage, "80%": "Load above which a node runs fewer actions at once",
         unread: "node-action-limit and batch-limit limit how many actions run at once";

@@ -561,6 +561,7 @@ impl Local {
                 status: match standing {
                     Standing::Offline => None,
                     Standing::Detached => self.state.left_running(name).map(Cow::Owned),
+                    Standing::Online => self.status_of_online(name, standings),
                     _ => self.known(name).map(Cow::Borrowed),
                 },
             })

@@ -184,22 +184,94 @@ fn fenced_three_times(reason: &str) -> Stage {
 #[test]
 fn a_node_that_is_fenced_again_and_again_is_named_and_slowed_down() {
     let mut stage = fenced_three_times("stop of r on b failed");
+    stage.obey = true;
+    stage.ask(resource());
+    stage.ask(prefers("b"));
     stage.pass(20_000);
-    assert_eq!(member(&stage, "b").state, "joining");
-    stage.pass(10_000);
-    assert_eq!(member(&stage, "b").state, "online");
+    assert_eq!(member(&stage, "b").state, "online", "it could take over");
+    assert!(!runs_on_b(&stage));
+    stage.pass(12_000);
+    assert!(runs_on_b(&stage));
 
     let mut stage = fenced_three_times("stop of r on b failed");
     stage.ask(Request::ForgetFencing { target: None });
-    stage.pass(1_000);
     assert_eq!(
-        member(&stage, "b").state,
-        "online",
+        member(&stage, "b").fence_loop,
+        None,
         "an operator has seen it"
     );
 
     let stage = fenced_three_times("b is lost (silent)");
-    assert_eq!(member(&stage, "b").state, "online", "it is only named");
+    let waits_ms = member(&stage, "b").fence_loop.map(|l| l.waits_ms);
+    assert_eq!(waits_ms, Some(0), "it is only named");
+}
+
+fn runs_on_b(stage: &Stage) -> bool {
+    stage.starts().contains(&"b")
+}
+
+#[test]
+fn a_node_that_has_left_has_stopped_its_watchdog() {
+    let mut stage = watched("b");
+    let life = stage.node.replicated().members["b"]
+        .admitted
+        .clone()
+        .unwrap();
+    stage.heard.remove("b");
+    stage.wishes_to_leave("b", true);
+    stage.apply(Entry::Left {
+        node: "b".into(),
+        life,
+        detached: Vec::new(),
+    });
+    stage.ask(reboot("b"));
+    stage.pass(3 * PROMISE_MS);
+    let last = stage.node.replicated().fencing.back().unwrap();
+    assert!(matches!(last.result, Some(Err(_))), "{last:?}");
+}
+
+#[test]
+fn one_of_two_can_end_a_pause_that_keeps_it_from_a_quorum() {
+    let mut stage = Stage::pair();
+    stage.ask(pause(3_600_000));
+    stage.lose_b();
+    stage.pass(30_000);
+    assert!(stage.fenced.is_empty());
+    let origin = "root".to_owned();
+    stage.ask(Request::ResumeFencing { node: None, origin });
+    stage.pass(30_000);
+    assert_eq!(stage.fenced, ["b"]);
+}
+
+/// Both nodes see the pause end at the same moment.
+#[test]
+fn the_node_that_is_not_preferred_waits_its_turn_after_a_pause() {
+    let mut stage = Stage::pair();
+    stage.obey = true;
+    stage.ask(resource());
+    stage.ask(prefers("b"));
+    let b = stage.statuses.entry("b".to_owned()).or_default();
+    let worth = ("private:systole-importance".to_owned(), "5".to_owned());
+    b.attributes.extend([worth]);
+    b.stamp.sequence += 1;
+    stage.publish("b");
+    stage.pass(30_000);
+    stage.ask(pause(120_000));
+    stage.lose_b();
+    stage.pass(121_000);
+    assert!(stage.fenced.is_empty());
+    stage.pass(30_000);
+    assert_eq!(stage.fenced, ["b"]);
+}
+
+fn pause(for_ms: u64) -> Request {
+    Request::PauseFencing {
+        node: None,
+        for_ms,
+        refuses: false,
+        reason: "work".to_owned(),
+        origin: "root".to_owned(),
+    }
 }
 
 /// Returns after how long a silent b counts as lost.

@@ -338,9 +338,12 @@ impl Driver {
                 let nets = RaftNets::new(effects.links.clone(), effects.raft.pace().clone());
                 effects.raft.take_over(takeover, nets);
             }
-            Command::FeedWatchdog { until_ms } => {
+            Command::FeedWatchdog {
+                until_ms,
+                is_promised,
+            } => {
                 let watchdog = effects.watchdog.as_mut();
-                if watchdog.is_some_and(|w| w.feed(&*effects.clock, until_ms)) {
+                if watchdog.is_some_and(|w| w.feed(&*effects.clock, until_ms, is_promised)) {
                     // The driver holds the other end.
                     let _ = effects.events.send(Event::Input(Input::WatchdogRuns));
                 }

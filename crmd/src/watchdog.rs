@@ -44,7 +44,7 @@ impl Watchdog {
     }
 
     /// Feeds it, unless this process has been held up beyond `until_ms`. Returns whether that has started it.
-    pub(crate) fn feed(&mut self, clock: &dyn Clock, until_ms: u64) -> bool {
+    pub(crate) fn feed(&mut self, clock: &dyn Clock, until_ms: u64, is_promised: bool) -> bool {
         let now_ms = clock.now().mono_ms;
         if now_ms > until_ms || now_ms < self.again_ms {
             return false;
@@ -56,7 +56,7 @@ impl Watchdog {
             }
             return false;
         }
-        match open(&self.settings) {
+        match open(&self.settings, is_promised) {
             Ok(device) => {
                 let timeout_s = self.settings.timeout_s;
                 tracing::info!("the watchdog {path} is running, with a time-out of {timeout_s} s");
@@ -74,7 +74,10 @@ impl Watchdog {
 
     /// Stops it, also if an earlier run of the daemon has started it.
     pub(crate) fn stop(&mut self) {
-        let device = self.device.take().or_else(|| open(&self.settings).ok());
+        let device = self
+            .device
+            .take()
+            .or_else(|| open(&self.settings, false).ok());
         if let Some(Err(error)) = device.map(|mut device| device.stop()) {
             let path = self.settings.device.display();
             tracing::error!("cannot stop the watchdog {path}: {error}; it will reset this host");
@@ -82,7 +85,7 @@ impl Watchdog {
     }
 }
 
-fn open(settings: &config::Watchdog) -> io::Result<Box<dyn Device>> {
+fn open(settings: &config::Watchdog, is_promised: bool) -> io::Result<Box<dyn Device>> {
     let is_kernels = fs::metadata(&settings.device)?.file_type().is_char_device();
     if !is_kernels {
         consent(settings, "it is not a device")?;
@@ -99,6 +102,7 @@ fn open(settings: &config::Watchdog) -> io::Result<Box<dyn Device>> {
     let mut device = Kernel(File::options().write(true).open(&settings.device)?);
     match device.set_up(settings) {
         Ok(()) => Ok(Box::new(device)),
+        Err(error) if is_promised => Err(error),
         Err(error) => device.stop().and(Err(error)),
     }
 }
@@ -207,9 +211,9 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         let timeout = || fs::read_to_string(file.path()).unwrap().trim().to_owned();
         let mut first = watchdog(file.path(), true);
-        assert!(!first.feed(&At(101), 100), "the process was held up");
+        assert!(!first.feed(&At(101), 100, false), "the process was held up");
         assert_eq!(timeout(), "");
-        assert!(first.feed(&At(200), 300));
+        assert!(first.feed(&At(200), 300, false));
         drop(first);
         assert_eq!(timeout(), "5000", "a daemon that ends leaves it running");
         watchdog(file.path(), true).stop();
@@ -219,7 +223,7 @@ mod tests {
     #[test]
     fn what_is_no_hardware_needs_consent_and_what_is_no_watchdog_does_not_count() {
         let file = tempfile::NamedTempFile::new().unwrap();
-        assert!(!watchdog(file.path(), false).feed(&At(0), 100));
-        assert!(!watchdog("/dev/null".as_ref(), true).feed(&At(0), 100));
+        assert!(!watchdog(file.path(), false).feed(&At(0), 100, false));
+        assert!(!watchdog("/dev/null".as_ref(), true).feed(&At(0), 100, false));
     }
 }

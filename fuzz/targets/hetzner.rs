@@ -17,7 +17,14 @@ use systole_fuzz::{devices, stranger};
 use tokio::runtime::{Builder, Runtime};
 
 const STATUSES: [u16; 8] = [200, 201, 302, 403, 404, 409, 503, 401];
-const VERBS: [Verb; 6] = [Verb::Status, Verb::Off, Verb::On, Verb::Reboot, Verb::List, Verb::Monitor];
+const VERBS: [Verb; 6] = [
+    Verb::Status,
+    Verb::Off,
+    Verb::On,
+    Verb::Reboot,
+    Verb::List,
+    Verb::Monitor,
+];
 
 const ANSWERS: [&str; 5] = [
     "\0\0{\"server\":{\"id\":1,\"name\":\"n1\",\"status\":\"off\"}}",
@@ -29,7 +36,8 @@ const ANSWERS: [&str; 5] = [
 
 static WAITING: Mutex<VecDeque<Vec<u8>>> = Mutex::new(VecDeque::new());
 static PLUGIN: Mutex<Option<Arc<dyn Plugin>>> = Mutex::new(None);
-static RUNTIME: LazyLock<Runtime> = LazyLock::new(|| Builder::new_current_thread().enable_all().build().unwrap());
+static RUNTIME: LazyLock<Runtime> =
+    LazyLock::new(|| Builder::new_current_thread().enable_all().build().unwrap());
 static API: LazyLock<String> = LazyLock::new(|| {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let api = format!("http://{}", listener.local_addr().unwrap());
@@ -48,13 +56,18 @@ fn answer_all(mut stream: &TcpStream) -> Option<()> {
         while line != "\r\n" {
             line.clear();
             reader.read_line(&mut line).ok().filter(|read| *read > 0)?;
-            length = line.strip_prefix("content-length: ").map_or(Some(length), |n| n.trim().parse().ok())?;
+            length = line
+                .strip_prefix("content-length: ")
+                .map_or(Some(length), |n| n.trim().parse().ok())?;
         }
         reader.read_exact(&mut vec![0; length]).ok()?;
         let answer = WAITING.lock().unwrap().pop_front().unwrap_or_default();
         let (status, body) = answer.split_first().unwrap_or((&4, &[]));
         let status = STATUSES[usize::from(*status) % STATUSES.len()];
-        let head = format!("HTTP/1.1 {status} X\r\ncontent-length: {}\r\n\r\n", body.len());
+        let head = format!(
+            "HTTP/1.1 {status} X\r\ncontent-length: {}\r\n\r\n",
+            body.len()
+        );
         stream.write_all(&[head.as_bytes(), body].concat()).ok()?;
     }
 }

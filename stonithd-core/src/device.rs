@@ -18,6 +18,9 @@ const SSH_KINDS: &[&str] = &["ssh", "external/ssh", "fence_ssh"];
 /// Device types that can only reset: there is no "off" to verify.
 const RESETTING_KINDS: &[&str] = &["hetzner-robot"];
 
+/// Device types that cut a node off from storage and only that node can undo, whatever `provides` says.
+const UNFENCING_KINDS: &[&str] = &["fence_scsi", "fence_mpath"];
+
 /// Prefix of the types that use Heartbeat's own plugins. Their `status` is about the device, so it cannot prove a node off.
 const HEARTBEAT: &str = "external/";
 
@@ -118,6 +121,9 @@ pub struct Device {
     pub priority: i64,
     /// Its acknowledgement alone counts as proof (meta attribute `trusted`; safety.md, rule 24).
     pub trusted: bool,
+    /// It guards storage instead of power (meta attribute `provides=unfencing`). Only the node itself switches it on,
+    /// once it is a member again.
+    pub unfences: bool,
     /// Set while the device is out of service.
     pub out: Option<OutOfService>,
     /// Nodes where it must not be used (location constraints with -INFINITY).
@@ -172,6 +178,8 @@ impl Device {
             trusted: meta
                 .get("trusted")
                 .is_some_and(|t| value::boolean(t) == Some(true)),
+            unfences: UNFENCING_KINDS.contains(&kind)
+                || meta.get("provides").is_some_and(|p| p == "unfencing"),
             out: out_of_service(meta, &mut problems),
             banned_on: ByNode::default(),
             parameters,
@@ -228,16 +236,13 @@ impl Device {
         if RESETTING_KINDS.contains(&self.kind.as_str()) || is_heartbeats(&self.kind) {
             return !self.reboot_means_off();
         }
-        fencing::REBOOT_ACTION
-            .text(&self.parameters)
-            .is_some_and(|action| action != "off")
+        fencing::REBOOT_ACTION.text(&self.parameters).is_some() && !self.reboot_means_off()
     }
 
-    /// Whether `pcmk_reboot_action=off` is set: the node then stays off.
+    /// Whether the target stays off after a reboot: with `pcmk_reboot_action=off`, or because access to storage must not
+    /// be given back to a node that may still be running.
     pub(crate) fn reboot_means_off(&self) -> bool {
-        fencing::REBOOT_ACTION
-            .text(&self.parameters)
-            .is_some_and(|action| action == "off")
+        self.unfences || fencing::REBOOT_ACTION.text(&self.parameters) == Some("off")
     }
 
     /// How many times a call is tried in total (`pcmk_off_retries` and so on; 2 retries by default). With several verbs, the

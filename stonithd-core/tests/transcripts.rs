@@ -112,6 +112,12 @@ impl Player {
                         by_node: words[5].to_owned(),
                         elapsed_ms: 0,
                     }),
+                    "refused" => Ok(Reply {
+                        result: Err(rest(3)),
+                        device: String::new(),
+                        by_node: String::new(),
+                        elapsed_ms: 0,
+                    }),
                     _ => Err(rest(3)),
                 },
             },

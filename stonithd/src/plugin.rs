@@ -164,6 +164,8 @@ fn program(path: impl AsRef<Path>, limit: Duration) -> Program {
         .clear_env()
         .env("PATH", PATH)
         .env("LC_ALL", "C")
+        // By this the fence agents know that the caller enforces time-outs, and switch off their own shorter ones.
+        .env("PCMK_service", "pacemaker-fenced")
         .directory("/")
         .deadline(limit)
 }

@@ -188,7 +188,7 @@ fn type_of(kind: Kind) -> &'static str {
     match kind {
         Kind::Boolean => "boolean",
         Kind::Integer | Kind::Count | Kind::Score | Kind::Limit | Kind::Port => "integer",
-        Kind::Duration => "time",
+        Kind::Duration | Kind::DurationOrAutomatic => "time",
         Kind::Percentage => "percentage",
         Kind::Text => "string",
         Kind::OneOf(_) => "select",

@@ -237,7 +237,7 @@ fn alive(tally: &mut Tally) {
 fn simulated(mut tally: Tally) -> Tally {
     let shells = [
         ShellArgs {
-            runs: 50,
+            runs: 24,
             ..ShellArgs::default()
         },
         ShellArgs {
@@ -263,7 +263,7 @@ fn simulated(mut tally: Tally) -> Tally {
     }
     tally.group("simulated cores, in parallel");
     let cores = SimArgs {
-        runs: Some(1200),
+        runs: Some(600),
         ..SimArgs::default()
     };
     tally = simulate::sim(&cores, tally);

@@ -18,7 +18,6 @@ use crate::{
     state::MemberState,
     status::Known,
     transition::Transition,
-    view::FenceLoop,
 };
 use cib::Element;
 use std::collections::BTreeSet;
@@ -41,6 +40,7 @@ impl Lead<'_> {
             };
             self.life_of(&name, &identity.life);
         }
+        self.fence_loops();
     }
 
     fn life_of(&mut self, name: &NodeName, life: &Life) {
@@ -78,7 +78,7 @@ impl Lead<'_> {
         if !self.local.raft.votes(id) && self.wanted_voters().contains(&id) {
             return;
         }
-        if member.ended > 0 && (self.waits_for_promotion(name) || self.waits_out_loop(name)) {
+        if member.ended > 0 && self.waits_for_promotion(name) {
             return;
         }
         if self.once(name, "admit") {
@@ -92,26 +92,25 @@ impl Lead<'_> {
         }
     }
 
-    /// Whether a node that keeps being fenced must wait for its admission. Not if it is the only one left.
-    fn waits_out_loop(&mut self, name: &NodeName) -> bool {
-        let Some(FenceLoop { times, waits_ms }) = self.local.fence_loop(name) else {
-            return false;
-        };
-        let mut members = self.local.state.members.iter();
-        let others_serve = members.any(|(n, m)| m.is_active() && !self.local.is_witness(n));
-        let waits = waits_ms > 0 && others_serve;
-        if self.every(name, "fence loop", waits_ms + RETRY_MS) {
-            let delay = match waits {
-                true => format!(", and gets no resources for {} s", waits_ms.div_ceil(1_000)),
-                false => String::new(),
-            };
+    /// Decides again when a node that keeps being fenced begins or ends its time in standby.
+    fn fence_loops(&mut self) {
+        if self.local.state.fencing.is_empty() || !self.once("", "fence loops") {
+            return;
+        }
+        let names = self.local.state.members.keys();
+        let waiting = names.filter(|name| self.local.waits_out_loop(name));
+        let waiting: BTreeSet<NodeName> = waiting.cloned().collect();
+        let before = std::mem::replace(&mut self.c.looping, waiting.clone());
+        for name in waiting.difference(&before) {
             let text = format!(
-                "{name} has been fenced {times} times within an hour{delay}: find the cause with 'systole history', \
-                 then run: stonith_admin --cleanup --history {name}"
+                "{name} is fenced again and again, so it stays in standby for a while: find the cause with 'systole \
+                 history', then run: stonith_admin --cleanup --history {name}"
             );
             self.local.log(Severity::Warning, text);
         }
-        waits
+        if waiting != before {
+            self.c.dirty("a node is fenced again and again");
+        }
     }
 
     /// Whether an entry that admits this node has been proposed and may be committed at any moment.
@@ -292,8 +291,10 @@ impl Lead<'_> {
         if voters.len() <= 2 {
             return self.local.options.fencing;
         }
-        // A watchdog's time counts only with a majority.
+        // A watchdog's time counts only with a majority, and it resets a node that has none.
+        let mut members = self.local.state.members.values();
         !self.local.relies_on_watchdogs()
+            && members.all(|m| m.watchdog_ms.is_none())
             && voters.is_disjoint(&self.local.state.witnesses)
             && self.lasting_cuts().next().is_none()
             && (self.local.can_prove_off(voters))

@@ -71,6 +71,8 @@ pub(crate) struct Coordinator {
     pub(super) fenced: bool,
     /// Lost members that nothing can fence.
     pub(super) unfenceable: BTreeSet<NodeName>,
+    /// Nodes that are in standby because they keep being fenced.
+    pub(super) looping: BTreeSet<NodeName>,
     /// Nodes that are not fenced because of a fencing pause.
     pub(super) held_back: BTreeSet<NodeName>,
     /// Lost members whose resources count as stopped, without proof.
@@ -159,6 +161,7 @@ impl Coordinator {
             cannot_fence: false,
             fenced: false,
             unfenceable: BTreeSet::new(),
+            looping: BTreeSet::new(),
             held_back: BTreeSet::new(),
             taken_for_stopped: BTreeSet::new(),
             began_ms,

@@ -42,6 +42,8 @@ pub(crate) struct Fencing {
     was_lost: bool,
     /// When this coordinator started it, unless it has gone on to wait for a watchdog.
     fired_ms: Option<u64>,
+    /// A device accepted the command without proof before the wait for a watchdog began.
+    may_act_late: bool,
     phase: Phase,
     /// Transition actions that wait for it.
     steps: Vec<(u64, u32)>,
@@ -168,6 +170,7 @@ impl Lead<'_> {
                 origin: i.origin,
                 was_lost: false,
                 fired_ms: None,
+                may_act_late: false,
                 phase,
                 steps: Vec::new(),
                 clients: Vec::new(),
@@ -218,6 +221,7 @@ impl Lead<'_> {
             origin: origin.to_owned(),
             was_lost: !self.local.may_return(target),
             fired_ms: None,
+            may_act_late: false,
             phase: Phase::Proposed,
             steps: step.into_iter().collect(),
             clients: client.into_iter().collect(),
@@ -646,6 +650,9 @@ impl Lead<'_> {
             self.reply(client, response.clone());
         }
         self.count_attempt(target, frees, result.is_ok());
+        if fencing.may_act_late {
+            self.hold_attempt(target, BACKOFF_MAX_MS);
+        }
     }
 
     /// Used only with [`Breakage::StartBeforeFencing`].
@@ -739,14 +746,14 @@ impl Lead<'_> {
             };
             self.reply(client, Response::Refused(refusal));
         }
-        self.hold_attempt(&fencing.target);
+        // If the log accepts nothing, proposals fail at once; without a delay this node would do nothing but retry.
+        self.hold_attempt(&fencing.target, INTENT_AGAIN_MS);
         self.local.log(Severity::Warning, text);
     }
 
-    /// Delays the next attempt. If the log accepts nothing, proposals fail at once; without a delay this node would do
-    /// nothing but retry until it loses the leadership.
-    fn hold_attempt(&mut self, target: &NodeName) {
-        let next_ms = self.local.ms() + INTENT_AGAIN_MS;
+    /// Delays the next attempt.
+    fn hold_attempt(&mut self, target: &NodeName, wait_ms: u64) {
+        let next_ms = self.local.ms() + wait_ms;
         let (_, held_ms) = self.c.backoff.entry(target.clone()).or_default();
         *held_ms = next_ms.max(*held_ms);
     }

@@ -1,12 +1,15 @@
 //! Notices a node that the cluster fences again and again. If that is because resources fail there, it boots, gets them
-//! back and is fenced again, without end. So it has to wait longer each time before it is admitted.
+//! back and is fenced again, without end. So it stays in standby for longer each time. It is admitted all the same:
+//! it may be needed to take over.
 
 use crate::{
     entry::{FenceRecord, THE_CLUSTER},
     ids::NodeName,
-    member::Local,
+    member::{Local, document::Standing},
+    status::Known,
     view::FenceLoop,
 };
+use std::borrow::Cow;
 
 /// From this many fencings within [`WITHIN_S`], it is a loop.
 const TIMES: usize = 3;
@@ -15,6 +18,28 @@ const WITHIN_S: i64 = 3_600;
 const DOUBLINGS: usize = 4;
 
 impl Local {
+    /// Whether a node has to wait before it gets resources again.
+    pub(crate) fn waits_out_loop(&self, node: &NodeName) -> bool {
+        self.fence_loop(node).is_some_and(|l| l.waits_ms > 0)
+    }
+
+    /// The status of an online node as the document shows it: in standby while it waits, if another node can serve.
+    pub(super) fn status_of_online(
+        &self,
+        node: &NodeName,
+        standings: &[(NodeName, Standing)],
+    ) -> Option<Cow<'_, Known>> {
+        let mut status = Cow::Borrowed(self.known(node)?);
+        let serves = |(other, standing): &(NodeName, Standing)| {
+            *standing == Standing::Online && !self.is_witness(other) && !self.waits_out_loop(other)
+        };
+        if self.waits_out_loop(node) && standings.iter().any(serves) {
+            let attributes = &mut status.to_mut().attributes;
+            attributes.insert("standby".to_owned(), "on".to_owned());
+        }
+        Some(status)
+    }
+
     /// Whether the cluster keeps fencing a node. Fencing that an operator has acknowledged does not count.
     pub(crate) fn fence_loop(&self, node: &NodeName) -> Option<FenceLoop> {
         let now_s = self.now.wall_s;

@@ -46,7 +46,13 @@ impl Local {
             return 0;
         }
         let end_ms = self.lease_until().unwrap_or(0);
-        end_ms.max(self.woke_ms).max(self.takeover.in_half_ms) + self.settings.quorum_grace_ms
+        let s = &self.settings;
+        // Whether it is in a half shows only once the others count as lost.
+        let grace_ms = match self.may_be_in_half() {
+            true => s.quorum_grace_ms.max(s.failure_timeout_max_ms),
+            false => s.quorum_grace_ms,
+        };
+        end_ms.max(self.woke_ms).max(self.takeover.in_half_ms) + grace_ms
     }
 
     pub(crate) fn isolated_deadline(&self) -> Option<u64> {

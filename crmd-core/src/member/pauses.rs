@@ -5,9 +5,13 @@
 
 use crate::{
     broken::{self, Breakage},
+    command::{Command, Severity},
     entry::Entry,
+    ids::NodeName,
+    input::ClientId,
     member::Local,
     pause::{Held, Pause, PauseChange, PauseEvent, PauseEventKind},
+    request::{RefusalKind, Response, refused},
     view::PauseView,
 };
 use serde::{Deserialize, Serialize};
@@ -156,6 +160,35 @@ impl Local {
     /// Whether this fencing action on a node is disabled now. Switching a node on is always allowed.
     pub(crate) fn is_paused(&self, node: &str, action: &str) -> bool {
         action != "on" && self.fencing_returns_ms(node) > self.ms()
+    }
+
+    /// Whether an operator may end pauses here without the log: this is one of two nodes, and the pause keeps it from
+    /// fencing the other and so from having a quorum.
+    pub(crate) fn ends_pauses_alone(&self) -> bool {
+        let is_pair = self.half().is_some_and(|half| half.with.is_empty());
+        is_pair && self.fences_alone() && self.pause_deadline().is_some()
+    }
+
+    /// Ends the pause of a node, or all pauses, by this node's clock. The log follows once it leads.
+    pub(crate) fn end_pauses(&mut self, client: ClientId, node: Option<&NodeName>, who: &str) {
+        let ms = self.ms();
+        let meant = self
+            .pauses()
+            .filter(|(_, p, _)| node.is_none() || p.node.as_ref() == node);
+        let meant: Vec<String> = meant.map(|(id, ..)| id.clone()).collect();
+        let response = match meant.is_empty() {
+            true => refused(
+                RefusalKind::NotFound,
+                "that pause does not exist: enable fencing without naming a node",
+            ),
+            false => {
+                let text = format!("fencing is enabled again, without a quorum: {who}");
+                self.log(Severity::Warning, text);
+                Response::Done
+            }
+        };
+        self.pause_ends.extend(meant.into_iter().map(|id| (id, ms)));
+        self.out.push(Command::Reply { client, response });
     }
 
     /// When the next pause ends.

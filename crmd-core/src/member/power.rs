@@ -24,6 +24,8 @@ const AGAIN_MAX_MS: u64 = 5_000;
 const SETTLED_MS: u64 = 3_000;
 /// Minimum time between two questions about a node that is heard, whatever else changes.
 const SOONEST_MS: u64 = 10_000;
+/// The same as long as no device has reported it "on": the first one may just have been configured.
+const FIRST_MS: u64 = 2_000;
 /// Number of consecutive unanswered questions about a node that is heard after which earlier "on" reports are
 /// discarded: its devices were replaced, or no longer report its power.
 const GONE_AFTER: u32 = 3;
@@ -72,7 +74,11 @@ impl Power {
     /// Brings the next questions forward, because a configuration change may have changed the devices.
     pub(crate) fn ask_anew(&mut self) {
         for watched in self.nodes.values_mut() {
-            let soonest_ms = watched.asked_ms.map_or(0, |at| at + SOONEST_MS);
+            let pause_ms = match watched.on.is_empty() {
+                true => FIRST_MS,
+                false => SOONEST_MS,
+            };
+            let soonest_ms = watched.asked_ms.map_or(0, |at| at + pause_ms);
             watched.next_ms = watched.next_ms.min(soonest_ms);
         }
     }

@@ -120,7 +120,7 @@ impl Local {
         }
     }
 
-    fn may_be_in_half(&self) -> bool {
+    pub(super) fn may_be_in_half(&self) -> bool {
         self.options.fencing && self.raft.is_even() && self.raft.is_more_than_pair()
     }
 

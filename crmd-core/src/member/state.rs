@@ -244,6 +244,8 @@ impl Replicated {
                     && state.admitted.as_ref() == Some(life)
                 {
                     state.left = true;
+                    // It stops its watchdog, although it may leave resources running.
+                    state.watchdog_ms = None;
                     state.detached = detached.clone();
                 }
             }
@@ -381,6 +383,7 @@ impl Replicated {
     fn note_watchdog(&mut self, node: &NodeName, life_number: u64, within_ms: Option<u64>) {
         if let Some(state) = self.members.get_mut(node)
             && state.admitted.as_ref().map(|l| l.number) == Some(life_number)
+            && !state.left
         {
             state.watchdog_ms = within_ms;
         }

@@ -143,8 +143,10 @@ impl Local {
             }
         }
         let rank = self.rank_in(&half);
-        let is_paused = self.is_told_of_pause(&half);
+        let is_paused =
+            self.is_told_of_pause(&half) || self.fencing_of_halves_returns_ms(&half) > ms;
         if is_paused {
+            // Both halves count from the end of the pause, so that only one of them fires first.
             self.takeover.since_ms = Some(ms);
         }
         for rival in half.rivals.iter().filter(|_| rank == 0 && !is_paused) {

@@ -50,7 +50,8 @@ impl Local {
         if timeout_ms == 0 || self.exiting || self.lease_until().is_none() {
             return;
         }
-        if self.watchdog.runs || self.own.known().attributes.contains_key(WATCHDOG) {
+        let is_promised = self.watchdog.runs || self.own.known().attributes.contains_key(WATCHDOG);
+        if is_promised {
             let promise = Some(self.watchdog_promise_ms().to_string());
             self.own.set_attribute(WATCHDOG, promise, &mut self.out);
         }
@@ -62,7 +63,10 @@ impl Local {
         if reason.is_none() {
             self.watchdog.next_ms = self.ms() + timeout_ms / FEEDINGS;
             let until_ms = self.ms() + FEEDING_MS;
-            self.out.push(Command::FeedWatchdog { until_ms });
+            self.out.push(Command::FeedWatchdog {
+                until_ms,
+                is_promised,
+            });
         }
     }
 

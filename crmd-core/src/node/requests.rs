@@ -79,6 +79,9 @@ impl Node {
                 };
                 self.local.fence_for(client, wish);
             }
+            Request::ResumeFencing { node, origin } if self.local.ends_pauses_alone() => {
+                self.local.end_pauses(client, node.as_ref(), &origin);
+            }
             Request::Leave => self.wants_to_leave(client),
             Request::Stay => {
                 self.stay("on request");

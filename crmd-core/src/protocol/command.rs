@@ -75,6 +75,8 @@ pub enum Command {
     FeedWatchdog {
         /// Do nothing if the monotonic clock has passed this time.
         until_ms: u64,
+        /// Other nodes may rely on it: it must keep running even if it turns out to be unfit.
+        is_promised: bool,
     },
     /// Stop the watchdog: this node leaves the cluster.
     StopWatchdog,

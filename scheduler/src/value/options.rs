@@ -208,7 +208,7 @@ impl Options {
                 _ => Placement::Default,
             },
             have_watchdog: cluster::HAVE_WATCHDOG.is_on(&raw),
-            watchdog_timeout_ms: ms(cluster::FENCING_WATCHDOG_TIMEOUT),
+            watchdog_timeout_ms: cluster::FENCING_WATCHDOG_TIMEOUT.signed_ms(&raw),
             raw,
         }
     }

@@ -74,7 +74,10 @@ fn operation(line: &str) -> Option<Operation<Registers>> {
     let [called, returned, outcome, numbers @ ..] = &words[..] else {
         return None;
     };
-    let numbers: Vec<u64> = numbers.iter().map(|n| n.parse().ok()).collect::<Option<_>>()?;
+    let numbers: Vec<u64> = numbers
+        .iter()
+        .map(|n| n.parse().ok())
+        .collect::<Option<_>>()?;
     let [version, register, value, a, b, c] = numbers[..] else {
         return None;
     };
@@ -86,7 +89,10 @@ fn operation(line: &str) -> Option<Operation<Registers>> {
             _ => returned.parse().ok()?,
         },
         op: CompareAndSet {
-            read: Registers { version, values: [a, b, c] },
+            read: Registers {
+                version,
+                values: [a, b, c],
+            },
             register: usize::try_from(register).ok().filter(|r| *r < 3)?,
             value,
             is_refused: *outcome == "refused",

@@ -16,6 +16,24 @@ impl Fencer {
         if !request.device.is_empty() {
             return VecDeque::from([Attempt::Level(vec![request.device.clone()])]);
         }
+        let guards = self
+            .devices()
+            .filter(|d| d.unfences && request.action == "on");
+        let guards = guards.filter(|d| self.knows(d, &request.target).is_some());
+        let guards: Vec<String> = guards.map(|d| d.id.clone()).collect();
+        if guards.is_empty() {
+            return self.plan_by_levels(request);
+        }
+        // A node that answers needs access from all of them. One that does not may need power.
+        let mut attempts = VecDeque::new();
+        if request.target != self.node {
+            attempts = self.plan_by_levels(request);
+        }
+        attempts.push_front(Attempt::Level(guards));
+        attempts
+    }
+
+    fn plan_by_levels(&self, request: &Request) -> VecDeque<Attempt> {
         let levels = self.registry.levels_for(&request.target);
         if !levels.is_empty() && !request.relayed {
             return levels.into_iter().map(Attempt::Level).collect();
@@ -155,6 +173,12 @@ impl Fencer {
             return self.next_call(now, op);
         }
         let device = match self.registry.devices.get(&id) {
+            Some(d) if d.unfences && op.request.action == "on" => {
+                if op.request.target != self.node {
+                    return self.relay(now, op, op.request.target.clone(), Some(id), None);
+                }
+                d.clone()
+            }
             Some(d) if self.is_for_us(d, op) => d.clone(),
             _ => return self.elsewhere(now, op, &id),
         };
@@ -325,8 +349,7 @@ impl Fencer {
 
     /// The current device has done its part of the phase, on this node.
     fn device_done(&mut self, now: Now, op: &mut Operation, device: &Device, grade: Grade) {
-        let stays = uses_native_reboot(op, device)
-            || (op.request.action == "reboot" && device.reboot_means_off());
+        let stays = needs_no_on(op, device);
         if let Some(level) = &mut op.level {
             if stays {
                 level.skip_on.insert(device.id.clone());
@@ -377,7 +400,15 @@ impl Fencer {
         let grade = level.grade;
         let devices = level.devices.join(",");
         let by = level.by.iter().cloned().collect::<Vec<_>>().join(",");
-        if grade == Grade::Asked && self.keep_what_may_prove(op) {
+        let comes_back = level.devices.iter().any(|d| !level.skip_on.contains(d));
+        let owes = op.request.action == "reboot" && comes_back;
+        let goes_on = match grade {
+            Grade::Asked => true,
+            // What has been switched off must be switched on again first.
+            Grade::Acknowledged => !owes && op.request.action != "on",
+            _ => false,
+        };
+        if goes_on && self.keep_what_may_prove(op, grade) {
             let target = &op.request.target;
             self.log(
                 Severity::Warning,
@@ -392,8 +423,7 @@ impl Fencer {
         level.position = 0;
         level.stage = Stage::Act;
         level.phase = Phase::On;
-        let comes_back = level.devices.iter().any(|d| !level.skip_on.contains(d));
-        if op.request.action == "reboot" && comes_back {
+        if owes {
             self.owe(&op.request.target);
         }
         // The answer does not wait until the target is on again: its state is proven now.
@@ -404,10 +434,10 @@ impl Fencer {
         }
     }
 
-    /// Drops attempts that could only ask the target once more, perhaps in its next life. Returns whether any are left.
-    fn keep_what_may_prove(&self, op: &mut Operation) -> bool {
+    /// Drops attempts that could prove no more than this, and might hit the next life. Returns whether any are left.
+    fn keep_what_may_prove(&self, op: &mut Operation, grade: Grade) -> bool {
         let devices = &self.registry.devices;
-        let proves = |id: &String| devices.get(id).is_some_and(|d| !d.asks_the_node());
+        let proves = |id: &String| devices.get(id).is_some_and(|d| d.proves() < grade);
         op.attempts.retain(|attempt| match attempt {
             Attempt::Level(ids) => ids.iter().any(proves),
             Attempt::Relist(id) => proves(id),
@@ -471,6 +501,11 @@ impl Fencer {
 /// Whether the device reboots the node by an action of its own, so there is nothing to verify and nothing to switch on.
 pub(super) fn uses_native_reboot(op: &Operation, device: &Device) -> bool {
     op.request.action == "reboot" && device.own_reboot()
+}
+
+/// Whether the device has no part in the second phase of a reboot.
+pub(super) fn needs_no_on(op: &Operation, device: &Device) -> bool {
+    op.request.action == "reboot" && (device.own_reboot() || device.reboot_means_off())
 }
 
 /// What a device is told to do in a phase.

@@ -1,6 +1,9 @@
 //! Requests that are handed to other nodes.
 
-use super::{Fencer, attempt::uses_native_reboot};
+use super::{
+    Fencer,
+    attempt::{needs_no_on, uses_native_reboot},
+};
 use crate::{
     command::{Command, Order},
     input::{AskId, Now, Offer, RelayId, Reply, Request},
@@ -158,6 +161,10 @@ impl Fencer {
         device: Option<String>,
         reply: Reply,
     ) {
+        if node == op.request.target {
+            // It was asked to unfence itself. It has power, so no other device helps.
+            op.attempts.clear();
+        }
         let grade = match reply.result {
             Ok(grade) => grade,
             Err(reason) => return self.relay_failed(now, op, node, &reason, device),
@@ -167,7 +174,8 @@ impl Fencer {
             op.step = Step::Ended;
             return;
         };
-        let stays = self.has_own_way(op, &device);
+        let used = self.registry.devices.get(&device);
+        let stays = used.is_some_and(|d| needs_no_on(op, d));
         op.device_nodes.insert(device.clone(), node.to_owned());
         if let Some(level) = &mut op.level {
             if stays {

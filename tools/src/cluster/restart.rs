@@ -44,6 +44,7 @@ impl Restart {
             ));
             return Ok(());
         };
+        keeps_watchdog(config).await?;
         replace_supervisor(config, supervisor).await?;
         if let Some(crmd) = lock::holder(&config.paths.lock_file("crmd"))? {
             wait_for_operations(config, Duration::from_secs(self.wait)).await?;
@@ -69,6 +70,20 @@ impl Restart {
             "Restarted on '{node}'; its resources kept running."
         ));
         Ok(())
+    }
+}
+
+/// Refuses if the watchdog is running and the new daemon would not feed it.
+async fn keeps_watchdog(config: &Config) -> Result<(), Failure> {
+    let members = call::state(config).await.map(|state| state.members);
+    let mut members = members.iter().flatten();
+    let runs = members.any(|m| *m.node == *config.node.name && m.watchdog_ms.is_some());
+    match runs && config.watchdog.is_none() {
+        false => Ok(()),
+        true => Err("the watchdog is running, but [watchdog] was removed from the configuration, so a restart would reset \
+             this host; to give it up, run 'systole cluster stop', then 'systole cluster start'"
+            .to_owned()
+            .into()),
     }
 }
 

@@ -40,6 +40,7 @@ impl Takeover {
         }
         let origin = format!("{}@{}", crate::common::source::origin(), view.node);
         for member in gone(&view) {
+            say(format_args!("Trying to power off {}…", member.node));
             match switch_off(config, &view, &member.node, &origin).await {
                 Ok(()) => say(format_args!("{} is off.", member.node)),
                 Err(reason) => say(format_args!(

@@ -77,8 +77,7 @@ fn options(document: &Element) -> Options {
 
 /// Reports fencing without a device: no resource can start then.
 fn fencing(options: &Options, configuration: &Element, found: &mut Vec<String>) {
-    let watchdog = cluster::FENCING_WATCHDOG_TIMEOUT.text(options.values());
-    let by_watchdog = watchdog.is_some_and(|value| value != "0");
+    let by_watchdog = options.watchdog_timeout_ms != 0;
     let has_device = configuration
         .child("resources")
         .is_some_and(|r| r.descendants().any(|e| e.attr("class") == Some("stonith")));

@@ -3,6 +3,7 @@
 use super::{
     evaluation::{self, Level, Report, Target},
     json,
+    setup::gaps,
 };
 use crate::{
     common::{
@@ -10,7 +11,7 @@ use crate::{
         output::Output,
         source::{Source, of_daemon},
     },
-    status::numbered,
+    status::{numbered, pauses},
     stonith_admin::{self, Fencing},
 };
 use clap::Args;
@@ -45,7 +46,12 @@ impl Check {
             everywhere: true,
         };
         let looks = Fencing::connect().and_then(|mut fencing| fencing.check(request));
-        let report = evaluation::evaluate(&looks.map_err(of_daemon)?, &live, &targets);
+        let mut report = evaluation::evaluate(&looks.map_err(of_daemon)?, &live, &targets);
+        // Working devices are of no use if the cluster may not use them, or may not believe them.
+        let lacks_witness = gaps::needs_witness(&report, &live.members);
+        report.problems.extend(lacks_witness.then(gaps::witness));
+        report.problems.extend(pauses::problems(&live.pauses));
+        report.ok = report.problems.is_empty();
         match (self.json, self.quiet) {
             (true, _) => output.line(&json(&report)?),
             (_, true) => numbered(&report.problems).for_each(|line| output.line(&line)),

@@ -83,6 +83,10 @@ impl Answer {
 
 /// Evaluates the answers. `live`: the cluster as the node sees it that asked the others.
 pub(super) fn evaluate(looks: &[Lookout], live: &NodeView, targets: &[String]) -> Report {
+    // A witness never fences, and has no passwords.
+    let is_witness = |node: &str| live.members.iter().any(|m| m.witness && *m.node == *node);
+    let looks = looks.iter().filter(|look| !is_witness(&look.node));
+    let looks = &looks.cloned().collect::<Vec<_>>();
     let seen = Seen { looks, live };
     let found: Vec<Target> = targets.iter().map(|node| seen.target(node)).collect();
     let unsafe_ones = found.iter().filter(|target| !target.can_be_fenced);

@@ -170,6 +170,8 @@ fn confirmed(node: &str, reply: &FenceReply, took: Duration) -> String {
             "{node} was asked to shut down after {took} ({device}), which proves nothing: its resources wait until it has \
              rebooted."
         ),
+        "new-life" if device.is_empty() => format!("{node} rebooted within {took}."),
+        "watchdog-elapsed" => format!("{node} counted as reset by its watchdog after {took}."),
         "new-life" => format!("{node} rebooted within {took}, before {device} answered."),
         grade => format!(
             "{device} accepted the command to fence {node} within {took} but cannot tell whether it is off ({grade}): its \

@@ -90,6 +90,12 @@ impl Disable {
                  resources wait. To resume earlier: systole fence enable"
             ),
         });
+        let members = source.live()?.state().map_err(of_daemon)?.members;
+        if members.iter().any(|m| m.watchdog_ms.is_some()) {
+            output.line(
+                "Watchdogs keep running: a node that loses the quorum or hangs is still reset.",
+            );
+        }
         Ok(exit::OK)
     }
 }

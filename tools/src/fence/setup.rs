@@ -2,7 +2,7 @@
 //! missing.
 
 mod device;
-mod gaps;
+pub(super) mod gaps;
 mod machines;
 
 use super::{check, evaluation};
@@ -45,6 +45,9 @@ pub(super) struct Setup {
     /// If the device cannot tell whether a node is off, consider the node off once the device has accepted the command.
     #[arg(long)]
     trusted: bool,
+    /// Ask for the password although the device has one: it was mistyped, or has changed.
+    #[arg(long)]
+    new_password: bool,
     /// Time limit of the device for one node (10s, 1min).
     #[arg(long, value_name = "TIME", default_value = "20s", value_parser = stonith_admin::time_ms)]
     timeout: u64,
@@ -66,6 +69,9 @@ impl Setup {
         let form = Form::of(kind)?;
         let id = self.id(kind);
         let mut given = device::present(&source.document()?, &id);
+        if self.new_password {
+            given.retain(|name, _| !device::holds_secret(name));
+        }
         self.complete(&form, &machines, &nodes, &mut given)?;
         let mut keeper = Keeper {
             fencing: &mut fencing,

@@ -133,6 +133,17 @@ fn without_equal(configuration: &Element, report: &mut Report) {
             told.insert(format!("{name}={value}: {instead}"));
         }
     }
+    let watchdog = configuration.descendants().find_map(|pair| {
+        let name = pair.attr("name")?;
+        let value = pair.attr("value").filter(|value| *value != "0")?;
+        let text = format!(
+            "{name}={value}: add [watchdog] to systole.toml on every node (docs/fencing.md)"
+        );
+        cluster::FENCING_WATCHDOG_TIMEOUT
+            .is_called(name)
+            .then_some(text)
+    });
+    told.extend(watchdog);
     let primitives = configuration
         .descendants()
         .filter(|e| e.name() == "primitive");

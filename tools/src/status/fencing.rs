@@ -126,7 +126,7 @@ impl Fencing {
             // A node that rebooted by itself was not fenced.
             let shots = records
                 .iter()
-                .filter(|r| r.result != Some(Ok(Grade::NewLife)));
+                .filter(|r| r.result != Some(Ok(Grade::NewLife)) || !r.device.is_empty());
             self.last = shots.max_by_key(|r| r.at_s).map(Shot::from);
         }
     }

@@ -26,7 +26,7 @@ pub(crate) fn line(pause: &PauseView) -> String {
 }
 
 /// A problem for each pause: it is intended, but lost nodes are not fenced meanwhile.
-pub(super) fn problems(pauses: &[PauseView]) -> impl Iterator<Item = Problem> {
+pub(crate) fn problems(pauses: &[PauseView]) -> impl Iterator<Item = Problem> {
     pauses.iter().map(|pause| {
         let held = match pause.held.as_slice() {
             [] => String::new(),

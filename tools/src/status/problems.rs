@@ -254,7 +254,8 @@ fn quorum(view: &View, cluster: &Cluster) -> Option<Problem> {
             format!(
                 "This part of the cluster has no quorum: resources follow no-quorum-policy={policy}."
             ),
-            "bring back the missing nodes or repair the network between them: systole cluster status",
+            "bring back the missing nodes or repair the network between them: systole cluster status; if they are \
+             gone for good: systole cluster takeover",
         ));
     }
     cluster.coordinator.is_none().then(|| {

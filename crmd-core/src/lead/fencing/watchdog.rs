@@ -84,7 +84,8 @@ impl Lead<'_> {
     fn watchdog_wait_ms(&self, node: &NodeName) -> Option<u64> {
         let option_ms = Some(self.local.options.watchdog_timeout_ms)
             .filter(|_| self.local.relies_on_watchdogs())?;
-        let promised_ms = self.local.state.members.get(node)?.watchdog_ms?;
+        let member = self.local.state.members.get(node);
+        let promised_ms = member.filter(|m| m.is_active())?.watchdog_ms?;
         Some(match broken::is(Breakage::WatchdogIsNotAwaited) {
             true => self.local.settings.lease_ms,
             false => promised_ms.max(u64::try_from(option_ms).unwrap_or(0)),
@@ -115,6 +116,7 @@ impl Lead<'_> {
             "{} counts as reset by its watchdog once it has been silent for {wait_ms} ms ({failure})",
             f.target
         );
+        f.may_act_late = result.is_ok();
         f.phase = Phase::Watchdog(Wait {
             since_ms,
             look_ms: since_ms,

@@ -22,11 +22,11 @@ impl Local {
     /// This node's half. One of two voters always has one. Of four or six, the losses decide who is in it.
     pub(crate) fn half(&self) -> Option<Half> {
         let mut sets = self.raft.voters.iter().chain(&self.raft.in_log);
-        let is_pair = sets.clone().all(|set| set.len() <= 2);
+        let are_pairs = sets.clone().all(|set| set.len() <= 2);
         let may_be_parted = self.options.fencing
             && self.membership.has_lost_any()
             && sets.clone().any(|set| set.len().is_multiple_of(2));
-        if self.raft.voters.is_empty() || !is_pair && !may_be_parted || !self.may_take_over() {
+        if self.raft.voters.is_empty() || !are_pairs && !may_be_parted || !self.may_take_over() {
             return None;
         }
         let mut others = self.voter_names();
@@ -35,12 +35,17 @@ impl Local {
         if others.is_empty() || !self.speak_for_all(&others) {
             return None;
         }
+        // While one voter of a pair is exchanged, there may be two others. They are a majority.
+        let is_active = |n: &&NodeName| self.state.members.get(*n).is_some_and(|m| m.is_active());
+        let is_pair = are_pairs && others.iter().filter(is_active).count() <= 1;
         let (rivals, with) = others.into_iter().partition(|n| is_pair || self.is_gone(n));
         let half = Half { with, rivals };
         let (own, with) = (self.identity.member.raft_id, self.raft_ids_of(&half.with));
         let holds = sets.clone().all(|set| is_half(own, &with, set))
             && (is_pair
-                || self.holds_together(&half) && sets.any(|set| !self.is_majority(&half, set)));
+                || !half.with.is_empty()
+                    && self.holds_together(&half)
+                    && sets.any(|set| !self.is_majority(&half, set)));
         holds.then_some(half)
     }
 

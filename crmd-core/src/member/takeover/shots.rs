@@ -251,8 +251,12 @@ impl Local {
         }
         let pause = self.tells_of_pause(&wish.target);
         if let Some(pause) = pause.filter(|_| self.is_paused(&wish.target, &wish.action)) {
+            let earlier = match self.ends_pauses_alone() {
+                true => "to end that now, run: systole fence enable",
+                false => "it cannot be enabled earlier without a quorum",
+            };
             let text = format!(
-                "{pause}, and it cannot be enabled earlier without a quorum; if you are sure that {target} is off, \
+                "{pause}; {earlier}; if you are sure that {target} is off, \
                  run: stonith_admin --confirm {target}",
                 target = wish.target
             );

@@ -31,7 +31,6 @@ impl Local {
         }
         let shot = self.shot_at(rival);
         let turn_ms = self.turn_ms(half);
-        // Both halves count from the end of the pause, so that only one of them fires first.
         let paused_ms = self.fencing_of_halves_returns_ms(half);
         let due_ms = match shot.map(|s| &s.phase) {
             Some(Phase::Fired { deadline_ms }) => paused_ms.max(*deadline_ms) + turn_ms,

@@ -64,6 +64,12 @@ pub(super) struct Secret {
     pub(super) before: &'static str,
 }
 
+/// Whether a parameter gives a password or a token: itself, or by a file or a script.
+pub(super) fn holds_secret(name: &str) -> bool {
+    let what = name.strip_suffix(FILE).or(name.strip_suffix(SCRIPT));
+    SECRETS.contains(&what.unwrap_or(name))
+}
+
 impl Form {
     /// Reads the metadata of the type.
     ///
@@ -89,11 +95,7 @@ impl Form {
     /// The parameter that still needs a password. `None` if the device has one, or needs none.
     pub(super) fn secret(&self, given: &Parameters) -> Option<Secret> {
         let has = |name: &str| self.names.contains(name);
-        let ends = ["", FILE, SCRIPT];
-        let names = SECRETS
-            .iter()
-            .flat_map(|what| ends.map(|end| format!("{what}{end}")));
-        if given.contains_key(KEY) || names.into_iter().any(|name| given.contains_key(&name)) {
+        if given.contains_key(KEY) || given.keys().any(|name| holds_secret(name)) {
             return None;
         }
         let what = SECRETS.into_iter().find(|what| has(what))?;

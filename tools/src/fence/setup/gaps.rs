@@ -68,20 +68,20 @@ fn proofs(target: &Target) -> impl Iterator<Item = Grade> {
 
 /// Whether the cluster needs a witness. When two nodes lose contact, one continues alone only if it has proven that the other
 /// is down, or has a majority.
-fn needs_witness(report: &Report, members: &[MemberView]) -> bool {
+pub(in crate::fence) fn needs_witness(report: &Report, members: &[MemberView]) -> bool {
     let is_alone = members.len() == 2 && members.iter().all(|m| !m.witness);
     let mut targets = report.targets.iter();
     let is_only_ordered = |target: &Target| {
         let best = proofs(target).min();
-        best.is_some_and(|grade| grade != Grade::VerifiedOff)
+        best.map_or(target.has_watchdog, |grade| grade != Grade::VerifiedOff)
     };
     is_alone && targets.any(is_only_ordered)
 }
 
-fn witness() -> Problem {
+pub(in crate::fence) fn witness() -> Problem {
     problem(
-        "These two nodes need a witness. When they lose contact, both may be alive, and a command that was merely accepted \
-         proves nothing, so neither would continue alone. With a third vote one of them has a majority. A small machine will \
+        "These two nodes need a witness. When they lose contact, both may be alive, and a watchdog or a command that was merely \
+         accepted proves nothing, so neither would continue alone. With a third vote one of them has a majority. A small machine will \
          do: it votes but runs no resources.",
         "on that machine: run what 'systole cluster token' prints here, with --witness appended; then systole cluster start",
     )
