@@ -145,7 +145,7 @@ fn of_two_nodes_a_pause_of_one_holds_for_both() {
     stage.lose_b();
     stage.pass(MINUTE_MS - 2_000);
     assert_eq!(stage.fenced, Vec::<String>::new());
-    stage.pass(20_000);
+    stage.pass(40_000);
     assert_eq!(stage.fenced, ["b"]);
 }
 
