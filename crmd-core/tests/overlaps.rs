@@ -186,6 +186,7 @@ fn confirmed_while_another_leads(for_ms: u64) {
             grade: Grade::VerifiedOff,
             device: "power".to_owned(),
             by: "a".into(),
+            tried: String::new(),
         },
     });
     stage.pass(for_ms);

@@ -129,6 +129,7 @@ impl Fencing {
             grade,
             device: reply.device,
             by,
+            tried: reply.reason,
         }
     }
 }

@@ -308,6 +308,7 @@ impl World<'_> {
             grade,
             device: "fencing".to_owned(),
             by: self.hosts[shot.by].name.clone(),
+            tried: String::new(),
         };
         self.fence_report(shot, outcome);
     }

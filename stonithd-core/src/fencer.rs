@@ -376,6 +376,7 @@ impl Fencer {
             ),
         );
         let reply = Reply {
+            tried: String::new(),
             result: Err(reason),
             device: String::new(),
             by_node: self.node.clone(),
@@ -394,6 +395,7 @@ impl Fencer {
         })?;
         match &entry.state {
             State::Done(grade) => Some(Reply {
+                tried: String::new(),
                 result: Ok(*grade),
                 device: entry.device.clone(),
                 by_node: entry.by_node.clone(),

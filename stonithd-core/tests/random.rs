@@ -131,6 +131,7 @@ impl World {
                         let at = self.now.mono_ms;
                         self.off_at.insert(order.request.target.clone(), at);
                         Ok(Reply {
+                            tried: String::new(),
                             result: Ok(Grade::VerifiedOff),
                             device: "there".to_owned(),
                             by_node: order.to,

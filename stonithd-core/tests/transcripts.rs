@@ -107,12 +107,14 @@ impl Player {
                 relay: number(1),
                 result: match words[2] {
                     "done" => Ok(Reply {
+                        tried: String::new(),
                         result: Ok(Grade::from_name(words[3]).unwrap()),
                         device: words[4].to_owned(),
                         by_node: words[5].to_owned(),
                         elapsed_ms: 0,
                     }),
                     "refused" => Ok(Reply {
+                        tried: String::new(),
                         result: Err(rest(3)),
                         device: String::new(),
                         by_node: String::new(),

@@ -256,6 +256,7 @@ fn from_wire(reply: FenceReply) -> Result<Reply, String> {
         result: Ok(grade),
         device: reply.device,
         by_node: reply.by_node,
+        tried: reply.reason,
         elapsed_ms: reply.elapsed_ms,
     })
 }

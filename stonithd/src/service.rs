@@ -254,7 +254,13 @@ fn outcome(response: CoreResponse) -> Result<FenceReply, Status> {
             done: true,
             ..FenceReply::default()
         },
-        CoreResponse::Fenced { grade, device, by } => FenceReply {
+        CoreResponse::Fenced {
+            grade,
+            device,
+            by,
+            tried,
+        } => FenceReply {
+            reason: tried,
             done: true,
             grade: word(grade)?,
             device,
@@ -288,7 +294,7 @@ fn word(grade: crmd_core::entry::Grade) -> Result<String, Status> {
 
 fn to_wire(reply: Reply) -> FenceReply {
     let (done, grade, reason) = match reply.result {
-        Ok(grade) => (true, grade.name().to_owned(), String::new()),
+        Ok(grade) => (true, grade.name().to_owned(), reply.tried),
         Err(reason) => (false, String::new(), reason),
     };
     FenceReply {

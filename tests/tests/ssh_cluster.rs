@@ -187,7 +187,7 @@ fn a_node_that_was_only_asked_keeps_its_resources_until_its_new_life() {
             ("power_timeout", "10s"),
         ],
     );
-    let agent = cluster.lab.dir().join("shared/agents/ocf/systole/Stuck");
+    let agent = cluster.lab.dir().join("shared/agents/systole/Stuck");
     fs::write(&agent, STUCK).unwrap();
     fs::set_permissions(&agent, fs::Permissions::from_mode(0o755)).unwrap();
     let stuck = r#"<primitive id="stuck" class="ocf" provider="systole" type="Stuck"/>"#;

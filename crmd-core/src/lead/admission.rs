@@ -270,9 +270,7 @@ impl Lead<'_> {
             voters.remove(witness);
             return voters;
         }
-        let may_be_even =
-            || !boots && self.may_be_halved(&voters) || broken::is(Breakage::EvenVoters);
-        if voters.len().is_multiple_of(2) && !may_be_even() {
+        if voters.len().is_multiple_of(2) && (boots || !self.may_be_halved(&voters)) {
             let members = self.local.state.members.values().map(|m| m.member.raft_id);
             let mut away =
                 members.filter(|id| !voters.contains(id) && self.local.raft.may_vote(*id));

@@ -44,6 +44,8 @@ pub(crate) struct Fencing {
     fired_ms: Option<u64>,
     /// A device accepted the command without proof before the wait for a watchdog began.
     may_act_late: bool,
+    /// What was tried in vain before a device succeeded.
+    tried: String,
     phase: Phase,
     /// Transition actions that wait for it.
     steps: Vec<(u64, u32)>,
@@ -111,6 +113,7 @@ impl Fencing {
             grade: *grade,
             device: device.clone(),
             by: by.clone(),
+            tried: self.tried.clone(),
         })
     }
 
@@ -171,6 +174,7 @@ impl Lead<'_> {
                 was_lost: false,
                 fired_ms: None,
                 may_act_late: false,
+                tried: String::new(),
                 phase,
                 steps: Vec::new(),
                 clients: Vec::new(),
@@ -222,6 +226,7 @@ impl Lead<'_> {
             was_lost: !self.local.may_return(target),
             fired_ms: None,
             may_act_late: false,
+            tried: String::new(),
             phase: Phase::Proposed,
             steps: step.into_iter().collect(),
             clients: client.into_iter().collect(),
@@ -429,7 +434,12 @@ impl Lead<'_> {
             return self.local.keep_outcome(intent, outcome);
         }
         match outcome {
-            FenceOutcome::Confirmed { grade, device, by } => {
+            FenceOutcome::Confirmed {
+                grade,
+                device,
+                by,
+                tried,
+            } => {
                 let since_ms = self.local.ms();
                 let claimed = Phase::Claimed {
                     grade,
@@ -438,7 +448,9 @@ impl Lead<'_> {
                     since_ms,
                     look_ms: since_ms,
                 };
-                self.set_phase(intent, claimed);
+                if let Some(f) = self.c.fencing.get_mut(intent) {
+                    (f.phase, f.tried) = (claimed, tried);
+                }
                 self.weigh_claim(intent);
             }
             FenceOutcome::Unreachable { reason } => {
@@ -642,10 +654,14 @@ impl Lead<'_> {
                 .dirty(&format!("{target}: its earlier life has ended"));
             return;
         };
+        if !fencing.tried.is_empty() {
+            let text = format!("tried in vain for {target} before: {}", fencing.tried);
+            self.local.log(Severity::Warning, text);
+        }
         let frees = fencing.action == "on" && result.is_ok()
             || result.as_ref().is_ok_and(|g| g.frees_resources());
         self.fencing_steps_over(&fencing, frees);
-        let response = work::fenced(result, device, by.clone());
+        let response = work::fenced(result, device, by.clone(), &fencing.tried);
         for client in &fencing.clients {
             self.reply(client, response.clone());
         }

@@ -91,12 +91,14 @@ pub(crate) fn fenced(
     result: &Result<Grade, String>,
     device: &str,
     by: Option<NodeName>,
+    tried: &str,
 ) -> Response {
     match result {
         Ok(grade) => Response::Fenced {
             grade: *grade,
             device: device.to_owned(),
             by,
+            tried: tried.to_owned(),
         },
         Err(reason) => refused(RefusalKind::Fencing, reason),
     }
@@ -488,7 +490,7 @@ impl Lead<'_> {
         let done = records.find(|r| r.intent == intent).cloned();
         if let Some((record, result)) = done.and_then(|r| Some((r.clone(), r.result?))) {
             // An earlier coordinator did it, but failed before it could answer.
-            return self.reply(&origin, fenced(&result, &record.device, record.by));
+            return self.reply(&origin, fenced(&result, &record.device, record.by, ""));
         }
         if self.hold_or_refuse(&origin, target, action, who) {
             return;

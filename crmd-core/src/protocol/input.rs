@@ -242,6 +242,9 @@ pub enum FenceOutcome {
         device: String,
         /// The node whose fencing daemon ran the device.
         by: NodeName,
+        /// What was tried in vain before, for people; may be empty.
+        #[serde(default)]
+        tried: String,
     },
     /// This node's fencing daemon does not answer; no attempt was made.
     Unreachable {

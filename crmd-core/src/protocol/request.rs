@@ -255,6 +255,9 @@ pub enum Response {
         device: String,
         /// The node whose fencing daemon did it.
         by: Option<NodeName>,
+        /// What was tried in vain before, for people; may be empty.
+        #[serde(default)]
+        tried: String,
     },
     /// Fencing history, newest first.
     FenceHistory(Vec<crate::entry::FenceRecord>),

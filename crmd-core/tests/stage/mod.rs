@@ -343,6 +343,7 @@ impl Stage {
                         grade,
                         device: "power".to_owned(),
                         by: "a".into(),
+                        tried: String::new(),
                     };
                     let intent = order.intent;
                     self.tell(Input::FenceDone { intent, outcome });

@@ -54,7 +54,11 @@ pub(super) fn play(drill: Drill, before: &mut Baseline<'_>, number: u32) -> Resu
         .collect();
     let recovered = |resource: &String| {
         before.wait_audit(&format!("the start of {resource} elsewhere"), |e| {
-            e.event == "started" && e.resource == *resource && !victims.contains(&e.node)
+            // One victim may be back before the other is fenced, and get its resources.
+            let is_back = !is_cut && before.active.get(resource) != Some(&e.node);
+            e.event == "started"
+                && e.resource == *resource
+                && (is_back || !victims.contains(&e.node))
         })
     };
     let starts = moving.iter().map(recovered).collect::<Result<Vec<_>, _>>();

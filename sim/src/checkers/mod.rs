@@ -83,9 +83,7 @@ pub fn watching(breakage: Breakage) -> Option<Vec<&'static str>> {
         }
         Breakage::DoubleStart => Some(vec!["never-active-twice"]),
         Breakage::ForgetAcknowledged => Some(vec!["acknowledged-lost"]),
-        Breakage::NeverConverge | Breakage::WaitForAnswersForEver | Breakage::EvenVoters => {
-            Some(vec!["convergence"])
-        }
+        Breakage::NeverConverge | Breakage::WaitForAnswersForEver => Some(vec!["convergence"]),
         Breakage::LeaseOutlivesAPause => Some(vec!["unheard-start"]),
         Breakage::WishOutlivesItsRun | Breakage::PauseIsForgotten => Some(vec!["needless-fencing"]),
         Breakage::AskersAreForgotten => Some(vec!["unanswered"]),
@@ -109,7 +107,7 @@ pub fn provoking(breakage: Breakage) -> Option<Course> {
         | Breakage::DeletedIsForgotten
         | Breakage::NameIsIdentity
         | Breakage::CopyIsABoot => Some(Course::Days),
-        Breakage::WaitForAnswersForEver | Breakage::EvenVoters => Some(Course::Lasting),
+        Breakage::WaitForAnswersForEver => Some(Course::Lasting),
         Breakage::AloneWithoutProof | Breakage::AloneAfterABoot => Some(Course::Storm),
         Breakage::LivingHostIsForgotten => Some(Course::Unfenced),
         Breakage::ForgetAcknowledged
@@ -139,8 +137,6 @@ pub fn node_count_for(breakage: Breakage) -> Option<usize> {
         Breakage::AloneWithoutProof | Breakage::AloneAfterABoot | Breakage::ReloadHidesTheRole => {
             Some(2)
         }
-        // Of three, the survivor of two voters may lead alone.
-        Breakage::EvenVoters => Some(5),
         _ => None,
     }
 }

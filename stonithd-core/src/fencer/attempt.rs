@@ -457,6 +457,7 @@ impl Fencer {
     ) {
         op.answered = true;
         let reply = Reply {
+            tried: op.failures.join("; "),
             result,
             device,
             by_node,

@@ -169,6 +169,8 @@ impl Fencer {
             Ok(grade) => grade,
             Err(reason) => return self.relay_failed(now, op, node, &reason, device),
         };
+        op.failures
+            .extend(Some(reply.tried).filter(|t| !t.is_empty()));
         let Some(device) = device else {
             self.finish(now, op, Ok(grade), reply.device, reply.by_node);
             op.step = Step::Ended;

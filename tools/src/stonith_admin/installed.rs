@@ -9,6 +9,9 @@ use std::{
 use stonithd::{Declaration, ParameterError, heartbeat, machine::AGENT_DIRS};
 use stonithd_core::is_heartbeats;
 
+/// Comes with the fence agents, but is a dialogue for operators of another cluster manager.
+const NO_AGENT: &str = "fence_ack_manual";
+
 /// The names of all agents, sorted.
 pub(crate) fn names() -> Vec<String> {
     let built_in = stonithd::declarations().map(|d| d.name().to_owned());
@@ -18,7 +21,7 @@ pub(crate) fn names() -> Vec<String> {
         .flatten()
         .flatten()
         .filter_map(|e| e.file_name().into_string().ok())
-        .filter(|name| name.starts_with("fence_"));
+        .filter(|name| name.starts_with("fence_") && name != NO_AGENT);
     let installed = installed.chain(heartbeat::installed());
     let mut names: Vec<String> = built_in.chain(installed).collect();
     names.sort();

@@ -331,7 +331,14 @@ fn outcome(action: &str, target: &str, reply: &FenceReply) -> String {
         "" => String::new(),
         device => format!(" with {device}"),
     };
-    format!("{action} of {target} done{by}{device}: {}\n", reply.grade)
+    let tried = match reply.reason.as_str() {
+        "" => String::new(),
+        tried => format!("tried before: {tried}\n"),
+    };
+    format!(
+        "{action} of {target} done{by}{device}: {}\n{tried}",
+        reply.grade
+    )
 }
 
 fn history(events: &[Event], complete: bool) -> String {
@@ -425,7 +432,7 @@ mod tests {
         };
         assert_eq!(
             shown(true).text(false),
-            "reboot of n2 done by n1 with power: verified-off\n"
+            "reboot of n2 done by n1 with power: verified-off\ntried before: no way\n"
         );
         assert_eq!(shown(false).text(false), "reboot of n2 failed: no way\n");
         let text = xml("stonith_admin -B n2", Some(&shown(false)), 1, "");

@@ -89,6 +89,7 @@ impl Local {
                     grade,
                     device: says.to_owned(),
                     by: self.me().clone(),
+                    tried: String::new(),
                 },
                 at_ms: self.ms(),
             },
@@ -312,7 +313,10 @@ impl Local {
     }
 
     fn proof(&self, node: &NodeName) -> Option<Proof> {
-        let FenceOutcome::Confirmed { grade, device, by } = self.known_off(node)? else {
+        let FenceOutcome::Confirmed {
+            grade, device, by, ..
+        } = self.known_off(node)?
+        else {
             return None;
         };
         let shot = self.shot_at(node)?;
@@ -342,7 +346,12 @@ impl Local {
             life_number: proof.life_number,
             fired_ms: self.ms(),
             phase: Phase::Down {
-                outcome: FenceOutcome::Confirmed { grade, device, by },
+                outcome: FenceOutcome::Confirmed {
+                    grade,
+                    device,
+                    by,
+                    tried: String::new(),
+                },
                 at_ms: self.ms(),
             },
         };
@@ -352,10 +361,16 @@ impl Local {
 
 fn told(outcome: &FenceOutcome) -> Response {
     match outcome {
-        FenceOutcome::Confirmed { grade, device, by } => Response::Fenced {
+        FenceOutcome::Confirmed {
+            grade,
+            device,
+            by,
+            tried,
+        } => Response::Fenced {
             grade: *grade,
             device: device.clone(),
             by: Some(by.clone()),
+            tried: tried.clone(),
         },
         FenceOutcome::Failed { reason } | FenceOutcome::Unreachable { reason } => {
             refused(RefusalKind::Fencing, reason)

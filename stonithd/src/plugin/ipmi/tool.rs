@@ -110,8 +110,7 @@ async fn run(
     match done.end {
         End::Exited(0) => Ok(done.stdout.text()),
         End::TimedOut => Err(format!(
-            "ipmitool got no answer from the BMC at {address} within {} ms",
-            limit.as_millis()
+            "ipmitool got no answer in time from the BMC at {address}"
         )),
         _ => Err(format!(
             "ipmitool failed with '{}' at {address}: {}",
