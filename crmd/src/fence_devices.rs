@@ -104,7 +104,7 @@ impl FenceDevices {
 
     async fn ask(&self, action: &AgentAction) -> Result<MonitorReply, Status> {
         let connected = self.connector.connect().await;
-        let channel = connected.map_err(|e| Status::unavailable(e.to_string()))?;
+        let channel = connected.map_err(|e| Status::not_found(e.to_string()))?;
         // An instance of a clone has its number in the name; the device does not.
         let device = action.resource.split(':').next().unwrap_or_default();
         let request = MonitorRequest {
@@ -117,7 +117,7 @@ impl FenceDevices {
 }
 
 /// Repeats a request until the fencing daemon knows the device: it reads a new configuration slightly later
-/// than this daemon.
+/// than this daemon, and after a boot it may start later.
 async fn once_known<T, F>(mut ask: impl FnMut() -> F) -> Result<T, Status>
 where
     F: Future<Output = Result<T, Status>>,
@@ -146,7 +146,7 @@ mod tests {
             kind: "lab".into(),
             operation: operation.into(),
             interval_ms: 0,
-            timeout_ms: 2_000,
+            timeout_ms: 5_000,
             parameters: Default::default(),
         }
     }
@@ -163,6 +163,7 @@ mod tests {
         let start = devices.run(&action("start")).await;
         assert_eq!(start.rc, ERROR);
         assert!(!start.reason.is_empty());
+        assert!(start.exec_ms >= 2_000, "the daemon was given time to start");
         assert_eq!(devices.run(&action("stop")).await.rc, OK);
     }
 

@@ -258,6 +258,9 @@ pub(crate) fn chassis(layout: &Layout, node: &str, words: &[String]) -> Result<(
             wire::ask(&layout.fence(), &Ask::On { node }, SWITCH_LIMIT).map(drop)
         }
         // Boot devices and the like are ignored.
+        ["set", "reset", "1"] => ["0", "1"].into_iter().try_for_each(|power| {
+            chassis(layout, &node, &["set", "power", power].map(str::to_owned))
+        }),
         ["set", ..] => Ok(()),
         _ => said(format!(
             "unknown chassis command '{}': use get or set",

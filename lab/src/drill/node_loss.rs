@@ -54,8 +54,12 @@ pub(super) fn play(drill: Drill, before: &mut Baseline<'_>, number: u32) -> Resu
         .collect();
     let recovered = |resource: &String| {
         before.wait_audit(&format!("the start of {resource} elsewhere"), |e| {
-            // One victim may be back before the other is fenced, and get its resources.
-            let is_back = !is_cut && before.active.get(resource) != Some(&e.node);
+            // One victim may be back before the other is fenced, and one that is only reset before that counts.
+            let resets = matches!(
+                before.lab().spec().power,
+                Power::HetznerRobot | Power::ExternalIpmi
+            );
+            let is_back = !is_cut && (resets || before.active.get(resource) != Some(&e.node));
             e.event == "started"
                 && e.resource == *resource
                 && (is_back || !victims.contains(&e.node))
