@@ -53,8 +53,6 @@ breakages! {
     LivingHostIsForgotten,
     /// A new machine that joins under an old member's name is taken for the old one.
     NameIsIdentity,
-    /// A request to leave is still in force after the daemon was restarted.
-    WishOutlivesItsRun,
     /// A machine that comes back joins at once, even while its former promoted instance is about to be replaced
     /// elsewhere.
     ReturnBreaksOff,

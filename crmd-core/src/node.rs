@@ -285,8 +285,7 @@ impl Node {
                 // The order may have been meant for an earlier run of this daemon.
                 let leave =
                     matches!(order.kind, OrderKind::Leave) && life == self.local.identity.life;
-                let wanted = self.local.is_leaving(self.local.me())
-                    || broken::is(Breakage::WishOutlivesItsRun);
+                let wanted = self.local.is_leaving(self.local.me());
                 let holds = self.local.executor.order(
                     self.local.now,
                     from,

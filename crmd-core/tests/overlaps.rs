@@ -486,3 +486,23 @@ fn nothing_starts_beside_what_may_run_on_the_same_node() {
         assert_eq!(stage.starts(), ["b"], "{attribute}");
     }
 }
+
+/// 14: the daemon was restarted after it had asked to leave, and the order for its earlier run arrives now.
+#[test]
+fn an_order_to_leave_ends_only_a_daemon_that_wants_to() {
+    for wants in [false, true] {
+        let mut stage = Stage::new();
+        stage.leader = "b";
+        stage.pass(500);
+        if wants {
+            stage.ask(Request::Leave);
+        }
+        let mut message = order(1, "r");
+        if let Message::Order { order, .. } = &mut message {
+            order.kind = OrderKind::Leave;
+        }
+        stage.hear("b", message);
+        stage.pass(1_000);
+        assert_eq!(stage.has_left, wants);
+    }
+}

@@ -2,7 +2,6 @@
 
 use super::Local;
 use crate::{
-    broken::{self, Breakage},
     command::Command,
     history,
     ids::NodeName,
@@ -24,7 +23,7 @@ impl Local {
         let earlier = present.is_some_and(|now| {
             (&now.life, now.incarnation) != (&known.stamp.life, known.stamp.incarnation)
         });
-        !earlier || broken::is(Breakage::WishOutlivesItsRun)
+        !earlier
     }
 
     /// Whether any member is waiting to leave. It may be waiting for this node to hand over the leadership first.

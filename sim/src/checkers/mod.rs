@@ -85,7 +85,7 @@ pub fn watching(breakage: Breakage) -> Option<Vec<&'static str>> {
         Breakage::ForgetAcknowledged => Some(vec!["acknowledged-lost"]),
         Breakage::NeverConverge | Breakage::WaitForAnswersForEver => Some(vec!["convergence"]),
         Breakage::LeaseOutlivesAPause => Some(vec!["unheard-start"]),
-        Breakage::WishOutlivesItsRun | Breakage::PauseIsForgotten => Some(vec!["needless-fencing"]),
+        Breakage::PauseIsForgotten => Some(vec!["needless-fencing"]),
         Breakage::AskersAreForgotten => Some(vec!["unanswered"]),
         Breakage::ReturnBreaksOff => Some(vec!["data-lost"]),
         Breakage::DecideWithoutAnswer => Some(vec!["start-before-down", "never-active-twice"]),
@@ -101,7 +101,6 @@ pub fn provoking(breakage: Breakage) -> Option<Course> {
         | Breakage::NewerLifeIsBelieved
         | Breakage::DetachedIsForgotten
         | Breakage::QuarantinedLeads
-        | Breakage::WishOutlivesItsRun
         | Breakage::ReloadHidesTheRole
         | Breakage::MissingProgramIsProof
         | Breakage::DeletedIsForgotten
