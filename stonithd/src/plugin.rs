@@ -252,6 +252,7 @@ mod tests {
         let mut seen: Vec<&str> = seen.lines().filter(|l| !l.starts_with("PWD")).collect();
         seen.sort_unstable();
         let mark = format!("{}=of this daemon", process::MARK_VARIABLE);
-        assert_eq!(seen, ["LC_ALL=C", &format!("PATH={PATH}"), &mark]);
+        let service = "PCMK_service=pacemaker-fenced";
+        assert_eq!(seen, ["LC_ALL=C", &format!("PATH={PATH}"), service, &mark]);
     }
 }

@@ -38,6 +38,16 @@ const ELSEWHERE: &[(Setting, &str, &str)] = &[
     ),
     (cluster::ENABLE_ACL, "cib/src/acl/tests.rs", "who_is_bound"),
     (cluster::FENCING_TIMEOUT, CRMD_CORE, "fencing_timeout"),
+    (
+        cluster::FENCING_WATCHDOG_TIMEOUT,
+        "crmd-core/tests/fencing.rs",
+        "time_proves_nothing_without_a_promise_or_without_the_option",
+    ),
+    (
+        cluster::HAVE_WATCHDOG,
+        "crmd-core/tests/fencing.rs",
+        "a_lost_node_counts_as_reset_after_what_it_promised_not_after_the_shorter_option",
+    ),
     (cluster::MIGRATION_LIMIT, CRMD_CORE, "migration_limit"),
     (
         cluster::NODE_ACTION_LIMIT,
