@@ -303,8 +303,8 @@ impl World<'_> {
         }
     }
 
-    /// Helps a node that is alone and reports that only a person can tell whether the other one is down: switches the other one
-    /// off for good, and confirms that it is down.
+    /// Helps a node that is alone and reports that only a person can tell whether the others are down: switches every lost
+    /// voter off for good, and confirms that it is down.
     fn help_the_lonely(&mut self) {
         let at_work = self.hosts.iter().filter(|h| h.serves());
         let mut views = at_work.filter_map(|h| Some(h.daemon.as_ref()?.core.view(h.now(self.now))));
@@ -317,20 +317,23 @@ impl World<'_> {
                 .clone()
                 .any(|w| w.log().config().1.votes(h.member.raft_id))
         };
-        let lost = self.hosts.iter();
-        let lost = lost.map(|h| h.lost.is_some() && votes(h));
-        let lost = lost.collect::<Vec<_>>().iter().position(|is| *is);
-        let is_told = |s: &Step, node: usize| match s {
-            Step::AskBeside(whom, Request::ConfirmDown { .. }) => *whom == node,
+        let is_meant = |node: &usize| self.hosts[*node].lost.is_some() && votes(&self.hosts[*node]);
+        let lost: Vec<usize> = (0..self.hosts.len()).filter(is_meant).collect();
+        let is_at_it = |s: &Step| match s {
+            Step::AskBeside(whom, Request::ConfirmDown { .. }) | Step::Do(Deed::TakeAway(whom)) => {
+                lost.contains(whom)
+            }
             _ => false,
         };
-        let told = |node: &usize| self.steps.front().is_some_and(|s| is_told(s, *node));
-        if let Some(node) = lost.filter(|node| !told(node)) {
-            let later = std::mem::take(&mut self.steps);
+        if self.steps.front().is_some_and(is_at_it) {
+            return;
+        }
+        let later = std::mem::take(&mut self.steps);
+        for node in lost {
             self.steps.push_back(Step::Do(Deed::TakeAway(node)));
             self.confirm_down(node);
-            self.steps.extend(later);
         }
+        self.steps.extend(later);
     }
 
     /// Returns the request that deletes the `<node>` entry of a node, if there is one.
