@@ -517,7 +517,7 @@ fn who_fires_second_must_have_seen_the_device_at_work() {
     assert_eq!(stage.fenced, Vec::<String>::new(), "nothing answers");
     stage.power = Some(("ipmi", true));
     stage.fences_with = Some(Grade::VerifiedOff);
-    stage.pass(Settings::default().takeover_delay_ms - 1_000);
+    stage.pass(Settings::default().takeover_delay_ms + 12_000);
     assert_eq!(stage.fenced, Vec::<String>::new(), "b fires first");
     stage.pass(7_000);
     assert_eq!(stage.fenced, ["b"]);
@@ -663,7 +663,7 @@ fn a_device_that_answers_every_other_time_is_used() {
     let mut stage = b_has_power();
     stage.forgetful = true;
     stage.lose_b();
-    stage.pass(30_000);
+    stage.pass(40_000);
     assert_eq!(stage.fenced, ["b"]);
 }
 

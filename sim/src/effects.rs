@@ -130,7 +130,9 @@ impl World<'_> {
                     self.probe(node, peer, deadline_ms);
                 }
             }
-            Command::AskPower { target, .. } => self.ask_power(node, target),
+            Command::AskPower {
+                target, timeout_ms, ..
+            } => self.ask_power(node, target, timeout_ms),
             Command::Propose { proposal, entry } => {
                 let term = daemon.leads_in;
                 daemon.raft.propose(now, proposal, term, entry);

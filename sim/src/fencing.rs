@@ -130,12 +130,16 @@ impl World<'_> {
     }
 
     /// Asks the device whether a node has power.
-    pub(crate) fn ask_power(&mut self, by: usize, peer: NodeName) {
+    pub(crate) fn ask_power(&mut self, by: usize, peer: NodeName, timeout_ms: u64) {
         let (Some(target), Some(epoch)) = (self.index(&peer), self.hosts[by].epoch()) else {
             return;
         };
         let fails = !self.healed && self.rng.chance(self.universe.fencing_fails_permille);
-        let took_ms = self.rng.range(10, 400);
+        // A device that fails may also hang until the question times out.
+        let took_ms = match self.rng.range(10, 400) {
+            ms if fails && ms % 2 == 0 => timeout_ms,
+            ms => ms,
+        };
         let is_on = match self.universe.device {
             Device::Sure if !fails => Some(self.hosts[target].power == Power::On),
             // The device reaches nobody, and reports that as "off".

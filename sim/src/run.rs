@@ -28,6 +28,9 @@ const QUIET_MS: u64 = 15_000;
 /// out when the administrator makes the repairs.
 const LAST_ORDERS_MS: u64 = 35_000;
 
+/// A run that has lasted this much longer than twice its faults never ends.
+const OVERTIME_MS: u64 = 3_600_000;
+
 /// Number of consecutive checks without problems after which the cluster counts as idle.
 const REST_LOOKS: u32 = 5;
 
@@ -297,6 +300,13 @@ impl World<'_> {
         if !matches!(event, Event::Look) {
             self.happen(event);
             return false;
+        }
+        if self.now > 2 * self.universe.faults_ms + OVERTIME_MS {
+            self.violation.get_or_insert(Violation {
+                checker: "stuck",
+                at_ms: self.now,
+                saw: "the run does not end".to_owned(),
+            });
         }
         self.after(STEP_EVERY_MS, Event::Look);
         self.next_step();

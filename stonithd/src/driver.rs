@@ -20,6 +20,9 @@ use tokio::{
 /// A monitor is not repeated if less time than this is left.
 const SHORTEST_CALL: Duration = Duration::from_secs(1);
 
+/// How long the other devices of a silent node get to report "on" once one has reported "off".
+const CONTRADICTION: Duration = Duration::from_millis(200);
+
 /// Sends events to the driver.
 pub(crate) type Events = mpsc::UnboundedSender<Event>;
 
@@ -287,7 +290,8 @@ pub(crate) async fn monitor(plugin: &dyn Plugin, call: &Call, attempts: u32) -> 
     }
 }
 
-/// Returns what the devices of a node report about its power. With `in_doubt`, the first clear answer is enough.
+/// Returns what the devices of a node report about its power. With `in_doubt`, the first "on" is enough, and after an "off" the
+/// other devices get only a moment to contradict it: one that shares the node's power supply never answers.
 pub(crate) async fn power(
     plugin: &dyn Plugin,
     power_sources: Vec<PowerSource>,
@@ -303,12 +307,17 @@ pub(crate) async fn power(
     });
     let mut asked: FuturesUnordered<_> = asked.collect();
     let mut said = Vec::new();
-    while let Some(answer) = asked.next().await {
-        let is_enough = in_doubt && answer.is_some();
+    while !in_doubt || said.is_empty() {
+        let Some(answer) = asked.next().await else {
+            return said;
+        };
         said.extend(answer);
-        if is_enough {
-            break;
-        }
+    }
+    let end = Instant::now() + CONTRADICTION;
+    while !said.iter().any(|says: &PowerSays| says.is_on)
+        && let Ok(Some(answer)) = tokio::time::timeout_at(end, asked.next()).await
+    {
+        said.extend(answer);
     }
     said
 }
@@ -356,5 +365,59 @@ async fn until(clock: &dyn Clock, due_ms: Option<u64>) {
             .await
         }
         None => std::future::pending().await,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures::future::BoxFuture;
+    use stonithd_core::Power;
+
+    /// Devices that behave as they are named.
+    #[derive(Debug)]
+    struct Named;
+
+    impl Plugin for Named {
+        fn call<'a>(&'a self, call: &'a Call) -> BoxFuture<'a, CallResult> {
+            Box::pin(async move {
+                match call.device.as_str() {
+                    "off" => CallResult::Status(Power::Off),
+                    "later-on" => {
+                        tokio::time::sleep(CONTRADICTION / 10).await;
+                        CallResult::Status(Power::On)
+                    }
+                    _ => std::future::pending().await,
+                }
+            })
+        }
+    }
+
+    async fn said_in_doubt(devices: [&str; 2]) -> Vec<bool> {
+        let source = |device: &str| PowerSource {
+            devices: device.to_owned(),
+            config_hash: 0,
+            calls: vec![Call {
+                device: device.to_owned(),
+                kind: String::new(),
+                verb: Verb::Status,
+                action: String::new(),
+                target: String::new(),
+                port: String::new(),
+                host_argument: String::new(),
+                parameters: BTreeMap::new(),
+                known: BTreeMap::new(),
+                timeout_ms: 0,
+            }],
+        };
+        let said = power(&Named, devices.map(source).into(), true).await;
+        said.iter().map(|says| says.is_on).collect()
+    }
+
+    #[tokio::test]
+    async fn a_slower_device_can_contradict_an_off_but_a_dead_one_cannot_delay_it() {
+        assert_eq!(said_in_doubt(["off", "later-on"]).await, [false, true]);
+        assert_eq!(said_in_doubt(["off", "dead"]).await, [false]);
+        assert_eq!(said_in_doubt(["dead", "later-on"]).await, [true]);
     }
 }

@@ -119,7 +119,10 @@ impl Lead<'_> {
             .backoff
             .get(target)
             .is_none_or(|(_, next_ms)| *next_ms <= ms);
-        waited && c.fence_hold_ms <= ms && !self.local.is_paused(target, action.fencing())
+        // No device is needed for a node that is known to be off.
+        let is_held = self.local.is_paused(target, action.fencing())
+            && self.local.known_off(&target.into()).is_none();
+        waited && c.fence_hold_ms <= ms && !is_held
     }
 
     fn carry_out(&mut self, transition: u64, action: &Action) {

@@ -42,6 +42,8 @@ struct Watched {
     life_number: u64,
     /// Devices (id and configuration) that have reported it "on".
     on: BTreeSet<(String, u64)>,
+    /// Some had done so before a fencing pause. That proves nothing any more, but they are expected to answer.
+    was_on_before_pause: bool,
     /// The devices have answered while it was heard, or failed to again and again.
     was_tried: bool,
     open: Option<Question>,
@@ -57,6 +59,40 @@ struct Watched {
     was_deaf: bool,
     /// Number of consecutive questions that no device has answered; the device may only just have started.
     unanswered: u32,
+}
+
+impl Watched {
+    /// Whether its devices are known to answer questions about its power.
+    fn is_reported(&self) -> bool {
+        !self.on.is_empty() || self.was_on_before_pause
+    }
+
+    /// Forgets every report: during a fencing pause someone may be working on the devices, and their outlets may differ
+    /// afterwards.
+    fn pause(&mut self) {
+        *self = Self {
+            life_number: self.life_number,
+            was_on_before_pause: self.is_reported(),
+            ..Self::default()
+        };
+    }
+}
+
+/// When the devices of a silent node may be used.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Readiness {
+    /// Since when they have answered.
+    since_ms: Option<u64>,
+    /// They left a question unanswered before that.
+    pub(crate) was_deaf: bool,
+}
+
+impl Readiness {
+    /// When they will have answered for this long, and for long enough to be used.
+    pub(crate) fn after(self, wait_ms: u64) -> u64 {
+        let settles_ms = if self.was_deaf { SETTLED_MS } else { 0 };
+        self.since_ms.map_or(0, |at| at + wait_ms.max(settles_ms))
+    }
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -92,10 +128,11 @@ impl Local {
             return;
         }
         let ms = self.ms();
-        // During a fencing pause someone may be working on the devices: their reports mean nothing, and their outlets
-        // may differ afterwards.
         let mut nodes = std::mem::take(&mut self.power.nodes);
-        nodes.retain(|node, _| self.fencing_returns_ms(node) <= ms);
+        let paused = nodes
+            .iter_mut()
+            .filter(|(node, _)| self.fencing_returns_ms(node) > ms);
+        paused.for_each(|(_, watched)| watched.pause());
         self.power.nodes = nodes;
         for node in self.watched() {
             let Some(in_doubt) = self.is_doubtful(&node) else {
@@ -203,24 +240,34 @@ impl Local {
         times.filter(|at| *at > self.ms()).min()
     }
 
+    /// What is known about a node in its present life, if its devices are known to answer.
+    fn reported(&self, node: &NodeName) -> Option<&Watched> {
+        let watched = self.power.nodes.get(node);
+        watched.filter(|w| w.is_reported() && w.life_number == self.life_to_end(node))
+    }
+
     /// When the devices of a silent node may be used; `None`: they do not answer. Devices that answered before but are
     /// silent too may come back at the same moment as the node, for example when a switch restarts, and fencing would
-    /// then hit a healthy node. A node that fires second must also have seen them working for as long as the first one
-    /// needs.
-    pub(crate) fn device_ready_ms(&self, node: &NodeName, turn_ms: u64) -> Option<u64> {
-        let Some(watched) = self.power.nodes.get(node).filter(|w| !w.on.is_empty()) else {
-            return Some(0);
+    /// then hit a healthy node.
+    pub(crate) fn readiness(&self, node: &NodeName) -> Option<Readiness> {
+        let Some(watched) = self.reported(node) else {
+            return Some(Readiness::default());
         };
-        let settles_ms = if watched.was_deaf { SETTLED_MS } else { 0 };
-        let since_ms = watched
-            .answer_since_ms
-            .filter(|_| watched.unanswered == 0)?;
-        Some(since_ms + turn_ms.max(settles_ms))
+        let since_ms = watched.answer_since_ms.filter(|_| watched.unanswered == 0);
+        since_ms.is_some().then_some(Readiness {
+            since_ms,
+            was_deaf: watched.was_deaf,
+        })
+    }
+
+    /// The longest that any node takes to use devices that have begun to answer again.
+    pub(crate) fn longest_readiness_ms(&self) -> u64 {
+        self.settings.power_timeout_ms + AGAIN_MAX_MS + SETTLED_MS
     }
 
     /// Whether the devices of a silent node used to answer but left the last question unanswered.
     pub(crate) fn is_device_deaf(&self, node: &NodeName) -> bool {
-        let watched = self.power.nodes.get(node).filter(|w| !w.on.is_empty());
+        let watched = self.reported(node);
         watched.is_some_and(|w| w.was_deaf && w.answer_since_ms.is_none())
     }
 
@@ -291,6 +338,9 @@ impl Local {
         watched.was_tried |= !said.is_empty() || watched.unanswered >= GONE_AFTER;
         if watched.unanswered >= GONE_AFTER {
             watched.on.clear();
+        }
+        if watched.was_tried {
+            watched.was_on_before_pause = false;
         }
         let mut wrong = None;
         for says in said {

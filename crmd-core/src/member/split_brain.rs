@@ -11,6 +11,7 @@ use crate::{
     member::Local,
     membership::Membership,
     message::Beat,
+    state::MemberState,
     status::Others,
 };
 use std::collections::BTreeSet;
@@ -41,7 +42,7 @@ impl Local {
             self.split_brain.disowned_by = None;
         }
         let leads = beat.coordinator.as_ref() == Some(from) && beat.lease_ms > 0;
-        if leads && self.down_by_word_only() == Some(from) {
+        if leads && self.down_by_word_only().contains(&from) {
             // This node has started nothing since it booted, and the other one is serving.
             return self.give_way(&format!(
                 "{from} was declared down, but it is alive and leads the cluster"
@@ -140,32 +141,37 @@ impl Local {
 
     /// Whether this node is the only voter but another node may be leading a cluster of its own: that node refuses this
     /// one, this daemon has just started so that none can have refused it yet, or only an operator's word says that the
-    /// other node is down.
+    /// other node is down. The last also holds for a half.
     pub(crate) fn another_may_lead(&self) -> bool {
         let has_others = self.state.members.len() > 1;
         has_others && self.votes_alone() && (self.is_refused() || !self.has_listened())
-            || self.down_by_word_only().is_some()
+            || !self.down_by_word_only().is_empty()
     }
 
-    /// The other node, if this one is the only voter merely because an operator declared the other down, and has booted
-    /// since. If the operator was wrong, the other node may have fenced this one and may be leading.
-    pub(crate) fn down_by_word_only(&self) -> Option<&NodeName> {
-        if !self.votes_alone() {
-            return None;
+    /// The other half, if only an operator's word says that it is down, and every voter has booted since. If the operator
+    /// was wrong, that half may have fenced this one and may be leading.
+    pub(crate) fn down_by_word_only(&self) -> Vec<&NodeName> {
+        let members = &self.state.members;
+        if !members.values().any(|m| m.ended_by_word) {
+            return Vec::new();
         }
-        let own = self.state.members.get(self.me())?;
-        let booted = own
-            .admitted
-            .as_ref()
-            .is_some_and(|l| *l != self.identity.life);
-        if !booted {
-            return None;
+        let has_booted = |node: &NodeName| {
+            let admitted = members.get(node).and_then(|m| m.admitted.as_ref());
+            let lives = admitted.zip(self.identity_of(node));
+            lives.is_some_and(|(admitted, now)| *admitted != now.life)
+        };
+        let voters = self.voter_names();
+        if !voters.contains(self.me()) || !voters.iter().all(has_booted) {
+            return Vec::new();
         }
-        let others = self.state.members.iter();
-        let mut others = others.filter(|(name, m)| *name != self.me() && !m.is_active() && !m.left);
-        let unproven = others.find(|(name, m)| {
-            m.ended_by_word && !self.is_present(name) && self.known_off(name).is_none()
-        });
-        unproven.map(|(name, _)| name)
+        let is_unproven = |(name, m): &(&NodeName, &MemberState)| {
+            let is_absent = !voters.contains(*name) && !m.is_active() && !m.left;
+            is_absent && m.ended_by_word && !self.is_present(name) && self.known_off(name).is_none()
+        };
+        let unproven: Vec<_> = members.iter().filter(is_unproven).map(|(n, _)| n).collect();
+        match unproven.len() >= voters.len() {
+            true => unproven,
+            false => Vec::new(),
+        }
     }
 }

@@ -310,7 +310,7 @@ impl Local {
         if self.is_disowned() {
             return Some(Alone::Disowned);
         }
-        if self.down_by_word_only().is_some() {
+        if !self.down_by_word_only().is_empty() {
             return Some(Alone::ForPerson);
         }
         if self.has_lease() {

@@ -27,7 +27,7 @@ pub(crate) const TERM: u64 = 2;
 pub(crate) struct Stage {
     pub(crate) node: Node,
     pub(crate) now_ms: u64,
-    index: u64,
+    pub(crate) index: u64,
     /// Members that this node hears.
     pub(crate) heard: BTreeSet<&'static str>,
     /// Members that only the other nodes hear.
@@ -64,6 +64,8 @@ pub(crate) struct Stage {
     pub(crate) power: Option<(&'static str, bool)>,
     /// That device leaves every other question unanswered.
     pub(crate) forgetful: bool,
+    /// This many of the next questions hang: the test answers them.
+    pub(crate) power_hangs: usize,
     /// The nodes that the device was asked about, and whether they were silent.
     pub(crate) asked_power: Vec<(String, bool)>,
     /// The log accepts everything but commits nothing, because its disks stall.
@@ -185,6 +187,7 @@ impl Stage {
             fails_to_fence: false,
             power: None,
             forgetful: false,
+            power_hangs: 0,
             asked_power: Vec::new(),
             stalls: false,
             held: Vec::new(),
@@ -359,6 +362,10 @@ impl Stage {
                 target, in_doubt, ..
             } => {
                 self.asked_power.push((target.to_string(), in_doubt));
+                if self.power_hangs > 0 {
+                    self.power_hangs -= 1;
+                    return;
+                }
                 let says = |(device, is_on): (&str, bool)| DeviceSays {
                     device: device.to_owned(),
                     config_hash: 1,

@@ -282,7 +282,7 @@ impl Local {
         let rivals = self.parted_half().map(|h| h.rivals).unwrap_or_default();
         let is_rival = rivals.contains(node);
         let waits = is_rival && rivals.iter().any(|n| n != node && !self.is_proven_down(n));
-        let is_unproven = self.has_listened() && self.down_by_word_only() == Some(node);
+        let is_unproven = self.has_listened() && self.down_by_word_only().contains(&node);
         if self.has_lease() {
             return false;
         }
@@ -295,6 +295,14 @@ impl Local {
         );
         self.log(Severity::Error, text);
         self.note_down(node, Grade::Human, who);
+        if let Some(proof) = self.proof(node).filter(|_| is_unproven) {
+            // Another voter may be the one that leads.
+            let mut others = self.voter_names();
+            others.remove(self.me());
+            for voter in &others {
+                self.send(voter, Message::Down(proof.clone()));
+            }
+        }
         waits
     }
 
@@ -336,7 +344,9 @@ impl Local {
         let is_meant = |half: Half| half.with.contains(from) && half.rivals.contains(&node);
         let heard = self.identity_of(&node).map_or(0, |i| i.life.number);
         let is_current = proof.life_number >= heard.max(self.life_to_end(&node));
-        if !is_current || !self.half().is_some_and(is_meant) || self.is_proven_down(&node) {
+        let is_wanted = self.half().is_some_and(is_meant) && !self.is_proven_down(&node)
+            || self.down_by_word_only().contains(&&node) && self.voter_names().contains(from);
+        if !is_current || !is_wanted {
             return;
         }
         let (grade, device, by) = (proof.grade, proof.device, proof.by);

@@ -43,7 +43,27 @@ impl Local {
         if self.refuses(rival) {
             return Some(due_ms);
         }
-        Some(due_ms.max(self.device_ready_ms(rival, turn_ms)?))
+        let devices = self.readiness(rival)?;
+        if !devices.was_deaf {
+            return Some(due_ms.max(devices.after(turn_ms)));
+        }
+        // Devices that did not answer have made this half late, and perhaps the other one, too.
+        let began_ms = paused_ms.max(self.takeover.since_ms?);
+        let one_turn_ms = self.one_turn_ms();
+        if turn_ms > 0 {
+            let ready_ms = devices.after(turn_ms + self.longest_readiness_ms());
+            return Some(
+                due_ms
+                    .max(ready_ms)
+                    .max(began_ms + turn_ms + 2 * one_turn_ms),
+            );
+        }
+        let due_ms = due_ms.max(devices.after(0));
+        let has_lost_its_lead = due_ms.max(self.ms()) > began_ms + one_turn_ms / 2;
+        Some(match has_lost_its_lead && !self.is_out(half) {
+            true => due_ms.max(began_ms + 2 * one_turn_ms),
+            false => due_ms,
+        })
     }
 
     /// When this half may fence the other. A pause for any voter applies to all: otherwise the node that is not to be
@@ -68,12 +88,16 @@ impl Local {
         self.membership.peer(rival).is_some_and(Peer::refuses)
     }
 
-    /// How long this half waits before it fences the other, which may be up and about to fence this one. It does not
-    /// wait if the other is no longer a half.
-    pub(super) fn turn_ms(&self, half: &Half) -> u64 {
+    /// Whether the other side is no longer a half, and so fences nobody.
+    fn is_out(&self, half: &Half) -> bool {
         let is_out =
             |n: &NodeName| self.refuses(n) || half.rivals.len() > 1 && self.is_proven_down(n);
-        if half.rivals.iter().any(is_out) {
+        half.rivals.iter().any(is_out)
+    }
+
+    /// How long this half waits before it fences the other, which may be up and about to fence this one.
+    pub(super) fn turn_ms(&self, half: &Half) -> u64 {
+        if self.is_out(half) {
             return 0;
         }
         let said = |rival: &NodeName, name: &str| -> u64 {
@@ -89,7 +113,14 @@ impl Local {
             (false, _) => 2 + u64::from(!self.has_first_voter(half)),
         };
         let patience_ms = half.rivals.iter().map(|n| said(n, PATIENCE)).max();
-        turns * self.one_turn_ms() + patience_ms.unwrap_or(0)
+        // If this daemon has restarted behind the cut, the other half has begun to count only after waiting for it.
+        let has_met = half.rivals.iter().any(|n| self.identity_of(n).is_some());
+        let grace_ms = if has_met {
+            0
+        } else {
+            self.settings.daemon_grace_ms
+        };
+        turns * self.one_turn_ms() + patience_ms.unwrap_or(0) + grace_ms
     }
 
     /// The time that a half is given to fence the other.

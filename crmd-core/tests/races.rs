@@ -1,0 +1,267 @@
+//! Takeovers when something else goes wrong as well (safety.md, 18, 19 and 26). In a race, each side is played on a core of its
+//! own, and the times at which they fence are compared.
+
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // nothing here but tests
+
+mod stage;
+
+use crmd_core::{
+    entry::{Entry, Grade},
+    input::{HostFinding, Input},
+    message::Message,
+    request::{Request, Response},
+};
+use stage::{Stage, device, life, member, options, prefers, resource};
+use std::collections::{BTreeMap, BTreeSet};
+
+fn agree(stage: &mut Stage, nodes: &[&str]) {
+    let index = stage.node.replicated().preferred.clone().unwrap().index;
+    for node in nodes {
+        let status = stage.statuses.entry((*node).to_owned()).or_default();
+        let name = "private:systole-preference".to_owned();
+        status.attributes.insert(name, index.to_string());
+        status.stamp.sequence += 1;
+        stage.publish(node);
+    }
+}
+
+/// A pair whose devices report power; r runs on `home`, which is preferred.
+fn pair(home: &str) -> Stage {
+    let mut stage = Stage::pair();
+    stage.ask(resource());
+    stage.ask(prefers(home));
+    stage.power = Some(("ipmi", true));
+    stage.pass(130_000);
+    assert_eq!(
+        &*stage.node.replicated().preferred.clone().unwrap().node,
+        home
+    );
+    agree(&mut stage, &["b"]);
+    stage.fenced.clear();
+    stage
+}
+
+fn fires_at(stage: &mut Stage, from_ms: u64) -> u64 {
+    while stage.fenced.is_empty() && stage.now_ms < from_ms + 120_000 {
+        stage.pass(10);
+    }
+    stage.now_ms - from_ms
+}
+
+fn pause(for_ms: u64) -> Request {
+    let (reason, origin) = ("switches".to_owned(), "root".to_owned());
+    Request::PauseFencing {
+        node: None,
+        for_ms,
+        refuses: false,
+        reason,
+        origin,
+    }
+}
+
+fn confirm(node: &str) -> Request {
+    Request::ConfirmDown {
+        target: node.into(),
+        origin: "root".to_owned(),
+    }
+}
+
+/// When this node fences after a cut, if its first questions about the other's power time out.
+fn fires_after_timeouts(home: &str, timeouts: usize) -> u64 {
+    let mut stage = pair(home);
+    let cut_ms = stage.now_ms;
+    (stage.power_hangs, stage.asked_power) = (timeouts, Vec::new());
+    stage.lose_b();
+    for asked in 0..timeouts {
+        while stage.asked_power.len() == asked && stage.now_ms < cut_ms + 60_000 {
+            stage.pass(10);
+        }
+        stage.pass(5_000);
+        let (peer, said) = ("b".into(), Vec::new());
+        stage.tell(Input::PowerSaid { peer, said });
+    }
+    fires_at(&mut stage, cut_ms)
+}
+
+#[test]
+fn devices_that_answer_late_do_not_make_both_fire() {
+    // One side may miss one question more than the other, or only one side any.
+    for (first, second) in [
+        (1, 0),
+        (2, 0),
+        (0, 1),
+        (1, 1),
+        (2, 1),
+        (1, 2),
+        (3, 2),
+        (2, 3),
+    ] {
+        let first_ms = fires_after_timeouts("a", first);
+        let second_ms = fires_after_timeouts("b", second);
+        assert!(second_ms.max(first_ms) < 60_000, "each does fire");
+        assert!(
+            first_ms.abs_diff(second_ms) >= 5_000,
+            "after {first} and {second} time-outs they fire at {first_ms} and {second_ms}"
+        );
+    }
+}
+
+#[test]
+fn nobody_is_shot_because_a_switch_is_away_when_a_pause_ends() {
+    let mut shots = Vec::new();
+    for (home, pauses) in [("a", false), ("a", true), ("b", true)] {
+        let mut stage = pair(home);
+        if pauses {
+            stage.ask(pause(30_000));
+        }
+        stage.pass(1_000);
+        stage.power = None;
+        stage.lose_b();
+        stage.pass(60_000);
+        shots.push(stage.fenced.len());
+    }
+    assert_eq!(shots, [0, 0, 0], "no pause / preferred / not preferred");
+}
+
+#[test]
+fn a_restart_behind_a_firewall_does_not_make_both_fire() {
+    // The preferred node: a new run of its daemon has replayed the log and reaches nobody.
+    let mut first = Stage::new();
+    first.heard.clear();
+    let snapshot = pair("a").node.replicated().snapshot();
+    first.node.install_snapshot(&snapshot).unwrap();
+    first.finding = Some(HostFinding::Silent);
+    first.power = Some(("ipmi", true));
+    let (voters, learners) = (vec![[1, 2].into()], BTreeSet::new());
+    first.tell(Input::RaftMembers { voters, learners });
+    first.tell(Input::Leader {
+        term: 2,
+        leader: None,
+    });
+    let start_ms = first.now_ms;
+    let first_ms = fires_at(&mut first, start_ms);
+    // The other node: it is told of the restart, and hears nothing more.
+    let mut second = pair("b");
+    let start_ms = second.now_ms;
+    second.hear("b", Message::Restarting { back_in_ms: 10_000 });
+    second.lose_b();
+    let second_ms = fires_at(&mut second, start_ms);
+    assert!(
+        first_ms.abs_diff(second_ms) > 5_000,
+        "restarted fires at {first_ms}, the other at {second_ms}"
+    );
+}
+
+fn four(home: &str) -> Stage {
+    let mut stage = Stage::serving();
+    stage.power = Some(("power", true));
+    stage.heard.insert("d");
+    stage.apply(Entry::MemberAdded(member("d", 4)));
+    for request in [options(), device(), resource(), prefers(home)] {
+        stage.ask(request);
+    }
+    stage.pass(20_000);
+    assert_eq!(stage.starts().last(), Some(&home));
+    agree(&mut stage, &["b", "c", "d"]);
+    stage
+}
+
+#[test]
+fn both_confirmations_of_a_half_count_during_a_pause() {
+    let mut stage = four("c");
+    stage.ask(pause(3_600_000));
+    stage.heard.retain(|node| *node == "b");
+    stage.stalls = true;
+    stage.pass(10_000);
+    stage.answers.clear();
+    stage.ask(confirm("c"));
+    assert_eq!(stage.answers, [Response::Done]);
+    stage.ask(confirm("d"));
+    assert_eq!(stage.took_over.len(), 1);
+    stage.pass(1_000);
+    let members = &stage.node.replicated().members;
+    assert!(!members["c"].is_active() && !members["d"].is_active());
+    assert_eq!(stage.starts().last(), Some(&"b"));
+}
+
+#[test]
+fn a_node_that_was_fenced_after_ending_a_pause_alone_is_recovered() {
+    let mut stuck = Vec::new();
+    for after_ms in (0..10_000).step_by(1_000) {
+        let mut stage = pair("b");
+        stage.fences_with = Some(Grade::VerifiedOff);
+        stage.ask(pause(3_600_000));
+        stage.pass(20_000 + after_ms);
+        stage.lose_b();
+        stage.pass(30_000);
+        stage.ask(Request::ResumeFencing {
+            node: None,
+            origin: "root".to_owned(),
+        });
+        stage.pass(300_000);
+        assert_eq!((stage.fenced.len(), stage.took_over.len()), (1, 1));
+        if stage.starts().last() != Some(&"a") {
+            stuck.push(after_ms);
+        }
+    }
+    assert!(stuck.is_empty(), "b is shot, r is not recovered: {stuck:?}");
+}
+
+/// c and d were confirmed wrongly and had a and b fenced, which boot with the cable still cut.
+#[test]
+fn a_persons_word_ends_with_the_lives_of_the_half() {
+    let mut before = four("c");
+    before.fails_to_fence = true;
+    before.heard.retain(|node| *node == "b");
+    before.stalls = true;
+    before.pass(20_000);
+    before.ask(confirm("c"));
+    before.ask(confirm("d"));
+    before.pass(10_000);
+    let state = before.node.replicated();
+    assert!(state.members["c"].ended_by_word && state.members["d"].ended_by_word);
+
+    let mut stage = Stage::in_life(life(2, "a2"));
+    stage.node.install_snapshot(&state.snapshot()).unwrap();
+    stage.index = state.applied;
+    stage.obey = true;
+    stage.heard = ["b"].into();
+    stage.lives = BTreeMap::from([("b", (2, "b2", 1))]);
+    let (voters, learners) = (vec![[1, 2].into()], [3, 4].into());
+    stage.tell(Input::RaftMembers { voters, learners });
+    stage.lead(100);
+    stage.pass(60_000);
+    assert!(
+        stage.starts().is_empty(),
+        "r starts on {:?}",
+        stage.starts()
+    );
+
+    stage.ask(confirm("c"));
+    stage.pass(10_000);
+    assert_eq!(stage.starts().len(), 1, "without c, d cannot be leading");
+}
+
+/// The node has its vote back, is not admitted yet, and is lost again.
+#[test]
+fn a_device_that_was_deaf_in_an_earlier_life_is_asked_again() {
+    let mut stage = pair("b");
+    stage.fences_with = Some(Grade::VerifiedOff);
+    stage.power = None;
+    stage.lose_b();
+    stage.pass(30_000);
+    stage.ask(confirm("b"));
+    stage.pass(30_000);
+    stage.power = Some(("ipmi", true));
+    stage.lives.insert("b", (2, "b2", 1));
+    stage.statuses.remove("b");
+    stage.stalls = true;
+    stage.heard.insert("b");
+    stage.pass(400);
+    stage.held.clear();
+    let view = stage.node.view(stage.moment());
+    assert_eq!(view.members.iter().filter(|m| m.votes).count(), 2);
+    stage.lose_b();
+    stage.pass(600_000);
+    assert_eq!(stage.took_over.len(), 2, "never shot: {:?}", stage.fenced);
+}
