@@ -265,3 +265,19 @@ fn a_device_that_was_deaf_in_an_earlier_life_is_asked_again() {
     stage.pass(600_000);
     assert_eq!(stage.took_over.len(), 2, "never shot: {:?}", stage.fenced);
 }
+
+/// Seed 62000090 of `Halves`: the order named the life that had ended, so the fencing daemon refused it for ever.
+#[test]
+fn a_voter_that_has_booted_is_fenced_in_its_new_life() {
+    let mut stage = pair("a");
+    stage.stalls = true;
+    stage.fails_to_fence = true;
+    stage.lose_b();
+    stage.pass(3_000);
+    stage.lives.insert("b", (2, "b2", 1));
+    stage.heard.insert("b");
+    stage.pass(1_000);
+    stage.lose_b();
+    stage.pass(60_000);
+    assert_eq!(stage.fenced_life, 2);
+}

@@ -308,7 +308,9 @@ impl World<'_> {
     fn help_the_lonely(&mut self) {
         let at_work = self.hosts.iter().filter(|h| h.serves());
         let mut views = at_work.filter_map(|h| Some(h.daemon.as_ref()?.core.view(h.now(self.now))));
-        if !self.healed || !views.any(|v| v.alone == Some(Alone::ForPerson)) {
+        let takes_over = |s: &Step| matches!(s, Step::AskAt(_, Request::TakeOver { .. }));
+        let has_decided = self.steps.iter().any(takes_over);
+        if !self.healed || has_decided || !views.any(|v| v.alone == Some(Alone::ForPerson)) {
             return;
         }
         let at_work = self.hosts.iter().filter(|h| h.serves());

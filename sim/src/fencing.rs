@@ -171,6 +171,10 @@ impl World<'_> {
             self.fence_failed(&shot, reason);
             return;
         }
+        // A machine that is cut off may win the race while the faults last. Afterwards, who is to survive has been decided.
+        if self.healed && self.hosts[shot.by].lost.is_some() {
+            return self.fence_failed(&shot, "the device cannot be reached".to_owned());
+        }
         match self.universe.device {
             Device::Missing => self.fence_failed(&shot, "nothing reaches its power".to_owned()),
             Device::Asks => self.ask_to_reboot(&shot),

@@ -76,6 +76,13 @@ impl World<'_> {
                 return Some(format!("{} has no quorum", view.node));
             }
         }
+        let is_witness = |name: &str| {
+            self.index(name)
+                .is_some_and(|n| self.universe.is_witness(n))
+        };
+        if is_witness(&coordinator) && views.len() > 1 {
+            return Some(format!("the witness {coordinator} has not handed over"));
+        }
         let Some(leader) = views.iter().find(|v| *v.node == *coordinator) else {
             return Some(format!("{coordinator} is coordinator although it is lost"));
         };

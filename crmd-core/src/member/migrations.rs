@@ -129,9 +129,14 @@ impl Local {
         self.settings.daemon_grace_ms + self.settings.answer_timeout_ms
     }
 
+    /// Whether the target has acknowledged, as a member. If it has booted since the migration was planned, decisions
+    /// ignore what it runs until it is admitted again.
     fn is_expected(&self, departure: &Departure) -> bool {
-        let mut expected = self.named_by(&departure.target, EXPECTS);
-        expected.any(|key| key == departure.transition_key)
+        let target = &departure.target;
+        let member = self.state.members.get(target).zip(self.known(target));
+        let mut expected = self.named_by(target, EXPECTS);
+        member.is_some_and(|(member, known)| member.is_active_in(&known.stamp.life))
+            && expected.any(|key| key == departure.transition_key)
     }
 
     fn reason_to_stay(&self, departure: &Departure) -> Option<String> {

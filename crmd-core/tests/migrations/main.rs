@@ -82,6 +82,34 @@ fn the_source_waits_for_its_target() {
     assert_eq!(migrations(&stage), 1);
 }
 
+/// Seed 105015 of three nodes and `Lasting`: r arrived on a node that was no member, and was restarted on its source.
+#[test]
+fn a_target_that_has_booted_must_be_admitted_first() {
+    let (mut stage, key) = source("c");
+    stage.heard.remove("c");
+    stage.pass(2_000);
+    stage.apply(Entry::FenceResult {
+        intent: "i".to_owned(),
+        target: "c".into(),
+        life_number: 1,
+        result: Ok(crmd_core::entry::Grade::VerifiedOff),
+        device: String::new(),
+        by: None,
+        at_s: 0,
+    });
+    stage.heard.insert("c");
+    stage.lives.insert("c", (2, "c2", 1));
+    stage.statuses.remove("c");
+    stage.pass(1_000);
+    expects(&mut stage, "c", &key);
+    stage.pass(1_000);
+    assert_eq!(migrations(&stage), 0);
+    let (node, life) = ("c".into(), life(2, "c2"));
+    stage.apply(Entry::Admitted { node, life });
+    stage.pass(1_000);
+    assert_eq!(migrations(&stage), 1);
+}
+
 #[test]
 fn a_migration_that_is_not_acknowledged_fails() {
     let (mut stage, key) = source("c");

@@ -64,6 +64,8 @@ pub(crate) struct Stage {
     pub(crate) power: Option<(&'static str, bool)>,
     /// That device leaves every other question unanswered.
     pub(crate) forgetful: bool,
+    /// The life that the last fencing order named.
+    pub(crate) fenced_life: u64,
     /// This many of the next questions hang: the test answers them.
     pub(crate) power_hangs: usize,
     /// The nodes that the device was asked about, and whether they were silent.
@@ -187,6 +189,7 @@ impl Stage {
             fails_to_fence: false,
             power: None,
             forgetful: false,
+            fenced_life: 0,
             power_hangs: 0,
             asked_power: Vec::new(),
             stalls: false,
@@ -332,6 +335,7 @@ impl Stage {
             }
             Command::Fence(order) => {
                 let target = order.target.to_string();
+                self.fenced_life = order.life_number;
                 match &*order.action {
                     "on" => self.opened.push(target),
                     _ => self.fenced.push(target),

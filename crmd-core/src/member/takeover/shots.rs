@@ -149,6 +149,8 @@ impl Local {
         origin: String,
     ) -> FenceOrder {
         self.takeover.count += 1;
+        // A voter that has booted votes in its new life, although without a quorum the log still names the old one.
+        let heard = self.identity_of(target).map_or(0, |i| i.life.number);
         let me = &self.identity;
         let intent = format!(
             "{}-{}-{}-alone-{}",
@@ -157,7 +159,7 @@ impl Local {
         FenceOrder {
             intent,
             target: target.clone(),
-            life_number: self.life_to_end(target),
+            life_number: self.life_to_end(target).max(heard),
             action,
             timeout_ms,
             delay_ms: 0,
