@@ -603,6 +603,8 @@ impl Local {
             unheard: self.unheard_by(name),
             silent_ms: peer.map_or(0, |p| now.mono_ms.saturating_sub(p.heard_ms)),
             waits: self.waits(name),
+            known_off: self.known_off(name).is_some(),
+            devices_silent: self.are_devices_silent(name),
             votes: self.raft.may_vote(state.member.raft_id),
             witness: self.is_witness(name),
             watchdog_ms: state.watchdog_ms,

@@ -281,3 +281,38 @@ fn a_voter_that_has_booted_is_fenced_in_its_new_life() {
     stage.pass(60_000);
     assert_eq!(stage.fenced_life, 2);
 }
+
+/// Seed 70009597 of three nodes and `Lasting`: the other survivor kept entries that the new leader overwrote.
+#[test]
+fn an_operator_cannot_take_over_on_a_node_that_is_behind_another_survivor() {
+    let mut stage = four("a");
+    stage.fails_to_fence = true;
+    stage.heard.retain(|node| *node == "b");
+    stage.stalls = true;
+    stage.pass(20_000);
+    let applied = stage.node.replicated().applied;
+    for (of_b, takeovers) in [(applied + 1, 0), (applied, 1)] {
+        let b = stage.statuses.entry("b".to_owned()).or_default();
+        b.attributes
+            .insert("private:systole-applied".to_owned(), of_b.to_string());
+        b.stamp.sequence += 1;
+        stage.publish("b");
+        stage.ask(Request::TakeOver {
+            origin: "root".to_owned(),
+        });
+        assert_eq!(stage.took_over.len(), takeovers);
+    }
+    let answers = format!("{:?}", stage.answers);
+    assert!(answers.contains("b has newer data"), "{answers}");
+}
+
+#[test]
+fn people_see_that_a_device_has_stopped_answering() {
+    let mut stage = pair("a");
+    for (power, is_silent) in [(None, true), (Some(("ipmi", true)), false)] {
+        stage.power = power;
+        stage.pass(70_000);
+        let view = stage.node.view(stage.moment());
+        assert_eq!(view.members[1].devices_silent, is_silent);
+    }
+}

@@ -181,12 +181,18 @@ impl World<'_> {
     pub(crate) fn take_over_by_hand(&mut self) {
         let serving = self.hosts.iter().enumerate();
         let serving = serving.filter(|(n, h)| h.serves() && !self.universe.is_witness(*n));
-        let Some((best, _)) = serving.max_by_key(|(_, h)| h.log().last()) else {
+        let Some((best, _)) = serving.max_by_key(|(_, h)| (h.log().committed, h.log().last()))
+        else {
             // Only a witness is left, so nothing can be done.
             self.repairs_due = false;
             return;
         };
+        let newest = self.hosts[best].log().committed;
         for node in 0..self.universe.nodes {
+            // Only a witness can be ahead. The takeover is refused while it is there.
+            if self.hosts[node].serves() && self.hosts[node].log().committed > newest {
+                self.hosts[node].lost = Some(Lost::Dead);
+            }
             if self.hosts[node].lost.is_some() {
                 self.steps.push_back(Step::Do(Deed::TakeAway(node)));
                 self.given_up += 1;

@@ -203,12 +203,15 @@ impl World<'_> {
         }
         let serves = |id: &&RaftId| serving().any(|h| h.member.raft_id == **id);
         let sets = newest.into_iter().flat_map(|log| &log.config().1.voters);
-        let serve = (0..self.universe.nodes).filter(|n| !self.universe.is_witness(*n));
         // With two voters, the survivor may lead alone. Here it was already found that it cannot.
-        let is_pair = serve.count() == 2;
+        let is_pair = (0..self.universe.nodes)
+            .filter(|n| !self.universe.is_witness(*n))
+            .count()
+            == 2;
+        let may_be_two = is_pair || self.universe.is_fencing();
         let may_be_even = self.universe.is_fencing() && self.universe.device == Device::Sure;
         let mut decisive =
-            sets.filter(|set| set.len() % 2 == 1 || may_be_even || is_pair && set.len() == 2);
+            sets.filter(|set| set.len() % 2 == 1 || may_be_even || may_be_two && set.len() == 2);
         decisive.any(|set| set.iter().filter(serves).count() <= set.len() / 2)
     }
 

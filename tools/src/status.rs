@@ -141,6 +141,12 @@ fn may_have_started(live: &NodeView) -> BTreeMap<String, Vec<String>> {
         .collect()
 }
 
+fn unaccounted(live: &NodeView) -> Vec<String> {
+    let missing = live.members.iter().filter(|m| m.state == "lost");
+    let open = missing.filter(|m| !m.known_off && !m.witness);
+    open.map(|m| m.node.to_string()).collect()
+}
+
 /// For each lost node the seconds until its resources start elsewhere, if that happens without a person.
 fn freed_in_s(live: &NodeView) -> BTreeMap<String, u64> {
     let waits = live.members.iter().filter_map(|m| match m.waits? {
@@ -254,6 +260,8 @@ struct Cluster {
     hears_nobody: bool,
     /// Nodes one of which ran last. Quorum may need it even though most nodes are online.
     missed: Vec<String>,
+    /// Members that are missing and not known to be off.
+    unaccounted: Vec<String>,
     /// Without quorum: how this node gets it back.
     alone: Option<Alone>,
     coordinator: Option<String>,
@@ -321,6 +329,7 @@ impl Answer {
             quorum: live.map_or(view.summary.quorate, |l| l.quorate),
             hears_nobody: live.is_some_and(|l| network::hears_nobody(l, &links)),
             missed: live.map_or_else(Vec::new, |l| network::missed(l, &links)),
+            unaccounted: live.map_or_else(Vec::new, unaccounted),
             alone: live.and_then(|l| l.alone),
             is_last: live.is_some_and(|l| l.is_last),
             coordinator,
@@ -346,7 +355,10 @@ impl Answer {
         let settled = at_rest.as_ref().unwrap_or(view);
         fencing.settle(settled);
         let paused = &cluster.fencing_pauses;
-        let can_fence = |node: &str| fencing.can(node) && !pauses::covers(paused, node);
+        let silent = live.map_or_else(Vec::new, |live| devices::silent(live, &fencing));
+        let can_fence = |node: &str| {
+            fencing.can(node) && !pauses::covers(paused, node) && !silent.contains(&node)
+        };
         let cuts = live.map_or_else(Vec::new, network::cuts);
         let own = cluster.node.as_deref().unwrap_or_default();
         let services = Services::of(view, &revisions, cluster.quorum, now_s);
@@ -357,6 +369,7 @@ impl Answer {
         problems.extend(problems::lost_nodes(view, &cluster));
         problems.extend(services.down);
         problems.extend(fencing.problems(view, &cluster.stopped));
+        problems.extend(devices::silence(&silent));
         if let Some(live) = live {
             problems.extend(watchdogs::problems(live));
             problems.extend(fencing::loops(live));

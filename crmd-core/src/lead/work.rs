@@ -739,7 +739,9 @@ impl Lead<'_> {
                 ),
             );
         };
-        if member.is_active() || self.local.is_present(&node) {
+        // A witness runs nothing, so nothing has to prove that a lost one is down.
+        let is_harmless = self.local.is_witness(&node) && self.local.is_lost(&node);
+        if !is_harmless && (member.is_active() || self.local.is_present(&node)) {
             let text = match self.local.is_lost(&node) {
                 true => format!(
                     "{node} is lost and may still be running: first fence it, or confirm that it is down \

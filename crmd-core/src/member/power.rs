@@ -42,6 +42,8 @@ struct Watched {
     life_number: u64,
     /// Devices (id and configuration) that have reported it "on".
     on: BTreeSet<(String, u64)>,
+    /// Some have done so at any time since the last fencing pause.
+    was_ever_on: bool,
     /// Some had done so before a fencing pause. That proves nothing any more, but they are expected to answer.
     was_on_before_pause: bool,
     /// The devices have answered while it was heard, or failed to again and again.
@@ -271,6 +273,12 @@ impl Local {
         watched.is_some_and(|w| w.was_deaf && w.answer_since_ms.is_none())
     }
 
+    /// Whether people should be told that the devices of a node have stopped answering.
+    pub(crate) fn are_devices_silent(&self, node: &NodeName) -> bool {
+        let watched = self.power.nodes.get(node);
+        self.may_shoot() && watched.is_some_and(|w| w.was_ever_on && w.unanswered >= 2)
+    }
+
     /// Handles the devices' answers, or the lack of them. Returns an event if they prove that the node is lost.
     pub(crate) fn power_said(&mut self, node: &NodeName, said: &[DeviceSays]) -> Option<Event> {
         let (ms, life_number) = (self.ms(), self.life_to_end(node));
@@ -347,6 +355,7 @@ impl Local {
             let device = (says.device.clone(), says.config_hash);
             if says.is_on {
                 watched.on.insert(device);
+                watched.was_ever_on = true;
                 watched.off_ms = None;
                 continue;
             }

@@ -13,6 +13,7 @@ mod turn;
 pub(crate) use shots::FenceRequest;
 
 use crate::{
+    attributes::APPLIED,
     command::{self, Command, Severity},
     entry::{Entry, Grade},
     ids::{NodeName, RaftId},
@@ -121,6 +122,7 @@ impl Local {
         self.tell_preference();
         self.tell_patience();
         self.tell_pause();
+        self.tell_applied();
         let Some(half) = self.parted_half() else {
             // A node is not back merely because the timing of its silence was restarted.
             let is_back = |half: Half| half.rivals.iter().any(|n| self.may_return(n));
@@ -200,7 +202,7 @@ impl Local {
     }
 
     /// Members that may be up or down: this node cannot tell yet.
-    pub(crate) fn awaited(&self) -> Vec<&str> {
+    fn awaited(&self) -> Vec<&str> {
         let members = self.state.members.keys();
         let open = members.filter(|n| !self.may_return(n) && !self.is_gone(n));
         open.map(|n| &**n).collect()
@@ -210,6 +212,43 @@ impl Local {
     /// until then, the state is out of date.
     pub(crate) fn has_listened(&self) -> bool {
         self.raft.term > 0 && self.membership.has_listened(self.ms())
+    }
+
+    /// Tells the other survivors of a lost majority how far this node has come.
+    fn tell_applied(&mut self) {
+        let mut others = self.state.members.keys().filter(|n| *n != self.me());
+        let is_stranded = self.membership.has_lost_any()
+            && !self.has_lease()
+            && others.any(|n| self.is_present(n));
+        let value = is_stranded.then(|| self.state.applied.to_string());
+        self.own.set_attribute(APPLIED, value, &mut self.out);
+    }
+
+    /// Why an operator cannot make this node lead alone now.
+    pub(crate) fn obstacle_to_takeover(&self) -> Option<String> {
+        if self.is_witness(self.me()) {
+            return Some(
+                "this node is a witness and cannot run resources: use another node".into(),
+            );
+        }
+        let awaited = self.awaited().join(", ");
+        if !awaited.is_empty() || !self.has_listened() {
+            return Some(format!(
+                "this daemon has just started and is still looking for members ({awaited}): try again in a few seconds"
+            ));
+        }
+        // A member that stays would keep changes that this node's log then overwrites.
+        let applied = |node: &NodeName| self.known(node)?.attributes.get(APPLIED)?.parse().ok();
+        let staying = self.state.members.keys().filter(|n| self.may_return(n));
+        let ahead = staying.filter(|n| applied(n).is_some_and(|a: u64| a > self.state.applied));
+        let newest = ahead.max_by_key(|n| (applied(n), !self.is_witness(n)))?;
+        Some(match self.is_witness(newest) {
+            false => format!("{newest} has newer data than this node: run the takeover there"),
+            true => format!(
+                "the witness {newest} has newer data than this node: to go on without that data, run \
+                 'systole cluster leave' on {newest}, repeat the takeover, and let {newest} join again"
+            ),
+        })
     }
 
     /// Makes this node lead alone on an operator's order, although nothing proves that the others are down or that no

@@ -96,19 +96,8 @@ impl Node {
                         let response = Response::Done;
                         return self.local.out.push(Command::Reply { client, response });
                     }
-                    Request::TakeOver { .. } if self.local.is_witness(self.name()) => {
-                        let text =
-                            "this node is a witness and cannot run resources: use another node";
-                        let response = refused(RefusalKind::Other, text);
-                        return self.local.out.push(Command::Reply { client, response });
-                    }
                     Request::TakeOver { origin } => {
-                        let awaited = self.local.awaited().join(", ");
-                        if !awaited.is_empty() || !self.local.has_listened() {
-                            let text = format!(
-                                "this daemon has just started and is still looking for members ({awaited}): try again \
-                                 in a few seconds"
-                            );
+                        if let Some(text) = self.local.obstacle_to_takeover() {
                             let response = refused(RefusalKind::Other, text);
                             return self.local.out.push(Command::Reply { client, response });
                         }

@@ -37,3 +37,6 @@ pub(crate) const WATCHDOG: &str = "private:systole-watchdog";
 
 /// This node, one of four or six voters, knows of a fencing pause. The node that fences for its half may not.
 pub(crate) const PAUSED: &str = "private:systole-paused";
+
+/// The last log entry that a node without a quorum has applied. No takeover may go back behind it.
+pub(crate) const APPLIED: &str = "private:systole-applied";

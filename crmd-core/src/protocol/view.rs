@@ -124,6 +124,12 @@ pub struct MemberView {
     /// It is lost, fencing is switched off, and its resources have not been started elsewhere yet.
     #[serde(default)]
     pub waits: Option<Waits>,
+    /// A device or an operator says that it is off, although without a quorum the log cannot say so yet.
+    #[serde(default)]
+    pub known_off: bool,
+    /// Its fence devices used to report whether it has power, but no longer answer this node.
+    #[serde(default)]
+    pub devices_silent: bool,
     /// It counts for a quorum.
     #[serde(default)]
     pub votes: bool,

@@ -103,7 +103,7 @@ fn told(view: &NodeView) -> String {
     let gone: String = gone.collect();
     format!(
         "{} has no quorum. A takeover removes these members from the cluster and continues without them:\n{gone}\
-         Configuration changes that only they have are lost; the last one known here is number {}.\n\
+         Configuration changes that only they have are lost; the last one known here is entry {} of the log.\n\
          Their fence devices power them off if possible. Make sure yourself that each of them is OFF: otherwise its \
          resources would run twice.",
         view.node, view.applied

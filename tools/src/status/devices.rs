@@ -1,5 +1,7 @@
-//! Checks fence devices that have no monitor, all at once, through the fencing daemon of this node.
+//! Finds fence devices that do not work. Those without a monitor are checked, all at once, through the fencing daemon of this node.
 
+use super::{Problem, fencing::Fencing, problem};
+use crmd_core::view::NodeView;
 use proto::fencing::{DevicesRequest, MonitorRequest, fencing_client::FencingClient};
 use serde::Serialize;
 use std::time::Duration;
@@ -18,6 +20,24 @@ pub(super) struct Checked {
     pub(super) device: String,
     /// Why it does not work. `None` if it works.
     pub(super) problem: Option<String>,
+}
+
+/// The nodes whose devices have stopped reporting their power. A device that proves nothing is not expected to report.
+pub(super) fn silent<'a>(live: &'a NodeView, fencing: &Fencing) -> Vec<&'a str> {
+    let silent = live.members.iter().filter(|m| m.devices_silent);
+    let names = silent.map(|m| &*m.node);
+    names.filter(|node| fencing.can(node)).collect()
+}
+
+/// The problem of these nodes.
+pub(super) fn silence(nodes: &[&str]) -> Option<Problem> {
+    let names = nodes.join(" and ");
+    (!nodes.is_empty()).then(|| {
+        problem(
+            format!("The fence device of {names} has stopped answering: without it, the resources of a lost node wait."),
+            "check the device and the network to it: systole fence check",
+        )
+    })
 }
 
 /// Checks those of these devices that this node may use. Returns nothing if the daemon does not answer, which is reported

@@ -103,11 +103,20 @@ fn name_in_use(cib: &Element, option: &'static options::Setting) -> &'static str
     names.find(|name| set.contains(name)).unwrap_or(option.name)
 }
 
+/// One call of `stonith_admin` for each node, ready to be typed.
+fn for_each(option: &str, nodes: &[&str]) -> String {
+    let calls = nodes.iter().map(|n| format!("stonith_admin {option} {n}"));
+    calls.collect::<Vec<_>>().join(" && ")
+}
+
 /// The problem of a node that hears no other voter.
-fn alone_told(view: &View, own: &str, alone: Alone) -> Problem {
+fn alone_told(view: &View, cluster: &Cluster, own: &str, alone: Alone) -> Problem {
     let members = view.nodes.iter().filter(|n| n.kind == NodeKind::Member);
-    let others = members.filter(|n| n.name != own).map(|n| n.name.clone());
-    let others = others.collect::<Vec<_>>().join(" and ");
+    let mut names: Vec<&str> = members.map(|n| &*n.name).filter(|n| *n != own).collect();
+    if matches!(alone, Alone::FencesIn(_) | Alone::ForPerson) && !cluster.unaccounted.is_empty() {
+        names = cluster.unaccounted.iter().map(String::as_str).collect();
+    }
+    let (others, confirm) = (names.join(" and "), for_each("--confirm", &names));
     match alone {
         Alone::FencesIn(ms) => problem(
             format!(
@@ -115,18 +124,17 @@ fn alone_told(view: &View, own: &str, alone: Alone) -> Problem {
                  If {others} is alive, it will fence {own} first.",
                 ms.div_ceil(1_000)
             ),
-            format!(
-                "wait; or, once you have seen that it is off: stonith_admin --confirm {others}"
-            ),
+            format!("wait; or, once you have seen that it is off: {confirm}"),
         ),
         Alone::ForPerson => problem(
             format!(
                 "{own} hears no other node, and nothing has proven that {others} is down: {own} keeps its running resources \
-                 but starts nothing."
+                 but starts nothing. {others} may still be serving."
             ),
             format!(
-                "check the cable between them and the fence device (its answer is in the log); to fence {others} now: \
-                 stonith_admin --reboot {others}; once you have seen that it is off: stonith_admin --confirm {others}"
+                "look at {others} first, then check the cable and the fence device (systole fence check); to fence it now: {}; \
+                 once you have seen that it is off: {confirm}",
+                for_each("--reboot", &names)
             ),
         ),
         Alone::Disowned => problem(
@@ -144,24 +152,34 @@ fn alone_told(view: &View, own: &str, alone: Alone) -> Problem {
                  configuration. {own} starts nothing."
             ),
             format!(
-                "start {others} (on that node: systole cluster start) or repair the network; only if a majority will never \
-                 come back: systole cluster takeover"
+                "start {others} (on that node: systole cluster start) or repair the network; only if what is missing is gone \
+                 for good: systole cluster takeover"
             ),
         ),
     }
 }
 
 /// The problem of a node whose half of the voters has lost the other.
-fn half_told(view: &View, own: &str, alone: Alone) -> Option<Problem> {
+fn half_told(view: &View, cluster: &Cluster, own: &str, alone: Alone) -> Option<Problem> {
     let lost = view
         .nodes
         .iter()
         .filter(|n| n.kind == NodeKind::Member && n.unclean);
     let lost: Vec<&str> = lost.map(|n| n.name.as_str()).collect();
-    let confirm = format!(
-        "once you have seen that they are off, for each: stonith_admin --confirm {}",
-        lost.first()?
-    );
+    let is_open = |node: &&str| cluster.unaccounted.iter().any(|n| n == node);
+    let (open, off): (Vec<&str>, Vec<&str>) = lost.iter().copied().partition(is_open);
+    if open.is_empty() {
+        return None;
+    }
+    let seen = match off.is_empty() {
+        true => "once you have seen that they are off".to_owned(),
+        false => format!(
+            "{} is known to be off; once you have seen the same of {}",
+            off.join(" and "),
+            open.join(" and ")
+        ),
+    };
+    let confirm = format!("{seen}: {}", for_each("--confirm", &open));
     let what = format!(
         "{} are lost, and the half with {own} has no quorum",
         lost.join(" and ")
@@ -195,8 +213,8 @@ fn witnesses(cluster: &Cluster) -> Option<Problem> {
     let name = &away.name;
     Some(problem(
         format!(
-            "Witness {name} is unreachable. Everything keeps running, but if a node is lost within the first few minutes, the \
-             rest may have no quorum."
+            "Witness {name} is unreachable. That stops nothing, but the other nodes no longer have its vote to help them \
+             when one is lost."
         ),
         format!(
             "check {name} and the network to it; to remove it for good: systole cluster leave --node {name}"
@@ -209,9 +227,12 @@ fn quorum(view: &View, cluster: &Cluster) -> Option<Problem> {
     let policy = view.summary.options.no_quorum_policy;
     let own = cluster.node.as_deref().unwrap_or("This node");
     if let (Some(alone), true) = (cluster.alone, cluster.hears_nobody) {
-        return Some(alone_told(view, own, alone));
+        return Some(alone_told(view, cluster, own, alone));
     }
-    if let Some(told) = cluster.alone.and_then(|alone| half_told(view, own, alone)) {
+    if let Some(told) = cluster
+        .alone
+        .and_then(|alone| half_told(view, cluster, own, alone))
+    {
         return Some(told);
     }
     if cluster.hears_nobody && !cluster.stopped.is_empty() {

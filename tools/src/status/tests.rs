@@ -751,3 +751,32 @@ fn moves_and_bans_that_are_still_in_force() {
         2. web returns to alpha whenever it can: it was moved there manually (cli-prefer-web).
            -> if it may stay where it is: crm_resource --clear -r web"#]].assert_eq(&shown(&three(&both, by_hand, &runs)));
 }
+
+#[test]
+fn only_nodes_that_may_be_up_are_to_be_confirmed() {
+    let cib = Element::parse(&web_on_alpha()).unwrap();
+    let view = View::of(&cib, 0);
+    let lost = |node, known_off| MemberView {
+        state: "lost".to_owned(),
+        known_off,
+        ..member(node, 9_000)
+    };
+    let live = NodeView {
+        node: "alpha".to_owned(),
+        alone: Some(Alone::ForPerson),
+        members: vec![member("alpha", 0), lost("beta", true), lost("gamma", false)],
+        ..NodeView::default()
+    };
+    let links = network::others(&live).flat_map(network::addresses);
+    let asked = Asked {
+        links: links.map(|(link, _)| link).collect(),
+        fencing: Fencing::of(&view),
+        live: Some(live),
+        ..Asked::default()
+    };
+    let told = Answer::of(&cib, &view, asked, 0).problems.remove(0).next;
+    assert!(
+        told.ends_with("off: stonith_admin --confirm gamma"),
+        "{told}"
+    );
+}

@@ -109,7 +109,11 @@ impl Votes {
     /// Says in one line which losses leave a quorum.
     pub(crate) fn survives(&self) -> String {
         match self.needed().as_slice() {
-            _ if self.here.len() < 2 => "there is only one node".to_owned(),
+            _ if !self.away.is_empty() && !has_majority(self.together(), self.all()) => {
+                let away = Vec::from_iter(self.away.iter().map(String::as_str));
+                format!("there is none now, without {}", away.join(" and "))
+            }
+            _ if self.here.len() < 2 => "only one node is online".to_owned(),
             [] => self
                 .at_once()
                 .unwrap_or_else(|| "either node can be lost".to_owned()),
