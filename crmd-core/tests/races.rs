@@ -316,3 +316,13 @@ fn people_see_that_a_device_has_stopped_answering() {
         assert_eq!(view.members[1].devices_silent, is_silent);
     }
 }
+
+/// Seed 70003770 of `Halves`: a node that had missed the loss of its vote, and the pause, fenced for its half.
+#[test]
+fn a_pause_is_published_also_by_an_odd_number_of_voters() {
+    let mut stage = Stage::serving();
+    stage.ask(options());
+    stage.ask(pause(30_000));
+    stage.pass(1_000);
+    assert!(format!("{:?}", stage.node).contains("private:systole-paused"));
+}

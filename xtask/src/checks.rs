@@ -222,15 +222,29 @@ pub(crate) fn test(tally: Tally) -> Tally {
 /// Runs the tests that use daemons and command-line programs.
 fn alive(tally: &mut Tally) {
     tally.group("tests with daemons");
-    let mut black_box = cargo(&["test", "-p", "tests", "--locked", "--no-fail-fast", "--"]);
+    // With `-p tests`, cargo would choose other features than for the unit tests, and build most crates again.
+    let mut black_box = cargo(&["test", "--workspace", "--locked", "--no-fail-fast"]);
+    let names = test_programs("tests");
+    tally.check("there are tests with daemons", !names.is_empty());
     black_box
-        .args(["--show-output", "--test-threads=1"])
+        .args(names.iter().flat_map(|name| ["--test", name]))
+        .args(["--", "--show-output", "--test-threads=1"])
         .env("SYSTOLE_BIN", executable("release"));
     let black_box = run::run(&mut black_box, Show::Progress, DAEMONS);
     tally.cargo_test("tests with daemons", black_box.ok, &black_box.output);
     tally.group("recorded decisions and answers");
     conformance::scheduler(tally, &executable("release"));
     conformance::cli::tools(tally, &executable("release"));
+}
+
+/// Returns the names of a crate's test programs. Another crate's program of the same name would be run with it.
+fn test_programs(package: &str) -> Vec<String> {
+    let entries = std::fs::read_dir(run::root().join(package).join("tests"));
+    let paths = entries.into_iter().flatten().flatten().map(|e| e.path());
+    let programs =
+        paths.filter(|p| p.extension() == Some("rs".as_ref()) || p.join("main.rs").is_file());
+    let names = programs.filter_map(|p| Some(p.file_stem()?.to_str()?.to_owned()));
+    names.collect()
 }
 
 /// Runs simulated clusters, and proves that their checkers detect violations.

@@ -35,7 +35,7 @@ pub(crate) const PATIENCE: &str = "private:systole-patience";
 /// This node's watchdog runs: how many milliseconds after it was last heard it runs nothing any more.
 pub(crate) const WATCHDOG: &str = "private:systole-watchdog";
 
-/// This node, one of four or six voters, knows of a fencing pause. The node that fences for its half may not.
+/// This node, one of more than two, knows of a fencing pause. The node that fences for its half may not.
 pub(crate) const PAUSED: &str = "private:systole-paused";
 
 /// The last log entry that a node without a quorum has applied. No takeover may go back behind it.

@@ -56,7 +56,7 @@ const ELSEWHERE: &[(Setting, &str, &str)] = &[
     ),
     (
         cluster::PRIORITY_FENCING_DELAY,
-        "crmd-core/tests/two_nodes.rs",
+        "crmd-core/tests/pairs.rs",
         "priority_fencing_delay_takes_the_place_of_the_usual_wait",
     ),
     (

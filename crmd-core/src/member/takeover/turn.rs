@@ -181,10 +181,11 @@ impl Local {
     }
 
     pub(super) fn tell_pause(&mut self) {
+        // Whoever votes here: a node whose log is behind may still count this one in its half.
+        let members = &self.state.members;
         let is_paused = self.pause_deadline().is_some()
-            && self.raft.is_even()
-            && self.raft.is_more_than_pair()
-            && self.voter_names().iter().any(|n| self.is_paused(n, "off"));
+            && members.len() > 2
+            && members.keys().any(|n| self.is_paused(n, "off"));
         let value = is_paused.then(|| "true".to_owned());
         self.own.set_attribute(PAUSED, value, &mut self.out);
     }
