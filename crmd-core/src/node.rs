@@ -753,6 +753,7 @@ impl Node {
             term: self.local.executor.term(),
             quorate: self.local.has_lease(),
             keeps_up: self.keeps_up(),
+            cannot_commit: self.local.leads_in_vain(),
             applied: self.local.state.applied,
             digest: self.local.state.digest.clone(),
             idle: self

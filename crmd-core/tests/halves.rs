@@ -36,6 +36,7 @@ fn four(home: &str, power: bool) -> Stage {
             &index.unwrap_or(0).to_string(),
         );
     }
+    publishes(&mut stage, "b", "half", "true");
     stage.fences_with = Some(Grade::VerifiedOff);
     stage
 }

@@ -326,3 +326,25 @@ fn a_pause_is_published_also_by_an_odd_number_of_voters() {
     stage.pass(1_000);
     assert!(format!("{:?}", stage.node).contains("private:systole-paused"));
 }
+
+/// Seeds 70023737 and 70032504 of `Halves`: b knew of a pause, or that a had lost its vote, and a fenced all the same.
+#[test]
+fn a_half_fences_only_if_none_of_its_voters_knows_better() {
+    let mut stage = four("a");
+    stage.heard.retain(|node| *node == "b");
+    stage.stalls = true;
+    let further = stage.node.replicated().applied + 100;
+    for (name, value) in [
+        ("applied", further.to_string()),
+        ("half", "true".to_owned()),
+    ] {
+        let b = stage.statuses.get_mut("b").unwrap();
+        b.attributes
+            .insert(format!("private:systole-{name}"), value);
+        b.stamp.sequence += 1;
+        stage.pass(2_000);
+        assert_eq!(stage.fenced, [""; 0], "the status of b is on its way");
+        stage.publish("b");
+    }
+    assert_eq!(stage.fenced, ["c", "d"]);
+}

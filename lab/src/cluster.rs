@@ -265,18 +265,27 @@ impl<'a> Cluster<'a> {
         let wanted = wait_for("reading the configuration", SETTLE_LIMIT, POLL, || {
             self.audited().map(Some)
         })?;
-        let active = wait_for("the start of every resource", SETTLE_LIMIT, POLL, || {
+        let all_active = || {
             let active = self.lab.audit()?.active;
-            Ok(wanted
-                .iter()
-                .all(|r| active.contains_key(r))
-                .then_some(active))
-        })?;
-        wait_for("the end of all pending actions", SETTLE_LIMIT, POLL, || {
-            let view = self.view()?;
-            Ok(view.idle.then_some(()))
-        })?;
-        Ok(active)
+            let is_whole = wanted.iter().all(|r| active.contains_key(r));
+            Ok(is_whole.then_some(active))
+        };
+        wait_for(
+            "the start of every resource",
+            SETTLE_LIMIT,
+            POLL,
+            all_active,
+        )?;
+        // Resources may still move, for example back to a node that has returned.
+        wait_for(
+            "the end of all pending actions",
+            SETTLE_LIMIT,
+            POLL,
+            || match self.view()?.idle {
+                true => all_active(),
+                false => Ok(None),
+            },
+        )
     }
 
     /// Changes the configuration on the coordinator.

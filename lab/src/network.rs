@@ -20,6 +20,9 @@ pub(crate) const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin
 /// Number of the bridge in hardware addresses. Nodes are numbered from 1.
 const BRIDGE: u8 = 0;
 
+/// What `ip` says of a link that was gone before it looked, and of one that went just afterwards.
+const GONE: [&str; 2] = ["Cannot find device", "No such device"];
+
 /// One direction of a link, in which everything is dropped.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Cut {
@@ -85,7 +88,7 @@ pub(crate) fn silence(spec: &Spec, number: u8) -> Result<(), LabError> {
 pub(crate) fn unplug(spec: &Spec, number: u8) -> Result<(), LabError> {
     for link in 0..spec.links {
         match ip(&format!("link del {}\n", outer(number, link))) {
-            Err(LabError::Message(reason)) if reason.contains("Cannot find device") => {}
+            Err(LabError::Message(reason)) if GONE.iter().any(|text| reason.contains(text)) => {}
             other => other?,
         }
     }

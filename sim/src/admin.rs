@@ -269,12 +269,26 @@ impl World<'_> {
                     }
                     return;
                 }
+                Step::AskAt(node, request @ Request::TakeOver { .. }) => {
+                    let stuck = (0..self.hosts.len()).find(|n| self.cannot_commit(*n));
+                    return self.ask_for_step(stuck.or(Some(node)), request);
+                }
                 Step::AskAt(node, request) => return self.ask_for_step(Some(node), request),
                 Step::AskBeside(node, request) => {
                     return self.ask_for_step(self.beside(node), request);
                 }
             }
         }
+    }
+
+    /// Returns whether a node says that it coordinates but can commit nothing, and that a takeover is to be run there.
+    fn cannot_commit(&self, node: usize) -> bool {
+        let host = &self.hosts[node];
+        let view = host
+            .daemon
+            .as_ref()
+            .map(|d| d.core.view(host.now(self.now)));
+        host.serves() && !self.universe.is_witness(node) && view.is_some_and(|v| v.cannot_commit)
     }
 
     /// Returns another working node. If one of them asks for a person, that is where the person goes.

@@ -37,6 +37,8 @@ pub(crate) struct Exec {
     action: AgentAction,
     began_ms: u64,
     end: End,
+    /// For a migration: its target, in the life that it had at the beginning.
+    target: Option<Place>,
 }
 
 /// How an action will end.
@@ -76,6 +78,7 @@ impl World<'_> {
         let run = self.fresh();
         let began_ms = self.now;
         let running = Exec {
+            target: self.target_of(&action).map(|n| self.hosts[n].place()),
             exec,
             epoch,
             action,
@@ -157,12 +160,15 @@ impl World<'_> {
         })
     }
 
+    fn target_of(&self, action: &AgentAction) -> Option<usize> {
+        let target = action.parameters.get("CRM_meta_migrate_target")?;
+        self.index(target)
+            .filter(|_| action.operation == "migrate_to")
+    }
+
     /// Returns the node that a resource is migrating to, if it can be reached.
     fn destination(&self, from: usize, action: &AgentAction) -> Option<Place> {
-        let target = action.parameters.get("CRM_meta_migrate_target")?;
-        let node = self
-            .index(target)
-            .filter(|_| action.operation == "migrate_to")?;
+        let node = self.target_of(action)?;
         let reached = self.net.both_ways(from, node);
         reached.then(|| self.hosts[node].place())
     }
@@ -286,7 +292,9 @@ impl World<'_> {
             }
             "reload" | "reload-agent" if well => self.reload(node, self::service(action)),
             "migrate_to" if done => {
-                let moved = self.migrate(node, &service, action);
+                // What was received so far does not survive a boot of the target.
+                let target = self.target_of(action).map(|n| self.hosts[n].place());
+                let moved = target == running.target && self.migrate(node, &service, action);
                 if !moved {
                     return (1, ExecStatus::Done);
                 }

@@ -260,6 +260,8 @@ struct Cluster {
     hears_nobody: bool,
     /// Nodes one of which ran last. Quorum may need it even though most nodes are online.
     missed: Vec<String>,
+    /// The node that answered coordinates, but can commit nothing.
+    cannot_commit: bool,
     /// Members that are missing and not known to be off.
     unaccounted: Vec<String>,
     /// Without quorum: how this node gets it back.
@@ -329,6 +331,7 @@ impl Answer {
             quorum: live.map_or(view.summary.quorate, |l| l.quorate),
             hears_nobody: live.is_some_and(|l| network::hears_nobody(l, &links)),
             missed: live.map_or_else(Vec::new, |l| network::missed(l, &links)),
+            cannot_commit: live.is_some_and(|l| l.cannot_commit),
             unaccounted: live.map_or_else(Vec::new, unaccounted),
             alone: live.and_then(|l| l.alone),
             is_last: live.is_some_and(|l| l.is_last),

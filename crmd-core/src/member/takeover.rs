@@ -13,7 +13,7 @@ mod turn;
 pub(crate) use shots::FenceRequest;
 
 use crate::{
-    attributes::APPLIED,
+    attributes::{APPLIED, HALF},
     command::{self, Command, Severity},
     entry::{Entry, Grade},
     ids::{NodeName, RaftId},
@@ -123,7 +123,13 @@ impl Local {
         self.tell_patience();
         self.tell_pause();
         self.tell_applied();
-        let Some(half) = self.parted_half() else {
+        let half = self.parted_half();
+        let value = half
+            .iter()
+            .find(|h| !h.with.is_empty())
+            .map(|_| "true".to_owned());
+        self.own.set_attribute(HALF, value, &mut self.out);
+        let Some(half) = half else {
             // A node is not back merely because the timing of its silence was restarted.
             let is_back = |half: Half| half.rivals.iter().any(|n| self.may_return(n));
             if self.has_lease() || self.half().is_some_and(is_back) {
@@ -151,7 +157,8 @@ impl Local {
             // Both halves count from the end of the pause, so that only one of them fires first.
             self.takeover.since_ms = Some(ms);
         }
-        for rival in half.rivals.iter().filter(|_| rank == 0 && !is_paused) {
+        let may_fire = rank == 0 && !is_paused && self.is_agreed_on(&half);
+        for rival in half.rivals.iter().filter(|_| may_fire) {
             if self
                 .shot_due_ms(&half, rival)
                 .is_some_and(|due_ms| due_ms <= ms)
@@ -224,6 +231,24 @@ impl Local {
         self.own.set_attribute(APPLIED, value, &mut self.out);
     }
 
+    fn applied_by(&self, node: &NodeName) -> Option<u64> {
+        self.known(node)?.attributes.get(APPLIED)?.parse().ok()
+    }
+
+    /// Whether the other voters of this half have told all they know, and none knows better: this node may have missed
+    /// a change of the voters. The status of a node that is heard again arrives a moment after its heartbeat.
+    fn is_agreed_on(&self, half: &Half) -> bool {
+        half.with.iter().all(|node| {
+            let beat = self.membership.peer(node).and_then(|p| p.beat.as_ref());
+            let is_no_further = self
+                .applied_by(node)
+                .is_some_and(|a| a <= self.state.applied);
+            beat.zip(self.known(node)).is_some_and(|(beat, known)| {
+                known.stamp >= beat.stamp && (known.attributes.contains_key(HALF) || is_no_further)
+            })
+        })
+    }
+
     /// Why an operator cannot make this node lead alone now.
     pub(crate) fn obstacle_to_takeover(&self) -> Option<String> {
         if self.is_witness(self.me()) {
@@ -238,9 +263,9 @@ impl Local {
             ));
         }
         // A member that stays would keep changes that this node's log then overwrites.
-        let applied = |node: &NodeName| self.known(node)?.attributes.get(APPLIED)?.parse().ok();
+        let applied = |node: &NodeName| self.applied_by(node);
         let staying = self.state.members.keys().filter(|n| self.may_return(n));
-        let ahead = staying.filter(|n| applied(n).is_some_and(|a: u64| a > self.state.applied));
+        let ahead = staying.filter(|n| applied(n).is_some_and(|a| a > self.state.applied));
         let newest = ahead.max_by_key(|n| (applied(n), !self.is_witness(n)))?;
         Some(match self.is_witness(newest) {
             false => format!("{newest} has newer data than this node: run the takeover there"),
@@ -256,7 +281,7 @@ impl Local {
     /// log.
     pub(crate) fn take_over_for(&mut self, who: &str) {
         // Whoever follows a coordinator cannot judge from whom it hears itself.
-        if self.has_lease() && (self.leads.is_none() || self.can_commit()) {
+        if self.has_lease() && !self.leads_in_vain() {
             return;
         }
         if self.split_brain.distrusts_log() {
@@ -295,6 +320,11 @@ impl Local {
             facts,
             by_person: true,
         }));
+    }
+
+    /// Whether this node leads with a quorum, but can commit nothing.
+    pub(crate) fn leads_in_vain(&self) -> bool {
+        self.leads.is_some() && self.has_lease() && !self.can_commit()
     }
 
     /// Whether enough members are here to commit anything. A change of the voters that was begun before others were lost

@@ -38,5 +38,8 @@ pub(crate) const WATCHDOG: &str = "private:systole-watchdog";
 /// This node, one of more than two, knows of a fencing pause. The node that fences for its half may not.
 pub(crate) const PAUSED: &str = "private:systole-paused";
 
+/// This node and others are half of the voters, and have lost the rest.
+pub(crate) const HALF: &str = "private:systole-half";
+
 /// The last log entry that a node without a quorum has applied. No takeover may go back behind it.
 pub(crate) const APPLIED: &str = "private:systole-applied";

@@ -20,6 +20,9 @@ pub struct NodeView {
     /// It has a quorum and a disk that works, so it learns within moments what the cluster commits.
     #[serde(default)]
     pub keeps_up: bool,
+    /// It coordinates a majority, but a change of the voters that has begun needs a node that is lost.
+    #[serde(default)]
+    pub cannot_commit: bool,
     /// Last applied index of the log.
     pub applied: Index,
     /// Digest of the configuration.

@@ -31,8 +31,8 @@ pub(super) struct Takeover {
 impl Takeover {
     pub(super) async fn run(&self, config: &Config) -> Result<(), Failure> {
         let view = call::state(config).await?;
-        if view.quorate {
-            return Err("this node has quorum; there is nothing to take over".into());
+        if view.quorate && !view.cannot_commit {
+            return Err("this node has quorum; there is nothing to take over (if changes time out, see systole status on the coordinator)".into());
         }
         say(told(&view));
         if !self.yes && !is_sure()? {

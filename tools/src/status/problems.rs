@@ -226,6 +226,14 @@ fn witnesses(cluster: &Cluster) -> Option<Problem> {
 fn quorum(view: &View, cluster: &Cluster) -> Option<Problem> {
     let policy = view.summary.options.no_quorum_policy;
     let own = cluster.node.as_deref().unwrap_or("This node");
+    if cluster.cannot_commit {
+        return Some(problem(
+            "A node was lost while the voters were being changed: without it, nothing can be changed, fenced or recovered.",
+            format!(
+                "bring that node back; if it is gone for good, on {own}: systole cluster takeover"
+            ),
+        ));
+    }
     if let (Some(alone), true) = (cluster.alone, cluster.hears_nobody) {
         return Some(alone_told(view, cluster, own, alone));
     }
