@@ -200,6 +200,8 @@ impl World<'_> {
             }
             Device::Sure => {
                 let half_done = self.rng.chance(300);
+                // Devices were repaired with everything else. Nobody would come again for a machine that one leaves off.
+                shot.fails &= !self.healed;
                 if shot.order.action != "on" && (!shot.fails || half_done) {
                     self.cut_power(shot.target);
                 }

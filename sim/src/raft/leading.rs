@@ -191,7 +191,14 @@ impl Raft {
             // Like openraft, it goes on from the last set. After a takeover, that is not what is wanted.
             let is_forced =
                 !new.is_subset(&config.voters[0]) && config.voters.iter().all(|set| set.len() == 2);
-            let next = is_forced.then(|| config.voters.iter().flatten().copied().collect());
+            // Nor if an earlier leader has begun to remove this one: the daemon only asks for sets with itself.
+            let wants_out = leading
+                .wanted
+                .as_ref()
+                .is_some_and(|w| !w.0.contains(&self.me));
+            let stays = !new.contains(&self.me) && !wants_out;
+            let next =
+                (is_forced || stays).then(|| config.voters.iter().flatten().copied().collect());
             let done = Config {
                 voters: std::iter::once(new.clone()).chain(next).collect(),
                 learners: config.learners.clone(),
