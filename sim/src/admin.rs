@@ -271,7 +271,8 @@ impl World<'_> {
                 }
                 Step::AskAt(node, request @ Request::TakeOver { .. }) => {
                     let stuck = (0..self.hosts.len()).find(|n| self.cannot_commit(*n));
-                    return self.ask_for_step(stuck.or(Some(node)), request);
+                    return self
+                        .ask_for_step(stuck.or(self.ahead_of(node)).or(Some(node)), request);
                 }
                 Step::AskAt(node, request) => return self.ask_for_step(Some(node), request),
                 Step::AskBeside(node, request) => {
@@ -289,6 +290,18 @@ impl World<'_> {
             .as_ref()
             .map(|d| d.core.view(host.now(self.now)));
         host.serves() && !self.universe.is_witness(node) && view.is_some_and(|v| v.cannot_commit)
+    }
+
+    /// Returns the node that a refused takeover on this one would name.
+    fn ahead_of(&self, node: usize) -> Option<usize> {
+        let applied = |n: &usize| {
+            let daemon = self.hosts[*n].daemon.as_ref();
+            daemon.map(|d| d.core.replicated().applied)
+        };
+        let own = applied(&node)?;
+        let may_lead = |n: &usize| self.hosts[*n].serves() && !self.universe.is_witness(*n);
+        let newest = (0..self.hosts.len()).filter(may_lead).max_by_key(applied);
+        newest.filter(|n| applied(n) > Some(own))
     }
 
     /// Returns another working node. If one of them asks for a person, that is where the person goes.
