@@ -64,20 +64,8 @@ impl Lead<'_> {
         if lost.is_empty() {
             return;
         }
-        let known = others.iter().filter_map(|n| self.local.known(n));
-        let histories = known.flat_map(|k| &k.resources);
-        let running = histories.filter(|(_, h)| scheduler::history::is_running(h));
-        let running: BTreeSet<&str> = running.map(|(name, _)| without_instance(name)).collect();
-        let primitives = self
-            .local
-            .state
-            .cib
-            .descendants()
-            .filter(|e| e.name() == "primitive");
-        let names = primitives
-            .filter_map(Element::id)
-            .filter(|id| !running.contains(id));
-        let names: Vec<String> = names.map(str::to_owned).collect();
+        let names = self.local.running_on_none(others);
+        let names: Vec<String> = names.into_iter().map(str::to_owned).collect();
         for node in lost {
             names.iter().for_each(|name| self.doubt(&node, name));
         }
@@ -133,12 +121,40 @@ impl Local {
         doubts
     }
 
-    /// The doubts of the current coordinator.
-    pub(crate) fn current_doubts(&self) -> Doubts {
+    /// The configured resources that none of these nodes is known to run.
+    fn running_on_none<'a>(&self, nodes: impl IntoIterator<Item = &'a NodeName>) -> Vec<&str> {
+        let known = nodes.into_iter().filter_map(|n| self.known(n));
+        let histories = known.flat_map(|k| &k.resources);
+        let running = histories.filter(|(_, h)| scheduler::history::is_running(h));
+        let running: BTreeSet<&str> = running.map(|(name, _)| without_instance(name)).collect();
+        let elements = self.state.cib.descendants();
+        let primitives = elements.filter(|e| e.name() == "primitive");
+        let names = primitives.filter_map(Element::id);
+        names.filter(|id| !running.contains(id)).collect()
+    }
+
+    /// How many resources may have been started on a lost node after its last report.
+    pub(crate) fn unseen_starts_on(&self, node: &NodeName) -> u64 {
+        let Some(doubted) = self.doubts_of_coordinator().remove(node) else {
+            return 0;
+        };
+        if doubted.contains(ANYTHING) {
+            return self.running_on_none(self.state.members.keys()).len() as u64;
+        }
+        let unseen = self.running_on_none([node]).into_iter();
+        unseen.filter(|name| doubted.contains(*name)).count() as u64
+    }
+
+    fn doubts_of_coordinator(&self) -> Doubts {
         let told = self
             .coordinator()
             .and_then(|n| self.known(n)?.attributes.get(DOUBTS));
-        let mut doubts = read(told.map(String::as_str).into_iter());
+        read(told.map(String::as_str).into_iter())
+    }
+
+    /// The resources that the current coordinator has doubts about.
+    pub(crate) fn current_doubts(&self) -> Doubts {
+        let mut doubts = self.doubts_of_coordinator();
         doubts
             .values_mut()
             .for_each(|names| names.retain(|name| name != ANYTHING));

@@ -489,9 +489,11 @@ impl Lead<'_> {
             };
             return self.ended(intent, Ok(seen), device, Some(by));
         }
-        let heard_ms = match target == *self.local.me() {
-            true => ms,
-            false => self.local.membership.spoke_ms(&target),
+        // Silence counts only while this node listened, and only a real word contradicts the device.
+        let peers = &self.local.membership;
+        let (heard_ms, word_ms) = match target == *self.local.me() {
+            true => (ms, ms),
+            false => (peers.spoke_ms(&target), peers.last_word_ms(&target)),
         };
         let silent_at_ms = match grade {
             Grade::AcknowledgedTrusted => {
@@ -508,11 +510,11 @@ impl Lead<'_> {
         // A device that only accepts commands acts a little later: until then the target is still heard, and then it
         // falls silent.
         let patience_ms = self.local.settings.acknowledged_silence_ms;
-        let speaks = heard_ms + 2 * self.local.settings.heartbeat_interval_ms > ms;
+        let speaks = word_ms + 2 * self.local.settings.heartbeat_interval_ms > ms;
         let is_late = ms >= since_ms + patience_ms;
         // If the target was heard after that, the device did not end it, whatever silenced it later.
-        let spoke_late = heard_ms > since_ms + patience_ms;
-        if heard_ms > since_ms && (is_late && speaks || spoke_late) {
+        let spoke_late = word_ms > since_ms + patience_ms;
+        if word_ms > since_ms && (is_late && speaks || spoke_late) {
             let text = format!(
                 "{device} reports success, but {target} is still up: check which outlet the device controls"
             );

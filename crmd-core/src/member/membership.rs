@@ -213,19 +213,15 @@ impl Membership {
         if gap_ms <= self.settings.lease_ms {
             return None;
         }
-        self.restart_silence_clocks(now_ms);
+        self.peers.values_mut().for_each(|p| p.listen_anew(now_ms));
         Some(gap_ms)
     }
 
-    /// Restarts the timing of silence for all peers: after this node was suspended, and when it becomes the
-    /// coordinator. Peers that are proven to be gone stay lost.
+    /// Restarts the timing of silence, because this node has become the coordinator. A life that another has followed
+    /// gets no more time: its node cannot be admitted until it has run out.
     pub(crate) fn restart_silence_clocks(&mut self, now_ms: u64) {
-        for peer in self.peers.values_mut() {
-            peer.heard_ms = now_ms;
-            if peer.reach == (Reach::Lost { proven: false }) {
-                peer.reach = Reach::Unknown;
-            }
-        }
+        let peers = self.peers.values_mut().filter(|p| !p.has_booted());
+        peers.for_each(|p| p.listen_anew(now_ms));
     }
 
     /// Counts any authenticated message from a peer that is up as a sign of life (safety.md, 6).
@@ -576,11 +572,8 @@ impl Membership {
             let Some(peer) = self.peers.get_mut(&name) else {
                 continue;
             };
-            let known = peer.identity.as_ref().map(|i| i.life.id.clone());
-            let newer = peer.rival.take();
-            let is_boot =
-                |b: &Beat| Some(&b.stamp.life.id) != known.as_ref() && !peer.is_copy(&b.stamp.life);
-            if let Some(newer) = newer.filter(is_boot) {
+            let has_booted = peer.has_booted();
+            if let Some(newer) = peer.rival.take().filter(|_| has_booted) {
                 // The older life has finally fallen silent: it has ended, and the node is up in its new life.
                 peer.reach = Reach::Lost { proven: true };
                 events.extend(self.beat(now_ms, &name, newer, 0, out));
@@ -702,6 +695,21 @@ impl Peer {
     fn is_silent(&self) -> bool {
         matches!(self.reach, Reach::Lost { .. } | Reach::DaemonDown { .. })
             || self.closed_ms.is_some()
+    }
+
+    /// Whether a newer life is heard that will count as a boot once the known one has been silent for long enough.
+    fn has_booted(&self) -> bool {
+        let known = self.identity.as_ref().map(|i| &i.life.id);
+        let newer = self.rival.as_ref().map(|b| &b.stamp.life);
+        newer.is_some_and(|life| Some(&life.id) != known && !self.is_copy(life))
+    }
+
+    /// Restarts the timing of its silence. A peer that is proven to be gone stays lost.
+    fn listen_anew(&mut self, now_ms: u64) {
+        self.heard_ms = now_ms;
+        if self.reach == (Reach::Lost { proven: false }) {
+            self.reach = Reach::Unknown;
+        }
     }
 
     fn is_copy(&self, life: &Life) -> bool {

@@ -26,6 +26,9 @@ const RUNS_ON: &str = "runs-on";
 /// Delay while fencing is enabled: the answer is needed only if fencing is disabled later, so several changes can be
 /// combined.
 const LAZY_MS: u64 = 5_000;
+/// A lost node gets one more stop budget for each resource that it may have started unseen, but at most this many: it
+/// had only one lease to start them, and a configuration may have hundreds that are switched off.
+const MOST_UNSEEN_STOPS: u64 = 3;
 
 /// The scheduler run that finds out what this node would do without a quorum.
 #[derive(Debug, Default)]
@@ -217,7 +220,9 @@ impl Local {
         let heard_ms = self.membership.peer(node).map_or(0, |p| p.heard_ms);
         let s = &self.settings;
         let stops_ms = said.and_then(|s| s.parse().ok()).unwrap_or(0);
-        Fate::StopsBy(heard_ms + s.lease_ms + s.quorum_grace_ms + s.stop_budget_ms.max(stops_ms))
+        let unseen_ms = s.stop_budget_ms * self.unseen_starts_on(node).min(MOST_UNSEEN_STOPS);
+        let budget_ms = s.stop_budget_ms.max(stops_ms) + unseen_ms;
+        Fate::StopsBy(heard_ms + s.lease_ms + s.quorum_grace_ms + budget_ms)
     }
 
     /// How long the resources of a lost node still have to wait before they start elsewhere.

@@ -157,7 +157,8 @@ impl Local {
             // Both halves count from the end of the pause, so that only one of them fires first.
             self.takeover.since_ms = Some(ms);
         }
-        let may_fire = rank == 0 && !is_paused && self.is_agreed_on(&half);
+        let is_agreed = self.is_agreed_on(&half);
+        let may_fire = rank == 0 && !is_paused && is_agreed;
         for rival in half.rivals.iter().filter(|_| may_fire) {
             if self
                 .shot_due_ms(&half, rival)
@@ -167,7 +168,7 @@ impl Local {
             }
         }
         self.share_proofs(&half);
-        if !self.has_proven_all(&half) {
+        if !is_agreed || !self.has_proven_all(&half) {
             return;
         }
         // Only a node with the longest log of its half succeeds. They try in turn.
