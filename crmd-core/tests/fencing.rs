@@ -332,3 +332,19 @@ fn a_flapping_link_costs_a_member_once() {
     }
     assert_eq!(losses, 1);
 }
+
+/// Seed 70066926: on waking, the coordinator took its own suspension for a sign of life from the fenced node.
+#[test]
+fn a_suspension_does_not_contradict_a_device() {
+    let mut stage = Stage::serving();
+    stage.ask(options());
+    stage.ask(device());
+    stage.pass(1_000);
+    stage.fences_with = Some(Grade::VerifiedOff);
+    stage.ask(reboot("b"));
+    stage.heard.remove("b");
+    stage.now_ms += 10_000;
+    stage.pass(20_000);
+    assert_eq!(stage.fenced, ["b"]);
+    assert!(!stage.node.replicated().members["b"].is_active());
+}

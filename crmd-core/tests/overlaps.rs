@@ -12,6 +12,7 @@ use crmd_core::{
     journal::JournalRecord,
     message::{Message, NodeStatus, OrderKind},
     request::Request,
+    settings::Settings,
 };
 use stage::{Stage, TERM, change, device, life, option, order, prefers};
 
@@ -505,4 +506,40 @@ fn an_order_to_leave_ends_only_a_daemon_that_wants_to() {
         stage.pass(1_000);
         assert_eq!(stage.has_left, wants);
     }
+}
+
+fn start_on_b(stage: &mut Stage, id: &str) {
+    let resource = format!(r#"<primitive id="{id}" class="ocf" provider="heartbeat" type="VM"/>"#);
+    let location = format!(r#"<rsc_location id="{id}-on-b" rsc="{id}" node="b" score="200"/>"#);
+    stage.slow.insert("monitor");
+    stage.ask(change("create", "resources", &resource));
+    stage.ask(change("create", "constraints", &location));
+    stage.slow.remove("monitor");
+    stage.pass(1_000);
+}
+
+/// How long r waits, with fencing disabled, after its node b is lost.
+fn waits_ms(is_starting_another: bool) -> u64 {
+    let mut stage = Stage::serving();
+    stage.ask(option("stonith-enabled", "false"));
+    start_on_b(&mut stage, "r");
+    if is_starting_another {
+        stage.slow.insert("start");
+        start_on_b(&mut stage, "s");
+    }
+    assert!(stage.starts().iter().all(|node| *node == "b"));
+    stage.heard.remove("b");
+    stage.finding = Some(HostFinding::Silent);
+    let lost_ms = stage.now_ms;
+    while stage.starts().iter().all(|node| *node == "b") && stage.now_ms < lost_ms + 300_000 {
+        stage.pass(1_000);
+    }
+    stage.now_ms - lost_ms
+}
+
+/// 27, seed 70076711: what a node starts as it is cut off may have to stop before the rest can.
+#[test]
+fn without_fencing_an_unseen_start_lengthens_the_wait() {
+    let budget_ms = Settings::default().stop_budget_ms;
+    assert_eq!(waits_ms(true), waits_ms(false) + budget_ms);
 }

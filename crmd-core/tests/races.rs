@@ -166,9 +166,33 @@ fn four(home: &str) -> Stage {
     stage
 }
 
+/// Node b publishes that it has lost the other half, too.
+fn b_is_in_a_half(stage: &mut Stage) {
+    let b = stage.statuses.entry("b".to_owned()).or_default();
+    let name = "private:systole-half".to_owned();
+    b.attributes.insert(name, "true".to_owned());
+    b.stamp.sequence += 1;
+    stage.publish("b");
+}
+
+/// Seed 70096586: a node that was catching up read of two ended lives, and took over before it read of the new ones.
+#[test]
+fn proof_is_not_enough_while_the_rest_of_the_half_knows_better() {
+    let mut stage = four("c");
+    stage.heard.retain(|node| *node == "b");
+    stage.stalls = true;
+    stage.pass(10_000);
+    stage.ask(confirm("c"));
+    stage.ask(confirm("d"));
+    assert_eq!(stage.took_over.len(), 0);
+    b_is_in_a_half(&mut stage);
+    assert_eq!(stage.took_over.len(), 1);
+}
+
 #[test]
 fn both_confirmations_of_a_half_count_during_a_pause() {
     let mut stage = four("c");
+    b_is_in_a_half(&mut stage);
     stage.ask(pause(3_600_000));
     stage.heard.retain(|node| *node == "b");
     stage.stalls = true;
@@ -211,6 +235,7 @@ fn a_node_that_was_fenced_after_ending_a_pause_alone_is_recovered() {
 #[test]
 fn a_persons_word_ends_with_the_lives_of_the_half() {
     let mut before = four("c");
+    b_is_in_a_half(&mut before);
     before.fails_to_fence = true;
     before.heard.retain(|node| *node == "b");
     before.stalls = true;

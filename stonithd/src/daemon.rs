@@ -11,7 +11,7 @@ use crate::{
     service::{Callers, Service},
 };
 use proto::fencing::fencing_server::FencingServer;
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 use stonithd_core::{Fencer, Input, Settings};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
@@ -138,6 +138,7 @@ impl Daemon {
             machine: check::machine(&config.paths.run_dir),
             paths: config.paths.clone(),
             refusals: Default::default(),
+            contradiction: Duration::from_millis(config.timing.power_contradiction_ms),
         };
         let for_peers = Service {
             callers: Callers::Peers,

@@ -20,9 +20,6 @@ use tokio::{
 /// A monitor is not repeated if less time than this is left.
 const SHORTEST_CALL: Duration = Duration::from_secs(1);
 
-/// How long the other devices of a silent node get to report "on" once one has reported "off".
-const CONTRADICTION: Duration = Duration::from_millis(200);
-
 /// Sends events to the driver.
 pub(crate) type Events = mpsc::UnboundedSender<Event>;
 
@@ -290,12 +287,13 @@ pub(crate) async fn monitor(plugin: &dyn Plugin, call: &Call, attempts: u32) -> 
     }
 }
 
-/// Returns what the devices of a node report about its power. With `in_doubt`, the first "on" is enough, and after an "off" the
-/// other devices get only a moment to contradict it: one that shares the node's power supply never answers.
+/// Returns what the devices of a node report about its power. Without `patience`, every answer is awaited. With it, the
+/// first "on" is enough, and after an "off" the other devices get only that long to contradict it: one that shares the
+/// node's power supply never answers.
 pub(crate) async fn power(
     plugin: &dyn Plugin,
     power_sources: Vec<PowerSource>,
-    in_doubt: bool,
+    patience: Option<Duration>,
 ) -> Vec<PowerSays> {
     let asked = power_sources.into_iter().map(|supply| async move {
         let answers = join_all(supply.calls.iter().map(|call| plugin.call(call))).await;
@@ -307,13 +305,13 @@ pub(crate) async fn power(
     });
     let mut asked: FuturesUnordered<_> = asked.collect();
     let mut said = Vec::new();
-    while !in_doubt || said.is_empty() {
+    while patience.is_none() || said.is_empty() {
         let Some(answer) = asked.next().await else {
             return said;
         };
         said.extend(answer);
     }
-    let end = Instant::now() + CONTRADICTION;
+    let end = Instant::now() + patience.unwrap_or_default();
     while !said.iter().any(|says: &PowerSays| says.is_on)
         && let Ok(Some(answer)) = tokio::time::timeout_at(end, asked.next()).await
     {
@@ -374,6 +372,8 @@ mod tests {
     use futures::future::BoxFuture;
     use stonithd_core::Power;
 
+    const PATIENCE: Duration = Duration::from_millis(200);
+
     /// Devices that behave as they are named.
     #[derive(Debug)]
     struct Named;
@@ -384,7 +384,7 @@ mod tests {
                 match call.device.as_str() {
                     "off" => CallResult::Status(Power::Off),
                     "later-on" => {
-                        tokio::time::sleep(CONTRADICTION / 10).await;
+                        tokio::time::sleep(PATIENCE / 10).await;
                         CallResult::Status(Power::On)
                     }
                     _ => std::future::pending().await,
@@ -410,7 +410,7 @@ mod tests {
                 timeout_ms: 0,
             }],
         };
-        let said = power(&Named, devices.map(source).into(), true).await;
+        let said = power(&Named, devices.map(source).into(), Some(PATIENCE)).await;
         said.iter().map(|says| says.is_on).collect()
     }
 

@@ -84,6 +84,8 @@ pub(crate) struct Service {
     pub(crate) paths: Paths,
     /// Limits the refusals that are logged and recorded.
     pub(crate) refusals: Throttle,
+    /// How long the other devices of a silent node get to report "on" once one has reported "off".
+    pub(crate) contradiction: Duration,
 }
 
 impl Service {
@@ -511,7 +513,8 @@ impl Fencing for Service {
                 reply,
             })
             .await?;
-        let said = driver::power(&*self.plugin, supplies, in_doubt).await;
+        let patience = in_doubt.then_some(self.contradiction);
+        let said = driver::power(&*self.plugin, supplies, patience).await;
         Ok(Response::new(PowerReply { said }))
     }
 

@@ -372,14 +372,15 @@ fn of_state(c: &Cluster, node: NodeIx) -> Vec<Reason> {
         (Why::Unclean, "its state is unknown: it must be fenced")
     } else if !n.online {
         (Why::Offline, "the node is offline")
+    } else if n.pending {
+        // Such a node is treated like one on standby, but nobody put it there.
+        (Why::Pending, "the node is up, but has not joined")
     } else if n.standby_onfail {
         (Why::StandbyOnFail, "a failure put the node on standby")
     } else if n.standby {
         (Why::Standby, "the node is on standby")
     } else if n.maintenance {
         (Why::NodeMaintenance, "the node is in maintenance")
-    } else if n.pending {
-        (Why::Pending, "the node is joining")
     } else {
         (Why::Leaving, "the node is shutting down")
     };

@@ -43,6 +43,8 @@ pub struct Timing {
     pub power_timeout_ms: u64,
     /// Time between a device's first "off" for a silent node and the question that confirms it.
     pub power_confirm_ms: u64,
+    /// How long the other devices of a silent node get to report "on" once one has reported "off".
+    pub power_contradiction_ms: u64,
     /// How long a node that keeps being fenced for failed resources waits before it gets any again; doubled each time.
     pub fence_loop_delay_ms: u64,
     /// How long after its lease has ended a node that runs resources still feeds its watchdog.
@@ -125,6 +127,7 @@ impl Default for Timing {
             power_check_ms: 60_000,
             power_timeout_ms: 5_000,
             power_confirm_ms: 150,
+            power_contradiction_ms: 200,
             fence_loop_delay_ms: 30_000,
             watchdog_grace_ms: 3_000,
             startup_grace_ms: 10_000,

@@ -292,3 +292,15 @@ fn a_sleeper_does_not_blame_others() {
     assert_eq!(m.notice_gap(9_000), Some(8_800));
     assert!(m.tick(9_000, 1_500, &mut out).is_empty());
 }
+
+/// Seed 70086798: two voters passed the lead to and fro, and the one that had booted was never believed.
+#[test]
+fn an_old_life_runs_out_although_the_lead_keeps_changing() {
+    let mut m = membership();
+    let mut out = Vec::new();
+    m.beat(0, &name("b"), beat(1, 1), 0, &mut out);
+    m.beat(500, &name("b"), beat(2, 1), 0, &mut out);
+    m.restart_silence_clocks(1_000);
+    let events = m.tick(1_500, 1_500, &mut out);
+    assert_eq!(events, [Event::NewLife(name("b")), Event::Up(name("b"))]);
+}
