@@ -232,10 +232,14 @@ impl Local {
     pub(crate) fn take_status(&mut self, node: &NodeName, status: &NodeStatus) -> StatusUpdate {
         let ids = status.member.zip(self.state.members.get(node));
         let has_joined_since = ids.is_some_and(|(of, now)| of < now.member.raft_id);
-        match has_joined_since || self.is_too_new(node, &status.stamp) {
-            true => StatusUpdate::Nothing,
-            false => self.others.full(node, status),
+        if has_joined_since {
+            return StatusUpdate::Nothing;
         }
+        if self.is_too_new(node, &status.stamp) {
+            self.note_position(node, status);
+            return StatusUpdate::Nothing;
+        }
+        self.others.full(node, status)
     }
 
     pub(crate) fn is_too_new(&self, node: &NodeName, stamp: &Stamp) -> bool {

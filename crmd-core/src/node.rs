@@ -340,7 +340,9 @@ impl Node {
                 self.local.others.keep_run(from, &stamp);
             }
         }
-        if self.local.others.is_behind(from, &stamp) && !self.local.is_too_new(from, &stamp) {
+        if self.local.others.is_behind(from, &stamp)
+            && (!self.local.is_too_new(from, &stamp) || self.local.lacks_position(from, &stamp))
+        {
             self.local.send(from, Message::StatusPull);
         }
     }

@@ -196,7 +196,7 @@ fn a_node_that_has_booted_is_in_no_half() {
 #[test]
 fn a_pause_that_one_of_the_half_knows_of_holds() {
     let mut stage = four("a", true);
-    publishes(&mut stage, "b", "paused", "true");
+    publishes(&mut stage, "b", "paused", "a b c d");
     part(&mut stage);
     takes_nothing_over(stage);
 }

@@ -10,6 +10,7 @@ use crmd_core::{
     input::{HostFinding, Input},
     message::Message,
     request::{Request, Response},
+    view::Alone,
 };
 use stage::{Stage, device, life, member, options, prefers, resource};
 use std::collections::{BTreeMap, BTreeSet};
@@ -166,33 +167,114 @@ fn four(home: &str) -> Stage {
     stage
 }
 
-/// Node b publishes that it has lost the other half, too.
-fn b_is_in_a_half(stage: &mut Stage) {
+fn b_publishes(stage: &mut Stage, name: &str, value: &str) {
     let b = stage.statuses.entry("b".to_owned()).or_default();
-    let name = "private:systole-half".to_owned();
-    b.attributes.insert(name, "true".to_owned());
+    let name = format!("private:systole-{name}");
+    b.attributes.insert(name, value.to_owned());
     b.stamp.sequence += 1;
     stage.publish("b");
 }
 
-/// Seed 70096586: a node that was catching up read of two ended lives, and took over before it read of the new ones.
-#[test]
-fn proof_is_not_enough_while_the_rest_of_the_half_knows_better() {
-    let mut stage = four("c");
+/// Four nodes, with r on `home`; c and d have just been cut off.
+fn halved(home: &str) -> Stage {
+    let mut stage = four(home);
     stage.heard.retain(|node| *node == "b");
     stage.stalls = true;
-    stage.pass(10_000);
+    stage
+}
+
+/// Seed 70096586: a node that was catching up read of two ended lives, and took over before it read of the new ones.
+#[test]
+fn the_log_is_no_proof_while_the_rest_of_the_half_knows_better() {
+    let mut stage = halved("c");
+    stage.pass(3_000);
+    for target in ["c", "d"] {
+        stage.apply(Entry::FenceResult {
+            intent: format!("life-of-{target}"),
+            target: target.into(),
+            life_number: 1,
+            result: Ok(Grade::NewLife),
+            device: String::new(),
+            by: None,
+            at_s: stage.moment().wall_s,
+        });
+    }
+    assert_eq!(stage.took_over.len(), 0);
+    b_publishes(&mut stage, "half", "true");
+    assert_eq!(stage.took_over.len(), 1);
+}
+
+#[test]
+fn a_half_that_agrees_late_lets_the_turn_of_the_other_pass() {
+    let mut other = halved("c");
+    let cut_ms = other.now_ms;
+    b_publishes(&mut other, "half", "true");
+    let other_ms = fires_at(&mut other, cut_ms);
+    let mut preferred = halved("a");
+    let cut_ms = preferred.now_ms;
+    preferred.pass(11_000);
+    b_publishes(&mut preferred, "half", "true");
+    let late_ms = fires_at(&mut preferred, cut_ms);
+    assert!(late_ms >= other_ms + 9_000, "{other_ms} {late_ms}");
+}
+
+#[test]
+fn a_change_of_the_voters_holds_a_half_back_before_it_is_committed_and_people_are_told() {
+    let mut stage = halved("a");
+    let applied = stage.node.replicated().applied.to_string();
+    b_publishes(&mut stage, "next-voters", "2 3 4");
+    b_publishes(&mut stage, "applied", &applied);
+    stage.pass(60_000);
+    assert_eq!(stage.fenced, [""; 0]);
+    let view = stage.node.view(stage.moment());
+    assert_eq!(view.alone, Some(Alone::ForPerson));
     stage.ask(confirm("c"));
     stage.ask(confirm("d"));
-    assert_eq!(stage.took_over.len(), 0);
-    b_is_in_a_half(&mut stage);
+    assert_eq!(stage.took_over.len(), 1);
+}
+
+#[test]
+fn only_a_pause_for_a_voter_holds_a_half_back() {
+    for (paused, fenced) in [("e", 2), ("d e", 0)] {
+        let mut stage = halved("a");
+        b_publishes(&mut stage, "half", "true");
+        b_publishes(&mut stage, "paused", paused);
+        stage.pass(4_000);
+        assert_eq!(stage.fenced.len(), fenced, "{paused}");
+    }
+}
+
+/// After a power failure, only a and b of five nodes have come back.
+#[test]
+fn an_operators_takeover_waits_for_the_position_of_a_rebooted_survivor() {
+    let mut stage = four("a");
+    stage.heard.insert("e");
+    stage.apply(Entry::MemberAdded(member("e", 5)));
+    stage.pass(20_000);
+    stage.heard.clear();
+    stage.stalls = true;
+    stage.pass(20_000);
+    stage.lives.insert("b", (2, "b2", 1));
+    stage.heard.insert("b");
+    stage.pass(5_000);
+    let applied = stage.node.replicated().applied;
+    let take_over = |stage: &mut Stage| {
+        stage.answers.clear();
+        let origin = "root".to_owned();
+        stage.ask(Request::TakeOver { origin });
+        format!("{:?}", stage.answers)
+    };
+    assert!(take_over(&mut stage).contains("b is up, but has not said"));
+    b_publishes(&mut stage, "applied", &(applied + 1).to_string());
+    assert!(take_over(&mut stage).contains("b has newer data"));
+    b_publishes(&mut stage, "applied", &applied.to_string());
+    take_over(&mut stage);
     assert_eq!(stage.took_over.len(), 1);
 }
 
 #[test]
 fn both_confirmations_of_a_half_count_during_a_pause() {
     let mut stage = four("c");
-    b_is_in_a_half(&mut stage);
     stage.ask(pause(3_600_000));
     stage.heard.retain(|node| *node == "b");
     stage.stalls = true;
@@ -235,7 +317,6 @@ fn a_node_that_was_fenced_after_ending_a_pause_alone_is_recovered() {
 #[test]
 fn a_persons_word_ends_with_the_lives_of_the_half() {
     let mut before = four("c");
-    b_is_in_a_half(&mut before);
     before.fails_to_fence = true;
     before.heard.retain(|node| *node == "b");
     before.stalls = true;

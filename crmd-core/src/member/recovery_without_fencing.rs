@@ -9,11 +9,14 @@ use crate::{
     attributes::WITHOUT_QUORUM,
     broken::{self, Breakage},
     command::RunId,
+    history,
     ids::NodeName,
     member::Local,
     membership::Reach,
+    transition,
     view::Waits,
 };
+use cib::Element;
 use scheduler::{
     Decision, NoQuorum,
     graph::{Action, ActionKind},
@@ -63,6 +66,11 @@ fn stop_ms(action: &Action, node: &str) -> u64 {
     }
     let timeout = action.attributes.get("CRM_meta_timeout");
     timeout.and_then(|t| t.parse().ok()).unwrap_or(0)
+}
+
+fn is_coming_up(history: &Element) -> bool {
+    let mut operations = history::pending(history).filter_map(|e| e.attr("operation"));
+    operations.any(transition::brings_up)
 }
 
 /// A resource's name without its instance number.
@@ -220,7 +228,11 @@ impl Local {
         let heard_ms = self.membership.peer(node).map_or(0, |p| p.heard_ms);
         let s = &self.settings;
         let stops_ms = said.and_then(|s| s.parse().ok()).unwrap_or(0);
-        let unseen_ms = s.stop_budget_ms * self.unseen_starts_on(node).min(MOST_UNSEEN_STOPS);
+        // It tells of a start before it has worked out what that means for its stops.
+        let histories = known.into_iter().flat_map(|k| k.resources.values());
+        let starting = histories.filter(|h| is_coming_up(h)).count() as u64;
+        let unseen = starting + self.unseen_starts_on(node);
+        let unseen_ms = s.stop_budget_ms * unseen.min(MOST_UNSEEN_STOPS);
         let budget_ms = s.stop_budget_ms.max(stops_ms) + unseen_ms;
         Fate::StopsBy(heard_ms + s.lease_ms + s.quorum_grace_ms + budget_ms)
     }

@@ -7,13 +7,14 @@
 //! prove this node to be down.
 
 mod half;
+mod positions;
 mod shots;
 mod turn;
 
 pub(crate) use shots::FenceRequest;
 
 use crate::{
-    attributes::{APPLIED, HALF},
+    attributes::HALF,
     command::{self, Command, Severity},
     entry::{Entry, Grade},
     ids::{NodeName, RaftId},
@@ -23,6 +24,7 @@ use crate::{
     view::Alone,
 };
 use half::Half;
+use positions::Rebooted;
 use shots::{Phase, Shot};
 use std::collections::{BTreeMap, BTreeSet};
 use turn::Weighing;
@@ -63,6 +65,7 @@ pub(crate) struct Takeover {
     /// Attempts for which a device only accepted the command: how many in a row, and when the last one was.
     echoes: BTreeMap<NodeName, (u32, u64)>,
     weighing: Weighing,
+    rebooted: BTreeMap<NodeName, Rebooted>,
 }
 
 impl Takeover {
@@ -78,6 +81,7 @@ impl Takeover {
     /// Forgets a node that is no longer a member, or was replaced by another machine.
     pub(crate) fn forget(&mut self, node: &NodeName) {
         self.shots.remove(node);
+        self.rebooted.remove(node);
     }
 }
 
@@ -122,7 +126,7 @@ impl Local {
         self.tell_preference();
         self.tell_patience();
         self.tell_pause();
-        self.tell_applied();
+        self.tell_position();
         let half = self.parted_half();
         let value = half
             .iter()
@@ -134,7 +138,7 @@ impl Local {
             let is_back = |half: Half| half.rivals.iter().any(|n| self.may_return(n));
             if self.has_lease() || self.half().is_some_and(is_back) {
                 self.takeover.reset();
-            } else if self.raft.is_more_than_pair() {
+            } else if self.raft.is_more_than_pair() && !self.awaits_own_half() {
                 // The next half may be another one, and the other side counts from then, too.
                 self.takeover.since_ms = None;
             }
@@ -168,7 +172,9 @@ impl Local {
             }
         }
         self.share_proofs(&half);
-        if !is_agreed || !self.has_proven_all(&half) {
+        // What the log says may be old news to a node that is catching up.
+        let is_current = is_agreed || half.rivals.iter().all(|n| self.known_off(n).is_some());
+        if !is_current || !self.has_proven_all(&half) {
             return;
         }
         // Only a node with the longest log of its half succeeds. They try in turn.
@@ -177,6 +183,12 @@ impl Local {
             self.takeover.next_ms = Some(ms + AGAIN_MS);
             self.take_over(&half);
         }
+    }
+
+    /// Whether this node's half lacks nothing but a daemon that is restarting. The other half counts on meanwhile.
+    fn awaits_own_half(&self) -> bool {
+        let is_incomplete = |half: Half| half.with.iter().any(|n| !self.is_present(n));
+        self.half().is_some_and(is_incomplete)
     }
 
     fn has_proven_all(&self, half: &Half) -> bool {
@@ -222,34 +234,6 @@ impl Local {
         self.raft.term > 0 && self.membership.has_listened(self.ms())
     }
 
-    /// Tells the other survivors of a lost majority how far this node has come.
-    fn tell_applied(&mut self) {
-        let mut others = self.state.members.keys().filter(|n| *n != self.me());
-        let is_stranded = self.membership.has_lost_any()
-            && !self.has_lease()
-            && others.any(|n| self.is_present(n));
-        let value = is_stranded.then(|| self.state.applied.to_string());
-        self.own.set_attribute(APPLIED, value, &mut self.out);
-    }
-
-    fn applied_by(&self, node: &NodeName) -> Option<u64> {
-        self.known(node)?.attributes.get(APPLIED)?.parse().ok()
-    }
-
-    /// Whether the other voters of this half have told all they know, and none knows better: this node may have missed
-    /// a change of the voters. The status of a node that is heard again arrives a moment after its heartbeat.
-    fn is_agreed_on(&self, half: &Half) -> bool {
-        half.with.iter().all(|node| {
-            let beat = self.membership.peer(node).and_then(|p| p.beat.as_ref());
-            let is_no_further = self
-                .applied_by(node)
-                .is_some_and(|a| a <= self.state.applied);
-            beat.zip(self.known(node)).is_some_and(|(beat, known)| {
-                known.stamp >= beat.stamp && (known.attributes.contains_key(HALF) || is_no_further)
-            })
-        })
-    }
-
     /// Why an operator cannot make this node lead alone now.
     pub(crate) fn obstacle_to_takeover(&self) -> Option<String> {
         if self.is_witness(self.me()) {
@@ -263,18 +247,7 @@ impl Local {
                 "this daemon has just started and is still looking for members ({awaited}): try again in a few seconds"
             ));
         }
-        // A member that stays would keep changes that this node's log then overwrites.
-        let applied = |node: &NodeName| self.applied_by(node);
-        let staying = self.state.members.keys().filter(|n| self.may_return(n));
-        let ahead = staying.filter(|n| applied(n).is_some_and(|a| a > self.state.applied));
-        let newest = ahead.max_by_key(|n| (applied(n), !self.is_witness(n)))?;
-        Some(match self.is_witness(newest) {
-            false => format!("{newest} has newer data than this node: run the takeover there"),
-            true => format!(
-                "the witness {newest} has newer data than this node: to go on without that data, run \
-                 'systole cluster leave' on {newest}, repeat the takeover, and let {newest} join again"
-            ),
-        })
+        self.who_may_know_more()
     }
 
     /// Makes this node lead alone on an operator's order, although nothing proves that the others are down or that no
@@ -400,6 +373,14 @@ impl Local {
         }
     }
 
+    /// Whether another voter of this half keeps it from fencing, with no end in sight.
+    fn is_held_back(&self, half: &Half) -> bool {
+        let ms = self.ms();
+        let is_long = |since_ms| since_ms + self.one_turn_ms() < ms;
+        self.takeover.since_ms.is_some_and(is_long) && !self.is_agreed_on(half)
+            || self.is_told_of_pause(half) && self.fencing_of_halves_returns_ms(half) <= ms
+    }
+
     fn prospect(&self, half: &Half) -> Alone {
         let open = || half.rivals.iter().filter(|n| !self.is_proven_down(n));
         let is_stuck = |node: &NodeName| {
@@ -410,7 +391,7 @@ impl Local {
         let due_ms = open().filter_map(|n| self.shot_due_ms(half, n)).max();
         // The node that fences for this half does not report its failures.
         let is_overdue = |due_ms| self.rank_in(half) > 0 && due_ms + self.one_turn_ms() < self.ms();
-        match open().any(is_stuck) || due_ms.is_some_and(is_overdue) {
+        match open().any(is_stuck) || due_ms.is_some_and(is_overdue) || self.is_held_back(half) {
             true => Alone::ForPerson,
             false => Alone::FencesIn(due_ms.unwrap_or(0).saturating_sub(self.ms())),
         }

@@ -35,7 +35,8 @@ pub(crate) const PATIENCE: &str = "private:systole-patience";
 /// This node's watchdog runs: how many milliseconds after it was last heard it runs nothing any more.
 pub(crate) const WATCHDOG: &str = "private:systole-watchdog";
 
-/// This node, one of more than two, knows of a fencing pause. The node that fences for its half may not.
+/// The members whose fencing is paused, if there are more than two, separated by spaces. The node that fences for this
+/// node's half may not know.
 pub(crate) const PAUSED: &str = "private:systole-paused";
 
 /// This node and others are half of the voters, and have lost the rest.
@@ -43,3 +44,6 @@ pub(crate) const HALF: &str = "private:systole-half";
 
 /// The last log entry that a node without a quorum has applied. No takeover may go back behind it.
 pub(crate) const APPLIED: &str = "private:systole-applied";
+
+/// The Raft ids of the voters after a change that a node without a quorum has in its log, but has not applied.
+pub(crate) const NEXT_VOTERS: &str = "private:systole-next-voters";

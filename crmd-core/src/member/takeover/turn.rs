@@ -44,23 +44,20 @@ impl Local {
             return Some(due_ms);
         }
         let devices = self.readiness(rival)?;
-        if !devices.was_deaf {
-            return Some(due_ms.max(devices.after(turn_ms)));
-        }
-        // Devices that did not answer have made this half late, and perhaps the other one, too.
         let began_ms = paused_ms.max(self.takeover.since_ms?);
         let one_turn_ms = self.one_turn_ms();
-        if turn_ms > 0 {
+        if turn_ms > 0 && devices.was_deaf {
+            // Devices that did not answer have made this half late, and perhaps the other one, too.
             let ready_ms = devices.after(turn_ms + self.longest_readiness_ms());
-            return Some(
-                due_ms
-                    .max(ready_ms)
-                    .max(began_ms + turn_ms + 2 * one_turn_ms),
-            );
+            let latest_ms = began_ms + turn_ms + 2 * one_turn_ms;
+            return Some(due_ms.max(ready_ms).max(latest_ms));
         }
-        let due_ms = due_ms.max(devices.after(0));
-        let has_lost_its_lead = due_ms.max(self.ms()) > began_ms + one_turn_ms / 2;
-        Some(match has_lost_its_lead && !self.is_out(half) {
+        let due_ms = due_ms.max(devices.after(turn_ms));
+        // The preferred half may have waited for its devices, or for its other voters.
+        let has_waited = devices.was_deaf || !half.with.is_empty() && shot.is_none();
+        let is_late =
+            turn_ms == 0 && has_waited && due_ms.max(self.ms()) > began_ms + one_turn_ms / 2;
+        Some(match is_late && !self.is_out(half) {
             true => due_ms.max(began_ms + 2 * one_turn_ms),
             false => due_ms,
         })
@@ -183,17 +180,19 @@ impl Local {
     pub(super) fn tell_pause(&mut self) {
         // Whoever votes here: a node whose log is behind may still count this one in its half.
         let members = &self.state.members;
-        let is_paused = self.pause_deadline().is_some()
-            && members.len() > 2
-            && members.keys().any(|n| self.is_paused(n, "off"));
-        let value = is_paused.then(|| "true".to_owned());
+        let may_be_paused = self.pause_deadline().is_some() && members.len() > 2;
+        let paused = members
+            .keys()
+            .filter(|n| may_be_paused && self.is_paused(n, "off"));
+        let names = Vec::from_iter(paused.map(|n| &**n)).join(" ");
+        let value = Some(names).filter(|names| !names.is_empty());
         self.own.set_attribute(PAUSED, value, &mut self.out);
     }
 
-    /// Whether another voter of this half knows of a fencing pause.
+    /// Whether another voter of this half knows that fencing of any voter is paused.
     pub(super) fn is_told_of_pause(&self, half: &Half) -> bool {
-        let mut known = half.with.iter().filter_map(|n| self.known(n));
-        known.any(|k| k.attributes.contains_key(PAUSED))
+        let mut paused = half.with.iter().flat_map(|n| self.named_by(n, PAUSED));
+        paused.any(|n| half.rivals.contains(n) || half.with.contains(n) || *n == **self.me())
     }
 
     pub(crate) fn tell_importance(&mut self, sum: i64) {
