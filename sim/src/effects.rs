@@ -139,13 +139,7 @@ impl World<'_> {
             }
             Command::Campaign => daemon.raft.campaign(now),
             Command::TransferLeadership { to } => daemon.raft.transfer(to),
-            Command::TakeOver(takeover) => {
-                let (proven, down) = (!takeover.by_person, takeover.down.clone());
-                daemon.raft.take_over(now, takeover);
-                if proven {
-                    self.look_at(&down);
-                }
-            }
+            Command::TakeOver(takeover) => daemon.raft.take_over(now, takeover),
             Command::FeedWatchdog { .. } => self.feed_watchdog(node, epoch),
             Command::StopWatchdog => host.reset_ms = None,
             Command::ChangeVoters { voters, learners } => {
@@ -273,6 +267,8 @@ impl World<'_> {
                 }
                 return;
             }
+            // Not when it asks: a node with an old log may, and the rest of its half then refuses the vote.
+            Output::ForcedOut(down) => return self.look_at(&down),
             Output::Leader(term, leader) => {
                 let leader = leader.and_then(|l| name(self, l));
                 vec![Input::Leader { term, leader }]

@@ -189,7 +189,7 @@ impl Drill {
         half: bool,
     ) -> Result<Run, LabError> {
         let mut before = Baseline::look(cluster, number, half)?;
-        match self {
+        let played = match self {
             Self::NodeCrash
             | Self::NodeSilent
             | Self::PowerLoss
@@ -206,7 +206,8 @@ impl Drill {
             Self::PlannedMove => planned_move::play(&mut before),
             Self::ResourceCrash => service::play(&mut before),
             Self::DaemonCrash => daemon_crash::play(&mut before),
-        }
+        };
+        played.inspect_err(|_| before.print_unfinished(number))
     }
 }
 
@@ -300,6 +301,19 @@ impl<'a> Baseline<'a> {
             events,
             ..Run::default()
         })
+    }
+
+    /// Prints what happened in a run that could not be completed: the lab may be gone before anybody can look.
+    fn print_unfinished(&self, number: u32) {
+        let Ok(mut run) = self.run() else {
+            return;
+        };
+        run.began_ms = run.events.first().map_or(0.0, |e| e.at.boottime_ms);
+        println!(
+            "\nRun {number}, unfinished: {} on {}",
+            run.resource, run.node
+        );
+        timeline::print(&run, Paint::of_terminal());
     }
 
     /// Returns starts and stops that should not have happened.

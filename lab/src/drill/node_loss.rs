@@ -54,12 +54,13 @@ pub(super) fn play(drill: Drill, before: &mut Baseline<'_>, number: u32) -> Resu
         .collect();
     let recovered = |resource: &String| {
         before.wait_audit(&format!("the start of {resource} elsewhere"), |e| {
-            // One victim may be back before the other is fenced, and one that is only reset before that counts.
+            // One victim may be back before the other is fenced, and one that is only reset before that counts. It may then
+            // get its own resources again.
             let resets = matches!(
                 before.lab().spec().power,
                 Power::HetznerRobot | Power::ExternalIpmi
             );
-            let is_back = !is_cut && (resets || before.active.get(resource) != Some(&e.node));
+            let is_back = !is_cut && (resets || victims.len() > 1);
             e.event == "started"
                 && e.resource == *resource
                 && (is_back || !victims.contains(&e.node))

@@ -1,7 +1,7 @@
 //! Elections.
 
 use super::{
-    ELECTION_MS, Raft, Role, Wire,
+    ELECTION_MS, Output, Raft, Role, Wire,
     store::{Config, Payload},
 };
 use crmd_core::{
@@ -81,6 +81,9 @@ impl Raft {
         let voters = takeover.voters(self.me);
         self.store
             .append(Payload::Config(Config { voters, learners }));
+        if !takeover.by_person {
+            self.out.push(Output::ForcedOut(takeover.down.clone()));
+        }
         for fact in takeover.facts {
             self.store.append(Payload::Fact(Arc::new(fact)));
         }

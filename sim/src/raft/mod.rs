@@ -104,6 +104,8 @@ pub(crate) enum Output {
     Apply(Index, Payload),
     /// Replace the applied state by a snapshot.
     Installed(Arc<Snapshot>),
+    /// This node has forced these voters out, because they are proven down.
+    ForcedOut(BTreeSet<RaftId>),
     /// Result of a proposal, as far as it is known.
     Proposed(ProposalId, Result<Index, Option<RaftId>>),
 }
