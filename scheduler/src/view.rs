@@ -211,7 +211,7 @@ pub struct Resource {
     pub parent: Option<usize>,
     /// The indices of its parts.
     pub children: Vec<usize>,
-    /// `class:provider:type` of a primitive.
+    /// `class:provider:type` of a primitive; `class:type` if it has no provider.
     pub agent: String,
     /// Its role.
     pub role: Role,

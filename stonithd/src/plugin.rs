@@ -38,7 +38,7 @@ const VALIDATE: &str = "validate-all";
 /// A built-in plugin: its declaration and its constructor.
 type BuiltIn = (&'static Declaration, fn() -> Box<dyn Plugin>);
 
-/// All built-in plugins. A new one needs its own folder and a line here.
+/// All built-in plugins. A new one needs a file of its own and a line here.
 const BUILT_IN: &[BuiltIn] = &[
     (&hetzner::CLOUD, || Box::new(hetzner::Cloud::new())),
     (&hetzner::ROBOT, || Box::new(hetzner::Robot::new())),
@@ -64,7 +64,8 @@ pub fn declaration(kind: &str) -> Option<&'static Declaration> {
 
 /// One way to control devices. Every call must end within its `timeout_ms`.
 pub trait Plugin: Debug + Send + Sync {
-    /// Carries out one call.
+    /// Carries out one call. A device needs `Off`, `On` and `Status`, and `Monitor` or `List`; for any other verb it may answer
+    /// [`CallResult::Unsupported`]. The order "off, verify, on" is the core's.
     fn call<'a>(&'a self, call: &'a Call) -> BoxFuture<'a, CallResult>;
 
     /// Returns the id that the firmware gives the target's machine, if the device can report it.
