@@ -344,7 +344,7 @@ fn a_suspension_does_not_contradict_a_device() {
     stage.ask(reboot("b"));
     stage.heard.remove("b");
     stage.now_ms += 10_000;
-    stage.pass(20_000);
-    assert_eq!(stage.fenced, ["b"]);
+    // Too short for b to count as lost, and to be fenced for that.
+    stage.pass(1_000);
     assert!(!stage.node.replicated().members["b"].is_active());
 }
