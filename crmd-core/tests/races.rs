@@ -454,3 +454,26 @@ fn a_half_fences_only_if_none_of_its_voters_knows_better() {
     }
     assert_eq!(stage.fenced, ["c", "d"]);
 }
+
+/// Seed 70089718: b was gone for good but not fenced yet, and c lost its vote while its daemon restarted.
+#[test]
+fn the_voters_never_become_a_set_that_has_no_majority_here() {
+    let mut stage = Stage::serving();
+    stage.power = Some(("power", true));
+    stage.ask(options());
+    stage.ask(device());
+    stage.pass(20_000);
+    stage.heard.remove("b");
+    stage.pass(3_000);
+    stage.apply(Entry::FenceResult {
+        intent: "life-of-c".to_owned(),
+        target: "c".into(),
+        life_number: 1,
+        result: Ok(Grade::VerifiedOff),
+        device: "power".to_owned(),
+        by: None,
+        at_s: stage.moment().wall_s - 3_600,
+    });
+    stage.pass(500);
+    assert_eq!(stage.voters.last(), Some(&[1, 2, 3].into()));
+}

@@ -372,7 +372,9 @@ impl Lead<'_> {
     pub(super) fn voters(&mut self) {
         self.note_cuts();
         let voters = self.wanted_voters();
-        if voters.is_empty() {
+        // A change counts as soon as it is in the log. If the new voters cannot commit it, nothing can be undone either.
+        let can_end = self.local.raft.is_settled(&voters) || self.local.is_majority_here(&voters);
+        if voters.is_empty() || !can_end {
             return;
         }
         let follow = self.local.state.members.iter().filter(|(name, m)| {

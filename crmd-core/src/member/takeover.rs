@@ -304,11 +304,16 @@ impl Local {
     /// Whether enough members are here to commit anything. A change of the voters that was begun before others were lost
     /// may need those: then even a leader that most members obey can commit nothing.
     fn can_commit(&self) -> bool {
-        let members = self.state.members.iter();
-        let here = members.filter(|(node, _)| **node == *self.me() || self.may_return(node));
-        let here: BTreeSet<RaftId> = here.map(|(_, m)| m.member.raft_id).collect();
-        let mut sets = self.raft.in_log.iter();
-        sets.all(|set| 2 * set.intersection(&here).count() > set.len())
+        self.raft
+            .in_log
+            .iter()
+            .all(|set| self.is_majority_here(set))
+    }
+
+    /// Whether more than half of these voters are up, or only their daemons are briefly away.
+    pub(crate) fn is_majority_here(&self, voters: &BTreeSet<RaftId>) -> bool {
+        let names = voters.iter().filter_map(|id| self.state.name_of(*id));
+        2 * names.filter(|node| self.may_return(node)).count() > voters.len()
     }
 
     fn tell_of_takeover(&mut self, half: &Half) {
