@@ -241,7 +241,7 @@ impl Coordinator {
             recheck,
             fences.map(later).min(),
             holds.filter(future).min(),
-            self.changing.as_ref().map(|c| later(c.until_ms)),
+            self.changing.as_ref().map(|c| c.until_ms).filter(future),
             self.proposed.values().copied().filter(future).min(),
             back.filter(future).min(),
             self.transition
