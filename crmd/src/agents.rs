@@ -25,7 +25,7 @@ use std::{
 /// The core's name for the operation by which a running resource takes over new parameters.
 const RELOAD: &str = "reload-agent";
 
-/// Number of lines logged of a failed agent's error output.
+/// Number of lines kept of a failed agent's error output.
 const COMPLAINT_LINES: usize = 10;
 
 /// Runs agents; the outcomes arrive as events.
@@ -112,6 +112,12 @@ impl Agents {
             self.spawned(exec, group.clone(), canceller, journal);
         };
         let (outcome, ()) = futures::join!(self.runner.run(&ordered, spawned), declares);
+        let lines = complaint(&outcome);
+        log_complaint(&ordered, &outcome, &lines);
+        if !lines.is_empty() {
+            // A closed queue means that the daemon is stopping.
+            let _ = self.events.send(Event::Complaint { exec, lines });
+        }
         to_core(&ordered, outcome)
     }
 
@@ -200,8 +206,18 @@ fn to_runner(action: AgentAction, mark: String) -> Action {
     }
 }
 
-/// Logs the error output of a failed agent: the cluster itself keeps only the end of it.
-fn log_complaint(action: &Action, outcome: &Outcome) {
+/// The last lines of the error output of an agent that did not simply succeed.
+fn complaint(outcome: &Outcome) -> Vec<String> {
+    if outcome.status == Status::Done && outcome.rc == OcfCode::Success.number() {
+        return Vec::new();
+    }
+    let said: Vec<&str> = outcome.stderr.lines().filter(|l| !l.is_empty()).collect();
+    let last = said.iter().skip(said.len().saturating_sub(COMPLAINT_LINES));
+    last.map(|line| (*line).to_owned()).collect()
+}
+
+/// Logs the error output of a failed agent.
+fn log_complaint(action: &Action, outcome: &Outcome, lines: &[String]) {
     let finds = [
         OcfCode::Success,
         OcfCode::NotRunning,
@@ -210,15 +226,12 @@ fn log_complaint(action: &Action, outcome: &Outcome) {
     if finds.iter().any(|code| code.number() == outcome.rc) {
         return;
     }
-    let said: Vec<&str> = outcome.stderr.lines().filter(|l| !l.is_empty()).collect();
-    let last = said.iter().skip(said.len().saturating_sub(COMPLAINT_LINES));
-    for line in last {
+    for line in lines {
         tracing::warn!("{}: {} says: {line}", action.resource, action.operation);
     }
 }
 
 fn to_core(action: &Action, outcome: Outcome) -> AgentOutcome {
-    log_complaint(action, &outcome);
     if !outcome.survivors.is_empty() {
         tracing::error!(
             resource = action.resource, operation = action.operation, processes = ?outcome.survivors,

@@ -8,6 +8,7 @@ use crate::{
     driver::{Driver, Effects, Ending, Event, EventQueue, Events, Snapshot},
     fence_devices::FenceDevices,
     fencing::Fencing,
+    flight::{Flight, Tape, exchange::Exchange},
     join::{self, Admissions},
     journal::{Journal, JournalError},
     link_status,
@@ -120,6 +121,7 @@ pub struct Daemon {
     client: Client,
     driver: JoinHandle<(Ending, EventQueue)>,
     links: Links,
+    exchange: Option<Exchange>,
     servers: Vec<JoinHandle<()>>,
     alerts: Alerts,
     /// How long alert agents may take when the daemon ends.
@@ -196,9 +198,7 @@ impl Daemon {
                 (Ending::Broken(text), None)
             }
         };
-        if ending == Ending::Asked {
-            let _ = timeout(FAREWELL_LIMIT, self.farewell()).await;
-        }
+        let _ = timeout(FAREWELL_LIMIT, self.farewell(&ending)).await;
         for server in &self.servers {
             server.abort();
         }
@@ -214,9 +214,12 @@ impl Daemon {
         ending
     }
 
-    async fn farewell(&self) {
-        while !self.links.all_told() {
+    async fn farewell(&self, ending: &Ending) {
+        while *ending == Ending::Asked && !self.links.all_told() {
             sleep(Duration::from_millis(2)).await;
+        }
+        if let (Some(exchange), Ending::Left(_)) = (&self.exchange, ending) {
+            exchange.finish().await;
         }
     }
 }
@@ -321,7 +324,8 @@ impl Start<'_> {
         let (published_sender, published) = watch::channel(empty);
         // Bind before Raft starts, so that an address already in use is found before anything else happens.
         let client = self.client(published);
-        let mut servers = self.serve(&links, &control, &client)?;
+        let tape = Tape::start(self.config, self.hello.incarnation);
+        let mut servers = self.serve(&links, &control, &client, tape.clone())?;
         let alerts = self.alerts();
         let effects = Effects {
             links: links.clone(),
@@ -346,6 +350,7 @@ impl Start<'_> {
                 store.health().clone(),
             ),
             inputs: Inputs::start(self.config.paths.inputs_dir(), self.machine.work),
+            flight: tape.clone().map(Flight::new),
             log,
             state_dir: self.config.paths.state_dir.clone(),
             published: published_sender,
@@ -375,8 +380,14 @@ impl Start<'_> {
         let listing = corosync_conf::keep(self.config.clone(), self.members.clone());
         servers.push(tokio::spawn(listing));
         let own = NodeName::from(self.config.node.name.as_str());
-        let news = link_status::tell(own, links.clone(), client.calls.clone());
+        let news = link_status::tell(own, links.clone(), client.calls.clone(), tape.clone());
         servers.push(tokio::spawn(news));
+        let exchange = tape.map(|tape| Exchange::new(tape, links.clone(), self.members.clone()));
+        servers.extend(
+            exchange
+                .clone()
+                .map(|exchange| tokio::spawn(exchange.run())),
+        );
         let new_cluster = self.founds(&store).then_some(&self.config.cluster.name);
         let raft_id = self.config.node.raft_id;
         let describing = properties::keep(client.clone(), raft_id, new_cluster.cloned());
@@ -411,6 +422,7 @@ impl Start<'_> {
             client,
             driver,
             links,
+            exchange,
             servers,
             alerts,
             alerts_limit: Duration::from_millis(self.config.alerts.finish_timeout_ms),
@@ -439,6 +451,7 @@ impl Start<'_> {
         links: &Links,
         control: &RaftControl,
         client: &Client,
+        tape: Option<Tape>,
     ) -> Result<Vec<JoinHandle<()>>, StartError> {
         let config = self.config;
         let listen = |port, callers| {
@@ -459,6 +472,7 @@ impl Start<'_> {
             self.members.clone(),
             links.clone(),
             control.clone(),
+            tape,
         );
         let newcomers = listen(config.ports.join, Callers::Newcomers)?;
         let admissions = Arc::new(Admissions::new(client.calls.clone()));
@@ -512,6 +526,7 @@ impl Start<'_> {
         let calls = Calls::new(self.events.clone(), limit);
         Client {
             recorder: Recorder::new(calls.clone()),
+            record: self.config.paths.recorder_dir(),
             work: self.machine.work,
             readers: Arc::default(),
             bound_readers: Arc::default(),

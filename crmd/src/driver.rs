@@ -10,6 +10,7 @@ use crate::{
     cib_file::CibFile,
     clock,
     fencing::Fencing,
+    flight::Flight,
     host_probe, join,
     journal::{Journal, JournalError},
     links::Links,
@@ -25,7 +26,7 @@ use crate::{
 use cib::Element;
 use crmd_core::{
     Node,
-    command::{Command, RunId, Severity},
+    command::{Command, ExecId, RunId, Severity},
     entry::Entry,
     input::{ClientId, Input},
     message::Message,
@@ -60,6 +61,13 @@ pub(crate) enum Event {
         decision: Box<Decision>,
         /// The scheduler's input, if there is something to do.
         input: Option<Element>,
+    },
+    /// The error output of an agent; its outcome follows.
+    Complaint {
+        /// The execution.
+        exec: ExecId,
+        /// The last lines.
+        lines: Vec<String>,
     },
     /// The caller stopped waiting.
     ClientGone {
@@ -147,6 +155,8 @@ pub(crate) struct Effects {
     pub(crate) cib_file: CibFile,
     /// The saved inputs of scheduler runs.
     pub(crate) inputs: Inputs,
+    /// The flight recorder, unless it is switched off.
+    pub(crate) flight: Option<Flight>,
     /// Where Raft's log is.
     pub(crate) log: PathBuf,
     /// Where the boot counter is.
@@ -225,6 +235,9 @@ impl Driver {
 
     fn handle(&mut self, input: Input) {
         let now = self.now();
+        if let Some(flight) = &mut self.effects.flight {
+            flight.input(&input, self.recovered && self.node.keeps_up());
+        }
         self.node.handle(now, input);
         let since_ms = self.keeps_up_since_ms.unwrap_or(now.mono_ms);
         self.keeps_up_since_ms = self.node.keeps_up().then_some(since_ms);
@@ -254,9 +267,17 @@ impl Driver {
                 input,
             } => {
                 if let Some(input) = input {
+                    if let Some(flight) = &mut self.effects.flight {
+                        flight.decided(input.clone());
+                    }
                     self.effects.inputs.decided(run, input);
                 }
                 self.handle(Input::Scheduled { run, decision });
+            }
+            Event::Complaint { exec, lines } => {
+                if let Some(flight) = &mut self.effects.flight {
+                    flight.complaint(exec, &lines);
+                }
             }
             Event::ClientGone { client } => {
                 if self.clients.remove(&client).is_some() {
@@ -307,7 +328,15 @@ impl Driver {
 
     fn carry_out_all(&mut self) {
         while let Some(command) = self.node.poll_command() {
+            if let Some(flight) = &mut self.effects.flight {
+                flight.command(&command);
+            }
             self.carry_out(command);
+        }
+        let effects = &mut self.effects;
+        if let Some(flight) = effects.flight.as_mut().filter(|_| self.recovered) {
+            let published = || effects.published.borrow().document.clone();
+            flight.look(&self.node, effects.clock.now(), published);
         }
     }
 

@@ -13,6 +13,7 @@ pub mod daemon;
 mod driver;
 mod fence_devices;
 mod fencing;
+mod flight;
 mod host_probe;
 mod join;
 mod journal;

@@ -3,6 +3,7 @@
 //! Says nothing about members that no link reaches: the core reports those as lost.
 
 use crate::{
+    flight::Tape,
     links::{LinkState, Links},
     local_server::Calls,
 };
@@ -10,6 +11,7 @@ use crmd_core::{
     ids::NodeName,
     request::{PRIVATE, Request, Response},
 };
+use recorder::What;
 use std::time::Duration;
 use tokio::time::sleep;
 use transport::links_down;
@@ -18,12 +20,17 @@ use transport::links_down;
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 
 /// Runs as long as the daemon does.
-pub(crate) async fn tell(own: NodeName, links: Links, calls: Calls) {
-    let (mut seen, mut said) = (None, None);
+pub(crate) async fn tell(own: NodeName, links: Links, calls: Calls, tape: Option<Tape>) {
+    let (mut seen, mut said, mut recorded) = (None, None, None);
     loop {
         sleep(LOOK_EVERY).await;
         let now = down(&links.states());
         let lasts = seen.replace(now.clone()) == Some(now.clone());
+        if let Some(tape) = tape.as_ref().filter(|_| lasts) {
+            let before = std::mem::replace(&mut recorded, now.clone());
+            let changes = changes(before.as_deref(), now.as_deref(), &links.states());
+            changes.into_iter().for_each(|what| tape.note(what));
+        }
         if !lasts || said.as_ref() == Some(&now) {
             continue;
         }
@@ -44,6 +51,24 @@ fn down(states: &[LinkState]) -> Option<String> {
     let is_reached = |peer: &str| states.iter().any(|l| l.peer == peer && l.up);
     let down = states.iter().filter(|l| !l.up && is_reached(&l.peer));
     links_down::written(down.map(|l| (l.peer.as_str(), l.link)))
+}
+
+/// The links that have failed between two results of [`down`], and those that work again.
+fn changes(before: Option<&str>, now: Option<&str>, states: &[LinkState]) -> Vec<What> {
+    let lists = |down: Option<&str>, state: &LinkState| {
+        let mut links = down.into_iter().flat_map(links_down::read);
+        links.any(|link| link == (&*state.peer, state.link))
+    };
+    let changed = states.iter().filter(|s| match s.up {
+        true => lists(before, s) && !lists(now, s),
+        false => !lists(before, s) && lists(now, s),
+    });
+    let events = changed.map(|state| What::Link {
+        node: state.peer.clone(),
+        link: state.link,
+        up: state.up,
+    });
+    events.collect()
 }
 
 #[cfg(test)]

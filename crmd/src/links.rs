@@ -164,8 +164,13 @@ impl Links {
     /// Returns the main connection to a member, as it comes and goes.
     pub(crate) fn main(&self, node: &PeerNode) -> Latest<Connection> {
         self.ensure(node);
+        self.main_to(&node.node)
+    }
+
+    /// The same for a member to which there are links already.
+    pub(crate) fn main_to(&self, node: &str) -> Latest<Connection> {
         self.peers()
-            .get(node.node.as_str())
+            .get(node)
             .map_or_else(|| watch::channel(None).1, PeerLink::main)
     }
 

@@ -5,7 +5,7 @@ use crate::{
     acl::{self, Bound},
     driver::{Event, Events, Published, Snapshot},
     machine::Work,
-    recorder::{self, Recorder},
+    recorder::{Recorder, describe},
 };
 use cib::{Element, xpath::check_cheap};
 use crmd_core::{
@@ -15,11 +15,13 @@ use crmd_core::{
 };
 use futures::{Stream, StreamExt};
 use proto::local::{
-    CallReply, CallRequest, Document, MembersReply, MembersRequest, QueryRequest, StateReply,
-    StateRequest, WatchRequest,
+    CallReply, CallRequest, Document, MembersReply, MembersRequest, QueryRequest, RecordedReply,
+    RecordedRequest, StateReply, StateRequest, WatchRequest,
     local_server::{Local, LocalServer},
 };
+use recorder::{Question, ledger::STOP_REQUEST};
 use std::{
+    path::PathBuf,
     pin::Pin,
     sync::{
         Arc,
@@ -41,6 +43,9 @@ const BOUND_REQUEST_BYTES: usize = 4 * 1024 * 1024;
 /// Minimum time between two documents sent to a watcher; changes in between are combined. A watcher reads the whole
 /// document each time, and need not read a thousand changes in a second one by one.
 const DOCUMENTS_APART: Duration = Duration::from_millis(20);
+
+/// The most events in one answer: they are collected in this daemon's memory.
+const MOST_EVENTS: usize = 50_000;
 
 /// Sends requests to the core and waits for the answers. Clones share the count of callers.
 #[derive(Clone, Debug)]
@@ -123,6 +128,8 @@ pub struct Client {
     pub(crate) published: Published,
     pub(crate) members: Members,
     pub(crate) recorder: Recorder,
+    /// The directory of the flight recorder.
+    pub(crate) record: PathBuf,
     pub(crate) work: Work,
     /// Readers take turns, so that threads are left for the scheduler and the disk.
     pub(crate) readers: Arc<Mutex<()>>,
@@ -227,8 +234,7 @@ impl Client {
     ) -> Result<CoreResponse, Status> {
         if request == CoreRequest::Leave {
             // The answer comes when this daemon ends.
-            self.recorder
-                .done(&origin, "request to stop this node".to_owned());
+            self.recorder.done(&origin, STOP_REQUEST.to_owned());
         }
         let answer = self.calls.call(request, limit).await?;
         self.recorder.answered(&origin, what, &answer);
@@ -327,7 +333,7 @@ impl Local for Client {
             true => read(&call)?,
             false => self.of_user(caller, &call).await?,
         };
-        let what = recorder::describe(&asked, is_privileged);
+        let what = describe(&asked, is_privileged);
         let is_recorded = what.is_some();
         let limit = (call.timeout_ms > 0).then(|| Duration::from_millis(call.timeout_ms));
         let answer = self.clone().carry_out(asked, limit, origin, what);
@@ -380,6 +386,36 @@ impl Local for Client {
             Ok(MembersReply { list })
         });
         Ok(Response::new(Box::pin(replies)))
+    }
+
+    async fn recorded(
+        &self,
+        request: Request<RecordedRequest>,
+    ) -> Result<Response<RecordedReply>, Status> {
+        let caller = transport::local::caller(request.extensions())?;
+        let document = self.snapshot_for(caller).await.document;
+        // The record holds everything that the history does, and past configurations.
+        if let Some(bound) = Bound::find(caller, &document).await? {
+            let allowed = bound.check(&document, &CoreRequest::History);
+            allowed.map_err(Status::permission_denied)?;
+        }
+        let question = serde_json::from_slice(&request.get_ref().question);
+        let mut question = question.map_err(|e| Status::invalid_argument(e.to_string()))?;
+        if let Question::Events(query) = &mut question {
+            query.limit = query.limit.min(MOST_EVENTS);
+        }
+        let (turn, record) = (
+            self.bound_readers.clone().lock_owned().await,
+            self.record.clone(),
+        );
+        let reading = self.work.compute(move || {
+            let _turn = turn;
+            let answer = recorder::answer(&record, &question);
+            let answer = answer.map_err(|e| Status::not_found(e.to_string()))?;
+            serde_json::to_vec(&answer).map_err(|e| Status::internal(e.to_string()))
+        });
+        let answer = reading.await.map_err(|_| ending())??;
+        Ok(Response::new(RecordedReply { answer }))
     }
 
     async fn state(&self, request: Request<StateRequest>) -> Result<Response<StateReply>, Status> {

@@ -3,6 +3,7 @@
 
 use crate::{
     driver::{Event, Events},
+    flight::Tape,
     links::Links,
     raft_control::RaftControl,
     raft_net::{MAX_MESSAGE_BYTES, SnapshotHead},
@@ -12,9 +13,10 @@ use crmd_core::{ids::NodeName, input::Input};
 use futures::{Stream, StreamExt};
 use openraft::raft::{AppendEntriesResponse, VoteResponse};
 use proto::peer::{
-    Ack, Envelope, Hello, RaftMessage,
+    Ack, Envelope, Hello, Holdings, Lines, RaftMessage,
     peer_server::{Peer, PeerServer},
     raft_server::{Raft as RaftService, RaftServer},
+    recorder_server::{Recorder, RecorderServer},
 };
 use serde::{Serialize, de::DeserializeOwned};
 use std::{
@@ -96,15 +98,21 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Returns both services.
+/// Returns the services.
 pub(crate) fn routes(
     hello: Hello,
     events: Events,
     members: Members,
     links: Links,
     raft: RaftControl,
+    tape: Option<Tape>,
 ) -> Routes {
     let gate = Gate::new(members);
+    let recorder = RecorderServer::new(RecorderCalls {
+        tape,
+        gate: gate.clone(),
+    });
+    let recorder = recorder.max_decoding_message_size(MAX_MESSAGE_BYTES);
     let raft = RaftCalls {
         raft,
         gate: gate.clone(),
@@ -120,7 +128,25 @@ pub(crate) fn routes(
     let raft = RaftServer::new(raft)
         .max_decoding_message_size(MAX_MESSAGE_BYTES)
         .max_encoding_message_size(MAX_MESSAGE_BYTES);
-    Routes::new(peer).add_service(raft)
+    Routes::new(peer).add_service(raft).add_service(recorder)
+}
+
+#[derive(Debug)]
+struct RecorderCalls {
+    tape: Option<Tape>,
+    gate: Gate,
+}
+
+#[tonic::async_trait]
+impl Recorder for RecorderCalls {
+    async fn offer(&self, request: Request<Lines>) -> Result<Response<Holdings>, Status> {
+        self.gate.caller(&request)?;
+        let tape = self.tape.as_ref();
+        let tape = tape.ok_or_else(|| Status::unimplemented("the flight recorder is off"))?;
+        let holdings = tape.take(request.into_inner()).await;
+        let holdings = holdings.ok_or_else(|| Status::unavailable("the record cannot be written"));
+        holdings.map(Response::new)
+    }
 }
 
 #[derive(Debug)]

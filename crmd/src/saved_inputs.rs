@@ -146,6 +146,15 @@ impl Inputs {
     }
 }
 
+/// Fails if the disk of this directory has no room to spare for what is only kept for people.
+pub(crate) fn check_room(directory: &Path) -> io::Result<()> {
+    let disk = rustix::fs::statvfs(directory)?;
+    match disk.f_bavail * 100 < disk.f_blocks * SPARE_PERCENT {
+        true => Err(io::Error::other("the disk is almost full")),
+        false => Ok(()),
+    }
+}
+
 fn last(directory: &Path, series: &str) -> PathBuf {
     directory.join(format!("{series}.last"))
 }
@@ -192,10 +201,7 @@ impl Input {
             .recursive(true)
             .mode(0o750)
             .create(directory)?;
-        let disk = rustix::fs::statvfs(directory)?;
-        if disk.f_bavail * 100 < disk.f_blocks * SPARE_PERCENT {
-            return Err(io::Error::other("the disk is almost full"));
-        }
+        check_room(directory)?;
         let new = self.file.with_extension("new");
         let file = OpenOptions::new()
             .write(true)

@@ -646,12 +646,24 @@ impl<'a> Reading<'a> {
 
     /// Returns the time-outs that a decision would give to the stop and the demotion of a resource, if there is one.
     pub fn stop_limits(&mut self, resource: &str) -> Option<StopLimits> {
-        let rsc = resource_or_instance(&self.0, resource)?;
-        let mut limit_ms = |task| u64::try_from(op_meta(&mut self.0, rsc, task, 0).timeout_ms).ok();
         Some(StopLimits {
-            stop_ms: limit_ms(Task::Stop)?,
-            demote_ms: limit_ms(Task::Demote)?,
+            stop_ms: self.limit_ms(resource, "stop")?,
+            demote_ms: self.limit_ms(resource, "demote")?,
         })
+    }
+
+    /// Returns the time-out that a decision would give to a `start`, `stop`, `promote` or `demote` of a resource, in
+    /// milliseconds.
+    pub fn limit_ms(&mut self, resource: &str, operation: &str) -> Option<u64> {
+        let rsc = resource_or_instance(&self.0, resource)?;
+        let task = match operation {
+            "start" => Task::Start,
+            "stop" => Task::Stop,
+            "promote" => Task::Promote,
+            "demote" => Task::Demote,
+            _ => return None,
+        };
+        u64::try_from(op_meta(&mut self.0, rsc, task, 0).timeout_ms).ok()
     }
 
     /// Runs the scheduler and records what is requested.

@@ -550,9 +550,11 @@ fn make_nodes(world: &World, base: &Path) -> Result<(), Failure> {
     let everybody: String = everybody.collect();
     for (number, machine) in world.machines.iter_mut().enumerate() {
         let (name, base) = (&machine.name, base.join(&machine.name));
+        // The flight recorder has a real thread and reads the real clock.
         let text = format!(
             "[cluster]\nname = \"sim\"\nid = \"c1\"\n\
              [node]\nname = \"{name}\"\nraft_id = {}\naddresses = [\"{}\"]\n\
+             [recorder]\nsize_mib = 0\n\
              [paths]\nidentity_dir = \"{base}/etc\"\nstate_dir = \"{base}/lib\"\nrun_dir = \"{base}/run\"\n",
             number + 1,
             address(number),

@@ -9,6 +9,7 @@ pub(crate) mod nodes;
 pub(crate) mod options;
 pub(crate) mod output;
 pub(crate) mod source;
+pub(crate) mod terminal;
 pub(crate) mod time;
 
 use output::{Output, OutputArguments};

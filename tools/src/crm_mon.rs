@@ -134,6 +134,15 @@ struct Picture {
 
 impl Picture {
     fn take(wanted: &Wanted) -> Result<Self, Failure> {
+        if let Some(time) = &wanted.at {
+            let past = crate::history::Past::at(time)?;
+            return Ok(Self {
+                view: View::of(&past.document, past.at_s),
+                document: past.document,
+                live: None,
+                now_s: past.at_s,
+            });
+        }
         let mut source = Source::of(wanted.from.as_ref())?;
         let document = source.document()?;
         let now_s = jiff::Timestamp::now().as_second();

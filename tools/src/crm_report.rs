@@ -1,12 +1,15 @@
 //! `crm_report`: collects in one archive what is needed to find out what happened on this node.
 
+mod log;
+
 use crate::{
     common::{self, CommonArguments, Failure, Tool, exit, output::Output, source::Source},
-    history::{self, Log},
+    history,
 };
 use bzip2::{Compression, write::BzEncoder};
 use cib::Element;
 use clap::Parser;
+use log::Log;
 use std::{
     env,
     ffi::OsString,

@@ -130,6 +130,7 @@ fn read_input(options: &Options) -> Result<Element, Failure> {
         From::File(file) => source::read_file(file),
         From::Pipe => source::read_standard_input(),
         From::Live => Source::from_environment()?.document(),
+        From::Past(time) => Ok(crate::history::Past::at(time)?.document),
     }
 }
 
@@ -203,7 +204,7 @@ fn store(options: &Options, result: &Element) -> Result<(), Failure> {
     }
     let file = match &options.from {
         From::File(file) => file.clone(),
-        From::Pipe => {
+        From::Pipe | From::Past(_) => {
             return Err(Failure::usage(
                 "--in-place needs an input that can be written to",
             ));

@@ -5,7 +5,10 @@ use crmd_core::{
     request::{Refusal, RefusalKind, Request, Response},
     view::NodeView,
 };
-use proto::local::{CallRequest, QueryRequest, StateRequest, local_client::LocalClient};
+use proto::local::{
+    CallRequest, QueryRequest, RecordedRequest, StateRequest, local_client::LocalClient,
+};
+use recorder::{Answer, Question};
 use std::{
     future::Future,
     io::ErrorKind,
@@ -292,6 +295,20 @@ impl Daemon {
             client.state(StateRequest {}).await
         })?;
         serde_json::from_slice(&answer.state).map_err(|e| DaemonError::Answer(e.to_string()))
+    }
+
+    /// Asks the flight recorder.
+    ///
+    /// # Errors
+    /// The daemon does not answer, this user may not ask, or the record does not have the answer.
+    pub(crate) fn recorded(&mut self, question: &Question) -> Result<Answer, DaemonError> {
+        let unreadable = |e: serde_json::Error| DaemonError::Answer(e.to_string());
+        let question = serde_json::to_vec(question).map_err(unreadable)?;
+        let reply = self.ask(true, |mut client| {
+            let question = question.clone();
+            async move { client.recorded(RecordedRequest { question }).await }
+        })?;
+        serde_json::from_slice(&reply.answer).map_err(unreadable)
     }
 
     /// Sends a request and waits until it has taken effect, at most `limit` (`None`: the configuration's

@@ -57,6 +57,9 @@ pub(crate) struct Arguments {
     /// Read the CIB from this file ("-": standard input).
     #[arg(short = 'x', long = "xml-file", value_name = "FILE")]
     xml_file: Option<PathBuf>,
+    /// Explain the state at this time, from the flight recorder: '03:12', '2026-12-21 03:12:05.250', '20 minutes ago'.
+    #[arg(long, value_name = "WHEN", conflicts_with = "xml_file")]
+    at: Option<String>,
     /// Decide as if it were this time (ISO 8601).
     #[arg(short = 't', long = "set-datetime", value_name = "DATETIME")]
     set_datetime: Option<String>,
@@ -86,9 +89,17 @@ impl Tool for Arguments {
     }
 
     fn run(&self, output: &mut Output) -> Result<u8, Failure> {
-        let mut cib = self.document()?;
+        let past = self.at.as_deref().map(history::Past::at).transpose()?;
+        let (mut cib, live) = match past {
+            Some(past) => {
+                if !self.json {
+                    output.line(&format!("{}\n", past.headline()));
+                }
+                (past.document, Some(past.view))
+            }
+            None => (self.document()?, self.running()),
+        };
         let now_s = self.moment(&cib)?;
-        let live = self.running();
         for edit in live.iter().flat_map(quorum::acts_as_if) {
             edit.apply(&mut cib, now_s)?;
         }
@@ -206,10 +217,10 @@ impl Arguments {
         history::shortly_before(&revisions, &view, view.find(resource)?)
     }
 
-    /// Returns the running cluster, unless a file is to be read.
+    /// Returns the running cluster, unless a file or the past is to be read.
     fn live(&self) -> Option<Source> {
         let live = || Source::from_environment().ok().filter(|s| !s.is_file());
-        self.xml_file.is_none().then(live)?
+        (self.xml_file.is_none() && self.at.is_none()).then(live)?
     }
 
     fn running(&self) -> Option<NodeView> {
@@ -266,6 +277,18 @@ impl Arguments {
         }
         exit::OK
     }
+}
+
+/// Returns the document of a running cluster after a change as `--if` takes it, with its effect on the quorum.
+pub(crate) fn suppose(mut cib: Element, change: &str, now_s: i64) -> Result<Element, Failure> {
+    let mut edits = vec![Edit::parse(change)?];
+    if let Some(rest) = quorum::left(&cib, Source::from_environment().ok(), &edits, now_s) {
+        rest.suppose(&mut edits);
+    }
+    for edit in &edits {
+        edit.apply(&mut cib, now_s)?;
+    }
+    Ok(cib)
 }
 
 /// Prints the actions the cluster would take because of the assumed changes.

@@ -2,6 +2,7 @@
 //! (`crm_resource`, `crmd`, …) or by its first argument (`systole demo`).
 
 mod attrd_updater;
+mod availability;
 mod cibadmin;
 mod cibsecret;
 mod cluster;
@@ -36,6 +37,8 @@ mod status;
 mod stonith_admin;
 mod supervise;
 mod view;
+mod watch;
+mod web;
 
 use std::{ffi::OsString, io::Write, path::Path, process::ExitCode};
 
@@ -48,18 +51,21 @@ type Applets = &'static [(&'static str, Applet, &'static str)];
 /// The subcommands of `systole`, in alphabetical order.
 #[rustfmt::skip] // one line each, whatever their number
 const SUBCOMMANDS: Applets = &[
+    ("availability", availability::main, "show how available each resource has been, and what cost most"),
     ("bench", lab::bench::main, "measure a cluster in a lab"),
     ("cluster", cluster::main, "create or join a cluster; start, stop or remove a node"),
     ("demo", lab::demo::main, "run a whole cluster here that loses a node and recovers"),
     ("drill", lab::drill::main, "cause a failure in a lab and measure the recovery"),
     ("explain", explain::main, "explain why a resource runs where it does, or not at all"),
     ("fence", fence::main, "set up, check and test fencing, or pause it"),
-    ("history", history::main, "show what happened recently"),
+    ("history", history::main, "show what happened, with causes and effects"),
     ("lab", lab::lab, "create a test cluster on this machine"),
     ("manual", manual::main, "write man pages and completions, for packages"),
     ("migrate", migrate::main, "convert the configuration of Pacemaker or Heartbeat"),
     ("status", status::main, "show the state of the cluster, problems and what to do"),
     ("supervise", supervise::main, "keep both daemons running (started by systemd)"),
+    ("watch", watch::main, "show the cluster live in this terminal"),
+    ("web", web::main, "serve the web page (started by supervise)"),
 ];
 
 /// Programs with a name of their own. An installation has a link for each.

@@ -34,6 +34,7 @@ type Definition = (&'static str, fn() -> Command);
 
 /// The subcommands of `systole`. Those for experiments (`lab`, `demo`, `drill`, `bench`) are described in the documentation.
 const OF_WORDS: &[Definition] = &[
+    ("availability", crate::availability::Arguments::command),
     ("cluster", cluster::Arguments::command),
     ("explain", explain::Arguments::command),
     ("fence", fence::Arguments::command),
@@ -42,6 +43,8 @@ const OF_WORDS: &[Definition] = &[
     ("migrate", migrate::Arguments::command),
     ("status", status::Arguments::command),
     ("supervise", supervise::Arguments::command),
+    ("watch", crate::watch::Arguments::command),
+    ("web", crate::web::Arguments::command),
 ];
 
 const OF_PROGRAMS: &[Definition] = &[

@@ -4,6 +4,7 @@ mod advice_cost;
 mod by_hand;
 mod devices;
 mod fencing;
+pub(crate) mod glance;
 mod loss;
 mod network;
 pub(crate) mod pauses;
@@ -45,6 +46,9 @@ pub(crate) use votes::{Minority, Votes};
 #[derive(Debug, Parser)]
 #[command(name = "systole status", version, disable_version_flag = true)]
 pub(crate) struct Arguments {
+    /// Show the state at this time, from the flight recorder: '03:12', '2026-12-21 03:12:05.250', '20 minutes ago'.
+    #[arg(long, value_name = "WHEN")]
+    at: Option<String>,
     /// Print JSON, for programs.
     #[arg(long)]
     json: bool,
@@ -65,41 +69,19 @@ impl Tool for Arguments {
     }
 
     fn run(&self, output: &mut Output) -> Result<u8, Failure> {
-        let mut source = Source::from_environment()?;
-        let mut live = state(&mut source, None)?;
-        let mut links = live.as_ref().map_or_else(Vec::new, network::ask);
-        if links.iter().any(|l| !l.answers) {
-            // Waiting for the nodes that do not answer took more than a second. They may have been declared lost meanwhile.
-            live = state(&mut source, live.as_ref())?;
-        }
-        if let Some(live) = &live {
-            network::note_states(&mut links, live);
-        }
-        let document = source.document()?;
-        let now_s = jiff::Timestamp::now().as_second();
-        let mut view = View::of(&document, now_s);
-        if let Some(live) = &live {
-            mark_offline(&mut view, live, &links);
-        }
-        let mut fencing = Fencing::of(&view);
-        if live.is_some() {
-            fencing.ask(&view, &mut source);
-        }
-        let asked = Asked {
-            told: network::told(&mut source),
-            links,
-            revisions: match live {
-                Some(_) => history::before_failures(source.live()?, &view),
-                None => Vec::new(),
-            },
-            live,
-            fencing,
+        let answer = match &self.at {
+            Some(time) => {
+                let past = history::Past::at(time)?;
+                if !self.json {
+                    output.line(&format!("{}\n", past.headline()));
+                }
+                let asked = Asked::of_view(past.view);
+                Answer::at(&past.document, asked, past.at_s).0
+            }
+            None => Answer::now()?,
         };
-        let answer = Answer::of(&document, &view, asked, now_s);
         if self.json {
-            let json = serde_json::to_string_pretty(&answer)
-                .map_err(|e| Failure::new(exit::ERROR, format!("cannot write JSON: {e}")))?;
-            output.line(&json);
+            output.json(&answer)?;
         } else {
             answer.lines().iter().for_each(|line| output.line(line));
         }
@@ -226,6 +208,16 @@ struct Asked {
     revisions: Vec<Record>,
 }
 
+impl Asked {
+    /// Nothing is known but a daemon's view.
+    fn of_view(live: NodeView) -> Self {
+        Self {
+            live: Some(live),
+            ..Self::default()
+        }
+    }
+}
+
 /// The whole report, as shown or written as JSON.
 #[derive(Debug, Serialize)]
 struct Answer {
@@ -310,6 +302,54 @@ struct ResourceState {
 }
 
 impl Answer {
+    fn now() -> Result<Self, Failure> {
+        let mut source = Source::from_environment()?;
+        let mut live = state(&mut source, None)?;
+        let mut links = live.as_ref().map_or_else(Vec::new, network::ask);
+        if links.iter().any(|l| !l.answers) {
+            // Waiting for the nodes that do not answer took more than a second. They may have been declared lost meanwhile.
+            live = state(&mut source, live.as_ref())?;
+        }
+        if let Some(live) = &live {
+            network::note_states(&mut links, live);
+        }
+        let document = source.document()?;
+        let now_s = jiff::Timestamp::now().as_second();
+        let mut view = View::of(&document, now_s);
+        if let Some(live) = &live {
+            mark_offline(&mut view, live, &links);
+        }
+        let mut fencing = Fencing::of(&view);
+        if live.is_some() {
+            fencing.ask(&view, &mut source);
+        }
+        let asked = Asked {
+            told: network::told(&mut source),
+            links,
+            revisions: match live {
+                Some(_) => history::before_failures(source.live()?, &view),
+                None => Vec::new(),
+            },
+            live,
+            fencing,
+        };
+        Ok(Self::of(&document, &view, asked, now_s))
+    }
+
+    /// The report on a document, without asking anything further. Returns its view, too.
+    fn at(document: &Element, asked: Asked, now_s: i64) -> (Self, View) {
+        let mut view = View::of(document, now_s);
+        if let Some(live) = &asked.live {
+            mark_offline(&mut view, live, &[]);
+        }
+        let fencing = match asked.fencing == Fencing::default() {
+            true => Fencing::of(&view),
+            false => asked.fencing,
+        };
+        let asked = Asked { fencing, ..asked };
+        (Self::of(document, &view, asked, now_s), view)
+    }
+
     fn of(cib: &Element, view: &View, asked: Asked, now_s: i64) -> Self {
         let Asked {
             live,
@@ -385,7 +425,8 @@ impl Answer {
             .collect();
         problems.extend(network::problems(own, &uncut));
         problems.extend(network::blocked_fencing(own, &uncut));
-        let links_elsewhere = network::elsewhere(own, told);
+        // Unless this node has tried its own links, their reports count like any other.
+        let links_elsewhere = network::elsewhere(if links.is_empty() { "" } else { own }, told);
         problems.extend(links_elsewhere.iter().map(DownLink::problem));
         problems.extend(live.into_iter().flat_map(network::unused));
         problems.extend(problems::other_nodes(view, &cluster));
@@ -441,7 +482,8 @@ impl Answer {
         }
     }
 
-    fn lines(&self) -> Vec<String> {
+    /// The lines above the resources.
+    fn summary(&self) -> Vec<String> {
         let mut lines = vec![self.cluster_line(), self.nodes_line()];
         lines.extend(network::line(
             &self.links,
@@ -454,6 +496,17 @@ impl Answer {
         let online = self.nodes.iter().filter(|n| n.state == "online").count();
         lines.extend(self.loss.as_ref().map(|loss| loss.line(online)));
         lines.extend(self.at_once.iter().map(|told| format!("           {told}")));
+        lines
+    }
+
+    /// Whether the node that answered does not know what runs on others.
+    fn is_partial(&self) -> bool {
+        let cluster = &self.cluster;
+        cluster.node.is_some() && !cluster.quorum && cluster.missed.is_empty()
+    }
+
+    fn lines(&self) -> Vec<String> {
+        let mut lines = self.summary();
         let (seen, serving): (Vec<_>, Vec<_>) = self
             .resources
             .iter()
@@ -464,8 +517,7 @@ impl Answer {
             0 => String::new(),
             seen => format!(", {seen} more when last seen"),
         };
-        let cluster = &self.cluster;
-        let is_partial = cluster.node.is_some() && !cluster.quorum && cluster.missed.is_empty();
+        let is_partial = self.is_partial();
         let here = if is_partial { " here" } else { "" };
         lines.push(format!("Resources  {serving} of {all} running{here}{seen}"));
         let width = self.resources.iter().map(|r| r.id.chars().count()).max();
@@ -559,6 +611,10 @@ pub(crate) fn numbered(problems: &[Problem]) -> impl Iterator<Item = String> {
 impl ResourceState {
     /// The line on the screen. `is_partial`: this node does not know what runs on others.
     fn line(&self, width: usize, is_partial: bool) -> String {
+        format!("  {:width$}  {}", self.id, self.words(is_partial))
+    }
+
+    fn words(&self, is_partial: bool) -> String {
         let changes: Vec<String> = self.changes.iter().map(ToString::to_string).collect();
         let changes = changes.join("; ");
         let mut words = match self.nodes.as_slice() {
@@ -581,7 +637,7 @@ impl ResourceState {
         if self.disabled {
             words.push_str(" (as configured)");
         }
-        format!("  {:width$}  {words}", self.id)
+        words
     }
 }
 

@@ -421,15 +421,6 @@ fn metadata(arguments: &Arguments) -> Result<CommandResult, DaemonError> {
     }
 }
 
-/// The fencing history: times in seconds since the epoch, and descriptions.
-///
-/// # Errors
-/// No daemon answers.
-pub(crate) fn shots() -> Result<Vec<(i64, String)>, DaemonError> {
-    let (events, _) = events("*")?;
-    Ok(events.iter().map(Event::told).collect())
-}
-
 fn forget(target: &str) -> Result<CommandResult, DaemonError> {
     let one = (target != "*").then(|| target.into());
     let request = Request::ForgetFencing { target: one };

@@ -105,6 +105,11 @@ async fn supervise(config: Config, path: PathBuf) -> std::io::Result<()> {
     let (wake, woken) = watch::channel(());
     let crmd = Keeper::start("crmd", &context, &woken);
     let stonithd = Keeper::start("stonithd", &context, &woken);
+    let web = context
+        .config
+        .web
+        .as_ref()
+        .map(|_| Keeper::start(crate::web::NAME, &context, &woken));
     info!("supervising crmd and stonithd of node '{node}'");
     notify(&[
         NotifyState::Ready,
@@ -136,6 +141,9 @@ async fn supervise(config: Config, path: PathBuf) -> std::io::Result<()> {
         }
     }
     notify(&[NotifyState::Stopping]);
+    if let Some(web) = web {
+        web.end().await;
+    }
     info!("stopping crmd, then stonithd");
     // stonithd may be needed until crmd has stopped.
     crmd.end().await;

@@ -13,11 +13,13 @@
 
 mod alerts;
 mod check;
+mod seeing;
 mod timing;
 mod watchdog;
 
 pub use alerts::{Addresses, Alerts, Metrics};
 pub(crate) use check::bad_name;
+pub use seeing::{Recorder, Web};
 pub use timing::Timing;
 pub use watchdog::Watchdog;
 
@@ -63,6 +65,12 @@ pub struct Config {
     /// Metrics for Prometheus; none are served without this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub metrics: Option<Metrics>,
+    /// The flight recorder.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub recorder: Recorder,
+    /// The web page; none is served without this.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub web: Option<Web>,
     /// The watchdog that resets this host; none is used without this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub watchdog: Option<Watchdog>,
@@ -184,6 +192,18 @@ impl Paths {
     #[must_use]
     pub fn cib(&self) -> PathBuf {
         self.state_dir.join("cib.xml")
+    }
+
+    /// Returns the directory of the flight recorder.
+    #[must_use]
+    pub fn recorder_dir(&self) -> PathBuf {
+        self.state_dir.join("recorder")
+    }
+
+    /// Returns the directory in which an administrator keeps the reports of drills.
+    #[must_use]
+    pub fn drills_dir(&self) -> PathBuf {
+        self.identity_dir.join("drills")
     }
 
     /// Returns the directory for saved scheduler inputs. Other programs look for them in a fixed place, which a node uses if it

@@ -49,6 +49,18 @@ pub struct MembersReply {
     #[prost(bytes = "vec", tag = "1")]
     pub list: ::prost::alloc::vec::Vec<u8>,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RecordedRequest {
+    /// JSON of recorder::Question
+    #[prost(bytes = "vec", tag = "1")]
+    pub question: ::prost::alloc::vec::Vec<u8>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RecordedReply {
+    /// JSON of recorder::Answer
+    #[prost(bytes = "vec", tag = "1")]
+    pub answer: ::prost::alloc::vec::Vec<u8>,
+}
 /// Generated client implementations.
 pub mod local_client {
     #![allow(
@@ -257,6 +269,28 @@ pub mod local_client {
                 .insert(GrpcMethod::new("systole.local.v1.Local", "Members"));
             self.inner.server_streaming(req, path, codec).await
         }
+        /// Searches the flight recorder, for users who may not read its files.
+        pub async fn recorded(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RecordedRequest>,
+        ) -> std::result::Result<tonic::Response<super::RecordedReply>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/systole.local.v1.Local/Recorded",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("systole.local.v1.Local", "Recorded"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -310,6 +344,11 @@ pub mod local_server {
             &self,
             request: tonic::Request<super::MembersRequest>,
         ) -> std::result::Result<tonic::Response<Self::MembersStream>, tonic::Status>;
+        /// Searches the flight recorder, for users who may not read its files.
+        async fn recorded(
+            &self,
+            request: tonic::Request<super::RecordedRequest>,
+        ) -> std::result::Result<tonic::Response<super::RecordedReply>, tonic::Status>;
     }
     #[derive(Debug)]
     pub struct LocalServer<T> {
@@ -604,6 +643,49 @@ pub mod local_server {
                                 max_encoding_message_size,
                             );
                         let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/systole.local.v1.Local/Recorded" => {
+                    #[allow(non_camel_case_types)]
+                    struct RecordedSvc<T: Local>(pub Arc<T>);
+                    impl<T: Local> tonic::server::UnaryService<super::RecordedRequest>
+                    for RecordedSvc<T> {
+                        type Response = super::RecordedReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RecordedRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Local>::recorded(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RecordedSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)

@@ -159,6 +159,8 @@ impl Init {
             timing: Timing::default(),
             alerts: Default::default(),
             metrics: None,
+            recorder: Default::default(),
+            web: None,
             watchdog: None,
         })
     }

@@ -285,6 +285,8 @@ fn configuration(joined: &Joined, newcomer: Newcomer, paths: transport::config::
         timing: Timing::default(),
         alerts: Default::default(),
         metrics: None,
+        recorder: Default::default(),
+        web: None,
         watchdog: None,
     }
 }

@@ -123,6 +123,16 @@ impl Output {
         }
     }
 
+    /// Adds a value as JSON to text output.
+    ///
+    /// # Errors
+    /// It has no such form, which is a bug.
+    pub(crate) fn json(&mut self, value: &impl serde::Serialize) -> Result<(), Failure> {
+        let json = serde_json::to_string_pretty(value);
+        self.line(&json.map_err(|e| Failure::new(exit::ERROR, format!("cannot write JSON: {e}")))?);
+        Ok(())
+    }
+
     /// Prints a line on standard error that programs should not parse; ignored in XML.
     pub(crate) fn line_to_error(&mut self, text: &str) {
         if self.format == Format::Text {

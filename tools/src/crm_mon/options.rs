@@ -134,6 +134,9 @@ pub(crate) struct Arguments {
     /// Run the program for fencing actions, too.
     #[arg(short = 'W', long, requires = "external_agent")]
     watch_fencing: bool,
+    /// Show the cluster once, as it was at this time, from the flight recorder: '03:12', '2026-12-21 03:12:05.250', '20 minutes ago'.
+    #[arg(long, value_name = "WHEN", conflicts_with = "xml_file")]
+    at: Option<String>,
     /// Read the configuration from this file, as with the variable CIB_file.
     #[arg(short = 'x', long, value_name = "FILE", hide = true)]
     xml_file: Option<PathBuf>,
@@ -191,6 +194,8 @@ pub(super) struct Wanted {
     pub(super) to: Option<PathBuf>,
     /// The file to read the configuration from, instead of the cluster.
     pub(super) from: Option<PathBuf>,
+    /// The time in the past to show, instead of the present.
+    pub(super) at: Option<String>,
     /// The head of an HTML page.
     pub(super) page: String,
     pub(super) cgi: bool,
@@ -284,7 +289,8 @@ fn wanted(arguments: Arguments, matches: &ArgMatches) -> Result<Wanted, String> 
         resource: arguments.resource,
         every_fencing: arguments.fence_history == Some(3),
         simple: arguments.simple_status,
-        again: text && !arguments.one_shot && watched,
+        again: text && !arguments.one_shot && watched && arguments.at.is_none(),
+        at: arguments.at,
         interval: arguments.interval.unwrap_or(INTERVAL),
         background,
         pid_file: arguments.pid_file,

@@ -1,16 +1,12 @@
 //! Shows the state on the screen and refreshes it until a signal or a key ends it.
 
 use std::{
-    io::{IsTerminal as _, Read as _, Write as _},
+    io::{IsTerminal as _, Write as _},
     process::ExitCode,
     time::Instant,
 };
 
-use rustix::{
-    event::{PollFd, PollFlags, Timespec, poll},
-    io::Errno,
-    termios::{LocalModes, OptionalActions, Termios, tcgetattr, tcsetattr},
-};
+use dashboard::{model::Tone, terminal::paint};
 
 use super::{
     Picture,
@@ -18,16 +14,16 @@ use super::{
     options::{Wanted, toggle},
 };
 use crate::{
-    common::{Failure, exit},
+    common::{
+        Failure, exit,
+        terminal::{Keyboard, has_colour},
+    },
     view,
 };
 
 /// The help text for the keys.
 const HELP: &str = "Keys: q end, n by node, r inactive, R detail, b brief, f fail counts, o operations, \
                     t times, A attributes, L bans, c tickets, m fencing, D summary; any other: refresh";
-
-/// The byte that Ctrl-C sends.
-const INTERRUPT: u8 = 3;
 
 /// Shows the state continuously. Ends when `q` or Ctrl-C is pressed, when its input or output is closed, or on a
 /// signal.
@@ -71,67 +67,48 @@ fn write(wanted: &Wanted, text: &str) -> std::io::Result<()> {
         // Move the cursor home and clear the screen.
         out.write_all(b"\x1b[H\x1b[2J")?;
     }
-    out.write_all(text.as_bytes())?;
+    match has_colour() {
+        true => out.write_all(coloured(text).as_bytes())?,
+        false => out.write_all(text.as_bytes())?,
+    }
     out.flush()
 }
 
 /// Waits for the next update; returns false if there is to be none.
 fn wait(wanted: &mut Wanted, keyboard: &Option<Keyboard>) -> bool {
-    let Some(_) = keyboard else {
+    let Some(keyboard) = keyboard else {
         std::thread::sleep(wanted.interval);
         return true;
     };
     let until = Instant::now() + wanted.interval;
     loop {
-        let left = until.saturating_duration_since(Instant::now());
-        let timeout = Timespec::try_from(left).ok();
-        let input = std::io::stdin();
-        let mut fds = [PollFd::new(&input, PollFlags::IN)];
-        match poll(&mut fds, timeout.as_ref()) {
-            Ok(0) => return true,
-            Err(Errno::INTR) => continue,
-            Err(_) => return false,
-            Ok(_) => {}
-        }
-        let mut key = [0_u8];
-        return match input.lock().read(&mut key) {
-            Ok(0) | Err(_) => false,
-            Ok(_) if matches!(key[0], b'q' | INTERRUPT) => false,
-            Ok(_) => {
-                if toggle(&mut wanted.show, char::from(key[0])).is_none() && key[0] == b'?' {
-                    println!("{HELP}");
-                    continue;
-                }
-                true
-            }
+        let keys = keyboard.read(until.saturating_duration_since(Instant::now()));
+        let Some(keys) = keys.filter(|keys| !keys.contains(&b'q')) else {
+            return false;
         };
-    }
-}
-
-/// A terminal that delivers each key immediately; its settings are restored on drop.
-struct Keyboard {
-    before: Termios,
-}
-
-impl Keyboard {
-    fn take() -> Option<Self> {
-        let input = std::io::stdin();
-        if !input.is_terminal() || !std::io::stdout().is_terminal() {
-            return None;
+        if keys == b"?" {
+            println!("{HELP}");
+            continue;
         }
-        let before = tcgetattr(&input).ok()?;
-        let mut now = before.clone();
-        // Ctrl-C is read as a key, so that the terminal is restored before the program ends.
-        now.local_modes
-            .remove(LocalModes::ICANON | LocalModes::ECHO | LocalModes::ISIG);
-        tcsetattr(&input, OptionalActions::Now, &now).ok()?;
-        Some(Self { before })
+        for key in keys {
+            toggle(&mut wanted.show, char::from(key));
+        }
+        return true;
     }
 }
 
-impl Drop for Keyboard {
-    fn drop(&mut self) {
-        // If the terminal is gone, nothing can be done.
-        let _ = tcsetattr(std::io::stdin(), OptionalActions::Now, &self.before);
-    }
+/// Colours the words that say what state something is in.
+fn coloured(text: &str) -> String {
+    let words = text.split_inclusive([' ', '\t', '\n']).map(|word| {
+        let tone = match word.trim_matches(|c: char| !c.is_alphabetic()) {
+            "Online" | "online" | "Started" | "Promoted" | "Unpromoted" => Tone::Good,
+            "standby" | "maintenance" | "unmanaged" | "pending" | "Stopped" | "Starting"
+            | "Stopping" => Tone::Notice,
+            "OFFLINE" | "UNCLEAN" | "FAILED" | "Failed" | "WITHOUT" | "NONE" | "DISABLED"
+            | "blocked" => Tone::Bad,
+            _ => Tone::Plain,
+        };
+        paint(tone, word)
+    });
+    words.collect()
 }

@@ -23,6 +23,9 @@ pub(crate) struct Arguments {
     /// Read the CIB from this file.
     #[arg(short = 'x', long = "xml-file", value_name = "FILE")]
     xml_file: Option<PathBuf>,
+    /// Use the configuration and status at this time, from the flight recorder: '03:12', '2026-12-21 03:12:05.250', '20 minutes ago'.
+    #[arg(long, value_name = "WHEN", conflicts_with_all = ["xml_file", "xml_pipe", "in_place"])]
+    at: Option<String>,
     /// Read the CIB from standard input.
     #[arg(short = 'p', long = "xml-pipe")]
     xml_pipe: bool,
@@ -124,6 +127,8 @@ pub(super) enum From {
     File(PathBuf),
     Pipe,
     Live,
+    /// The flight recorder, at this time.
+    Past(String),
 }
 
 /// The requests from the command line.
@@ -196,7 +201,7 @@ pub(super) fn read(args: &[OsString]) -> Result<Options, ExitCode> {
             _ => From::File(file),
         },
         (_, true) => From::Pipe,
-        _ => From::Live,
+        _ => a.at.map_or(From::Live, From::Past),
     };
     let named = |change: TicketChange, names: Vec<String>| {
         names.into_iter().map(move |name| (change, name))

@@ -1,10 +1,52 @@
 //! Finds the changes of the configuration that concern a resource, in the history that every member holds.
 
-use crate::daemon::Daemon;
+use crate::{daemon::Daemon, view::in_service::ended_s};
 use crmd_core::{
     record::{History, Record, RecordKind},
     request::{Request, Response},
 };
+use scheduler::view::View;
+
+/// A configuration change at most this long before a failure may be its cause.
+const SHORTLY_S: i64 = 300;
+
+/// The configuration changes that may be related to current failures.
+pub(crate) fn before_failures(daemon: &mut Daemon, view: &View) -> Vec<Record> {
+    match view.failures.is_empty() {
+        true => Vec::new(),
+        false => changes(daemon),
+    }
+}
+
+/// The last revision that changed a resource shortly before it, or a part of it, failed.
+pub(crate) fn shortly_before(revisions: &[Record], view: &View, at: usize) -> Option<Record> {
+    last_change(revisions, view, at, |before_s| {
+        (0..SHORTLY_S).contains(&before_s)
+    })
+}
+
+/// The last revision that changed the resource since it failed. It may have fixed the cause.
+pub(crate) fn since_failure(revisions: &[Record], view: &View, at: usize) -> Option<Record> {
+    last_change(revisions, view, at, |before_s| before_s < 0)
+}
+
+/// The last revision of the resource for which `when` accepts the number of seconds between it and the last failure.
+fn last_change(
+    revisions: &[Record],
+    view: &View,
+    at: usize,
+    when: impl Fn(i64) -> bool,
+) -> Option<Record> {
+    let parts = view.primitives(at);
+    let failures = view.failures.iter().filter(|f| parts.contains(&f.resource));
+    let failed_s = failures.filter_map(|f| ended_s(f.last_change_s, f.exec_ms.as_deref()));
+    let failed_s = failed_s.max()?;
+    let named = parts.iter().chain([&at]);
+    let named = named.filter_map(|part| view.resources.get(*part));
+    let names: Vec<&str> = named.map(|r| r.name.as_str()).collect();
+    let recent = revisions.iter().rev().filter(|r| when(failed_s - r.at_s));
+    recent.filter_map(|r| concerning(r, &names)).next()
+}
 
 /// Returns who did what; `None` if the access control lists do not let this user know.
 pub(super) fn of_cluster(daemon: &mut Daemon) -> Option<History> {
@@ -15,14 +57,14 @@ pub(super) fn of_cluster(daemon: &mut Daemon) -> Option<History> {
 }
 
 /// Returns the changes of the configuration, oldest first.
-pub(super) fn changes(daemon: &mut Daemon) -> Vec<Record> {
+fn changes(daemon: &mut Daemon) -> Vec<Record> {
     let mut records = of_cluster(daemon).unwrap_or_default().records;
     records.retain(|record| record.kind == RecordKind::Configured);
     records
 }
 
 /// Returns the part of a change that concerns one of these resources.
-pub(super) fn concerning(record: &Record, names: &[&str]) -> Option<Record> {
+fn concerning(record: &Record, names: &[&str]) -> Option<Record> {
     only(record, |what| {
         let owner = what.split_once(": ").map(|(owner, _)| owner);
         owner.is_some_and(|owner| names.contains(&owner))
@@ -52,7 +94,8 @@ fn only(record: &Record, is_wanted: impl Fn(&str) -> bool) -> Option<Record> {
 
 #[cfg(test)]
 mod tests {
-    use super::{super::*, *};
+    use super::*;
+    use cib::Element;
 
     /// A failure is reported with the last change of the resource itself in the minutes before it.
     #[test]

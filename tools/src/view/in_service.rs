@@ -81,6 +81,9 @@ pub(crate) fn role_of(part: &Resource) -> Role {
 pub(crate) struct Change {
     /// What is happening, such as `starting`.
     pub(crate) doing: &'static str,
+    /// The same as agents call it, such as `start`.
+    #[serde(skip)]
+    pub(crate) operation: &'static str,
     pub(crate) node: String,
     /// Seconds since it began. Depends on synchronised clocks.
     pub(crate) for_s: Option<i64>,
@@ -103,12 +106,13 @@ pub(crate) fn changes(view: &View, place: usize, now_s: i64) -> Vec<Change> {
     parts.filter_map(|part| change(view, part, now_s)).collect()
 }
 
-fn change(view: &View, part: &Resource, now_s: i64) -> Option<Change> {
-    let doing = match part.shown_role.as_str() {
-        "Starting" => "starting",
-        "Stopping" => "stopping",
-        "Promoting" => "being promoted",
-        "Demoting" => "being demoted",
+/// The operation in progress on an instance.
+pub(crate) fn change(view: &View, part: &Resource, now_s: i64) -> Option<Change> {
+    let (doing, operation) = match part.shown_role.as_str() {
+        "Starting" => ("starting", "start"),
+        "Stopping" => ("stopping", "stop"),
+        "Promoting" => ("being promoted", "promote"),
+        "Demoting" => ("being demoted", "demote"),
         _ => return None,
     };
     let node = part.pending_on?;
@@ -118,6 +122,7 @@ fn change(view: &View, part: &Resource, now_s: i64) -> Option<Change> {
         .and_then(|o| o.last_change_s);
     Some(Change {
         doing,
+        operation,
         node: view.nodes.get(node)?.name.clone(),
         for_s: began_s.map(|began_s| (now_s - began_s).max(0)),
     })

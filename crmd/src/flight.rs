@@ -1,0 +1,135 @@
+//! The daemon's part of the flight recorder: it watches the core here, writes in a thread of its own (`writer`), and passes the
+//! record on to the other members (`exchange`).
+//!
+//! Must never make the driver wait. If the disk does not keep up, events are dropped and counted.
+
+pub(crate) mod exchange;
+mod writer;
+
+pub(crate) use writer::Tape;
+
+use cib::Element;
+use crmd_core::{
+    Node,
+    command::{Command, ExecId, Severity},
+    ids::Now,
+    input::Input,
+};
+use recorder::{Observer, What};
+use writer::{Job, State};
+
+/// How often a node repeats what it runs, in milliseconds.
+const RUNNING_EVERY_MS: i64 = recorder::ledger::LOOK_BACK_MS / 2;
+
+/// Watches the core for the driver.
+#[derive(Debug)]
+pub(crate) struct Flight {
+    tape: Tape,
+    observer: Observer,
+    /// The core has done something that may have changed its view.
+    is_stirred: bool,
+    /// The scheduler's latest input.
+    input: Option<Element>,
+    /// The time of a decision whose input is still to be recorded.
+    decided_ms: Option<i64>,
+    leads: bool,
+    running_told_ms: i64,
+}
+
+impl Flight {
+    pub(crate) fn new(tape: Tape) -> Self {
+        Self {
+            tape,
+            observer: Observer::default(),
+            is_stirred: false,
+            input: None,
+            decided_ms: None,
+            leads: false,
+            running_told_ms: now_ms(),
+        }
+    }
+
+    /// Sees an input before the core does. `is_fresh`: the log is not being replayed.
+    pub(crate) fn input(&mut self, input: &Input, is_fresh: bool) {
+        let now_ms = now_ms();
+        if let Input::Applied { index, entry } = input {
+            let events = self.observer.applied(now_ms, *index, entry, is_fresh);
+            if !events.is_empty() {
+                self.tape.send(Job::Committed(events));
+            }
+        }
+        if let Some(what) = self.observer.input(now_ms, input) {
+            self.tape.send(Job::Event(now_ms, what));
+        }
+        if now_ms.abs_diff(self.running_told_ms) > RUNNING_EVERY_MS.unsigned_abs() {
+            self.running_told_ms = now_ms;
+            self.observer
+                .running()
+                .into_iter()
+                .for_each(|what| self.tape.note(what));
+        }
+    }
+
+    /// Sees a command before it is carried out.
+    pub(crate) fn command(&mut self, command: &Command) {
+        // Whatever changes the view is logged, or changes the document.
+        self.is_stirred |= match command {
+            Command::Log { severity, .. } => *severity > Severity::Debug,
+            Command::Changed { .. } | Command::Transition(_) => true,
+            _ => false,
+        };
+        let now_ms = now_ms();
+        if let Some(what) = self.observer.command(now_ms, command) {
+            if matches!(what, What::Decided { .. }) {
+                self.decided_ms = Some(now_ms);
+            }
+            self.tape.send(Job::Event(now_ms, what));
+        }
+    }
+
+    pub(crate) fn complaint(&mut self, exec: ExecId, lines: &[String]) {
+        self.observer.complaint(exec, lines);
+    }
+
+    pub(crate) fn decided(&mut self, input: Element) {
+        self.input = Some(input);
+    }
+
+    /// Looks at the core when all its commands are carried out. `published` returns the latest document.
+    pub(crate) fn look(&mut self, node: &Node, now: Now, published: impl FnOnce() -> Element) {
+        if !std::mem::take(&mut self.is_stirred) {
+            return;
+        }
+        let (view, at_ms) = (node.view(now), now_ms());
+        for what in self.observer.view(&view) {
+            self.tape.send(Job::Event(at_ms, what));
+        }
+        let leads = recorder::states::leads(&view);
+        if std::mem::replace(&mut self.leads, leads) != leads {
+            self.tape.send(Job::Leads(leads));
+        }
+        if let Some(at_ms) = self.decided_ms.take()
+            && let Some(document) = self.input.take()
+        {
+            let view = view.clone();
+            self.tape.send(Job::Input(Box::new(State {
+                at_ms,
+                document,
+                view,
+            })));
+        }
+        if leads || !view.quorate {
+            let document = published();
+            self.tape.send(Job::State(Box::new(State {
+                at_ms,
+                document,
+                view,
+            })));
+        }
+    }
+}
+
+/// The time in milliseconds since the epoch.
+fn now_ms() -> i64 {
+    jiff::Timestamp::now().as_millisecond()
+}

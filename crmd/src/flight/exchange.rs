@@ -1,0 +1,174 @@
+//! Passes the record on to the other members: this node's own lines as they are written, and everything else that they lack
+//! when they connect, when a node is lost, and once a minute.
+
+use super::writer::{News, Scope, Tape, Theirs};
+use crate::links::Links;
+use proto::peer::{Lines, recorder_client::RecorderClient};
+use recorder::store::Holdings;
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep, sleep_until, timeout},
+};
+use tokio_util::task::AbortOnDropHandle;
+use tonic::transport::Channel;
+use transport::members::Members;
+
+/// New lines wait this long for more, unless they tell of a failure.
+const GATHER: Duration = Duration::from_millis(200);
+
+/// How often all tapes are compared.
+const SWEEP_EVERY: Duration = Duration::from_secs(60);
+
+/// The time for one call.
+const CALL_LIMIT: Duration = Duration::from_secs(10);
+
+/// The pause after a call has failed.
+const RETRY_AFTER: Duration = Duration::from_secs(2);
+
+#[derive(Clone, Debug)]
+pub(crate) struct Exchange {
+    tape: Tape,
+    links: Links,
+    members: Members,
+}
+
+impl Exchange {
+    pub(crate) fn new(tape: Tape, links: Links, members: Members) -> Self {
+        Self {
+            tape,
+            links,
+            members,
+        }
+    }
+
+    /// Keeps one task for each other member, as long as the daemon runs.
+    pub(crate) async fn run(self) {
+        let (mut lists, mut tasks) = (self.members.lists(), BTreeMap::new());
+        loop {
+            let peers = self.peers();
+            tasks.retain(|peer, _| peers.contains(peer));
+            for peer in peers {
+                let start = |peer: &String| tokio::spawn(self.clone().serve(peer.clone()));
+                tasks
+                    .entry(peer)
+                    .or_insert_with_key(|peer| AbortOnDropHandle::new(start(peer)));
+            }
+            if lists.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    /// Passes on the last lines of a node that leaves.
+    pub(crate) async fn finish(&self) {
+        let each = self.peers().into_iter().map(|peer| async move {
+            let connection = self.links.main_to(&peer).borrow().clone();
+            Peer::new(&self.tape, connection?.channel).sweep().await
+        });
+        futures::future::join_all(each).await;
+    }
+
+    fn peers(&self) -> Vec<String> {
+        let everybody = self.members.everybody().into_keys();
+        everybody.filter(|name| *name != self.tape.node).collect()
+    }
+
+    async fn serve(self, peer: String) {
+        loop {
+            let mut main = self.links.main_to(&peer);
+            let connection = main.wait_for(Option::is_some).await.map(|c| c.clone());
+            let Ok(Some(connection)) = connection else {
+                sleep(GATHER).await;
+                continue;
+            };
+            let follow = async {
+                Peer::new(&self.tape, connection.channel).follow().await;
+                sleep(RETRY_AFTER).await;
+            };
+            tokio::select! {
+                () = follow => {}
+                _ = main.changed() => {}
+            }
+        }
+    }
+}
+
+/// Another member, for as long as one connection lasts.
+struct Peer<'t> {
+    tape: &'t Tape,
+    client: RecorderClient<Channel>,
+    theirs: Arc<Theirs>,
+}
+
+impl<'t> Peer<'t> {
+    fn new(tape: &'t Tape, channel: Channel) -> Self {
+        Self {
+            tape,
+            client: RecorderClient::new(channel),
+            theirs: Arc::default(),
+        }
+    }
+
+    /// Returns when a call fails.
+    async fn follow(&mut self) -> Option<()> {
+        let mut news = self.tape.news.clone();
+        loop {
+            let mut seen = *news.borrow();
+            let (losses, due) = (seen.losses, Instant::now() + SWEEP_EVERY);
+            self.sweep().await?;
+            while seen.losses == losses && Instant::now() < due {
+                tokio::select! {
+                    next = gather(&mut news, seen) => seen = next?,
+                    () = sleep_until(due) => break,
+                }
+                self.catch_up(Scope::Own).await?;
+            }
+        }
+    }
+
+    async fn sweep(&mut self) -> Option<()> {
+        let question = Lines {
+            everything: true,
+            ..Lines::default()
+        };
+        self.send(question).await?;
+        self.catch_up(Scope::All).await
+    }
+
+    async fn catch_up(&mut self, scope: Scope) -> Option<()> {
+        loop {
+            let lines = self.tape.offer(self.theirs.clone(), scope).await?;
+            let bytes = lines.events.len() + lines.states.len();
+            if bytes > 0 {
+                self.send(lines).await?;
+            }
+            if bytes < super::writer::OFFER_BYTES {
+                return Some(());
+            }
+        }
+    }
+
+    async fn send(&mut self, lines: Lines) -> Option<()> {
+        let answer = timeout(CALL_LIMIT, self.client.offer(lines)).await;
+        let held = answer.ok()?.ok()?.into_inner();
+        let theirs = Arc::make_mut(&mut self.theirs);
+        theirs
+            .events
+            .merge(&Holdings(held.events.into_iter().collect()));
+        theirs
+            .states
+            .merge(&Holdings(held.states.into_iter().collect()));
+        Some(())
+    }
+}
+
+/// Waits until there is something new to pass on. `None`: the writer has ended.
+async fn gather(news: &mut watch::Receiver<News>, seen: News) -> Option<News> {
+    let now = *news.wait_for(|now| *now != seen).await.ok()?;
+    if now.failures == seen.failures {
+        // Either way it is time to send.
+        let _ = timeout(GATHER, news.wait_for(|now| now.failures != seen.failures)).await;
+    }
+    Some(*news.borrow())
+}

@@ -1,0 +1,411 @@
+//! The thread that owns this node's record.
+
+use super::now_ms;
+use cib::Element;
+use crmd_core::view::NodeView;
+use proto::peer::{Holdings as Held, Lines};
+use recorder::{
+    Committed, EVENTS, STATES, What, states,
+    store::{self, Holdings, Store},
+};
+use std::{
+    collections::VecDeque,
+    fs, io,
+    path::PathBuf,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+        mpsc::{self, Receiver, RecvTimeoutError, SyncSender},
+    },
+    thread,
+    time::{Duration, Instant},
+};
+use tokio::sync::{oneshot, watch};
+use transport::config::Config;
+
+/// How many jobs may wait for the disk.
+const WAITING: usize = 4_096;
+
+/// How many events of the log a member keeps in case the coordinator dies before it has passed them on.
+const BACKLOG: usize = 4_096;
+
+/// The least time between two states; of those in between, the last is recorded.
+const STATES_APART: Duration = Duration::from_millis(250);
+
+/// What was written survives a power failure of all nodes after this long.
+const SYNC_AFTER: Duration = Duration::from_secs(5);
+
+/// How often the node leaves a sign that it is up, for the case that no other node sees it fail.
+const SIGN_EVERY: Duration = Duration::from_secs(60);
+
+/// A node that was away waits this long for the others' record before it continues the log's tape.
+const CATCH_UP: Duration = Duration::from_secs(2);
+
+/// The size of one offer to another member. It shares the connection with Raft.
+pub(super) const OFFER_BYTES: usize = 128 * 1024;
+
+/// Work for the thread.
+#[derive(Debug)]
+pub(super) enum Job {
+    Event(i64, What),
+    Committed(Vec<Committed>),
+    Leads(bool),
+    State(Box<State>),
+    /// A state that is recorded in any case, because it led to a decision.
+    Input(Box<State>),
+    Take(Lines, oneshot::Sender<Held>),
+    Offer(Arc<Theirs>, Scope, oneshot::Sender<Lines>),
+}
+
+#[derive(Debug)]
+pub(super) struct State {
+    pub(super) at_ms: i64,
+    pub(super) document: Element,
+    pub(super) view: NodeView,
+}
+
+/// What another member holds.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(super) struct Theirs {
+    pub(super) events: Holdings,
+    pub(super) states: Holdings,
+}
+
+/// Which tapes are offered.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Scope {
+    /// Those that this node writes.
+    Own,
+    /// Also those of nodes that are gone or cannot reach the other member.
+    All,
+}
+
+/// Counts the reasons to offer something to the other members.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct News {
+    pub(super) written: u64,
+    /// Failures: this node may be fenced for one within moments.
+    pub(super) failures: u64,
+    /// Lost nodes: not every member may have their last lines.
+    pub(super) losses: u64,
+}
+
+/// The way to the thread; clones share it.
+#[derive(Clone, Debug)]
+pub(crate) struct Tape {
+    jobs: SyncSender<Job>,
+    dropped: Arc<AtomicU64>,
+    pub(super) node: String,
+    pub(super) news: watch::Receiver<News>,
+}
+
+impl Tape {
+    /// Starts the thread, unless the recorder is switched off. `incarnation` counts the daemon's starts since the boot.
+    pub(crate) fn start(config: &Config, incarnation: u64) -> Option<Self> {
+        if config.recorder.size_mib == 0 {
+            return None;
+        }
+        let (jobs, queue) = mpsc::sync_channel(WAITING);
+        let (teller, news) = watch::channel(News::default());
+        let dropped = Arc::<AtomicU64>::default();
+        let writer = Writer::new(config, teller, dropped.clone());
+        let started = thread::Builder::new().name("recorder".to_owned());
+        let started = started.spawn(move || writer.run(&queue, incarnation));
+        started
+            .inspect_err(|error| tracing::warn!(%error, "cannot start the flight recorder"))
+            .ok()?;
+        Some(Self {
+            jobs,
+            dropped,
+            node: config.node.name.clone(),
+            news,
+        })
+    }
+
+    /// Records something that has just happened.
+    pub(crate) fn note(&self, what: What) {
+        self.send(Job::Event(now_ms(), what));
+    }
+
+    /// Adds what another member offers. Returns what this node holds then; `None` if it could not be written.
+    pub(crate) async fn take(&self, lines: Lines) -> Option<Held> {
+        let (reply, answer) = oneshot::channel();
+        self.send(Job::Take(lines, reply));
+        answer.await.ok()
+    }
+
+    /// Returns the next lines that another member lacks.
+    pub(super) async fn offer(&self, theirs: Arc<Theirs>, scope: Scope) -> Option<Lines> {
+        let (reply, answer) = oneshot::channel();
+        self.send(Job::Offer(theirs, scope, reply));
+        answer.await.ok()
+    }
+
+    pub(super) fn send(&self, job: Job) {
+        let is_event = matches!(job, Job::Event(..) | Job::Committed(_));
+        if self.jobs.try_send(job).is_err() && is_event {
+            self.dropped.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+}
+
+#[derive(Debug)]
+struct Stores {
+    events: Store,
+    states: Store,
+}
+
+#[derive(Debug)]
+struct Writer {
+    directory: PathBuf,
+    limit_bytes: u64,
+    /// `None` until they can be opened.
+    stores: Option<Stores>,
+    /// The name of this run's tape.
+    own: String,
+    /// The name of the tape of the replicated log, which the coordinator of the moment writes.
+    log: String,
+    leads: bool,
+    backlog: VecDeque<Committed>,
+    states: states::Writer,
+    /// The latest state, if it is not recorded yet.
+    waiting: Option<Box<State>>,
+    state_ms: i64,
+    /// No state is recorded before this time.
+    state_due: Instant,
+    /// The log's tape is not written before this time.
+    log_due: Instant,
+    sign_due: Instant,
+    sync_due: Option<Instant>,
+    teller: watch::Sender<News>,
+    dropped: Arc<AtomicU64>,
+    /// The last error that was logged, until something is written again.
+    trouble: Option<String>,
+}
+
+impl Writer {
+    fn new(config: &Config, teller: watch::Sender<News>, dropped: Arc<AtomicU64>) -> Self {
+        let now = Instant::now();
+        let cluster: String = config.cluster.id.chars().take(8).collect();
+        Self {
+            directory: config.paths.recorder_dir(),
+            limit_bytes: u64::from(config.recorder.size_mib) * 1024 * 1024,
+            stores: None,
+            // Random, because a node may come back with an old disk and an old clock.
+            own: format!("{}/{:08x}", config.node.name, rand::random::<u32>()),
+            log: format!("/{cluster}"),
+            leads: false,
+            backlog: VecDeque::new(),
+            states: states::Writer::default(),
+            waiting: None,
+            state_ms: 0,
+            state_due: now,
+            log_due: now,
+            sign_due: now,
+            sync_due: None,
+            teller,
+            dropped,
+            trouble: None,
+        }
+    }
+
+    fn run(mut self, queue: &Receiver<Job>, incarnation: u64) {
+        let sign = fs::read_to_string(self.directory.join("alive")).unwrap_or_default();
+        let first = match incarnation {
+            0 | 1 => What::Booted {
+                last_sign_ms: sign.trim().parse().ok(),
+            },
+            _ => What::Restarted,
+        };
+        self.work(Job::Event(now_ms(), first));
+        if self
+            .stores
+            .as_ref()
+            .is_some_and(|s| s.events.holdings().last(&self.log) > 0)
+        {
+            self.log_due += CATCH_UP;
+        }
+        loop {
+            match queue.recv_timeout(self.next_due().saturating_duration_since(Instant::now())) {
+                Ok(job) => self.work(job),
+                Err(RecvTimeoutError::Timeout) => {}
+                Err(RecvTimeoutError::Disconnected) => return,
+            }
+            self.do_what_is_due();
+        }
+    }
+
+    fn next_due(&self) -> Instant {
+        let state = self.waiting.is_some().then_some(self.state_due);
+        let log = (self.leads && !self.backlog.is_empty()).then_some(self.log_due);
+        let all = [state, log, self.sync_due].into_iter().flatten();
+        all.fold(self.sign_due, Instant::min)
+    }
+
+    fn work(&mut self, job: Job) {
+        match job {
+            Job::Event(at_ms, what) => self.event(at_ms, &what),
+            Job::Committed(events) => {
+                self.backlog.extend(events);
+                self.backlog
+                    .drain(..self.backlog.len().saturating_sub(BACKLOG));
+            }
+            Job::Leads(leads) => self.leads = leads,
+            Job::State(state) => self.waiting = Some(state),
+            Job::Input(input) => {
+                self.waiting = None;
+                self.state(*input);
+            }
+            // Whoever asked may have given up.
+            Job::Take(lines, reply) => drop(self.take(&lines).map(|held| reply.send(held))),
+            Job::Offer(theirs, scope, reply) => drop(reply.send(self.offer(&theirs, scope))),
+        }
+    }
+
+    fn do_what_is_due(&mut self) {
+        let now = Instant::now();
+        if self.leads && !self.backlog.is_empty() && now >= self.log_due {
+            self.write_backlog();
+        }
+        if let Some(state) = self.waiting.take_if(|_| now >= self.state_due) {
+            self.state(*state);
+        }
+        if self.sync_due.take_if(|due| now >= *due).is_some() {
+            let synced = self
+                .stores
+                .as_ref()
+                .map(|s| s.events.sync().and(s.states.sync()));
+            self.check(synced.unwrap_or(Ok(())));
+        }
+        if now >= self.sign_due {
+            self.sign_due = now + SIGN_EVERY;
+            // Without it, an outage seems to have begun earlier at worst.
+            let _ = fs::write(self.directory.join("alive"), format!("{}\n", now_ms()));
+        }
+    }
+
+    fn event(&mut self, at_ms: i64, what: &What) {
+        let count = self.dropped.swap(0, Ordering::Relaxed);
+        let gap = (count > 0).then_some(What::Dropped { count });
+        let own = self.own.clone();
+        let written = self.write(|stores| {
+            let (mut lines, first) = (Vec::new(), stores.events.holdings().last(&own) + 1);
+            for (number, what) in (first..).zip(gap.iter().chain([what])) {
+                store::write_event(&mut lines, (&own, number), at_ms, what);
+            }
+            stores.events.add(&lines)
+        });
+        if !written {
+            self.dropped.fetch_add(count + 1, Ordering::Relaxed);
+        }
+        self.teller.send_modify(|news| {
+            news.written += 1;
+            news.failures += u64::from(matches!(what, What::Operation(o) if o.failure.is_some()));
+            news.losses += u64::from(matches!(what, What::Lost { .. }));
+        });
+    }
+
+    /// The store skips what an earlier coordinator has written.
+    fn write_backlog(&mut self) {
+        let mut lines = Vec::new();
+        for event in &self.backlog {
+            store::write_event(
+                &mut lines,
+                (&self.log, event.number),
+                event.at_ms,
+                &event.what,
+            );
+        }
+        match self.write(|stores| stores.events.add(&lines)) {
+            true => self.backlog.clear(),
+            false => self.log_due = Instant::now() + SYNC_AFTER,
+        }
+        self.teller.send_modify(|news| news.written += 1);
+    }
+
+    fn state(&mut self, state: State) {
+        // The input of a decision must stay the last state of its millisecond.
+        self.state_ms = match state.at_ms == self.state_ms {
+            true => state.at_ms + 1,
+            false => state.at_ms,
+        };
+        let (own, at_ms) = (self.own.clone(), self.state_ms);
+        let mut frames = std::mem::take(&mut self.states);
+        let written = self.write(|stores| {
+            let place = (&*own, stores.states.holdings().last(&own) + 1);
+            stores
+                .states
+                .add(&frames.line(place, at_ms, state.document, state.view))
+        });
+        if written {
+            self.states = frames;
+        }
+        self.state_due = Instant::now() + STATES_APART;
+        self.teller.send_modify(|news| news.written += 1);
+    }
+
+    fn take(&mut self, lines: &Lines) -> Option<Held> {
+        let written = self.write(|stores| {
+            stores.events.add(&lines.events)?;
+            stores.states.add(&lines.states)
+        });
+        let stores = self.stores.as_ref().filter(|_| written)?;
+        let held = |store: &Store, offered: &[u8]| match lines.everything {
+            true => store.holdings().0.clone().into_iter().collect(),
+            false => store.holdings_for(offered).0.into_iter().collect(),
+        };
+        Some(Held {
+            events: held(&stores.events, &lines.events),
+            states: held(&stores.states, &lines.states),
+        })
+    }
+
+    fn offer(&self, theirs: &Theirs, scope: Scope) -> Lines {
+        let Some(stores) = &self.stores else {
+            return Lines::default();
+        };
+        let is_wanted =
+            |tape: &str| scope == Scope::All || tape == self.own || self.leads && tape == self.log;
+        Lines {
+            events: stores
+                .events
+                .missing(&theirs.events, is_wanted, OFFER_BYTES),
+            states: stores
+                .states
+                .missing(&theirs.states, is_wanted, OFFER_BYTES),
+            everything: false,
+        }
+    }
+
+    /// Returns whether it was written.
+    fn write(&mut self, write: impl FnOnce(&mut Stores) -> io::Result<()>) -> bool {
+        let written = self.open().and_then(write);
+        self.sync_due
+            .get_or_insert_with(|| Instant::now() + SYNC_AFTER);
+        self.check(written)
+    }
+
+    fn open(&mut self) -> io::Result<&mut Stores> {
+        crate::saved_inputs::check_room(self.directory.parent().unwrap_or(&self.directory))?;
+        let stores = match self.stores.take() {
+            Some(stores) => stores,
+            None => Stores {
+                events: Store::open(&self.directory.join(EVENTS), self.limit_bytes / 8 * 5)?,
+                states: Store::open(&self.directory.join(STATES), self.limit_bytes / 8 * 3)?,
+            },
+        };
+        Ok(self.stores.insert(stores))
+    }
+
+    fn check(&mut self, result: io::Result<()>) -> bool {
+        let trouble = result.err().map(|error| error.to_string());
+        if let Some(error) = trouble.as_ref().filter(|_| trouble != self.trouble) {
+            let directory = self.directory.display();
+            tracing::warn!(
+                "cannot write the history to {directory}; the cluster itself is not affected: {error}"
+            );
+        }
+        self.trouble = trouble;
+        self.trouble.is_none()
+    }
+}

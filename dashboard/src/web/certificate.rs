@@ -1,0 +1,47 @@
+//! The certificate of the page. It is never the node's identity in the cluster, whose key no visitor should get near.
+
+use super::WebError;
+use rustls::ServerConfig;
+use rustls_pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject as _};
+use std::{error::Error, path::Path, sync::Arc};
+use tokio_rustls::TlsAcceptor;
+use transport::config::{Config, Web};
+
+/// The file with the certificate that the node has signed itself, and its key.
+const OWN: &str = "web.pem";
+
+/// Reads the configured certificate, or the node's own, which is made the first time.
+pub(super) fn acceptor(config: &Config, settings: &Web) -> Result<TlsAcceptor, WebError> {
+    let own = config.paths.identity_dir.join(OWN);
+    let certificate = settings.certificate.as_ref().unwrap_or(&own);
+    if settings.certificate.is_none() && !own.exists() {
+        sign(config, &own).map_err(about(&own))?;
+    }
+    let key_file = settings.key.as_ref().unwrap_or(certificate);
+    let key = PrivateKeyDer::from_pem_file(key_file).map_err(|e| about(key_file)(e.into()))?;
+    let server = server(certificate, key).map_err(about(certificate))?;
+    Ok(Arc::new(server).into())
+}
+
+fn about(path: &Path) -> impl FnOnce(Box<dyn Error>) -> WebError {
+    |error| WebError::Certificate {
+        path: path.to_owned(),
+        reason: error.to_string(),
+    }
+}
+
+fn server(certificate: &Path, key: PrivateKeyDer<'static>) -> Result<ServerConfig, Box<dyn Error>> {
+    let chain = CertificateDer::pem_file_iter(certificate)?.collect::<Result<_, _>>()?;
+    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let builder =
+        ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
+    Ok(builder.with_no_client_auth().with_single_cert(chain, key)?)
+}
+
+fn sign(config: &Config, file: &Path) -> Result<(), Box<dyn Error>> {
+    let addresses = config.node.addresses.iter().map(ToString::to_string);
+    let names: Vec<String> = addresses.chain([config.node.name.clone()]).collect();
+    let made = rcgen::generate_simple_self_signed(names)?;
+    let pem = made.cert.pem() + &made.signing_key.serialize_pem();
+    Ok(transport::durable::write(file, pem.as_bytes(), 0o600)?)
+}

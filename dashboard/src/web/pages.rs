@@ -1,0 +1,169 @@
+//! The templates and what each is given. Everything that they insert is escaped.
+
+use super::{
+    plots::{Bars, Lanes},
+    routes::Asked,
+};
+use crate::{
+    commands::Command,
+    model::{Availability, Drill, Entry, Picture, Resource, Timeline},
+};
+use askama::Template;
+
+pub(super) const STYLE: &str = include_str!("../../templates/style.css");
+pub(super) const SCRIPT: &str = include_str!("../../templates/live.js");
+
+/// What surrounds every page.
+#[derive(Debug, Default)]
+pub(super) struct Frame {
+    pub(super) title: String,
+    pub(super) cluster: String,
+    pub(super) node: String,
+    /// Empty if nobody is logged in.
+    pub(super) user: String,
+    pub(super) token: String,
+}
+
+/// A command, and what it printed.
+#[derive(Debug)]
+pub(super) struct Shown {
+    pub(super) command: Command,
+    pub(super) output: String,
+}
+
+#[derive(Template)]
+#[template(path = "login.html")]
+pub(super) struct Login<'a> {
+    pub(super) frame: Frame,
+    pub(super) refusal: &'a str,
+}
+
+#[derive(Template)]
+#[template(path = "failure.html")]
+pub(super) struct Failure {
+    pub(super) frame: Frame,
+    pub(super) shown: Shown,
+}
+
+#[derive(Template)]
+#[template(path = "overview.html")]
+pub(super) struct Overview<'a> {
+    pub(super) frame: Frame,
+    pub(super) picture: Picture,
+    /// The time that is visited; empty for the present.
+    pub(super) at: &'a str,
+}
+
+/// The part of the overview that is replaced when something changes.
+#[derive(Template)]
+#[template(path = "glance.html")]
+pub(super) struct Glance<'a> {
+    pub(super) picture: Picture,
+    pub(super) at: &'a str,
+}
+
+#[derive(Template)]
+#[template(path = "timeline.html")]
+pub(super) struct History<'a> {
+    frame: Frame,
+    lanes: Lanes,
+    timeline: Timeline,
+    asked: &'a Asked,
+}
+
+impl<'a> History<'a> {
+    pub(super) fn new(frame: Frame, timeline: Timeline, asked: &'a Asked) -> Self {
+        Self {
+            frame,
+            lanes: Lanes::of(&timeline.events),
+            timeline,
+            asked,
+        }
+    }
+
+    fn days(&self) -> Vec<&str> {
+        let mut days: Vec<&str> = self.timeline.events.iter().map(Entry::day).collect();
+        days.dedup();
+        days
+    }
+}
+
+#[derive(Template)]
+#[template(path = "why.html")]
+pub(super) struct Why<'a> {
+    pub(super) frame: Frame,
+    pub(super) shown: Shown,
+    pub(super) resource: &'a str,
+    pub(super) at: &'a str,
+}
+
+#[derive(Template)]
+#[template(path = "what_if.html")]
+pub(super) struct WhatIf<'a> {
+    pub(super) frame: Frame,
+    pub(super) now: Picture,
+    pub(super) then: Picture,
+    pub(super) shown: Shown,
+    /// What would make it so, if the page offers that.
+    pub(super) command: Option<Command>,
+    pub(super) asked: &'a Asked,
+}
+
+impl WhatIf<'_> {
+    fn is_new(&self, node: &str, resource: &Resource) -> bool {
+        !self.now.on(node).iter().any(|r| r.id == resource.id)
+    }
+
+    /// The resources that run now and would run nowhere.
+    fn stopped(&self) -> Vec<&Resource> {
+        let runs = |picture: &Picture, id: &str| {
+            picture
+                .resources
+                .iter()
+                .any(|r| r.id == id && !r.nodes.is_empty())
+        };
+        let all = self.now.resources.iter();
+        all.filter(|r| runs(&self.now, &r.id) && !runs(&self.then, &r.id))
+            .collect()
+    }
+}
+
+#[derive(Template)]
+#[template(path = "availability.html")]
+pub(super) struct Ledger<'a> {
+    pub(super) frame: Frame,
+    pub(super) report: &'a Availability,
+    pub(super) month: &'a str,
+}
+
+#[derive(Template)]
+#[template(path = "printable.html")]
+struct Printable<'a> {
+    report: &'a Availability,
+    style: &'a str,
+}
+
+/// Returns the report as a page that needs no other file.
+#[must_use]
+pub fn printable(report: &Availability) -> String {
+    let style = STYLE;
+    Printable { report, style }.to_string()
+}
+
+#[derive(Template)]
+#[template(path = "drills.html")]
+pub(super) struct Drills<'a> {
+    frame: Frame,
+    drills: Vec<(&'a Drill, Bars)>,
+}
+
+impl<'a> Drills<'a> {
+    pub(super) fn new(frame: Frame, report: &'a Availability) -> Self {
+        let drills = report
+            .drills
+            .iter()
+            .map(|drill| (drill, Bars::of(drill)))
+            .collect();
+        Self { frame, drills }
+    }
+}

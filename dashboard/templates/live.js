@@ -1,0 +1,30 @@
+// Keeps the overview up to date, and says so plainly when it cannot. Everything else works without a script.
+const [glance, stale, said] = ["glance", "stale", "said"].map((id) => document.getElementById(id));
+const SILENCE_MS = 8000; // The server sends something every 3 s.
+let source;
+let heard = new Date();
+
+function listen() {
+  source?.close();
+  source = new EventSource("/live");
+  source.onmessage = ({ data }) => {
+    heard = new Date();
+    stale.textContent = "";
+    glance.classList.remove("stale");
+    if (!data) return;
+    const focused = glance.contains(document.activeElement) && document.activeElement.id;
+    glance.innerHTML = data;
+    if (focused) document.getElementById(focused)?.focus({ preventScroll: true });
+    const verdict = glance.querySelector("h1").textContent;
+    if (said.textContent !== verdict) said.textContent = verdict;
+  };
+}
+
+listen();
+setInterval(() => {
+  if (new Date() - heard < SILENCE_MS) return;
+  stale.textContent ||= `Out of date since ${heard.toLocaleTimeString()}: this node does not answer, or your session has ended. ` +
+    "Reload, or open the page of another node.";
+  glance.classList.add("stale");
+  listen();
+}, SILENCE_MS / 2);

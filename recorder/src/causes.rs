@@ -1,0 +1,201 @@
+//! Links effects to their causes.
+//!
+//! An operation names its transition, and a fencing its target, so those links are certain. What led to a decision is inferred:
+//! it is the gravest thing that happened since the decision before.
+
+use crate::event::{Event, What};
+use crmd_core::record::RecordKind;
+use std::collections::BTreeMap;
+
+/// A decision follows its cause within this many milliseconds.
+pub(crate) const SOON_MS: i64 = 10_000;
+
+/// A cause may be recorded this many milliseconds after its decision: clocks differ, and requests are recorded once they are done.
+pub(crate) const LATE_MS: i64 = 500;
+
+/// For each event, in the order of time, the index of the event that set it off. That one has no cause itself.
+#[must_use]
+pub fn link(events: &[Event]) -> Vec<Option<usize>> {
+    let mut links = Links {
+        events,
+        causes: Vec::with_capacity(events.len()),
+        gone: BTreeMap::new(),
+        failed: BTreeMap::new(),
+        no_quorum: BTreeMap::new(),
+        transitions: BTreeMap::new(),
+        undecided: 0,
+        last_effect: None,
+    };
+    for (at, event) in events.iter().enumerate() {
+        let cause = links.cause(at, event).filter(|cause| *cause != at);
+        if let (Some(cause), What::Operation(_) | What::Decided { .. }) = (cause, &event.what) {
+            links.last_effect = Some((event.at_ms, cause));
+        }
+        links.causes.push(cause);
+    }
+    links.causes
+}
+
+struct Links<'e> {
+    events: &'e [Event],
+    causes: Vec<Option<usize>>,
+    /// Nodes that are lost or being fenced, and why.
+    gone: BTreeMap<&'e str, usize>,
+    /// Resources that have failed and not been started since, and why.
+    failed: BTreeMap<&'e str, usize>,
+    /// Nodes without a quorum, and why.
+    no_quorum: BTreeMap<&'e str, usize>,
+    /// The cause of the latest transition of each number.
+    transitions: BTreeMap<u64, Option<usize>>,
+    /// The first event after the last decision.
+    undecided: usize,
+    /// When something last happened for a known cause, and that cause.
+    last_effect: Option<(i64, usize)>,
+}
+
+impl<'e> Links<'e> {
+    fn cause(&mut self, at: usize, event: &'e Event) -> Option<usize> {
+        match &event.what {
+            What::Lost { node, .. } => self.lost(at, node, &event.by),
+            What::Back { node } => self.gone.remove(&**node),
+            What::Joined { node } => {
+                self.gone.remove(&**node);
+                self.no_quorum.remove(&**node);
+                None
+            }
+            What::Booted { .. } => {
+                // Whom it missed before it was reset may never have been away.
+                let events = self.events;
+                let is_its = |cause: usize| {
+                    events
+                        .get(cause)
+                        .is_some_and(|e| e.by == event.by && matches!(e.what, What::Lost { .. }))
+                };
+                self.gone.retain(|_, cause| !is_its(*cause));
+                self.gone.get(&*event.by).copied()
+            }
+            What::Coordinates => self.loss_seen_by(&event.by),
+            What::Quorum { has: false } => {
+                let cause = self.loss_seen_by(&event.by).unwrap_or(at);
+                Some(*self.no_quorum.entry(&event.by).insert_entry(cause).get())
+            }
+            What::Quorum { has: true } => self.no_quorum.remove(&*event.by),
+            What::Fencing { node, .. } => {
+                let effect = self
+                    .recent_effect(event.at_ms)
+                    .filter(|_| self.is_planned_fencing(at, node));
+                Some(*self.gone.entry(node).or_insert(effect.unwrap_or(at)))
+            }
+            What::Fenced(fenced) => self.gone.get(&*fenced.node).copied(),
+            What::Decided { transition, .. } => {
+                let cause = self.of_decision(at, event.at_ms);
+                self.undecided = at + 1;
+                self.transitions.insert(*transition, cause);
+                cause
+            }
+            What::Operation(operation) => {
+                let ordered = operation
+                    .transition
+                    .and_then(|t| *self.transitions.get(&t)?);
+                let alone = self.no_quorum.get(&*event.by).copied();
+                let failed = self.failed.get(&*operation.resource).copied();
+                let cause = alone
+                    .or(failed)
+                    .or(ordered)
+                    .filter(|_| !operation.is_check());
+                if operation.failure.is_some() {
+                    self.failed.insert(&operation.resource, cause.unwrap_or(at));
+                } else if operation.role.is_some() || operation.name == "stop" && ordered.is_some()
+                {
+                    self.failed.remove(&*operation.resource);
+                }
+                cause
+            }
+            _ => None,
+        }
+    }
+
+    /// Several nodes report one loss; the first report stands for it. A node that is cut off misses everybody.
+    fn lost(&mut self, at: usize, node: &'e str, by: &str) -> Option<usize> {
+        let now_ms = self.events.get(at)?.at_ms;
+        let is_same = |first: &usize| {
+            self.events.get(*first).is_some_and(|e| {
+                e.by != by && now_ms - e.at_ms <= SOON_MS || !matches!(e.what, What::Lost { .. })
+            })
+        };
+        let first = self.gone.get(node).copied().filter(is_same).unwrap_or(at);
+        self.gone.insert(node, first);
+        Some(first)
+    }
+
+    /// The latest loss that a node has reported.
+    fn loss_seen_by(&self, node: &str) -> Option<usize> {
+        let now_ms = self.events.get(self.causes.len())?.at_ms;
+        let before = self.events.iter().enumerate().take(self.causes.len()).rev();
+        let mut before = before.take_while(|(_, e)| now_ms - e.at_ms <= SOON_MS);
+        let (at, _) = before.find(|(_, e)| e.by == node && matches!(e.what, What::Lost { .. }))?;
+        Some(self.root(at))
+    }
+
+    /// Whether the last decision before `at` was to fence this node.
+    fn is_planned_fencing(&self, at: usize, node: &str) -> bool {
+        let last = self.undecided.checked_sub(1).filter(|last| *last < at);
+        let Some(What::Decided { changes, .. }) =
+            last.and_then(|l| self.events.get(l)).map(|e| &e.what)
+        else {
+            return false;
+        };
+        let mut fencings = changes.iter().filter(|change| change.starts_with("Fence"));
+        fencings.any(|change| change.split(' ').any(|word| word == node))
+    }
+
+    fn of_decision(&self, at: usize, at_ms: i64) -> Option<usize> {
+        let all = || self.events.iter().enumerate();
+        let before = all().take(at).skip(self.undecided).rev();
+        let before = before.take_while(|(_, e)| at_ms - e.at_ms <= SOON_MS);
+        let after = all().skip(at + 1);
+        let after = after.take_while(|(_, e)| e.at_ms - at_ms <= LATE_MS);
+        let after = after.filter(|(_, e)| may_be_late(&e.what));
+        let decider = self.events.get(at).map_or("", |decision| &decision.by);
+        let before =
+            before.filter(|(_, e)| !matches!(e.what, What::Lost { .. }) || e.by == decider);
+        let found = gravest(before).or_else(|| gravest(after));
+        let found = found.map(|cause| self.root(cause));
+        found.or_else(|| self.recent_effect(at_ms))
+    }
+
+    fn recent_effect(&self, now_ms: i64) -> Option<usize> {
+        let (at_ms, cause) = self.last_effect?;
+        (now_ms - at_ms <= SOON_MS).then_some(cause)
+    }
+
+    fn root(&self, at: usize) -> usize {
+        self.causes.get(at).copied().flatten().unwrap_or(at)
+    }
+}
+
+/// The first of the gravest events.
+fn gravest<'e>(events: impl Iterator<Item = (usize, &'e Event)>) -> Option<usize> {
+    let ranked = events.filter_map(|(at, event)| Some((rank(&event.what)?, at)));
+    ranked.min_by_key(|(rank, _)| *rank).map(|(_, at)| at)
+}
+
+/// How likely an event is to be the reason for a decision after it; 0 is the most likely.
+fn rank(what: &What) -> Option<u8> {
+    match what {
+        What::Lost { .. } | What::Fenced(_) => Some(0),
+        What::Operation(operation) if operation.failure.is_some() => Some(1),
+        What::Request(record) if record.kind != RecordKind::Refused => Some(2),
+        What::Resumed { .. } | What::Quorum { .. } | What::Back { .. } => Some(3),
+        What::Joined { .. } => Some(4),
+        _ => None,
+    }
+}
+
+fn may_be_late(what: &What) -> bool {
+    match what {
+        What::Request(record) => record.kind == RecordKind::Done,
+        What::Operation(operation) => operation.name == "monitor",
+        _ => false,
+    }
+}

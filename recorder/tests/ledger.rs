@@ -1,0 +1,147 @@
+//! Transcripts: events in, outages out. An event is `TIME NODE WHAT…`, an outage `RESOURCE EARLIEST..LATEST END REASON CAUSE`.
+
+#![allow(clippy::unwrap_used, clippy::panic)] // nothing here but tests
+
+use crmd_core::{
+    entry::Grade,
+    record::{Record, RecordKind},
+};
+use recorder::{
+    Event, What, causes,
+    event::{Failure, Fenced, Operation, Role},
+    ledger,
+};
+
+/// Operations take 10 ms, a node is lost after 1500 ms, and a monitor succeeded 1000 ms before it fails.
+fn event(line: &str) -> Event {
+    let words: Vec<&str> = line.split_whitespace().collect();
+    let (at_ms, node) = (
+        words[0].parse().unwrap(),
+        words.get(3).unwrap_or(&"").to_string(),
+    );
+    let what = match words[2] {
+        "misses" => What::Lost {
+            node,
+            silent_ms: 1_500,
+        },
+        "hears" => What::Back { node },
+        "quorum" => What::Quorum { has: node == "yes" },
+        "boots" => What::Booted {
+            last_sign_ms: node.parse().ok(),
+        },
+        "changes" => What::Request(Record::new(
+            0,
+            "root/crm",
+            &"a".into(),
+            RecordKind::Configured,
+            &[],
+        )),
+        "decides" => What::Decided {
+            transition: 1,
+            changes: Vec::new(),
+            more: 0,
+        },
+        "fenced" => What::Fenced(Fenced {
+            node,
+            action: "reboot".to_owned(),
+            origin: String::new(),
+            device: String::new(),
+            result: Ok(Grade::VerifiedOff),
+        }),
+        name => What::Operation(operation(name, node, at_ms, words.get(4) == Some(&"fails"))),
+    };
+    Event {
+        at_ms,
+        by: words[1].to_owned(),
+        what,
+    }
+}
+
+fn operation(name: &str, resource: String, at_ms: i64, fails: bool) -> Operation {
+    let failure = Failure {
+        rc: Some(1),
+        reason: String::new(),
+        output: Vec::new(),
+    };
+    Operation {
+        resource,
+        name: name.to_owned(),
+        took_ms: 10,
+        transition: (name != "monitor").then_some(1),
+        role: match name {
+            "promote" => Some(Role::Promoted),
+            _ => (!fails && name != "stop").then_some(Role::Started),
+        },
+        last_good_ms: (name == "monitor").then_some(at_ms - 1_000),
+        failure: fails.then(|| Box::new(failure)),
+    }
+}
+
+fn outages(transcript: &str, lost: &[&str]) -> Vec<String> {
+    let events: Vec<Event> = transcript.split(';').map(event).collect();
+    let ledger = ledger::add_up(&events, &causes::link(&events), lost);
+    let all = ledger
+        .iter()
+        .flat_map(|(of, account)| account.outages.iter().map(move |o| (of, o)));
+    let told = all.map(|((resource, role), o)| {
+        let promoted = if *role == Role::Promoted { "*" } else { "" };
+        let end = o
+            .end
+            .map_or_else(|| "open".to_owned(), |(ms, _)| ms.to_string());
+        let cause_ms = events[o.cause].at_ms;
+        format!(
+            "{resource}{promoted} {}..{} {end} {:?} {cause_ms}",
+            o.earliest_ms, o.latest_ms, o.reason
+        )
+    });
+    told.collect()
+}
+
+#[test]
+fn a_node_that_is_cut_off_does_not_take_the_others_down() {
+    let night = "1 a start web; 2 b start db; 5000 a misses b; 5001 b misses a; 5002 a decides; 5100 b quorum no; \
+                 5500 a fenced b; 5600 a start db; 9000 b boots";
+    assert_eq!(outages(night, &[]), ["db 3500..5500 5600 LostNode 5000"]);
+}
+
+#[test]
+fn a_lost_node_counts_before_it_is_fenced_and_if_it_never_is() {
+    let lost = "1 b start db; 5000 a misses b";
+    assert_eq!(outages(lost, &["b"]), ["db 3500..5000 open LostNode 5000"]);
+    assert_eq!(
+        outages(&format!("{lost}; 8000 a hears b"), &[]),
+        ["db 3500..8000 8000 LostNode 5000"]
+    );
+    let own_fault = format!("{lost}; 5100 a quorum no; 8000 a hears b");
+    assert_eq!(outages(&own_fault, &[]), [""; 0]);
+}
+
+#[test]
+fn a_clone_is_down_only_when_all_are_but_its_promoted_instance_has_an_account() {
+    let night = "1 a start db; 2 b start db; 3 a promote db; 5000 a monitor db fails; 5010 a decides; 5050 a stop db; \
+                 5100 b promote db; 5200 a start db";
+    assert_eq!(outages(night, &[]), ["db* 4000..5000 5100 Failure 5000"]);
+}
+
+#[test]
+fn a_change_is_planned_only_if_it_works() {
+    let change = "1 a start web; 20000 a changes; 20005 a decides; 20050 a stop web";
+    assert_eq!(
+        outages(&format!("{change}; 20100 b start web"), &[]),
+        ["web 20040..20050 20100 Change 20000"]
+    );
+    let wrong = format!("{change}; 20100 a start web fails");
+    assert_eq!(
+        outages(&wrong, &[]),
+        ["web 20040..20050 open FailedChange 20000"]
+    );
+}
+
+#[test]
+fn when_all_lose_their_power_the_last_sign_counts() {
+    let night = "1 a start web; 900000 a boots 60000; 900500 a decides; 901000 a start web";
+    assert_eq!(
+        outages(night, &[]),
+        ["web 60000..900000 901000 LostNode 900000"]
+    );
+}
