@@ -7,9 +7,11 @@ pub const SHIPPED: &[(&str, &str)] = &[
     ("systole/Audited", AUDITED),
     ("systole/Dummy", DUMMY),
     ("systole/Stateful", STATEFUL),
+    ("systole/compare", COMPARE),
     ("systole/health", HEALTH),
     ("systole/hetzner-failover-ip", FAILOVER_IP),
     ("systole/ipvs", IPVS),
+    ("systole/job", JOB),
     ("systole/ping", PING),
     ("systole/vip", VIP),
     ("pacemaker/Dummy", DUMMY),
@@ -19,8 +21,10 @@ pub const SHIPPED: &[(&str, &str)] = &[
 const AUDITED: &str = include_str!("../../agents/ocf/systole/Audited");
 const DUMMY: &str = include_str!("../../agents/ocf/systole/Dummy");
 const STATEFUL: &str = include_str!("../../agents/ocf/systole/Stateful");
+const COMPARE: &str = include_str!("../../agents/ocf/systole/compare");
 const HEALTH: &str = include_str!("../../agents/ocf/systole/health");
 const FAILOVER_IP: &str = include_str!("../../agents/ocf/systole/hetzner-failover-ip");
 const IPVS: &str = include_str!("../../agents/ocf/systole/ipvs");
+const JOB: &str = include_str!("../../agents/ocf/systole/job");
 const PING: &str = include_str!("../../agents/ocf/systole/ping");
 const VIP: &str = include_str!("../../agents/ocf/systole/vip");

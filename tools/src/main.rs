@@ -6,6 +6,7 @@ mod cibadmin;
 mod cibsecret;
 mod cluster;
 mod common;
+mod compare;
 mod corosync;
 mod crm_attribute;
 mod crm_diff;
@@ -32,6 +33,7 @@ mod manual;
 mod migrate;
 mod ocf;
 mod pacemaker;
+mod service;
 mod status;
 mod stonith_admin;
 mod supervise;
@@ -50,6 +52,7 @@ type Applets = &'static [(&'static str, Applet, &'static str)];
 const SUBCOMMANDS: Applets = &[
     ("bench", lab::bench::main, "measure a cluster in a lab"),
     ("cluster", cluster::main, "create or join a cluster; start, stop or remove a node"),
+    ("compare", compare::main, "show what differs between nodes and would fail at a failover"),
     ("demo", lab::demo::main, "run a whole cluster here that loses a node and recovers"),
     ("drill", lab::drill::main, "cause a failure in a lab and measure the recovery"),
     ("explain", explain::main, "explain why a resource runs where it does, or not at all"),
@@ -58,6 +61,7 @@ const SUBCOMMANDS: Applets = &[
     ("lab", lab::lab, "create a test cluster on this machine"),
     ("manual", manual::main, "write man pages and completions, for packages"),
     ("migrate", migrate::main, "convert the configuration of Pacemaker or Heartbeat"),
+    ("service", service::main, "add, list and remove services, without XML"),
     ("status", status::main, "show the state of the cluster, problems and what to do"),
     ("supervise", supervise::main, "keep both daemons running (started by systemd)"),
 ];

@@ -2,10 +2,10 @@
 //! command lines. Used to build packages.
 
 use crate::{
-    PROGRAMS, SUBCOMMANDS, attrd_updater, cibadmin, cibsecret, cluster, corosync, crm_attribute,
-    crm_diff, crm_error, crm_failcount, crm_mon, crm_node, crm_report, crm_resource, crm_rule,
-    crm_shadow, crm_simulate, crm_standby, crm_ticket, crm_verify, crmadmin, explain, fence,
-    history, iso8601, migrate, ocf, status, stonith_admin, supervise,
+    PROGRAMS, SUBCOMMANDS, attrd_updater, cibadmin, cibsecret, cluster, compare, corosync,
+    crm_attribute, crm_diff, crm_error, crm_failcount, crm_mon, crm_node, crm_report, crm_resource,
+    crm_rule, crm_shadow, crm_simulate, crm_standby, crm_ticket, crm_verify, crmadmin, explain,
+    fence, history, iso8601, migrate, ocf, service, status, stonith_admin, supervise,
 };
 use clap::{Command, CommandFactory as _, Parser};
 use clap_complete::Shell;
@@ -35,11 +35,13 @@ type Definition = (&'static str, fn() -> Command);
 /// The subcommands of `systole`. Those for experiments (`lab`, `demo`, `drill`, `bench`) are described in the documentation.
 const OF_WORDS: &[Definition] = &[
     ("cluster", cluster::Arguments::command),
+    ("compare", compare::Arguments::command),
     ("explain", explain::Arguments::command),
     ("fence", fence::Arguments::command),
     ("history", history::Arguments::command),
     ("manual", Arguments::command),
     ("migrate", migrate::Arguments::command),
+    ("service", service::Arguments::command),
     ("status", status::Arguments::command),
     ("supervise", supervise::Arguments::command),
 ];

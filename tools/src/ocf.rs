@@ -2,7 +2,7 @@
 
 mod agent_config;
 pub(crate) mod arguments;
-mod compare;
+pub(crate) mod compare;
 mod conformance_test;
 mod guard;
 mod list;

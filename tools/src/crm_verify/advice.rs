@@ -16,7 +16,7 @@ use cib::{
 use std::collections::BTreeMap;
 
 /// Returns all advice, in document order.
-pub(super) fn find(document: &Element) -> Vec<Problem> {
+pub(crate) fn find(document: &Element) -> Vec<Problem> {
     let Some(configuration) = document.child("configuration") else {
         return Vec::new();
     };

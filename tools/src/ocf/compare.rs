@@ -129,8 +129,7 @@ fn here(arguments: &CompareArguments) -> Result<Machine, Failure> {
         );
     }
     for program in needed {
-        let files = PROGRAMS.iter().map(|dir| Path::new(dir).join(&program));
-        let found = files.filter_map(|file| fs::read(file).ok()).next();
+        let found = installed(&program).and_then(|file| fs::read(file).ok());
         machine
             .helpers
             .insert(program, found.as_deref().map(digest));
@@ -149,7 +148,13 @@ fn used(file: &Path) -> Result<BTreeSet<(String, String)>, Failure> {
     Ok(agents.collect())
 }
 
-fn digest(bytes: &[u8]) -> String {
+/// Where agents find a program.
+pub(crate) fn installed(program: &str) -> Option<PathBuf> {
+    let mut files = PROGRAMS.iter().map(|dir| Path::new(dir).join(program));
+    files.find(|file| file.is_file())
+}
+
+pub(crate) fn digest(bytes: &[u8]) -> String {
     Sha256::digest(bytes)
         .iter()
         .map(|byte| format!("{byte:02x}"))
@@ -157,7 +162,7 @@ fn digest(bytes: &[u8]) -> String {
 }
 
 /// The programs that an agent's script checks for.
-fn programs(script: &str) -> BTreeSet<String> {
+pub(crate) fn programs(script: &str) -> BTreeSet<String> {
     let words: Vec<&str> = script.split_whitespace().collect();
     let pairs = words.iter().zip(words.iter().skip(1));
     let after = pairs

@@ -1,0 +1,162 @@
+//! Reads the state of files, units and packages on this machine. Changes nothing.
+
+use crate::ocf::compare::digest;
+use std::{
+    collections::BTreeMap,
+    fs,
+    io::Read as _,
+    path::{Path, PathBuf},
+    process::{Command, Stdio},
+};
+
+/// Larger files are compared by their size.
+const LARGE_BYTES: u64 = 4 << 20;
+/// Limits for a folder: its inventory has to fit into an attribute, and links may form a loop.
+const MOST_FILES: usize = 500;
+const MOST_LEVELS: usize = 4;
+/// Enough digits to notice an accident.
+const DIGITS: usize = 12;
+
+pub(super) fn short_digest(bytes: &[u8]) -> String {
+    digest(bytes).chars().take(DIGITS).collect()
+}
+
+/// The state of something that only has to exist.
+pub(super) fn presence(path: &Path) -> Option<String> {
+    path.exists().then(String::new)
+}
+
+pub(super) fn content(path: &Path) -> Option<String> {
+    let about = fs::metadata(path).ok()?;
+    match about.len() {
+        _ if !about.is_file() => Some(String::new()),
+        bytes if bytes > LARGE_BYTES => Some(format!("{bytes} bytes")),
+        _ => fs::read(path).ok().as_deref().map(short_digest),
+    }
+}
+
+/// The files below a folder, by their path from there.
+pub(super) fn folder(path: &Path) -> BTreeMap<String, String> {
+    let files = files_below(path, MOST_LEVELS).into_iter().take(MOST_FILES);
+    let states = files.filter_map(|file| {
+        let name = file.strip_prefix(path).ok()?.display().to_string();
+        Some((name, content(&file)?))
+    });
+    states.collect()
+}
+
+fn files_below(folder: &Path, levels: usize) -> Vec<PathBuf> {
+    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+    let mut paths: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
+    paths.sort();
+    let files = paths.into_iter().flat_map(|path| match path.is_dir() {
+        true if levels > 1 => files_below(&path, levels - 1),
+        true => Vec::new(),
+        false => vec![path],
+    });
+    files.collect()
+}
+
+/// The system identifier of a PostgreSQL data directory. Only copies of one directory share it.
+pub(super) fn database(data: &Path) -> Option<String> {
+    let mut identifier = [0; 8];
+    let mut control = fs::File::open(data.join("global/pg_control")).ok()?;
+    control.read_exact(&mut identifier).ok()?;
+    Some(u64::from_ne_bytes(identifier).to_string())
+}
+
+pub(super) fn libvirt_answers(hypervisor: Option<&str>) -> bool {
+    let connect = hypervisor.map(|uri| format!("--connect={uri}"));
+    let uri = output(Command::new("virsh").args(connect).arg("uri"));
+    !uri.trim().is_empty()
+}
+
+/// What systemd knows about a unit.
+pub(super) struct Unit(String);
+
+impl Unit {
+    /// Returns `None` if the unit does not exist or is masked, or systemd is not running.
+    pub(super) fn of(systemctl: &Path, name: &str) -> Option<Self> {
+        let wanted =
+            "--property=LoadState,ActiveState,UnitFileState,FragmentPath,DropInPaths,ExecStart";
+        let unit = Self(output(
+            Command::new(systemctl).args(["show", wanted, "--", name]),
+        ));
+        (unit.property("LoadState") == "loaded").then_some(unit)
+    }
+
+    pub(super) fn is_enabled(&self) -> bool {
+        self.property("UnitFileState") == "enabled"
+    }
+
+    pub(super) fn is_active(&self) -> bool {
+        self.property("ActiveState") == "active"
+    }
+
+    pub(super) fn file(&self) -> PathBuf {
+        self.property("FragmentPath").into()
+    }
+
+    /// A digest of its file and its drop-ins, except those in `/run`: the cluster adds one where the unit runs.
+    pub(super) fn state(&self) -> String {
+        let drop_ins = self.property("DropInPaths").split_whitespace();
+        let drop_ins = drop_ins.filter(|path| !path.starts_with("/run/"));
+        let files = [self.file()].into_iter().chain(drop_ins.map(PathBuf::from));
+        files.filter_map(|file| content(&file)).collect()
+    }
+
+    pub(super) fn program(&self) -> Option<&Path> {
+        let mut words = self.property("ExecStart").split_whitespace();
+        let path = Path::new(words.find_map(|word| word.strip_prefix("path="))?);
+        path.is_absolute().then_some(path)
+    }
+
+    fn property(&self, name: &str) -> &str {
+        let mut pairs = self.0.lines().filter_map(|line| line.split_once('='));
+        pairs.find(|(known, _)| *known == name).map_or("", |p| p.1)
+    }
+}
+
+/// The name and version of the Debian package of each file that belongs to one.
+pub(super) fn packages<'p>(files: &[&'p Path]) -> Vec<(&'p Path, String, String)> {
+    let spelled = files.iter().flat_map(|file| spellings(file));
+    let owners = output(Command::new("dpkg-query").arg("--search").args(spelled));
+    let owners = owners.lines().filter_map(|line| line.split_once(": "));
+    // Diversions, and folders that several packages share.
+    let owners: Vec<(&str, &str)> = owners.filter(|(name, _)| !name.contains(' ')).collect();
+    if owners.is_empty() {
+        return Vec::new();
+    }
+    let mut show = Command::new("dpkg-query");
+    let versions = output(show.arg("--show").args(owners.iter().map(|(name, _)| name)));
+    let versions: BTreeMap<&str, &str> = versions
+        .lines()
+        .filter_map(|l| l.split_once('\t'))
+        .collect();
+    let found = files.iter().filter_map(|file| {
+        let known = spellings(file);
+        let (name, _) = owners
+            .iter()
+            .find(|(_, path)| known.iter().any(|k| k == Path::new(path)))?;
+        Some((*file, (*name).to_owned(), (*versions.get(name)?).to_owned()))
+    });
+    found.collect()
+}
+
+/// `/bin` and `/lib` are links into `/usr`, and dpkg knows a file by only one of its names.
+fn spellings(file: &Path) -> [PathBuf; 2] {
+    let other = match file.strip_prefix("/usr") {
+        Ok(rest) => Path::new("/").join(rest),
+        Err(_) => Path::new("/usr").join(file.strip_prefix("/").unwrap_or(file)),
+    };
+    [file.to_owned(), other]
+}
+
+/// What a program prints; nothing if it is not installed. The time limit is that of the agent that called us.
+fn output(command: &mut Command) -> String {
+    let ended = command.env("LC_ALL", "C").stdin(Stdio::null()).output();
+    ended.map_or_else(
+        |_| String::new(),
+        |e| String::from_utf8_lossy(&e.stdout).into_owned(),
+    )
+}
