@@ -324,7 +324,7 @@ impl Start<'_> {
         let (published_sender, published) = watch::channel(empty);
         // Bind before Raft starts, so that an address already in use is found before anything else happens.
         let client = self.client(published);
-        let tape = Tape::start(self.config, self.hello.incarnation);
+        let tape = Tape::start(self.config, &self.hello);
         let mut servers = self.serve(&links, &control, &client, tape.clone())?;
         let alerts = self.alerts();
         let effects = Effects {
@@ -350,7 +350,9 @@ impl Start<'_> {
                 store.health().clone(),
             ),
             inputs: Inputs::start(self.config.paths.inputs_dir(), self.machine.work),
-            flight: tape.clone().map(Flight::new),
+            flight: tape
+                .clone()
+                .map(|tape| Flight::new(tape, self.hello.incarnation > 1)),
             log,
             state_dir: self.config.paths.state_dir.clone(),
             published: published_sender,

@@ -21,6 +21,9 @@ use writer::{Job, State};
 /// How often a node repeats what it runs, in milliseconds.
 const RUNNING_EVERY_MS: i64 = recorder::ledger::LOOK_BACK_MS / 2;
 
+/// How soon it does after events were dropped, in milliseconds.
+const RUNNING_AGAIN_MS: i64 = 60_000;
+
 /// Watches the core for the driver.
 #[derive(Debug)]
 pub(crate) struct Flight {
@@ -33,19 +36,25 @@ pub(crate) struct Flight {
     /// The time of a decision whose input is still to be recorded.
     decided_ms: Option<i64>,
     leads: bool,
+    quorate: bool,
     running_told_ms: i64,
+    /// Events have been dropped since then.
+    has_gap: bool,
 }
 
 impl Flight {
-    pub(crate) fn new(tape: Tape) -> Self {
+    /// `is_restart`: the daemon has run before in this boot.
+    pub(crate) fn new(tape: Tape, is_restart: bool) -> Self {
         Self {
             tape,
-            observer: Observer::default(),
+            observer: Observer::new(is_restart),
             is_stirred: false,
             input: None,
             decided_ms: None,
             leads: false,
+            quorate: false,
             running_told_ms: now_ms(),
+            has_gap: false,
         }
     }
 
@@ -61,8 +70,14 @@ impl Flight {
         if let Some(what) = self.observer.input(now_ms, input) {
             self.tape.send(Job::Event(now_ms, what));
         }
-        if now_ms.abs_diff(self.running_told_ms) > RUNNING_EVERY_MS.unsigned_abs() {
-            self.running_told_ms = now_ms;
+        self.has_gap |= self.tape.has_dropped();
+        let every_ms = if self.has_gap {
+            RUNNING_AGAIN_MS
+        } else {
+            RUNNING_EVERY_MS
+        };
+        if now_ms.abs_diff(self.running_told_ms) > every_ms.unsigned_abs() {
+            (self.running_told_ms, self.has_gap) = (now_ms, false);
             self.observer
                 .running()
                 .into_iter()
@@ -118,7 +133,8 @@ impl Flight {
                 view,
             })));
         }
-        if leads || !view.quorate {
+        let had_quorum = std::mem::replace(&mut self.quorate, view.quorate);
+        if leads || !view.quorate || !had_quorum {
             let document = published();
             self.tape.send(Job::State(Box::new(State {
                 at_ms,

@@ -403,6 +403,8 @@ impl Local for Client {
         let mut question = question.map_err(|e| Status::invalid_argument(e.to_string()))?;
         if let Question::Events(query) = &mut question {
             query.limit = query.limit.min(MOST_EVENTS);
+            // Names only save time, and a search for many could take any amount of memory.
+            query.resources.clear();
         }
         let (turn, record) = (
             self.bound_readers.clone().lock_owned().await,

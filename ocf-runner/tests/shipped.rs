@@ -84,6 +84,30 @@ async fn dummy_starts_is_watched_and_stops() {
     }
 }
 
+/// Any user of the node can give a process the name, the arguments and the environment of a job's.
+#[tokio::test]
+async fn a_job_knows_its_processes_only_from_its_own_file() {
+    let b = Bench::new();
+    let rc = async |operation: &str| {
+        let mut action = b.action("systole", "job", operation);
+        let parameters = [("command", "sleep 60"), ("every_s", "1")];
+        action.parameters = parameters.map(|(n, v)| (n.to_owned(), v.to_owned())).into();
+        b.run(&action).await.rc
+    };
+    let mut impostor = std::process::Command::new("sh");
+    impostor.args(["-c", "printf ') S 1 1 \\n' >/proc/self/comm; read -r _", "repeat", "job-r1"]);
+    let mut impostor = impostor.stdin(std::process::Stdio::piped()).spawn().unwrap();
+    assert_eq!(rc("monitor").await, 7);
+    // The number of a job that is long gone may be anybody's now.
+    fs::write(b.dir.path().join("job-r1.pid"), format!("{} 1\n", impostor.id())).unwrap();
+    for (operation, expected) in [("monitor", 7), ("start", 0), ("monitor", 0), ("stop", 0), ("monitor", 7)] {
+        assert_eq!(rc(operation).await, expected, "{operation}");
+    }
+    assert_eq!(impostor.try_wait().unwrap(), None);
+    drop(impostor.stdin.take());
+    impostor.wait().unwrap();
+}
+
 #[tokio::test]
 async fn stateful_is_promoted_and_demoted() {
     let b = Bench::new();

@@ -57,6 +57,8 @@ impl<'e> Links<'e> {
     fn cause(&mut self, at: usize, event: &'e Event) -> Option<usize> {
         match &event.what {
             What::Lost { node, .. } => self.lost(at, node, &event.by),
+            What::Missing { node } => Some(*self.gone.entry(node).or_insert(at)),
+            What::Restarted => self.no_quorum.remove(&*event.by).and(None),
             What::Back { node } => self.gone.remove(&**node),
             What::Joined { node } => {
                 self.gone.remove(&**node);
@@ -74,7 +76,11 @@ impl<'e> Links<'e> {
                 self.gone.retain(|_, cause| !is_its(*cause));
                 self.gone.get(&*event.by).copied()
             }
-            What::Coordinates => self.loss_seen_by(&event.by),
+            What::Coordinates => {
+                // Each coordinator numbers its transitions anew.
+                self.transitions.clear();
+                self.loss_seen_by(&event.by)
+            }
             What::Quorum { has: false } => {
                 let cause = self.loss_seen_by(&event.by).unwrap_or(at);
                 Some(*self.no_quorum.entry(&event.by).insert_entry(cause).get())
@@ -183,7 +189,7 @@ fn gravest<'e>(events: impl Iterator<Item = (usize, &'e Event)>) -> Option<usize
 /// How likely an event is to be the reason for a decision after it; 0 is the most likely.
 fn rank(what: &What) -> Option<u8> {
     match what {
-        What::Lost { .. } | What::Fenced(_) => Some(0),
+        What::Lost { .. } | What::Missing { .. } | What::Fenced(_) => Some(0),
         What::Operation(operation) if operation.failure.is_some() => Some(1),
         What::Request(record) if record.kind != RecordKind::Refused => Some(2),
         What::Resumed { .. } | What::Quorum { .. } | What::Back { .. } => Some(3),

@@ -42,6 +42,11 @@ pub enum What {
         /// How long ago it was last heard, in milliseconds.
         silent_ms: i64,
     },
+    /// A member has not been heard since the daemon started.
+    Missing {
+        /// Which.
+        node: String,
+    },
     /// A lost node is heard again, and has not rebooted.
     Back {
         /// Which.
@@ -117,8 +122,8 @@ pub enum What {
     },
     /// An agent changed a resource, failed, or found it in another state than before.
     Operation(Operation),
-    /// What is in service on the node. Repeated now and then, for readers who lack the start.
-    Running(Vec<(String, Role)>),
+    /// What is in service on the node, and what no longer is. Repeated now and then, for readers who lack the start or stop.
+    Running(Vec<(String, Option<Role>)>),
     /// Events are missing here, because the node's disk did not take them.
     Dropped {
         /// How many.
@@ -209,6 +214,7 @@ impl What {
             Self::Joined { node }
             | Self::Left { node }
             | Self::Lost { node, .. }
+            | Self::Missing { node }
             | Self::Back { node }
             | Self::Link { node, .. }
             | Self::Path { node, .. }

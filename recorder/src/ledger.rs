@@ -11,6 +11,9 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Events of this many milliseconds before a period tell what was running when it began.
 pub const LOOK_BACK_MS: i64 = 12 * 3_600_000;
 
+/// How often a node notes that it is up, in milliseconds. The next boot reports the last of these signs.
+pub const SIGN_EVERY_MS: i64 = 60_000;
+
 /// What the history says when somebody stops a node.
 pub const STOP_REQUEST: &str = "request to stop this node";
 
@@ -104,9 +107,12 @@ pub fn add_up(events: &[Event], causes: &[Option<usize>], lost: &[&str]) -> Ledg
         doubts: BTreeMap::new(),
         no_quorum: BTreeMap::new(),
         failures: BTreeMap::new(),
+        signs: BTreeMap::new(),
+        heard: BTreeMap::new(),
     };
     for (at, event) in events.iter().enumerate() {
         books.enter(at, event);
+        books.heard.insert(&event.by, event.at_ms);
     }
     for node in lost {
         if let Some(end) = books.doubts.get(node).map(|doubt| doubt.end) {
@@ -152,6 +158,10 @@ struct Books<'e> {
     no_quorum: BTreeMap<&'e str, (i64, bool)>,
     /// When each resource failed.
     failures: BTreeMap<&'e str, BTreeSet<i64>>,
+    /// When each instance was last said to be in service on each node.
+    signs: BTreeMap<(&'e str, &'e str), i64>,
+    /// When each node last recorded anything.
+    heard: BTreeMap<&'e str, i64>,
 }
 
 impl<'e> Books<'e> {
@@ -167,13 +177,27 @@ impl<'e> Books<'e> {
             What::Operation(operation) => self.operation(at, event, operation, cause),
             What::Running(all) => {
                 for (resource, role) in all {
-                    self.serve(by, resource, Some(*role), (now_ms, at));
+                    let end = since(self.last_sign_ms(by, resource));
+                    self.set_role((by, resource), *role, end, (now_ms, at));
                 }
             }
             What::Lost { node, silent_ms } => {
                 let end = since(now_ms - silent_ms);
                 self.doubts.insert(node, Doubt { by, end });
             }
+            What::Missing { node } => {
+                let end = since(self.last_up_ms(node, at).min(now_ms));
+                self.doubts.entry(node).or_insert(Doubt { by, end });
+                // It may be the observer that is cut off.
+                self.no_quorum.entry(by).or_default().0 = now_ms;
+            }
+            What::Left { node } => drop(self.doubts.insert(
+                node,
+                Doubt {
+                    by: node,
+                    end: since(now_ms),
+                },
+            )),
             What::Back { node } => self.back(node, by, (now_ms, at)),
             What::Fencing { node, action, .. } if action != "on" => {
                 let end = since(now_ms);
@@ -183,10 +207,10 @@ impl<'e> Books<'e> {
             What::Fenced(fenced) => self
                 .doubts
                 .retain(|node, doubt| **node != fenced.node || !doubt.by.is_empty()),
-            What::Booted { last_sign_ms } => self.down(by, since(last_sign_ms.unwrap_or(now_ms))),
+            What::Booted { .. } => self.down(by, since(self.last_up_ms(by, at).min(now_ms))),
             What::Joined { node } => drop(self.doubts.remove(&**node)),
             What::Quorum { has: false } => drop(self.no_quorum.insert(by, (now_ms, true))),
-            What::Quorum { has: true } => {
+            What::Quorum { has: true } | What::Restarted => {
                 drop(self.no_quorum.entry(by).and_modify(|q| q.1 = false))
             }
             _ => {}
@@ -199,10 +223,21 @@ impl<'e> Books<'e> {
             let failures = self.failures.entry(scheduler::base_name(resource));
             failures.or_default().insert(event.at_ms);
         }
+        // A resource that fails its very first start is down from then on.
+        let is_new = !self
+            .closed
+            .contains_key(&(scheduler::base_name(resource), Role::Started));
+        if operation.failure.is_some() && operation.name == "start" && is_new {
+            self.open
+                .entry((node, resource, Role::Started))
+                .or_insert((event.at_ms, at));
+        }
         let mut end = End {
-            earliest_ms: operation
-                .last_good_ms
-                .unwrap_or(event.at_ms - operation.took_ms),
+            earliest_ms: match operation.last_good_ms {
+                Some(ms) => ms,
+                None if operation.is_check() => self.last_sign_ms(node, resource),
+                None => event.at_ms - operation.took_ms,
+            },
             latest_ms: event.at_ms,
             cause,
         };
@@ -213,20 +248,45 @@ impl<'e> Books<'e> {
             end.earliest_ms = end.earliest_ms.min(doubt.end.earliest_ms);
             end.cause = doubt.end.cause;
         }
-        for role in [Role::Started, Role::Promoted] {
-            if operation.role < Some(role) {
-                self.close((node, resource, role), end);
-            }
-        }
-        self.serve(node, resource, operation.role, (event.at_ms, at));
+        self.set_role((node, resource), operation.role, end, (event.at_ms, at));
     }
 
-    fn serve(&mut self, node: &'e str, resource: &'e str, role: Option<Role>, from: (i64, usize)) {
-        for lower in [Role::Started, Role::Promoted] {
-            if Some(lower) <= role {
-                self.open.entry((node, resource, lower)).or_insert(from);
+    /// Ends the higher roles of an instance, and begins the others unless it has them.
+    fn set_role(
+        &mut self,
+        (node, resource): (&'e str, &'e str),
+        role: Option<Role>,
+        end: End,
+        from: (i64, usize),
+    ) {
+        for each in [Role::Started, Role::Promoted] {
+            match Some(each) <= role {
+                true => _ = self.open.entry((node, resource, each)).or_insert(from),
+                false => self.close((node, resource, each), end),
             }
         }
+        self.signs.insert((node, resource), from.0);
+    }
+
+    fn last_sign_ms(&self, node: &'e str, resource: &'e str) -> i64 {
+        self.signs
+            .get(&(node, resource))
+            .copied()
+            .unwrap_or(i64::MIN)
+    }
+
+    /// When a node that nobody saw fail was last up: by its last event, or by what it says at its next boot from event `at` on.
+    fn last_up_ms(&self, node: &str, at: usize) -> i64 {
+        let next = self.events.iter().skip(at).find(|event| event.by == node);
+        let sign_ms = next.and_then(|event| match event.what {
+            What::Booted { last_sign_ms } => last_sign_ms,
+            _ => Some(event.at_ms),
+        });
+        self.heard
+            .get(node)
+            .copied()
+            .max(sign_ms)
+            .unwrap_or(i64::MIN)
     }
 
     /// A node is certainly down. It may have been since it was last heard.
@@ -298,18 +358,27 @@ impl<'e> Books<'e> {
         let Some((first, rest)) = spans.split_first() else {
             return Account::default();
         };
-        let (mut outages, mut end) = (Vec::new(), first.end);
+        let (mut outages, mut first_ms, mut end) = (Vec::new(), first.from.0, first.end);
         for span in rest {
             let gap = end.filter(|end| end.earliest_ms < span.from.0);
-            outages.extend(gap.map(|gap| self.outage(resource, gap, Some(span.from))));
+            match gap {
+                // A new resource with an old name starts with a clean record.
+                Some(gap) if self.deletes(gap.cause, resource) => {
+                    (outages, first_ms) = (Vec::new(), span.from.0)
+                }
+                Some(gap) => outages.push(self.outage(resource, gap, Some(span.from))),
+                None => {}
+            }
             let later = |(a, b): (End, End)| if b.earliest_ms >= a.earliest_ms { b } else { a };
             end = end.zip(span.end).map(later);
         }
         outages.extend(end.map(|end| self.outage(resource, end, None)));
-        Account {
-            first_ms: first.from.0,
-            outages,
-        }
+        Account { first_ms, outages }
+    }
+
+    fn deletes(&self, at: usize, resource: &str) -> bool {
+        let event = self.events.get(at).map(|event| &event.what);
+        matches!(event, Some(What::Request(record)) if record.what.iter().any(|what| says_deleted(what, resource)))
     }
 
     fn outage(&self, resource: &str, gap: End, end: Option<(i64, usize)>) -> Outage {
@@ -332,6 +401,13 @@ impl<'e> Books<'e> {
     }
 }
 
+/// Whether a detail of a change says that this resource was deleted: "web deleted", or in a group "site: web deleted".
+#[must_use]
+pub fn says_deleted(detail: &str, resource: &str) -> bool {
+    let last = detail.rsplit(": ").next();
+    last.and_then(|last| last.strip_suffix(" deleted")) == Some(resource)
+}
+
 fn reason(cause: &What) -> Reason {
     match cause {
         What::Request(record)
@@ -339,11 +415,13 @@ fn reason(cause: &What) -> Reason {
         {
             Reason::Shutdown
         }
+        What::Left { .. } => Reason::Shutdown,
         What::Request(_) => Reason::Change,
         What::Operation(operation) if operation.failure.is_some() || operation.is_check() => {
             Reason::Failure
         }
         What::Lost { .. }
+        | What::Missing { .. }
         | What::Fencing { .. }
         | What::Fenced(_)
         | What::Booted { .. }

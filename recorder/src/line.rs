@@ -51,7 +51,7 @@ impl<'a> Line<'a> {
             text,
             at_ms: field()?.parse().ok()?,
             tape: field()?,
-            number: field()?.parse().ok()?,
+            number: field()?.parse::<i64>().ok()?.try_into().ok()?,
             json: fields.next()?,
         })
     }

@@ -53,6 +53,15 @@ pub struct Observer {
 }
 
 impl Observer {
+    /// `is_restart`: resources may be running from an earlier run of the daemon.
+    #[must_use]
+    pub fn new(is_restart: bool) -> Self {
+        Self {
+            outcomes: Outcomes::new(is_restart),
+            ..Self::default()
+        }
+    }
+
     /// Sees an input of the core, other than an entry of the log.
     pub fn input(&mut self, now_ms: i64, input: &Input) -> Option<What> {
         match input {
@@ -157,7 +166,7 @@ impl Observer {
         events
     }
 
-    /// Says what is in service on this node, if anything is.
+    /// Says what is in service on this node, if anything ever was.
     #[must_use]
     pub fn running(&self) -> Option<What> {
         let running = self.outcomes.running();
@@ -265,6 +274,9 @@ fn of_member(before: &MemberView, now: &MemberView) -> Option<What> {
     if before.is_here() && now.state == "lost" {
         let silent_ms = i64::try_from(now.silent_ms).unwrap_or(0);
         return Some(What::Lost { node, silent_ms });
+    }
+    if before.state == "unknown" && now.state == "lost" {
+        return Some(What::Missing { node });
     }
     let is_back = before.state == "lost" && now.is_here() && before.life == now.life;
     is_back.then_some(What::Back { node })

@@ -23,7 +23,7 @@ struct Begun {
     output: Vec<String>,
 }
 
-/// What is known of a resource that is in service or has failed.
+/// What is known of a resource.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 struct Known {
     role: Option<Role>,
@@ -35,9 +35,18 @@ struct Known {
 pub(crate) struct Outcomes {
     begun: BTreeMap<ExecId, Begun>,
     known: BTreeMap<String, Known>,
+    /// A resource that is not known may be running.
+    is_restart: bool,
 }
 
 impl Outcomes {
+    pub(crate) fn new(is_restart: bool) -> Self {
+        Self {
+            is_restart,
+            ..Self::default()
+        }
+    }
+
     pub(crate) fn begins(&mut self, now_ms: i64, record: &JournalRecord) {
         let JournalRecord::Began {
             exec,
@@ -103,23 +112,21 @@ impl Outcomes {
             failure: failure.map(Box::new),
         };
         let is_news = match operation.is_check() {
+            true if self.is_restart && !self.known.contains_key(&operation.resource) => true,
             true => role != before.role || failed && !before.failed,
             false => failed || operation.name != "notify",
         };
-        operation.last_good_ms = before.last_good_ms.filter(|_| operation.is_check());
+        let was_good = operation.is_check() && before.role.is_some();
+        operation.last_good_ms = before.last_good_ms.filter(|_| was_good);
         self.learn(&operation, now_ms, before);
         is_news.then_some(operation)
     }
 
     fn learn(&mut self, operation: &Operation, now_ms: i64, before: Known) {
         let failed = operation.failure.is_some();
-        if operation.role.is_none() && !failed {
-            self.known.remove(&operation.resource);
-            return;
-        }
         // A check may have looked at any time while it ran, so only its beginning is certain.
         let last_good_ms = match &*operation.name {
-            _ if failed => before.last_good_ms,
+            _ if failed || operation.role.is_none() => before.last_good_ms,
             "notify" => before.last_good_ms,
             "monitor" | "probe" => Some(now_ms - operation.took_ms),
             _ => Some(now_ms),
@@ -132,10 +139,13 @@ impl Outcomes {
         self.known.insert(operation.resource.clone(), known);
     }
 
-    /// What is in service.
-    pub(crate) fn running(&self) -> Vec<(String, Role)> {
-        let all = self.known.iter();
-        all.filter_map(|(name, known)| Some((name.clone(), known.role?)))
+    /// The present role of everything that has been in service.
+    pub(crate) fn running(&self) -> Vec<(String, Option<Role>)> {
+        let all = self
+            .known
+            .iter()
+            .filter(|(_, known)| known.last_good_ms.is_some());
+        all.map(|(name, known)| (name.clone(), known.role))
             .collect()
     }
 }

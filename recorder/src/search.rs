@@ -40,6 +40,16 @@ impl Query {
             limit: usize::MAX,
         }
     }
+
+    /// What happened to nodes since a time.
+    #[must_use]
+    pub fn of_nodes(since_ms: i64) -> Self {
+        Self {
+            // JSON never contains this character.
+            resources: vec!["\0".to_owned()],
+            ..Self::since(since_ms)
+        }
+    }
 }
 
 /// The result of a search.

@@ -24,6 +24,10 @@ fn event(line: &str) -> Event {
             node,
             silent_ms: 1_500,
         },
+        "lacks" => What::Missing { node },
+        "left" => What::Left { node },
+        "restarts" => What::Restarted,
+        "lists" => What::Running(vec![(node, None)]),
         "hears" => What::Back { node },
         "quorum" => What::Quorum { has: node == "yes" },
         "boots" => What::Booted {
@@ -144,4 +148,45 @@ fn when_all_lose_their_power_the_last_sign_counts() {
         outages(night, &[]),
         ["web 60000..900000 901000 LostNode 900000"]
     );
+}
+
+#[test]
+fn a_power_cut_counts_for_a_node_that_is_fenced_before_it_has_booted() {
+    let night =
+        "1 b start db; 900000 a boots; 902000 a lacks b; 903000 a fenced b; 904000 a start db";
+    assert_eq!(outages(night, &[]), ["db 1..903000 904000 LostNode 902000"]);
+    let later = format!("{night}; 990000 b boots 60000");
+    assert_eq!(
+        outages(&later, &[]),
+        ["db 60000..903000 904000 LostNode 902000"]
+    );
+}
+
+#[test]
+fn a_stop_that_was_not_recorded_does_not_hide_later_outages() {
+    let night = "1 a start web; 500 b start web; 900 a lists web; 5000 b monitor web fails";
+    assert_eq!(outages(night, &[])[1], "web 4000..5000 open Failure 5000");
+}
+
+#[test]
+fn what_never_started_is_down() {
+    assert_eq!(
+        outages("100 a start web fails", &[]),
+        ["web 100..100 open Failure 100"]
+    );
+}
+
+#[test]
+fn what_a_node_left_running_ends_with_it() {
+    let night = "1 b start db; 5000 a left b; 900000 b boots; 901000 b start db";
+    assert_eq!(
+        outages(night, &[]),
+        ["db 5000..900000 901000 Shutdown 5000"]
+    );
+}
+
+#[test]
+fn a_new_daemon_has_not_lost_its_quorum() {
+    let night = "1 a start web; 100 a quorum no; 200 a restarts; 20000 a changes; 20005 a decides; 20050 a stop web";
+    assert_eq!(outages(night, &[]), ["web 20040..20050 open Change 20000"]);
 }

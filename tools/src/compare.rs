@@ -42,9 +42,6 @@ pub(crate) struct Arguments {
     /// For the agent: publish this node's inventory in this private attribute.
     #[arg(long, hide = true)]
     answer: Option<String>,
-    /// For the agent: what was asked.
-    #[arg(long, hide = true, requires = "answer")]
-    question: Option<String>,
 }
 
 /// The program.
@@ -58,7 +55,11 @@ pub(crate) fn main(args: Vec<OsString>) -> ExitCode {
 impl Arguments {
     fn run(&self, report: &mut Report) -> Result<u8, Failure> {
         let mut source = Source::from_environment()?;
-        match (&self.answer, &self.question, self.every) {
+        // Everybody can read a command line, but not an agent's environment.
+        let question = std::env::var("OCF_RESKEY_question")
+            .ok()
+            .filter(|q| !q.is_empty());
+        match (&self.answer, &question, self.every) {
             (Some(name), Some(question), _) => survey::answer(&mut source, name, question)?,
             (Some(name), None, _) => schedule::look(&mut source, name, report)?,
             (None, _, Some(every_ms)) => {

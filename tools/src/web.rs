@@ -47,6 +47,8 @@ fn serve(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
         )
     })?;
     let _alone = lock::acquire(&config.paths.lock_file(NAME))?;
+    // Agents come before visitors. If the kernel refuses, they are equals.
+    let _ = rustix::process::nice(5);
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;

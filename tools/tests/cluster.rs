@@ -189,11 +189,9 @@ fn a_cluster_is_made_entered_and_left() {
         let status = one.does(&["status"]);
         (!status.contains("n2")).then_some(())
     });
-    // `history` searches the log for crmd's wording, which this checks.
     let history = one.history();
     assert!(history.contains("node n2 started"), "{history}");
     assert!(history.contains("node n2 was stopped"), "{history}");
-    assert!(history.contains("var/log/systole/systole.log"), "{history}");
     one.does(&["stop", "--timeout", "30"]);
     for host in [&one, &two] {
         for daemon in DAEMONS {

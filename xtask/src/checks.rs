@@ -237,6 +237,16 @@ fn alive(tally: &mut Tally) {
     conformance::cli::tools(tally, &executable("release"));
 }
 
+/// Runs the tests with daemons that are too slow for CI: the other templates, the recorder's measurements, the browser.
+pub(crate) fn slow(tally: &mut Tally) {
+    let mut slow = cargo(&["test", "--workspace", "--locked", "--no-fail-fast"]);
+    slow.args(["--test", "templates", "--test", "seeing"])
+        .args(["--", "--ignored", "--show-output", "--test-threads=1"])
+        .env("SYSTOLE_BIN", executable("release"));
+    let slow = run::run(&mut slow, Show::Progress, DAEMONS);
+    tally.cargo_test("slow tests with daemons", slow.ok, &slow.output);
+}
+
 /// Returns the names of a crate's test programs. Another crate's program of the same name would be run with it.
 fn test_programs(package: &str) -> Vec<String> {
     let entries = std::fs::read_dir(run::root().join(package).join("tests"));

@@ -220,6 +220,7 @@ pub(crate) fn soak(minutes: u64, mut tally: Tally) -> Tally {
         let outcome = run::run(command.args(words), Show::Everything, BUILD);
         tally.check(&words.join(" "), outcome.ok);
     }
+    crate::checks::slow(&mut tally);
     tally = linearizability(tally);
     differential::many(&mut tally);
     fuzz::fuzz(&FuzzArgs::default(), &mut tally);

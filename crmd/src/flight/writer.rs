@@ -3,7 +3,7 @@
 use super::now_ms;
 use cib::Element;
 use crmd_core::view::NodeView;
-use proto::peer::{Holdings as Held, Lines};
+use proto::peer::{Hello, Holdings as Held, Lines};
 use recorder::{
     Committed, EVENTS, STATES, What, states,
     store::{self, Holdings, Store},
@@ -36,7 +36,13 @@ const STATES_APART: Duration = Duration::from_millis(250);
 const SYNC_AFTER: Duration = Duration::from_secs(5);
 
 /// How often the node leaves a sign that it is up, for the case that no other node sees it fail.
-const SIGN_EVERY: Duration = Duration::from_secs(60);
+const SIGN_EVERY: Duration = Duration::from_millis(recorder::ledger::SIGN_EVERY_MS.unsigned_abs());
+
+/// The file with that sign.
+const SIGN: &str = "alive";
+
+/// If the clock is set back by less than this many milliseconds, events keep their order. A larger step ends a wrong time.
+const SMALL_STEP_MS: i64 = 600_000;
 
 /// A node that was away waits this long for the others' record before it continues the log's tape.
 const CATCH_UP: Duration = Duration::from_secs(2);
@@ -100,17 +106,18 @@ pub(crate) struct Tape {
 }
 
 impl Tape {
-    /// Starts the thread, unless the recorder is switched off. `incarnation` counts the daemon's starts since the boot.
-    pub(crate) fn start(config: &Config, incarnation: u64) -> Option<Self> {
+    /// Starts the thread, unless the recorder is switched off.
+    pub(crate) fn start(config: &Config, hello: &Hello) -> Option<Self> {
         if config.recorder.size_mib == 0 {
             return None;
         }
         let (jobs, queue) = mpsc::sync_channel(WAITING);
         let (teller, news) = watch::channel(News::default());
         let dropped = Arc::<AtomicU64>::default();
-        let writer = Writer::new(config, teller, dropped.clone());
+        let writer = Writer::new(config, hello.life_id.clone(), teller, dropped.clone());
+        let is_restart = hello.incarnation > 1;
         let started = thread::Builder::new().name("recorder".to_owned());
-        let started = started.spawn(move || writer.run(&queue, incarnation));
+        let started = started.spawn(move || writer.run(&queue, is_restart));
         started
             .inspect_err(|error| tracing::warn!(%error, "cannot start the flight recorder"))
             .ok()?;
@@ -141,6 +148,11 @@ impl Tape {
         answer.await.ok()
     }
 
+    /// Whether events were lost, and none has been written since.
+    pub(super) fn has_dropped(&self) -> bool {
+        self.dropped.load(Ordering::Relaxed) > 0
+    }
+
     pub(super) fn send(&self, job: Job) {
         let is_event = matches!(job, Job::Event(..) | Job::Committed(_));
         if self.jobs.try_send(job).is_err() && is_event {
@@ -161,6 +173,8 @@ struct Writer {
     limit_bytes: u64,
     /// `None` until they can be opened.
     stores: Option<Stores>,
+    /// The id of this boot.
+    life: String,
     /// The name of this run's tape.
     own: String,
     /// The name of the tape of the replicated log, which the coordinator of the moment writes.
@@ -171,6 +185,7 @@ struct Writer {
     /// The latest state, if it is not recorded yet.
     waiting: Option<Box<State>>,
     state_ms: i64,
+    event_ms: i64,
     /// No state is recorded before this time.
     state_due: Instant,
     /// The log's tape is not written before this time.
@@ -184,13 +199,20 @@ struct Writer {
 }
 
 impl Writer {
-    fn new(config: &Config, teller: watch::Sender<News>, dropped: Arc<AtomicU64>) -> Self {
+    fn new(
+        config: &Config,
+        life: String,
+        teller: watch::Sender<News>,
+        dropped: Arc<AtomicU64>,
+    ) -> Self {
         let now = Instant::now();
         let cluster: String = config.cluster.id.chars().take(8).collect();
         Self {
             directory: config.paths.recorder_dir(),
             limit_bytes: u64::from(config.recorder.size_mib) * 1024 * 1024,
             stores: None,
+            life,
+            event_ms: 0,
             // Random, because a node may come back with an old disk and an old clock.
             own: format!("{}/{:08x}", config.node.name, rand::random::<u32>()),
             log: format!("/{cluster}"),
@@ -209,13 +231,15 @@ impl Writer {
         }
     }
 
-    fn run(mut self, queue: &Receiver<Job>, incarnation: u64) {
-        let sign = fs::read_to_string(self.directory.join("alive")).unwrap_or_default();
-        let first = match incarnation {
-            0 | 1 => What::Booted {
-                last_sign_ms: sign.trim().parse().ok(),
+    fn run(mut self, queue: &Receiver<Job>, is_restart: bool) {
+        let sign = fs::read_to_string(self.directory.join(SIGN)).unwrap_or_default();
+        // An earlier start in this boot may not have come this far.
+        let first = match sign.trim().split_once(' ') {
+            Some((life, _)) if life == self.life => What::Restarted,
+            None if is_restart => What::Restarted,
+            sign => What::Booted {
+                last_sign_ms: sign.and_then(|(_, ms)| ms.parse().ok()),
             },
-            _ => What::Restarted,
         };
         self.work(Job::Event(now_ms(), first));
         if self
@@ -280,11 +304,16 @@ impl Writer {
         if now >= self.sign_due {
             self.sign_due = now + SIGN_EVERY;
             // Without it, an outage seems to have begun earlier at worst.
-            let _ = fs::write(self.directory.join("alive"), format!("{}\n", now_ms()));
+            let sign = format!("{} {}\n", self.life, now_ms());
+            let _ = transport::durable::write(&self.directory.join(SIGN), sign.as_bytes(), 0o600);
         }
     }
 
     fn event(&mut self, at_ms: i64, what: &What) {
+        if !(at_ms..at_ms + SMALL_STEP_MS).contains(&self.event_ms) {
+            self.event_ms = at_ms;
+        }
+        let at_ms = self.event_ms;
         let count = self.dropped.swap(0, Ordering::Relaxed);
         let gap = (count > 0).then_some(What::Dropped { count });
         let own = self.own.clone();

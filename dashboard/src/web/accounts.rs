@@ -4,6 +4,7 @@ use super::listen::Visitor;
 use nix::unistd::{Group, User};
 use std::{
     collections::BTreeMap,
+    hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher},
     io,
     path::Path,
     process::Stdio,
@@ -24,7 +25,10 @@ const TRIES_WITHIN: Duration = Duration::from_secs(300);
 /// The most visitors whose failures are remembered. Beyond that, new ones must wait.
 const VISITORS: usize = 10_000;
 
-/// Checking a password takes a processor for a while, and the cluster needs the others.
+/// Every refusal takes this long, whether the user exists or not.
+const REFUSAL: Duration = Duration::from_secs(1);
+
+/// One check at a time, so that all guessers together get one try for each [`REFUSAL`].
 static CHECKS: Semaphore = Semaphore::const_new(1);
 
 /// A user who may use the page.
@@ -34,6 +38,8 @@ pub(super) struct Account {
     pub(super) uid: u32,
     /// The id of haclient.
     pub(super) gid: u32,
+    /// A digest of its line in `/etc/shadow`: a new password, a lock or an expiry date make it another account.
+    pub(super) shadow: u64,
 }
 
 impl Account {
@@ -46,6 +52,7 @@ impl Account {
                 Group::from_name(GROUP).ok()??,
             );
             (user.gid == group.gid || group.mem.contains(&user.name)).then(|| Self {
+                shadow: shadow(&user.name),
                 name: user.name,
                 uid: user.uid.as_raw(),
                 gid: group.gid.as_raw(),
@@ -57,6 +64,15 @@ impl Account {
     /// Returns the account if this is its password, and neither has expired.
     pub(super) async fn log_in(name: &str, password: &str) -> Option<Self> {
         let _turn = CHECKS.acquire().await.ok()?;
+        let refuse_at = tokio::time::Instant::now() + REFUSAL;
+        let account = Self::check(name, password).await;
+        if account.is_none() {
+            tokio::time::sleep_until(refuse_at).await;
+        }
+        account
+    }
+
+    async fn check(name: &str, password: &str) -> Option<Self> {
         let account = Self::find(name)
             .await
             .filter(|_| !password.contains('\0'))?;
@@ -72,6 +88,14 @@ impl Account {
         });
         checked.ok()?.then_some(account)
     }
+}
+
+fn shadow(user: &str) -> u64 {
+    let all = std::fs::read_to_string("/etc/shadow").unwrap_or_default();
+    let line = all
+        .lines()
+        .find(|line| line.split(':').next() == Some(user));
+    BuildHasherDefault::<DefaultHasher>::default().hash_one(line)
 }
 
 async fn check(user: &str, what: &str, input: &str) -> io::Result<bool> {

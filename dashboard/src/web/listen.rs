@@ -32,6 +32,8 @@ pub(super) struct Visitor(pub(super) IpAddr);
 impl Visitor {
     fn of(address: IpAddr) -> Self {
         Self(match address.to_canonical() {
+            // Any user of this machine has millions of these.
+            address if address.is_loopback() => Ipv6Addr::LOCALHOST.into(),
             IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into(),
             address => address,
         })

@@ -155,6 +155,8 @@ impl FromRequestParts<Arc<Site>> for Visit {
         let id = cookies.find_map(|cookie| cookie.strip_prefix(COOKIE)?.strip_prefix('='));
         let id = id.unwrap_or_default().to_owned();
         let session = session(site, &id, parts.uri.path() != "/live").await;
+        // Browsers send the cookie to every port of this host, where anybody may be listening.
+        let session = session.filter(|session| parts.extensions.get() == Some(&session.from));
         Ok(Self {
             site: site.clone(),
             session: session.ok_or_else(|| Redirect::to("/login").into_response())?,
@@ -393,23 +395,25 @@ async fn log_in(
     body: Bytes,
 ) -> Response {
     let Asked { user, password, .. } = Asked::read(&body);
-    let started = tokio::time::Instant::now();
     if !site.attempts.begin(from, Instant::now()) {
         let text = "Too many failed attempts from your address. Try again in five minutes.";
         return login_page(&site, StatusCode::TOO_MANY_REQUESTS, text);
     }
-    let Some(account) = Account::log_in(&user, &password).await else {
-        // The name is not logged: it may be a password in the wrong field.
-        tracing::warn!("web page: refused a log-in from {}", from.0);
-        // Always as long, whether the user exists or not.
-        tokio::time::sleep_until(started + Duration::from_secs(1)).await;
+    // In a task of its own, so that hanging up does not make room for the next guess.
+    let name = user.clone();
+    let checked = tokio::spawn(async move { Account::log_in(&name, &password).await });
+    let Ok(Some(account)) = checked.await else {
+        // Any other name may be a password in the wrong field.
+        let known = Account::find(&user).await.map(|account| account.name);
+        let name = known.unwrap_or_else(|| "somebody".to_owned());
+        tracing::warn!("web page: refused a log-in of {name} from {}", from.0);
         let text =
             "Wrong name or password, or the account is not in the group haclient on this node.";
         return login_page(&site, StatusCode::FORBIDDEN, text);
     };
     site.attempts.succeeded(from);
     tracing::info!("web page: {} logged in from {}", account.name, from.0);
-    with_cookie(&site.sessions.begin(account, Instant::now()), "/")
+    with_cookie(&site.sessions.begin(account, from, Instant::now()), "/")
 }
 
 async fn log_out(visit: Visit, body: Bytes) -> Answer {

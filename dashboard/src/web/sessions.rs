@@ -1,6 +1,6 @@
 //! Who is logged in. Sessions are kept in memory, on this node only.
 
-use super::accounts::Account;
+use super::{accounts::Account, listen::Visitor};
 use std::{
     collections::HashMap,
     sync::{Mutex, MutexGuard, PoisonError},
@@ -18,6 +18,7 @@ pub(super) struct Session {
     /// The secret in every form, which a page from elsewhere cannot know.
     pub(super) token: String,
     pub(super) account: Account,
+    pub(super) from: Visitor,
     began: Instant,
     used: Instant,
 }
@@ -40,7 +41,7 @@ impl Sessions {
     }
 
     /// Returns the id of a new session.
-    pub(super) fn begin(&self, account: Account, now: Instant) -> String {
+    pub(super) fn begin(&self, account: Account, from: Visitor, now: Instant) -> String {
         let mut all = self.alive(now);
         let theirs = || all.values().filter(|session| session.account == account);
         let oldest = theirs()
@@ -54,6 +55,7 @@ impl Sessions {
             id: id.clone(),
             token: secret(),
             account,
+            from,
             began: now,
             used: now,
         };
@@ -109,8 +111,10 @@ mod tests {
             name: "ann".to_owned(),
             uid: 1000,
             gid: 189,
+            shadow: 0,
         };
-        let [used, watched] = [(); 2].map(|()| sessions.begin(account.clone(), start));
+        let [used, watched] = [(); 2]
+            .map(|()| sessions.begin(account.clone(), Visitor([192, 0, 2, 1].into()), start));
         let lives = |s: u64| {
             let now = start + Duration::from_secs(s);
             [(&used, true), (&watched, false)]

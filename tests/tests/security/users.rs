@@ -309,7 +309,13 @@ fn the_history_names_user_tool_and_change_and_cannot_be_forged() {
     let told = site.by("games", &site.stranger_command(&format!("requests {file}")));
     assert_has(&told.text, "denied: only root");
     site.remembers("alpha", &["games with root/crm on beta: acknowledgement"]);
-    for event in events().iter().filter(|event| !before.contains(event)) {
+    let is_new = |event: &&Value| !before.iter().any(|old| old["text"] == event["text"]);
+    // What the cluster does in consequence has a cause instead of an author.
+    for event in events()
+        .iter()
+        .filter(is_new)
+        .filter(|e| e["cause"].is_null())
+    {
         let text = event["text"].as_str().unwrap();
         let is_signed = event["by"]["user"] == "games"
             || text.contains("(games/")

@@ -168,6 +168,15 @@ fn only_members_get_in_and_their_lists_apply() {
         "access control lists",
     );
 
+    lab.on(
+        "alpha",
+        "sed 's/^ann:/ann:!/' /etc/shadow > /run/locked && cat /run/locked > /etc/shadow",
+    );
+    assert_has(&ann.curl("/", ""), "location: /login");
+    let stolen = format!("curl -ksi -b /run/lab/bob.jar {url}/");
+    lab.on("guest1", "cp /tmp/bob.jar /run/lab/");
+    assert_has(&lab.on("alpha", &stolen), "location: /login");
+
     let token = bob.token();
     lab.on("guest1", "cp /tmp/bob.jar /tmp/eve.jar");
     bob.post("/logout", &token);
@@ -191,6 +200,9 @@ fn browse(lab: &Lab, url: &str, victim: &str) -> Ended {
 #[test]
 #[ignore = "needs Chromium, and two modules from npm"]
 fn every_view_in_a_browser() {
+    if std::env::var_os("BROWSER_MODULES").is_none() {
+        return println!("skipped: a browser: BROWSER_MODULES does not name a folder with playwright-core and axe-core");
+    }
     let Some(lab) = lab_with_haclient("a browser") else {
         return;
     };

@@ -51,7 +51,10 @@ pub(crate) fn ask(source: &mut Source, new: Option<&Element>) -> Result<Survey, 
     let members = view.nodes.iter().filter(|n| n.kind == NodeKind::Member);
     let online = members.clone().filter(|n| n.online);
     let online: Vec<&str> = online.map(|n| n.name.as_str()).collect();
-    let question = new.map_or_else(|| EVERYTHING.to_owned(), Element::to_xml_compact);
+    let question = new.map_or_else(
+        || EVERYTHING.to_owned(),
+        |new| without_passwords(new).to_xml_compact(),
+    );
     let answers = uninterrupted(|| put(source, &question, &online))?;
     let mut findings = findings::of(&answers);
     let silent = members.filter(|n| !answers.contains_key(&n.name));
@@ -60,6 +63,18 @@ pub(crate) fn ask(source: &mut Source, new: Option<&Element>) -> Result<Survey, 
         nodes: answers.into_keys().collect(),
         findings,
     })
+}
+
+/// A question is stored under a name that does not mark it as secret, and stays in earlier versions of the configuration.
+fn without_passwords(element: &Element) -> Element {
+    let mut element = element.clone();
+    if element.name() == "nvpair" && element.attr("name").is_some_and(cib::secrets::is_sensitive) {
+        element.set_attr("value", "hidden");
+    }
+    for child in element.children_mut() {
+        *child = without_passwords(child);
+    }
+    element
 }
 
 /// Answers a question on this node.

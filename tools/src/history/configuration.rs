@@ -73,9 +73,7 @@ fn concerning(record: &Record, names: &[&str]) -> Option<Record> {
 
 /// Returns the last change that deleted this resource.
 pub(crate) fn deletion(daemon: &mut Daemon, resource: &str) -> Option<Record> {
-    let wanted = format!("{resource} deleted");
-    // A member of a group: "site: web deleted".
-    let is_wanted = |what: &str| what.rsplit(": ").next() == Some(&wanted);
+    let is_wanted = |what: &str| recorder::ledger::says_deleted(what, resource);
     let changes = changes(daemon);
     changes
         .iter()

@@ -18,9 +18,10 @@ use recorder::{
 };
 use scheduler::view::View;
 
-/// The events that are part of the replicated state, as far as this user may know them.
-pub(super) fn by_cluster(daemon: &mut Daemon) -> Vec<Event> {
-    let mut history = configuration::of_cluster(daemon).unwrap_or_default();
+/// The events that are part of the replicated state, and who did what if this user may know.
+pub(super) fn by_cluster(daemon: &mut Daemon, may_know: bool) -> Vec<Event> {
+    let history = may_know.then(|| configuration::of_cluster(daemon));
+    let mut history = history.flatten().unwrap_or_default();
     if history.fencing.is_empty()
         && let Ok(Response::FenceHistory(fencing)) =
             daemon.call(&Request::FenceHistory { target: None }, None)

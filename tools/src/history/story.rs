@@ -96,6 +96,7 @@ impl Past {
         let Answer::State(moment) = answer.map_err(about)? else {
             return Err(unexpected());
         };
+        check_was_up(&moment.view.node, at_ms).map_err(about)?;
         let (document, at_s) = (
             source::parse(&moment.xml, "the record")?,
             at_ms.div_euclid(1_000),
@@ -116,6 +117,32 @@ impl Past {
             "THE PAST: {at}, as {} last recorded it at {since}. Advice is for that time.",
             self.view.node
         )
+    }
+}
+
+/// The last state before a power failure of all nodes would pass for all of the time without power.
+fn check_was_up(node: &str, at_ms: i64) -> Result<(), Failure> {
+    let Answer::Events(found) = ask(&Question::Events(Query::of_nodes(at_ms)))? else {
+        return Err(unexpected());
+    };
+    match found
+        .events
+        .iter()
+        .find(|event| event.by == node)
+        .map(|event| (event.at_ms, &event.what))
+    {
+        Some((
+            booted_ms,
+            What::Booted {
+                last_sign_ms: Some(ms),
+            },
+        )) if ms + ledger::SIGN_EVERY_MS < at_ms => {
+            let (from, until) = (times::shown(*ms), times::shown(booted_ms));
+            Err(Failure::no_such(format!(
+                "no node was recording: the last one, {node}, was down from about {from} until {until}"
+            )))
+        }
+        _ => Ok(()),
     }
 }
 
@@ -200,9 +227,13 @@ impl Story {
         };
         let (mut gaps, mut unreadable) = (Vec::new(), None);
         let mut daemon = source.and_then(|source| source.live().ok());
+        // A refusal goes into the history, and a live view would be refused again and again.
+        let may_know = !found
+            .as_ref()
+            .is_err_and(|f| f.code == exit::INSUFFICIENT_PRIVILEGE);
         let mut remembered = daemon
             .as_deref_mut()
-            .map_or_else(Vec::new, remembered::by_cluster);
+            .map_or_else(Vec::new, |d| remembered::by_cluster(d, may_know));
         let mut found = found.unwrap_or_else(|failure| {
             gaps.push(format!(
                 "Only the last operations of each resource are known: {}.",
@@ -258,7 +289,22 @@ impl Story {
     pub(crate) fn gaps(&self, since_ms: i64) -> Vec<String> {
         let begins = self.begins_ms.filter(|begins_ms| *begins_ms > since_ms);
         let begins = begins.map(|ms| format!("The record begins at {}.", times::shown(ms)));
-        begins.into_iter().chain(self.gaps.clone()).collect()
+        let dropped = self
+            .events
+            .iter()
+            .filter(|e| e.at_ms >= since_ms && matches!(e.what, What::Dropped { .. }));
+        let dropped = dropped.map(|e| {
+            format!(
+                "Events of {} are missing before {}.",
+                e.by,
+                times::shown(e.at_ms)
+            )
+        });
+        begins
+            .into_iter()
+            .chain(dropped)
+            .chain(self.gaps.clone())
+            .collect()
     }
 
     /// An event in words.

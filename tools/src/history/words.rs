@@ -36,6 +36,7 @@ pub(super) fn of(what: &What, by: &str) -> Option<Words> {
         What::Joined { node } => ("node-started", Good, format!("node {node} started and joined the cluster")),
         What::Left { node } => ("node-stopped", Notice, format!("node {node} was stopped")),
         What::Lost { node, silent_ms } => ("node-lost", Bad, format!("{by} lost contact with {node}: silent for {}", span((*silent_ms).max(1)))),
+        What::Missing { node } => ("node-lost", Bad, format!("{by} has not heard {node} since its own daemon started")),
         What::Back { node } => ("node-back", Good, format!("{by} heard {node} again")),
         What::Quorum { has: false } => ("quorum-lost", Bad, format!("{by} LOST QUORUM")),
         What::Quorum { has: true } => ("quorum-back", Good, format!("{by} regained quorum")),
@@ -46,6 +47,7 @@ pub(super) fn of(what: &What, by: &str) -> Option<Words> {
         What::Path { node, heard: true } => ("path-mended", Good, format!("{by} heard {node} again")),
         What::Disk { trouble: Some(trouble) } => ("disk-failing", Bad, format!("the disk of {by} FAILS: {trouble}")),
         What::Disk { trouble: None } => ("disk-back", Good, format!("the disk of {by} works again")),
+        What::Fencing { node, action, .. } if action == "on" => ("powering-on", Plain, format!("{by} asked for {node} to be switched on")),
         What::Fencing { node, action, origin } => ("fencing", Notice, format!("{by} began to fence {node} ({action}) for {origin}")),
         What::Paused { node, for_ms, reason, origin } =>
             ("fencing-paused", Notice, format!("{} went OUT OF SERVICE for {}: {reason} ({origin})", fencing_of(node.as_deref()), lasting(*for_ms))),
@@ -147,6 +149,8 @@ fn of_operation(operation: &Operation, node: &str) -> Option<Words> {
         ("migrate_to", _) => ("stopped", "migrated away"),
         ("migrate_from", _) => ("started", "migrated in"),
         ("reload" | "reload-agent", _) => ("started", "reloaded its parameters"),
+        // A daemon that has been restarted finds everything anew.
+        ("monitor", _) | ("probe", None) if operation.last_good_ms.is_none() => return None,
         ("probe" | "monitor", None) => ("found", "was found stopped"),
         ("probe" | "monitor", Some(Role::Started)) => ("found", "was found running"),
         ("probe" | "monitor", Some(Role::Promoted)) => ("found", "was found promoted"),

@@ -23,11 +23,13 @@ const FENCING_EVERY: Duration = Duration::from_secs(60);
 pub(crate) struct Watcher {
     /// What the fence devices said, when, and under which configuration.
     fencing: Option<(Fencing, Instant, String)>,
+    /// The links on which the port of the fencing daemon did not answer then.
+    blocked: Vec<network::Link>,
     before: Option<NodeView>,
 }
 
 impl Watcher {
-    /// It does not try the links itself, which takes a second if one is down: the daemons report those.
+    /// Trying the links takes a second if one is down, so it takes their state from the daemons.
     pub(crate) fn now(
         &mut self,
         source: &mut Source,
@@ -36,14 +38,19 @@ impl Watcher {
         now_s: i64,
     ) -> Picture {
         // A node that has just booted is not heard by all others yet, which is no broken path.
-        let before = self.before.replace(live.clone());
-        network::keep_lasting(&mut live, &before.unwrap_or_default());
+        if let Some(before) = self.before.replace(live.clone()) {
+            network::keep_lasting(&mut live, &before);
+        }
         self.fencing
             .take_if(|(_, at, digest)| at.elapsed() > FENCING_EVERY || *digest != live.digest);
         let (fencing, ..) = self.fencing.get_or_insert_with(|| {
             let view = View::of(document, now_s);
             let mut fencing = Fencing::of(&view);
             fencing.ask(&view, source);
+            if live.members.iter().all(|member| member.state == "online") {
+                self.blocked = network::ask(&live);
+                self.blocked.retain(|link| link.blocks_fencing);
+            }
             (fencing, Instant::now(), live.digest.clone())
         });
         let asked = Asked {
@@ -51,6 +58,7 @@ impl Watcher {
                 last: None,
                 ..fencing.clone()
             },
+            links: self.blocked.clone(),
             told: network::told(source),
             ..Asked::of_view(live)
         };
