@@ -104,7 +104,13 @@ pub fn standby(node: &str, on: bool) -> Command {
         .with("update", value)
 }
 
-/// Moves a resource away from its node.
+/// The constraints of a resource, among them what moving it has left.
+#[must_use]
+pub fn constraints(resource: &str) -> Command {
+    Command::of(&["crm_resource", "--constraints"]).with("resource", resource)
+}
+
+/// Moves a resource away by banning it from its node.
 #[must_use]
 pub fn move_away(resource: &str) -> Command {
     Command::of(&["crm_resource", "--move"]).with("resource", resource)

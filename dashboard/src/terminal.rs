@@ -5,7 +5,7 @@ use crate::{
     model::{Entry, Node, Picture, Progress, Resource, Tone},
 };
 
-const KEYS: &str = "↑↓ select  w why  h history  m move  c clear move  s standby on/off  q quit";
+const KEYS: &str = "↑↓ select  w why  h history  m ban here  c clear ban  s standby  q quit";
 
 /// The width of a progress bar.
 const BAR: u64 = 10;
@@ -133,6 +133,7 @@ impl Screen {
             .nodes
             .iter()
             .any(|n| n.name == name && n.state == "standby");
+        let whole = group_of(&name, picture);
         let (shown, proposed) = match (key, is_node) {
             ('w', true) => (commands::what_if(&format!("node-fail {name}")), None),
             ('w', false) => (commands::why(&name, ""), None),
@@ -146,8 +147,11 @@ impl Screen {
                     .with("last", "20"),
                 None,
             ),
-            ('m', false) => (commands::why(&name, ""), Some(commands::move_away(&name))),
-            ('c', false) => (commands::why(&name, ""), Some(commands::clear(&name))),
+            ('m', false) => (
+                commands::constraints(whole),
+                Some(commands::move_away(whole)),
+            ),
+            ('c', false) => (commands::constraints(whole), Some(commands::clear(whole))),
             ('s', true) => {
                 let change = if is_resting { "unstandby" } else { "standby" };
                 let then = commands::standby(&name, !is_resting);
@@ -189,6 +193,12 @@ impl Screen {
         rows.extend(picture.timeline.iter().skip(hidden).map(event));
         rows
     }
+}
+
+/// A member moves with its group, so it is the group that is moved and cleared.
+fn group_of<'a>(id: &'a str, picture: &'a Picture) -> &'a str {
+    let mut up_to_it = picture.resources.iter().rev().skip_while(|r| r.id != id);
+    up_to_it.find(|r| !r.is_member).map_or(id, |r| &r.id)
 }
 
 fn choices(picture: &Picture) -> Vec<(bool, String)> {
@@ -304,7 +314,7 @@ fn line(row: &Row, terminal: Terminal) -> String {
     let is_cut = length > terminal.width;
     let (mut line, mut left) = (String::new(), terminal.width.saturating_sub(is_cut.into()));
     for (tone, text) in row {
-        let harmless = text.chars().map(|c| if c.is_control() { '?' } else { c });
+        let harmless = text.chars().map(|c| if c.is_control() { ' ' } else { c });
         let text: String = harmless.take(left).collect();
         left -= text.chars().count();
         line.push_str(&paint(

@@ -9,7 +9,7 @@ use dashboard::{
 };
 use expect_test::expect_file;
 
-/// From `systole watch --once --json` in a lab, during a failover.
+/// A failover, in the form of `systole watch --once --json`.
 fn picture() -> Picture {
     serde_json::from_str(include_str!("screens/picture.json")).unwrap()
 }
@@ -64,10 +64,7 @@ fn nothing_is_changed_without_a_yes() {
         [asked, "crm_standby --node=alpha --update=on"]
     );
     let moved = press(&mut Screen::default(), "jjjjjjjjjjmy");
-    assert_eq!(
-        moved[1],
-        commands::move_away(&picture().resources.last().unwrap().id).to_string()
-    );
+    assert_eq!(moved[1], commands::move_away("site").to_string());
 }
 
 #[test]

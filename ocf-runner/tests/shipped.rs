@@ -95,12 +95,30 @@ async fn a_job_knows_its_processes_only_from_its_own_file() {
         b.run(&action).await.rc
     };
     let mut impostor = std::process::Command::new("sh");
-    impostor.args(["-c", "printf ') S 1 1 \\n' >/proc/self/comm; read -r _", "repeat", "job-r1"]);
-    let mut impostor = impostor.stdin(std::process::Stdio::piped()).spawn().unwrap();
+    impostor.args([
+        "-c",
+        "printf ') S 1 1 \\n' >/proc/self/comm; read -r _",
+        "repeat",
+        "job-r1",
+    ]);
+    let mut impostor = impostor
+        .stdin(std::process::Stdio::piped())
+        .spawn()
+        .unwrap();
     assert_eq!(rc("monitor").await, 7);
     // The number of a job that is long gone may be anybody's now.
-    fs::write(b.dir.path().join("job-r1.pid"), format!("{} 1\n", impostor.id())).unwrap();
-    for (operation, expected) in [("monitor", 7), ("start", 0), ("monitor", 0), ("stop", 0), ("monitor", 7)] {
+    fs::write(
+        b.dir.path().join("job-r1.pid"),
+        format!("{} 1\n", impostor.id()),
+    )
+    .unwrap();
+    for (operation, expected) in [
+        ("monitor", 7),
+        ("start", 0),
+        ("monitor", 0),
+        ("stop", 0),
+        ("monitor", 7),
+    ] {
         assert_eq!(rc(operation).await, expected, "{operation}");
     }
     assert_eq!(impostor.try_wait().unwrap(), None);

@@ -1,7 +1,7 @@
 //! Links effects to their causes.
 //!
 //! An operation names its transition, and a fencing its target, so those links are certain. What led to a decision is inferred:
-//! it is the gravest thing that happened since the decision before.
+//! it is the last thing that happened since the decision before, or a graver one just before that.
 
 use crate::event::{Event, What};
 use crmd_core::record::RecordKind;
@@ -12,6 +12,12 @@ pub(crate) const SOON_MS: i64 = 10_000;
 
 /// A cause may be recorded this many milliseconds after its decision: clocks differ, and requests are recorded once they are done.
 pub(crate) const LATE_MS: i64 = 500;
+
+/// Possible causes compete only if they are this close, in milliseconds. An earlier one would have had its own decision.
+const TOGETHER_MS: i64 = 1_000;
+
+/// A decision without a cause of its own continues what was done this many milliseconds before.
+const CONTINUES_MS: i64 = 3_000;
 
 /// For each event, in the order of time, the index of the event that set it off. That one has no cause itself.
 #[must_use]
@@ -83,7 +89,8 @@ impl<'e> Links<'e> {
             }
             What::Quorum { has: false } => {
                 let cause = self.loss_seen_by(&event.by).unwrap_or(at);
-                Some(*self.no_quorum.entry(&event.by).insert_entry(cause).get())
+                self.no_quorum.insert(&event.by, cause);
+                Some(cause)
             }
             What::Quorum { has: true } => self.no_quorum.remove(&*event.by),
             What::Fencing { node, .. } => {
@@ -109,7 +116,7 @@ impl<'e> Links<'e> {
                     .or(failed)
                     .or(ordered)
                     .filter(|_| !operation.is_check());
-                if operation.failure.is_some() {
+                if operation.has_failed() {
                     self.failed.insert(&operation.resource, cause.unwrap_or(at));
                 } else if operation.role.is_some() || operation.name == "stop" && ordered.is_some()
                 {
@@ -172,7 +179,7 @@ impl<'e> Links<'e> {
 
     fn recent_effect(&self, now_ms: i64) -> Option<usize> {
         let (at_ms, cause) = self.last_effect?;
-        (now_ms - at_ms <= SOON_MS).then_some(cause)
+        (now_ms - at_ms <= CONTINUES_MS).then_some(cause)
     }
 
     fn root(&self, at: usize) -> usize {
@@ -180,17 +187,20 @@ impl<'e> Links<'e> {
     }
 }
 
-/// The first of the gravest events.
+/// The gravest of the first possible cause and those together with it.
 fn gravest<'e>(events: impl Iterator<Item = (usize, &'e Event)>) -> Option<usize> {
-    let ranked = events.filter_map(|(at, event)| Some((rank(&event.what)?, at)));
-    ranked.min_by_key(|(rank, _)| *rank).map(|(_, at)| at)
+    let ranked = events.filter_map(|(at, event)| Some((rank(&event.what)?, at, event.at_ms)));
+    let mut ranked = ranked.peekable();
+    let (.., first_ms) = *ranked.peek()?;
+    let together = ranked.take_while(|(.., at_ms)| (at_ms - first_ms).abs() <= TOGETHER_MS);
+    together.min_by_key(|(rank, ..)| *rank).map(|(_, at, _)| at)
 }
 
 /// How likely an event is to be the reason for a decision after it; 0 is the most likely.
 fn rank(what: &What) -> Option<u8> {
     match what {
         What::Lost { .. } | What::Missing { .. } | What::Fenced(_) => Some(0),
-        What::Operation(operation) if operation.failure.is_some() => Some(1),
+        What::Operation(operation) if operation.has_failed() => Some(1),
         What::Request(record) if record.kind != RecordKind::Refused => Some(2),
         What::Resumed { .. } | What::Quorum { .. } | What::Back { .. } => Some(3),
         What::Joined { .. } => Some(4),

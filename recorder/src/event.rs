@@ -178,6 +178,14 @@ pub struct Operation {
 }
 
 impl Operation {
+    /// Whether it failed. A resource that only calls itself degraded is still in service.
+    #[must_use]
+    pub fn has_failed(&self) -> bool {
+        let is_degraded =
+            |f: &Failure| self.is_check() && f.rc.is_some_and(scheduler::history::is_degraded);
+        self.failure.as_deref().is_some_and(|f| !is_degraded(f))
+    }
+
     /// Whether it only looks at the resource.
     #[must_use]
     pub fn is_check(&self) -> bool {

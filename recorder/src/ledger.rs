@@ -107,6 +107,7 @@ pub fn add_up(events: &[Event], causes: &[Option<usize>], lost: &[&str]) -> Ledg
         doubts: BTreeMap::new(),
         no_quorum: BTreeMap::new(),
         failures: BTreeMap::new(),
+        harmful: BTreeSet::new(),
         signs: BTreeMap::new(),
         heard: BTreeMap::new(),
     };
@@ -158,6 +159,8 @@ struct Books<'e> {
     no_quorum: BTreeMap<&'e str, (i64, bool)>,
     /// When each resource failed.
     failures: BTreeMap<&'e str, BTreeSet<i64>>,
+    /// The events that led to a failure of any resource.
+    harmful: BTreeSet<usize>,
     /// When each instance was last said to be in service on each node.
     signs: BTreeMap<(&'e str, &'e str), i64>,
     /// When each node last recorded anything.
@@ -211,7 +214,7 @@ impl<'e> Books<'e> {
             What::Joined { node } => drop(self.doubts.remove(&**node)),
             What::Quorum { has: false } => drop(self.no_quorum.insert(by, (now_ms, true))),
             What::Quorum { has: true } | What::Restarted => {
-                drop(self.no_quorum.entry(by).and_modify(|q| q.1 = false))
+                self.no_quorum.entry(by).and_modify(|q| q.1 = false);
             }
             _ => {}
         }
@@ -219,15 +222,16 @@ impl<'e> Books<'e> {
 
     fn operation(&mut self, at: usize, event: &'e Event, operation: &'e Operation, cause: usize) {
         let (node, resource) = (event.by.as_str(), operation.resource.as_str());
-        if operation.failure.is_some() {
+        if operation.has_failed() {
             let failures = self.failures.entry(scheduler::base_name(resource));
             failures.or_default().insert(event.at_ms);
+            self.harmful.insert(cause);
         }
         // A resource that fails its very first start is down from then on.
         let is_new = !self
             .closed
             .contains_key(&(scheduler::base_name(resource), Role::Started));
-        if operation.failure.is_some() && operation.name == "start" && is_new {
+        if operation.has_failed() && operation.name == "start" && is_new {
             self.open
                 .entry((node, resource, Role::Started))
                 .or_insert((event.at_ms, at));
@@ -386,6 +390,7 @@ impl<'e> Books<'e> {
         let failures = self.failures.get(resource);
         let has_failed =
             failures.is_some_and(|f| f.range(gap.earliest_ms..=end_ms).next().is_some());
+        let has_failed = has_failed || self.harmful.contains(&gap.cause);
         let reason = match self.events.get(gap.cause).map(|event| reason(&event.what)) {
             Some(Reason::Change | Reason::Shutdown) if has_failed => Reason::FailedChange,
             Some(Reason::Rebalancing) if has_failed => Reason::Failure,
@@ -417,7 +422,7 @@ fn reason(cause: &What) -> Reason {
         }
         What::Left { .. } => Reason::Shutdown,
         What::Request(_) => Reason::Change,
-        What::Operation(operation) if operation.failure.is_some() || operation.is_check() => {
+        What::Operation(operation) if operation.has_failed() || operation.is_check() => {
             Reason::Failure
         }
         What::Lost { .. }

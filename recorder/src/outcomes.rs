@@ -113,7 +113,7 @@ impl Outcomes {
         };
         let is_news = match operation.is_check() {
             true if self.is_restart && !self.known.contains_key(&operation.resource) => true,
-            true => role != before.role || failed && !before.failed,
+            true => (role, failed) != (before.role, before.failed),
             false => failed || operation.name != "notify",
         };
         let was_good = operation.is_check() && before.role.is_some();
@@ -126,7 +126,7 @@ impl Outcomes {
         let failed = operation.failure.is_some();
         // A check may have looked at any time while it ran, so only its beginning is certain.
         let last_good_ms = match &*operation.name {
-            _ if failed || operation.role.is_none() => before.last_good_ms,
+            _ if operation.has_failed() || operation.role.is_none() => before.last_good_ms,
             "notify" => before.last_good_ms,
             "monitor" | "probe" => Some(now_ms - operation.took_ms),
             _ => Some(now_ms),
@@ -154,10 +154,6 @@ impl Begun {
     fn succeeds_with(&self, rc: i32) -> bool {
         match &*self.name {
             "probe" => can_tell(rc),
-            "monitor" => {
-                rc == self.expected_rc
-                    || found(rc).is_some_and(|role| Some(role) == found(self.expected_rc))
-            }
             _ => rc == self.expected_rc,
         }
     }

@@ -190,3 +190,22 @@ fn a_new_daemon_has_not_lost_its_quorum() {
     let night = "1 a start web; 100 a quorum no; 200 a restarts; 20000 a changes; 20005 a decides; 20050 a stop web";
     assert_eq!(outages(night, &[]), ["web 20040..20050 open Change 20000"]);
 }
+
+#[test]
+fn a_mistake_soon_after_a_failover_is_not_blamed_on_the_lost_node() {
+    let night = "1 a start web; 5000 a misses b; 5002 a decides; 5020 a fenced b; 12000 a changes; 12005 a decides; \
+                 12050 a stop web; 12100 a start web fails";
+    assert_eq!(
+        outages(night, &[]),
+        ["web 12040..12050 open FailedChange 12000"]
+    );
+}
+
+#[test]
+fn a_change_that_went_wrong_did_so_for_all_that_it_stopped() {
+    let night = "1 a start address; 20000 a changes; 20005 a decides; 20050 a start web fails; 20100 a stop address";
+    assert_eq!(
+        outages(night, &[])[0],
+        "address 20090..20100 open FailedChange 20000"
+    );
+}

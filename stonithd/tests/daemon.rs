@@ -429,6 +429,13 @@ impl Local for Crmd {
         Ok(Response::new(Box::pin(replies)))
     }
 
+    async fn recorded(
+        &self,
+        _: tonic::Request<proto::local::RecordedRequest>,
+    ) -> Result<Response<proto::local::RecordedReply>, Status> {
+        Err(Status::unimplemented("not in this test"))
+    }
+
     async fn query(&self, _: tonic::Request<QueryRequest>) -> Result<Response<Document>, Status> {
         Err(Status::unimplemented("not in this test"))
     }

@@ -136,6 +136,8 @@ impl Picture {
     fn take(wanted: &Wanted) -> Result<Self, Failure> {
         if let Some(time) = &wanted.at {
             let past = crate::history::Past::at(time)?;
+            // On standard error, because programs parse the rest.
+            eprintln!("{}", past.headline());
             return Ok(Self {
                 view: View::of(&past.document, past.at_s),
                 document: past.document,

@@ -44,6 +44,9 @@ pub(crate) struct Arguments {
     /// Show only what happened to this resource, group or clone, and what caused it.
     #[arg(long, short)]
     resource: Option<String>,
+    /// The same as --resource.
+    #[arg(value_name = "RESOURCE", conflicts_with = "resource")]
+    named: Option<String>,
     /// Show only what happened to or on this node, and what caused it.
     #[arg(long, short = 'N')]
     node: Option<String>,
@@ -91,6 +94,10 @@ impl Tool for Arguments {
 }
 
 impl Arguments {
+    fn resource(&self) -> Option<&String> {
+        self.resource.as_ref().or(self.named.as_ref())
+    }
+
     fn timeline(&self, now: &jiff::Zoned) -> Result<Timeline, Failure> {
         let until_ms = self
             .until
@@ -98,14 +105,19 @@ impl Arguments {
             .map(|text| moment_ms(text, now))
             .transpose()?;
         let since_ms = self.since_ms(now, until_ms)?;
+        if let Some(until_ms) = until_ms.filter(|until_ms| *until_ms < since_ms) {
+            let (since, until) = (shown(since_ms), shown(until_ms));
+            return Err(Failure::usage(format!(
+                "the period would end ({until}) before it begins ({since})"
+            )));
+        }
         let mut source = Story::source()?;
         let document = source.as_mut().map(Source::document).transpose()?;
         let view = document.map(|document| View::of(&document, now.timestamp().as_second()));
         let filter = Filter {
             since_ms,
             resources: self
-                .resource
-                .as_ref()
+                .resource()
                 .map_or_else(Vec::new, |id| family(id, view.as_ref())),
             node: self.node.clone(),
         };
@@ -136,11 +148,14 @@ impl Arguments {
         let resources = view.resources.iter().map(|r| r.name.as_str()).collect();
         let nodes: Vec<&str> = view.nodes.iter().map(|n| n.name.as_str()).collect();
         for (kind, name, known) in [
-            ("resource", &self.resource, resources),
-            ("node", &self.node, nodes),
+            ("resource", self.resource(), resources),
+            ("node", self.node.as_ref(), nodes),
         ] {
-            if let Some(name) = name.as_deref().filter(|name| !known.contains(name)) {
-                let meant = cib::suggest(name, known.into_iter());
+            if let Some(name) = name
+                .map(String::as_str)
+                .filter(|name| !known.contains(name))
+            {
+                let meant = cib::suggest(name, known);
                 let meant = meant.map_or_else(String::new, |meant| format!("; {meant}"));
                 return Err(Failure::no_such(format!(
                     "there is no {kind} '{name}', and none in that period{meant}"

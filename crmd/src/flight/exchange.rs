@@ -2,7 +2,7 @@
 //! when they connect, when a node is lost, and once a minute.
 
 use super::writer::{News, Scope, Tape, Theirs};
-use crate::links::Links;
+use crate::{links::Links, peer_link::Latest};
 use proto::peer::{Lines, recorder_client::RecorderClient};
 use recorder::store::Holdings;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -11,8 +11,7 @@ use tokio::{
     time::{Instant, sleep, sleep_until, timeout},
 };
 use tokio_util::task::AbortOnDropHandle;
-use tonic::transport::Channel;
-use transport::members::Members;
+use transport::{members::Members, tls::Connection};
 
 /// New lines wait this long for more, unless they tell of a failure.
 const GATHER: Duration = Duration::from_millis(200);
@@ -63,8 +62,9 @@ impl Exchange {
     /// Passes on the last lines of a node that leaves.
     pub(crate) async fn finish(&self) {
         let each = self.peers().into_iter().map(|peer| async move {
-            let connection = self.links.main_to(&peer).borrow().clone();
-            Peer::new(&self.tape, connection?.channel).sweep().await
+            Peer::new(&self.tape, self.links.main_to(&peer))
+                .sweep()
+                .await
         });
         futures::future::join_all(each).await;
     }
@@ -77,13 +77,13 @@ impl Exchange {
     async fn serve(self, peer: String) {
         loop {
             let mut main = self.links.main_to(&peer);
-            let connection = main.wait_for(Option::is_some).await.map(|c| c.clone());
-            let Ok(Some(connection)) = connection else {
+            if main.wait_for(Option::is_some).await.is_err() {
                 sleep(GATHER).await;
                 continue;
-            };
+            }
+            let mut peer = Peer::new(&self.tape, main.clone());
             let follow = async {
-                Peer::new(&self.tape, connection.channel).follow().await;
+                peer.follow().await;
                 sleep(RETRY_AFTER).await;
             };
             tokio::select! {
@@ -97,15 +97,16 @@ impl Exchange {
 /// Another member, for as long as one connection lasts.
 struct Peer<'t> {
     tape: &'t Tape,
-    client: RecorderClient<Channel>,
+    /// Read for every call: when keys are renewed, the connection is replaced without notice.
+    main: Latest<Connection>,
     theirs: Arc<Theirs>,
 }
 
 impl<'t> Peer<'t> {
-    fn new(tape: &'t Tape, channel: Channel) -> Self {
+    fn new(tape: &'t Tape, main: Latest<Connection>) -> Self {
         Self {
             tape,
-            client: RecorderClient::new(channel),
+            main,
             theirs: Arc::default(),
         }
     }
@@ -150,7 +151,8 @@ impl<'t> Peer<'t> {
     }
 
     async fn send(&mut self, lines: Lines) -> Option<()> {
-        let answer = timeout(CALL_LIMIT, self.client.offer(lines)).await;
+        let mut client = RecorderClient::new(self.main.borrow().as_ref()?.channel.clone());
+        let answer = timeout(CALL_LIMIT, client.offer(lines)).await;
         let held = answer.ok()?.ok()?.into_inner();
         let theirs = Arc::make_mut(&mut self.theirs);
         theirs

@@ -38,7 +38,7 @@ async function logIn(password) {
 }
 
 const click = (name) => Promise.all([page.waitForEvent("load"), page.getByRole("link", { name, exact: true }).first().click()]);
-const shows = (text) => page.getByText(text).first().waitFor();
+const shows = (text) => page.getByText(text).filter({ visible: true }).first().waitFor();
 
 await page.goto(url);
 await logIn("guess");

@@ -4,6 +4,11 @@ use crate::{Lab, assert_has, others};
 use serde_json::Value;
 use tests::cluster::{NODES, eventually};
 
+const SLOW: &str = r#"<primitive id="slow" class="ocf" provider="systole" type="Dummy">
+  <instance_attributes id="slow-params"><nvpair id="slow-sleep" name="op_sleep" value="3"/></instance_attributes>
+  <operations><op id="slow-start" name="start" interval="0" timeout="45s"/></operations>
+</primitive>"#;
+
 /// Plays the night. Returns the node that was lost.
 pub(crate) fn play(lab: &Lab) -> String {
     let first = lab.server();
@@ -138,6 +143,20 @@ fn every_node_tells_the_whole_night() {
     assert_has(
         &lab.lab.sh("beta", "systole history --resource wab").text,
         "there is no resource 'wab'",
+    );
+
+    lab.add(SLOW);
+    eventually("the start is seen under way", || {
+        let picture = lab.json("beta", "systole watch --once --json");
+        picture["resources"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .any(|r| r["progress"]["limit_s"] == 45)
+    });
+    lab.on(
+        "beta",
+        "crm_resource -r slow -p op_sleep -v 0 && crm_resource --wait",
     );
 
     // A node that leaves passes on its last lines, and can still be asked without a daemon.

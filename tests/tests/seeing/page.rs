@@ -201,7 +201,9 @@ fn browse(lab: &Lab, url: &str, victim: &str) -> Ended {
 #[ignore = "needs Chromium, and two modules from npm"]
 fn every_view_in_a_browser() {
     if std::env::var_os("BROWSER_MODULES").is_none() {
-        return println!("skipped: a browser: BROWSER_MODULES does not name a folder with playwright-core and axe-core");
+        return println!(
+            "skipped: a browser: BROWSER_MODULES does not name a folder with playwright-core and axe-core"
+        );
     }
     let Some(lab) = lab_with_haclient("a browser") else {
         return;

@@ -47,7 +47,8 @@ pub(super) fn of(what: &What, by: &str) -> Option<Words> {
         What::Path { node, heard: true } => ("path-mended", Good, format!("{by} heard {node} again")),
         What::Disk { trouble: Some(trouble) } => ("disk-failing", Bad, format!("the disk of {by} FAILS: {trouble}")),
         What::Disk { trouble: None } => ("disk-back", Good, format!("the disk of {by} works again")),
-        What::Fencing { node, action, .. } if action == "on" => ("powering-on", Plain, format!("{by} asked for {node} to be switched on")),
+        // The outcome tells of it. A node that is found off is switched on before that is committed.
+        What::Fencing { action, .. } if action == "on" => return None,
         What::Fencing { node, action, origin } => ("fencing", Notice, format!("{by} began to fence {node} ({action}) for {origin}")),
         What::Paused { node, for_ms, reason, origin } =>
             ("fencing-paused", Notice, format!("{} went OUT OF SERVICE for {}: {reason} ({origin})", fencing_of(node.as_deref()), lasting(*for_ms))),
@@ -131,6 +132,13 @@ fn of_operation(operation: &Operation, node: &str) -> Option<Words> {
         _ => String::new(),
     };
     if let Some(failure) = &operation.failure {
+        if !operation.has_failed() {
+            let text = format!(
+                "{resource} runs on {node}, but reports a PROBLEM: {}",
+                failure.reason
+            );
+            return Some(words("degraded", Tone::Notice, text));
+        }
         let why = match failure.rc {
             Some(rc) => view::outcome(rc.into(), Some(&failure.reason)),
             None => failure.reason.clone(),

@@ -152,6 +152,8 @@ fn config(dir: &Path) -> Config {
         timing: Timing::default(),
         alerts: Default::default(),
         metrics: None,
+        recorder: Default::default(),
+        web: None,
         watchdog: None,
     }
 }

@@ -27,6 +27,13 @@ impl Local for Echo {
         Ok(Response::new(Document { xml }))
     }
 
+    async fn recorded(
+        &self,
+        _: Request<proto::local::RecordedRequest>,
+    ) -> Result<Response<proto::local::RecordedReply>, Status> {
+        Err(Status::unimplemented("not in this test"))
+    }
+
     async fn call(&self, _: Request<CallRequest>) -> Result<Response<CallReply>, Status> {
         Err(Status::unimplemented("not in this test"))
     }
