@@ -7,6 +7,9 @@ use crate::{
 
 const KEYS: &str = "↑↓ select  w why  h history  m ban here  c clear ban  s standby  q quit";
 
+/// The lines that each part of the screen keeps when room is short.
+const FEW: usize = 3;
+
 /// The width of a progress bar.
 const BAR: u64 = 10;
 
@@ -169,21 +172,20 @@ impl Screen {
         choices(picture).iter().position(is_it).unwrap_or(0)
     }
 
-    /// Problems get up to a third of the room, the timeline at least a fifth, and the rest goes to nodes and resources.
+    /// If room is short, nodes and resources come first, then problems, then events; each keeps a few lines.
     fn body(&self, picture: &Picture, width: usize, room: usize) -> Vec<Row> {
         let mut rows: Vec<Row> = picture.summary.iter().map(|line| plain(line)).collect();
-        let mut problems = problems(picture, width);
-        if problems.len() > room / 3 {
-            problems.truncate((room / 3).saturating_sub(1));
+        rows.push(Row::new());
+        let selected = self.place(picture);
+        let (table, mut problems) = (table(picture, selected), problems(picture, width));
+        let shared = room.saturating_sub(rows.len() + 1 + FEW);
+        let for_problems = shared.saturating_sub(table.len()).max(FEW + 1);
+        if problems.len() > for_problems {
+            problems.truncate(for_problems - 1);
             problems.push(plain("   … all of it: systole status"));
         }
-        let for_table = room.saturating_sub(rows.len() + problems.len() + room / 5 + 2);
-        rows.push(Row::new());
-        rows.extend(window(
-            table(picture, self.place(picture)),
-            self.place(picture),
-            for_table.max(3),
-        ));
+        let for_table = shared.saturating_sub(problems.len()).max(FEW);
+        rows.extend(window(table, selected, for_table));
         rows.extend(problems);
         rows.push(Row::new());
         let hidden = picture
