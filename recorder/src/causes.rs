@@ -14,7 +14,13 @@ pub(crate) const SOON_MS: i64 = 10_000;
 pub(crate) const LATE_MS: i64 = 500;
 
 /// Possible causes compete only if they are this close, in milliseconds. An earlier one would have had its own decision.
-const TOGETHER_MS: i64 = 1_000;
+const TOGETHER_MS: i64 = 100;
+
+/// A node that is back is weak evidence: it yields to anything graver within this many milliseconds before.
+const WEAK_MS: i64 = 1_000;
+
+/// The highest [`rank`] that is not weak.
+const STRONG: u8 = 2;
 
 /// A decision without a cause of its own continues what was done this many milliseconds before.
 const CONTINUES_MS: i64 = 3_000;
@@ -191,8 +197,13 @@ impl<'e> Links<'e> {
 fn gravest<'e>(events: impl Iterator<Item = (usize, &'e Event)>) -> Option<usize> {
     let ranked = events.filter_map(|(at, event)| Some((rank(&event.what)?, at, event.at_ms)));
     let mut ranked = ranked.peekable();
-    let (.., first_ms) = *ranked.peek()?;
-    let together = ranked.take_while(|(.., at_ms)| (at_ms - first_ms).abs() <= TOGETHER_MS);
+    let (first_rank, _, first_ms) = *ranked.peek()?;
+    let within_ms = if first_rank <= STRONG {
+        TOGETHER_MS
+    } else {
+        WEAK_MS
+    };
+    let together = ranked.take_while(|(.., at_ms)| (at_ms - first_ms).abs() <= within_ms);
     together.min_by_key(|(rank, ..)| *rank).map(|(_, at, _)| at)
 }
 

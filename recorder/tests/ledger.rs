@@ -193,11 +193,11 @@ fn a_new_daemon_has_not_lost_its_quorum() {
 
 #[test]
 fn a_mistake_soon_after_a_failover_is_not_blamed_on_the_lost_node() {
-    let night = "1 a start web; 5000 a misses b; 5002 a decides; 5020 a fenced b; 12000 a changes; 12005 a decides; \
-                 12050 a stop web; 12100 a start web fails";
+    let night = "1 a start web; 5000 a misses b; 5002 a decides; 5020 a fenced b; 5600 a changes; 5605 a decides; \
+                 5650 a stop web; 5700 a start web fails";
     assert_eq!(
         outages(night, &[]),
-        ["web 12040..12050 open FailedChange 12000"]
+        ["web 5640..5650 open FailedChange 5600"]
     );
 }
 

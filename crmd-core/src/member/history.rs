@@ -67,7 +67,7 @@ pub(crate) fn effective_rc(outcome: &AgentOutcome) -> i32 {
     }
 }
 
-/// The log line for a failed operation. `systole history` parses it, because a clean-up erases the history entry.
+/// The log line for a failed operation.
 pub(crate) fn failure_told(resource: &str, entry: &Element, target_rc: u64) -> String {
     let get = |name: &str| entry.attr(name).unwrap_or_default();
     let how = match get("op-status") {

@@ -4,7 +4,7 @@ use crate::{Lab, others};
 use crmd_core::request::{CibChange, Request, Response};
 use proto::local::{CallRequest, local_client::LocalClient};
 use std::{collections::BTreeSet, thread, time::Duration};
-use tests::cluster::{NODES, eventually};
+use tests::cluster::NODES;
 
 /// Changes the configuration 100 times a second. Returns the values that were acknowledged.
 fn load(lab: &Lab, node: &str, values: std::ops::Range<u32>) -> BTreeSet<u32> {
@@ -41,7 +41,8 @@ fn change(value: u32) -> CallRequest {
         xpath: None,
         xml,
         allow_create: true,
-        origin: "root/load".to_owned(),
+        // Changes by one program that are committed together would share a record.
+        origin: format!("root/load-{}", value % 1_000),
     });
     CallRequest {
         request: serde_json::to_vec(&request).unwrap(),
@@ -116,14 +117,18 @@ fn a_hundred_events_a_second() {
             load(&lab, asked, first..first + 1_600)
         });
         lab.settle();
+        // A node that has just booted needs a moment to catch up.
+        thread::sleep(Duration::from_secs(2));
         for node in NODES {
-            eventually("every acknowledged change is in the history", || {
-                let history = lab.on(node, "systole history --resource web");
-                let values = history
-                    .lines()
-                    .filter_map(|line| line.rsplit_once("web: load ")?.1.parse().ok());
-                acknowledged.is_subset(&values.collect())
-            });
+            let history = lab.on(node, "systole history --resource web");
+            let values = history
+                .lines()
+                .filter_map(|line| line.rsplit_once("web: load ")?.1.parse().ok());
+            let missing = &acknowledged - &values.collect();
+            assert!(
+                missing.is_empty(),
+                "{victim} died, and {node} lacks {missing:?}"
+            );
         }
         println!(
             "{victim} died: all nodes have the {} acknowledged changes",

@@ -228,5 +228,6 @@ fn every_view_in_a_browser() {
         browser.join().unwrap()
     });
     println!("{}", ended.text);
-    assert_eq!(ended.code, Some(0));
+    let told = || lab.on(node, "systole history; systole availability site");
+    assert_eq!(ended.code, Some(0), "{}", told());
 }
