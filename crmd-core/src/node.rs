@@ -400,7 +400,7 @@ impl Node {
                 self.life_ended(target);
                 self.local.rehearse_soon();
             }
-            Entry::Admitted { .. } => self.local.rehearse_soon(),
+            Entry::Admitted { node, life } => self.local.admitted(node, life),
             Entry::FencingPause { pause, .. } => self.local.time_pause(pause),
             Entry::Left { node, detached, .. } => {
                 self.local.note_left_promoted(detached);

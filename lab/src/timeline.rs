@@ -74,6 +74,7 @@ fn words(event: &Event, paint: Paint) -> Option<String> {
         "fence-done" => paint.note("is off: no process is left"),
         "fence-failed" => paint.bad(&format!("could not be fenced {}", event.detail)),
         "boot" => format!("boots: life {}", event.life),
+        "boot-failed" => paint.bad(&format!("could not boot: {}", event.detail)),
         "member" => paint.good("is a member again"),
         "started" => paint.good(&format!("{resource} has started")),
         "stop" => format!("{resource} is stopping"),

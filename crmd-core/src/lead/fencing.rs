@@ -261,6 +261,7 @@ impl Lead<'_> {
                 let sign = match peer.reach {
                     _ if peer.refuses() => "its host refuses all connections".to_owned(),
                     Reach::Lost { proven: true } => "it has no power".to_owned(),
+                    _ if peer.identity.is_none() => "not heard since this node started".to_owned(),
                     _ => format!("silent for {silent_ms} ms"),
                 };
                 format!("{} ({reason}; {sign})", entry::is_lost(node))

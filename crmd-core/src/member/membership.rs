@@ -540,6 +540,17 @@ impl Membership {
         ended
     }
 
+    /// Notes that the log has admitted a new life of a peer. If this daemon has never heard the peer, the end of an
+    /// earlier life, which it may just have read in the log, says nothing about this one.
+    pub(crate) fn begin_life(&mut self, now_ms: u64, node: &str) {
+        if let Some(peer) = self.peers.get_mut(node)
+            && peer.identity.is_none()
+            && peer.reach == (Reach::Lost { proven: true })
+        {
+            *peer = Peer::unknown(now_ms, peer.raft_id);
+        }
+    }
+
     /// Marks a peer as lost because it has no power. Returns an event if it was not lost before.
     pub(crate) fn found_off(&mut self, node: &NodeName) -> Option<Event> {
         let peer = self.peers.get_mut(node)?;
