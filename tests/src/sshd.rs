@@ -50,8 +50,10 @@ const HYPERVISOR: &str = r#"#!/bin/sh
 echo "$SSH_ORIGINAL_COMMAND" >> "$DIR/asked"
 case "$SSH_ORIGINAL_COMMAND" in *sysrq*|*reboot*|*poweroff*) exit 99 ;; esac
 PATH=$DIR/bin:/usr/bin:/bin
+# Without ours, a real virsh on this machine must not be found.
+[ -e "$DIR/bin/virsh" ] || PATH=$DIR/bin
 export PATH DIR
-exec sh -c "$SSH_ORIGINAL_COMMAND"
+exec /bin/sh -c "$SSH_ORIGINAL_COMMAND"
 "#;
 
 /// A node: returns its boot id, and reacts to any other command according to the file `fate`.

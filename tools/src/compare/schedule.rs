@@ -5,7 +5,7 @@ use crate::{
     common::{Failure, source::Source, time},
     service::{configuration as config, remove, report::Report},
 };
-use cib::Element;
+use cib::{Element, options::operation::ON_FAIL};
 use scheduler::view::View;
 
 const CLONE: &str = "systole-compare";
@@ -23,7 +23,8 @@ pub(super) fn begin(
 ) -> Result<(), Failure> {
     let every = format!("{}s", every_ms.div_ceil(1000));
     // A comparison that fails is no reason to restart or fence anything.
-    let monitor = config::operation(INSTANCE, "monitor", &every, 60).with_attr("on-fail", "ignore");
+    let monitor =
+        config::operation(INSTANCE, "monitor", &every, 60).with_attr(ON_FAIL.name, "ignore");
     let instance = config::primitive(INSTANCE, survey::AGENT, &[], vec![monitor]);
     let clone = config::element("clone", CLONE).with_child(instance);
     config::change(source, |configuration| {

@@ -15,7 +15,7 @@ use crate::{
     },
     service::{configuration as config, progress::Progress},
 };
-use cib::Element;
+use cib::{Element, options::resource::TARGET_ROLE};
 use crmd_core::request::{PRIVATE, Request, Response};
 use nix::sys::signal::{SigSet, Signal};
 use scheduler::view::{NodeKind, View};
@@ -141,7 +141,7 @@ fn put(
     let id = format!("{QUESTION}{}-{}", time::now_s(), process::id());
     let probe = config::operation(&id, "monitor", "0s", LIMIT.as_secs());
     let resource = config::primitive(&id, AGENT, &[("question", question)], vec![probe]);
-    let resource = config::with_meta(resource, &[("target-role", "Stopped")]);
+    let resource = config::with_meta(resource, &[(TARGET_ROLE.name, "Stopped")]);
     config::change(source, |c| c.child_or_insert("resources").push(resource))?;
     let answers = wait(source, &id, nodes, &progress);
     withdraw(source, &id)?;

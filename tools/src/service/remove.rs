@@ -11,7 +11,7 @@ use crate::{
     common::{Failure, exit, nodes, source::Source, time},
     stonith_admin,
 };
-use cib::{Element, suggest};
+use cib::{Element, options::resource::TARGET_ROLE, suggest};
 use clap::Args;
 use scheduler::view::View;
 use serde_json::json;
@@ -141,11 +141,11 @@ fn disable(resource: &mut Element) {
     let id = format!("{}-removal", resource.id().unwrap_or_default());
     // A member may have a target-role of its own.
     config::prune(resource, &|e| {
-        e.id() == Some(&id) || e.attr("name") == Some("target-role")
+        e.id() == Some(&id) || e.attr("name") == Some(TARGET_ROLE.name)
     });
     resource.insert_child(
         0,
-        config::set("meta_attributes", &id, &[("target-role", "Stopped")]),
+        config::set("meta_attributes", &id, &[(TARGET_ROLE.name, "Stopped")]),
     );
 }
 

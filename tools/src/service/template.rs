@@ -5,7 +5,7 @@ use super::{
     wish::{Server, Template, Wish},
 };
 use crate::common::{Failure, time};
-use cib::{Element, suggest};
+use cib::{Element, options::resource::RESOURCE_STICKINESS, suggest};
 use scheduler::view::{NodeKind, View};
 use std::{collections::BTreeMap, fs, path::Path};
 
@@ -291,9 +291,9 @@ impl Maker<'_> {
     fn stickiness(&self) -> &'static [(&'static str, &'static str)] {
         let mut defaults =
             config::section(self.document, "rsc_defaults").flat_map(Element::children);
-        match defaults.any(|pair| pair.attr("name") == Some("resource-stickiness")) {
+        match defaults.any(|pair| pair.attr("name") == Some(RESOURCE_STICKINESS.name)) {
             true => &[],
-            false => &[("resource-stickiness", "100")],
+            false => &[(RESOURCE_STICKINESS.name, "100")],
         }
     }
 
