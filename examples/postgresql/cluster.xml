@@ -46,8 +46,9 @@
                     score="INFINITY"/>
     <rsc_order id="primary-before-address" first="postgresql-clone" first-action="promote" then="address"
                then-action="start" symmetrical="false"/>
-    <!-- While it is demoted, the primary sends its last data to the standbys, which need this address to reach it. -->
+    <!-- While it is demoted, the primary sends its last data to the standbys, which need this address to reach it.
+         Optional, or the address could not stop once no instance is left to demote. -->
     <rsc_order id="demoted-before-address" first="postgresql-clone" first-action="demote" then="address"
-               then-action="stop" symmetrical="false"/>
+               then-action="stop" symmetrical="false" kind="Optional"/>
   </constraints>
 </configuration>

@@ -76,6 +76,9 @@ enum Verb {
     Status {
         #[command(flatten)]
         at: Where,
+        /// Print JSON, for programs.
+        #[arg(long)]
+        json: bool,
     },
     /// Run a command in a node.
     Exec {
@@ -171,6 +174,9 @@ enum Verb {
     Audit {
         #[command(flatten)]
         at: Where,
+        /// Print JSON, for programs.
+        #[arg(long)]
+        json: bool,
     },
     #[command(hide = true)]
     Keep {
@@ -272,7 +278,11 @@ fn act(verb: Verb) -> Result<ExitCode, LabError> {
             status(&lab)?;
         }
         Verb::Down { at } => up::down(&at.layout())?,
-        Verb::Status { at } => status(&open(&at)?)?,
+        Verb::Status { at, json: false } => status(&open(&at)?)?,
+        Verb::Status { at, json: true } => {
+            let (nodes, cuts) = open(&at)?.describe()?;
+            println!("{:#}", serde_json::json!({"nodes": nodes, "cuts": cuts}));
+        }
         Verb::Exec { at, node, words } => {
             let lab = open(&at)?;
             lab.spec().number(&node)?;
@@ -303,7 +313,7 @@ fn act(verb: Verb) -> Result<ExitCode, LabError> {
         Verb::Lose { at, percent } => open(&at)?.lose(percent)?,
         Verb::BreakDevice { at, node } => open(&at)?.break_device(&node)?,
         Verb::Heal { at } => open(&at)?.heal()?,
-        Verb::Audit { at } => return audit(&open(&at)?),
+        Verb::Audit { at, json } => return audit(&open(&at)?, json),
         Verb::Keep { at, tied } => isolate::keep(&at.layout(), tied)?,
         Verb::Daemon { at, tied } => daemon::run(at.layout(), tied)?,
         Verb::Boot { at, node } => boot::boot(&at.layout(), &node)?,
@@ -361,8 +371,16 @@ fn status(lab: &Lab) -> Result<(), LabError> {
     Ok(())
 }
 
-fn audit(lab: &Lab) -> Result<ExitCode, LabError> {
+fn audit(lab: &Lab, json: bool) -> Result<ExitCode, LabError> {
     let verdict = lab.audit()?;
+    let code = match verdict.doubles.is_empty() {
+        true => ExitCode::SUCCESS,
+        false => ExitCode::FAILURE,
+    };
+    if json {
+        println!("{:#}", serde_json::json!(verdict));
+        return Ok(code);
+    }
     for (resource, node) in &verdict.active {
         println!("{resource} is active on {node}");
     }
@@ -374,9 +392,5 @@ fn audit(lab: &Lab) -> Result<ExitCode, LabError> {
         verdict.starts,
         verdict.doubles.len()
     );
-    Ok(if verdict.doubles.is_empty() {
-        ExitCode::SUCCESS
-    } else {
-        ExitCode::FAILURE
-    })
+    Ok(code)
 }

@@ -9,7 +9,7 @@ use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Events of this many milliseconds before a period tell what was running when it began.
-pub const LOOK_BACK_MS: i64 = 12 * 3_600_000;
+pub const LOOK_BACK_MS: i64 = 2 * 3_600_000;
 
 /// How often a node notes that it is up, in milliseconds. The next boot reports the last of these signs.
 pub const SIGN_EVERY_MS: i64 = 60_000;

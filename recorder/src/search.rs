@@ -2,6 +2,7 @@
 
 use crate::{
     Event, ReadError,
+    causes::{LATE_MS, SOON_MS},
     line::{self, Kind, Line},
     segment::{self, Segment},
 };
@@ -25,6 +26,9 @@ pub struct Query {
     pub until_ms: i64,
     /// Only events that mention one of these resources, and those that may explain them. Empty: all events.
     pub resources: Vec<String>,
+    /// Leave out what happened to resources, except to those named.
+    #[serde(default)]
+    pub nodes_only: bool,
     /// Only the latest events, this many.
     pub limit: usize,
 }
@@ -37,6 +41,7 @@ impl Query {
             since_ms,
             until_ms: i64::MAX,
             resources: Vec::new(),
+            nodes_only: false,
             limit: usize::MAX,
         }
     }
@@ -45,10 +50,13 @@ impl Query {
     #[must_use]
     pub fn of_nodes(since_ms: i64) -> Self {
         Self {
-            // JSON never contains this character.
-            resources: vec!["\0".to_owned()],
+            nodes_only: true,
             ..Self::since(since_ms)
         }
+    }
+
+    fn wants_all(&self) -> bool {
+        self.resources.is_empty() && !self.nodes_only
     }
 }
 
@@ -75,10 +83,11 @@ pub fn events(directory: &Path, query: &Query) -> Result<Found, ReadError> {
     sealed.retain(|segment| segment.overlaps(query.since_ms, query.until_ms));
     sealed.sort_by_key(|s| std::cmp::Reverse(s.header.as_ref().map(|h| h.to_ms)));
     let mut sieve = Sieve::new(query);
-    sieve.sift(&open);
+    sieve.sift(&open, None);
     let mut sieves = vec![sieve];
     sieves.extend(sift_all(&sealed, query));
-    let mut events = parse(&sieves);
+    let causes = causes_in_other_files(&sieves, &open, &sealed);
+    let mut events = parse(sieves.iter().map(|sieve| &*sieve.kept).chain([&*causes]));
     let excess = events.len().saturating_sub(query.limit);
     let is_cut = excess > 0 || sieves.iter().any(Sieve::is_full);
     events.drain(..excess);
@@ -100,7 +109,7 @@ fn sift_all<'q>(segments: &[Segment], query: &'q Query) -> Vec<Sieve<'q>> {
         let (mut sieve, mut lines) = (Sieve::new(query), Vec::new());
         for segment in segments.iter().skip(first).step_by(count) {
             match segment.read(&mut lines) {
-                Ok(()) => sieve.sift(&lines),
+                Ok(()) => sieve.sift(&lines, Some(segment.number)),
                 Err(_) => sieve.damaged.push(segment.path.clone()),
             }
             if sieve.is_full() {
@@ -119,19 +128,45 @@ fn sift_all<'q>(segments: &[Segment], query: &'q Query) -> Vec<Sieve<'q>> {
     })
 }
 
-/// Parses the lines that were kept, and the possible causes near them.
-fn parse(sieves: &[Sieve<'_>]) -> Vec<Event> {
-    let mut lines: Vec<Line<'_>> = sieves.iter().flat_map(|s| line::all(&s.kept)).collect();
-    let decisions = lines.iter().filter(|l| l.json.starts_with(b"{\"decided\""));
-    let mut decided_ms: Vec<i64> = decisions.map(|line| line.at_ms).collect();
+/// Finds the possible causes of decisions that are not in the same file: one was sealed in between, or lines arrived late.
+fn causes_in_other_files(sieves: &[Sieve<'_>], open: &[u8], sealed: &[Segment]) -> Vec<u8> {
+    let decisions = sieves.iter().flat_map(|sieve| &sieve.decisions);
+    let (mut causes, mut lines) = (Vec::new(), Vec::new());
+    let all_ms = decisions.clone().map(|(at_ms, _)| *at_ms).collect();
+    add_causes(&mut causes, open, all_ms);
+    for segment in sealed {
+        let near = decisions.clone().filter(|(at_ms, file)| {
+            *file != Some(segment.number)
+                && segment.overlaps(at_ms.saturating_sub(SOON_MS), at_ms.saturating_add(LATE_MS))
+        });
+        let near_ms: Vec<i64> = near.map(|(at_ms, _)| *at_ms).collect();
+        if !near_ms.is_empty() && segment.read(&mut lines).is_ok() {
+            add_causes(&mut causes, &lines, near_ms);
+        }
+    }
+    causes
+}
+
+/// Copies the lines that may have led to a decision at one of these times.
+fn add_causes(to: &mut Vec<u8>, lines: &[u8], mut decided_ms: Vec<i64>) {
+    if decided_ms.is_empty() {
+        return;
+    }
     decided_ms.sort_unstable();
     let is_near = |line: &Line<'_>| {
-        let next = decided_ms.partition_point(|ms| *ms < line.at_ms - crate::causes::LATE_MS);
+        let next = decided_ms.partition_point(|ms| *ms < line.at_ms.saturating_sub(LATE_MS));
         let next_ms = decided_ms.get(next);
-        next_ms.is_some_and(|ms| *ms <= line.at_ms + crate::causes::SOON_MS)
+        next_ms.is_some_and(|ms| *ms <= line.at_ms.saturating_add(SOON_MS))
     };
-    let causes = sieves.iter().flat_map(|sieve| line::all(&sieve.causes));
-    lines.extend(causes.filter(is_near));
+    let causes = line::split(lines).filter(|text| Kind::Cause.is_of(text));
+    for line in causes.filter_map(Line::parse).filter(is_near) {
+        to.extend_from_slice(line.text);
+    }
+}
+
+/// Parses lines into events, each once and in the order of time.
+fn parse<'t>(texts: impl Iterator<Item = &'t [u8]>) -> Vec<Event> {
+    let mut lines: Vec<Line<'_>> = texts.flat_map(line::all).collect();
     lines.sort_by_key(|line| (line.at_ms, line.tape, line.number));
     lines.dedup_by_key(|line| (line.tape, line.number));
     let events = lines.iter().filter_map(|line| {
@@ -150,8 +185,8 @@ struct Sieve<'q> {
     names: Vec<Finder<'q>>,
     kept: Vec<u8>,
     count: usize,
-    /// Lines that matter only if a decision about a wanted resource followed.
-    causes: Vec<u8>,
+    /// The wanted decisions whose causes may not be wanted by themselves: when each was made, and its sealed file.
+    decisions: Vec<(i64, Option<u64>)>,
     damaged: Vec<PathBuf>,
 }
 
@@ -162,7 +197,7 @@ impl<'q> Sieve<'q> {
             names: query.resources.iter().map(Finder::new).collect(),
             kept: Vec::new(),
             count: 0,
-            causes: Vec::new(),
+            decisions: Vec::new(),
             damaged: Vec::new(),
         }
     }
@@ -171,24 +206,32 @@ impl<'q> Sieve<'q> {
         self.count > self.query.limit
     }
 
-    fn sift(&mut self, lines: &[u8]) {
+    fn sift(&mut self, lines: &[u8], file: Option<u64>) {
         let mentions = self.names.iter().flat_map(|name| name.find_iter(lines));
         let mut mentions: Vec<usize> = mentions.collect();
         mentions.sort_unstable();
         let (mut mentions, mut end) = (mentions.into_iter().peekable(), 0);
         let period = self.query.since_ms..=self.query.until_ms;
+        let (wants_all, mut decided_ms) = (self.query.wants_all(), Vec::new());
         for text in line::split(lines) {
             end += text.len();
-            let mut is_wanted = self.names.is_empty() || Kind::Cluster.is_of(text);
+            let mut is_wanted = wants_all || Kind::Cluster.is_of(text);
             while mentions.next_if(|at| *at < end).is_some() {
                 is_wanted = true;
             }
-            if is_wanted && Line::parse(text).is_some_and(|line| period.contains(&line.at_ms)) {
+            if is_wanted
+                && let Some(line) = Line::parse(text)
+                && period.contains(&line.at_ms)
+            {
                 self.kept.extend_from_slice(text);
                 self.count += 1;
-            } else if !is_wanted && Kind::Cause.is_of(text) {
-                self.causes.extend_from_slice(text);
+                if !wants_all && line.json.starts_with(b"{\"decided\"") {
+                    decided_ms.push(line.at_ms);
+                }
             }
         }
+        self.decisions
+            .extend(decided_ms.iter().map(|ms| (*ms, file)));
+        add_causes(&mut self.kept, lines, decided_ms);
     }
 }

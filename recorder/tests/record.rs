@@ -3,7 +3,10 @@
 #![allow(clippy::unwrap_used)] // nothing here but tests
 
 use cib::Element;
-use crmd_core::view::NodeView;
+use crmd_core::{
+    record::{Record, RecordKind},
+    view::NodeView,
+};
 use recorder::{
     ReadError, What,
     search::{self, Query},
@@ -119,6 +122,56 @@ fn damage_costs_only_what_is_damaged() {
     let kept = times(dir.path());
     assert!((2..400).contains(&kept[0]));
     assert_eq!(kept, (kept[0]..=702).collect::<Vec<_>>());
+}
+
+/// A change that does not name the resource explains the decision after it, whichever files the two are in.
+#[test]
+fn a_search_for_a_resource_finds_the_causes_of_its_decisions() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut store = Store::open(dir.path(), LIMIT).unwrap();
+    let change = Record::new(
+        0,
+        "root/crm_standby",
+        &"a".into(),
+        RecordKind::Configured,
+        &[],
+    );
+    let (change, mut wanted) = (What::Request(change), Vec::new());
+    let decision = |resource: &str| What::Decided {
+        transition: 1,
+        changes: vec![format!("Stop {resource}")],
+        more: 0,
+    };
+    // Half of the changes arrive late, after all decisions.
+    let (mut on_time, mut late) = (Vec::new(), Vec::new());
+    for round in 1..=400_i64 {
+        let at_ms = round * 60_000;
+        let resource = if round % 3 == 0 { "db" } else { "web" };
+        let tape = if round % 2 == 0 {
+            &mut late
+        } else {
+            &mut on_time
+        };
+        tape.push((at_ms, change.clone()));
+        on_time.push((at_ms + 5, decision(resource)));
+        if resource == "web" {
+            wanted.extend([at_ms, at_ms + 5]);
+        }
+    }
+    for (number, (at_ms, what)) in (1..).zip(on_time.iter().chain(&late)) {
+        let mut lines = Vec::new();
+        write_event(&mut lines, ("a/1", number), *at_ms, what);
+        store.add(&lines).unwrap();
+    }
+    assert!(fs::read_dir(dir.path()).unwrap().count() > 4);
+    let query = Query {
+        resources: vec!["web".to_owned()],
+        ..Query::since(0)
+    };
+    let found = search::events(dir.path(), &query).unwrap().events;
+    assert_eq!(found.iter().map(|e| e.at_ms).collect::<Vec<_>>(), wanted);
+    let of_nodes = search::events(dir.path(), &Query::of_nodes(0)).unwrap();
+    assert_eq!(of_nodes.events, []);
 }
 
 fn document(number: i64) -> Element {

@@ -57,7 +57,11 @@ enum Verb {
     /// Show which members have the CA's key, save it, or move it.
     CaKey(keys::CaKey),
     /// Show the daemons on this node and the members it sees.
-    Status,
+    Status {
+        /// Print JSON, for programs.
+        #[arg(long)]
+        json: bool,
+    },
 }
 
 /// Runs `systole cluster`. Exit code 0: done; 1: failed; 64: wrong usage.
@@ -110,7 +114,8 @@ fn act(verb: Verb, path: PathBuf) -> Result<(), Failure> {
             Verb::Takeover(takeover) => takeover.run(&config).await,
             Verb::RenewKeys(renew) => renew.run(&config).await,
             Verb::CaKey(key) => key.run(&config).await,
-            Verb::Status => status::run(&config).await,
+            Verb::Status { json: false } => status::run(&config).await,
+            Verb::Status { json: true } => status::as_json(&config).await,
             Verb::Init(_) | Verb::Join(_) => Ok(()),
         }
     })

@@ -203,7 +203,8 @@ struct Asked {
     links: Vec<Link>,
     /// Links that other nodes report as down.
     told: Vec<DownLink>,
-    fencing: Fencing,
+    /// `None`: only what the document says is known.
+    fencing: Option<Fencing>,
     /// Configuration changes made before something failed.
     revisions: Vec<Record>,
 }
@@ -331,7 +332,7 @@ impl Answer {
                 None => Vec::new(),
             },
             live,
-            fencing,
+            fencing: Some(fencing),
         };
         Ok(Self::of(&document, &view, asked, now_s))
     }
@@ -342,11 +343,6 @@ impl Answer {
         if let Some(live) = &asked.live {
             mark_offline(&mut view, live, &[]);
         }
-        let fencing = match asked.fencing == Fencing::default() {
-            true => Fencing::of(&view),
-            false => asked.fencing,
-        };
-        let asked = Asked { fencing, ..asked };
         (Self::of(document, &view, asked, now_s), view)
     }
 
@@ -355,9 +351,10 @@ impl Answer {
             live,
             links,
             told,
-            mut fencing,
+            fencing,
             revisions,
         } = asked;
+        let mut fencing = fencing.unwrap_or_else(|| Fencing::of(view));
         let live = live.as_ref();
         let dc = view.summary.dc.and_then(|dc| view.nodes.get(dc));
         let coordinator = match live {

@@ -50,6 +50,9 @@ pub fn to_stderr() {
 /// Returns a text as one line of at most `most` characters, without control characters.
 #[must_use]
 pub fn one_line(text: &str, most: usize) -> String {
+    if text.len() <= most && text.bytes().all(|byte| (b' '..=b'~').contains(&byte)) {
+        return text.to_owned();
+    }
     let harmless = |c: char| if c.is_control() { '?' } else { c };
     text.chars().take(most).map(harmless).collect()
 }

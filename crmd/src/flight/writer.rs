@@ -17,7 +17,7 @@ use std::{
         atomic::{AtomicU64, Ordering},
         mpsc::{self, Receiver, RecvTimeoutError, SyncSender},
     },
-    thread,
+    thread::{self, Thread},
     time::{Duration, Instant},
 };
 use tokio::sync::{oneshot, watch};
@@ -31,6 +31,9 @@ const BACKLOG: usize = 4_096;
 
 /// The least time between two states; of those in between, the last is recorded.
 const STATES_APART: Duration = Duration::from_millis(250);
+
+/// Routine jobs that follow each other wait this long for more: waking the thread costs more than writing them.
+const BATCH: Duration = Duration::from_millis(50);
 
 /// What was written survives a power failure of all nodes after this long.
 const SYNC_AFTER: Duration = Duration::from_secs(5);
@@ -61,6 +64,16 @@ pub(super) enum Job {
     Input(Box<State>),
     Take(Lines, oneshot::Sender<Held>),
     Offer(Arc<Theirs>, Scope, oneshot::Sender<Lines>),
+}
+
+impl Job {
+    fn is_routine(&self) -> bool {
+        match self {
+            Self::Event(_, What::Operation(operation)) => operation.failure.is_none(),
+            Self::Committed(_) | Self::State(_) => true,
+            _ => false,
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -100,6 +113,7 @@ pub(super) struct News {
 #[derive(Clone, Debug)]
 pub(crate) struct Tape {
     jobs: SyncSender<Job>,
+    thread: Thread,
     dropped: Arc<AtomicU64>,
     pub(super) node: String,
     pub(super) news: watch::Receiver<News>,
@@ -118,11 +132,12 @@ impl Tape {
         let is_restart = hello.incarnation > 1;
         let started = thread::Builder::new().name("recorder".to_owned());
         let started = started.spawn(move || writer.run(&queue, is_restart));
-        started
+        let started = started
             .inspect_err(|error| tracing::warn!(%error, "cannot start the flight recorder"))
             .ok()?;
         Some(Self {
             jobs,
+            thread: started.thread().clone(),
             dropped,
             node: config.node.name.clone(),
             news,
@@ -155,8 +170,12 @@ impl Tape {
 
     pub(super) fn send(&self, job: Job) {
         let is_event = matches!(job, Job::Event(..) | Job::Committed(_));
+        let is_routine = job.is_routine();
         if self.jobs.try_send(job).is_err() && is_event {
             self.dropped.fetch_add(1, Ordering::Relaxed);
+        }
+        if !is_routine {
+            self.thread.unpark();
         }
     }
 }
@@ -255,7 +274,12 @@ impl Writer {
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return,
             }
+            queue
+                .try_iter()
+                .take(WAITING)
+                .for_each(|job| self.work(job));
             self.do_what_is_due();
+            thread::park_timeout(BATCH);
         }
     }
 
@@ -274,7 +298,10 @@ impl Writer {
                 self.backlog
                     .drain(..self.backlog.len().saturating_sub(BACKLOG));
             }
-            Job::Leads(leads) => self.leads = leads,
+            Job::Leads(leads) => {
+                self.write_backlog_if_due();
+                self.leads = leads;
+            }
             Job::State(state) => self.waiting = Some(state),
             Job::Input(input) => {
                 self.waiting = None;
@@ -282,15 +309,16 @@ impl Writer {
             }
             // Whoever asked may have given up.
             Job::Take(lines, reply) => drop(self.take(&lines).map(|held| reply.send(held))),
-            Job::Offer(theirs, scope, reply) => drop(reply.send(self.offer(&theirs, scope))),
+            Job::Offer(theirs, scope, reply) => {
+                self.write_backlog_if_due();
+                drop(reply.send(self.offer(&theirs, scope)));
+            }
         }
     }
 
     fn do_what_is_due(&mut self) {
         let now = Instant::now();
-        if self.leads && !self.backlog.is_empty() && now >= self.log_due {
-            self.write_backlog();
-        }
+        self.write_backlog_if_due();
         if let Some(state) = self.waiting.take_if(|_| now >= self.state_due) {
             self.state(*state);
         }
@@ -335,7 +363,10 @@ impl Writer {
     }
 
     /// The store skips what an earlier coordinator has written.
-    fn write_backlog(&mut self) {
+    fn write_backlog_if_due(&mut self) {
+        if !self.leads || self.backlog.is_empty() || Instant::now() < self.log_due {
+            return;
+        }
         let mut lines = Vec::new();
         for event in &self.backlog {
             store::write_event(

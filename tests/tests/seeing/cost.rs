@@ -72,36 +72,57 @@ fn used_ms(lab: &Lab, node: &str) -> [f64; 2] {
     ]
 }
 
-fn measure(lab: &Lab, what: &str, values: std::ops::Range<u32>) {
+/// Percent of one processor under the load, for the coordinator and a follower: the recorder's thread, and all of crmd.
+fn measure(lab: &Lab, values: std::ops::Range<u32>) -> [[f64; 2]; 2] {
     let (leader, span_ms) = (coordinator(lab), values.len() as f64 * 10.0);
-    let before = NODES.map(|node| used_ms(lab, node));
-    let count = load(lab, &leader, values).len();
-    for (node, before) in NODES.into_iter().zip(before) {
-        let after = used_ms(lab, node);
-        let [own, all] = [0, 1].map(|part| (after[part] - before[part]) / span_ms * 100.0);
-        let role = if node == leader {
-            "coordinator"
-        } else {
-            "follower"
-        };
-        println!(
-            "{what}, {count} changes, {role}: crmd {all:.1} % of a processor, the recorder's thread {own:.2} %"
-        );
+    let nodes = [leader.as_str(), others(&leader)[0]];
+    let before = nodes.map(|node| used_ms(lab, node));
+    assert_eq!(load(lab, &leader, values.clone()).len(), values.len());
+    let after = nodes.map(|node| used_ms(lab, node));
+    [0, 1].map(|node| [0, 1].map(|part| (after[node][part] - before[node][part]) / span_ms * 100.0))
+}
+
+/// Two clusters get the same load at the same time, so that whatever else the machine does slows down both.
+#[test]
+#[ignore = "a measurement of two minutes"]
+fn with_and_without_the_recorder() {
+    let Some([on, off]) = Lab::up("the recorder's cost")
+        .zip(Lab::up("the same"))
+        .map(<[Lab; 2]>::from)
+    else {
+        return;
+    };
+    for (lab, size_mib) in [(&on, 64), (&off, 0)] {
+        for node in NODES {
+            lab.configure_node(node, &format!("[recorder]\\nsize_mib = {size_mib}"));
+        }
+        lab.settle();
     }
+    for values in [0..3_000, 3_000..6_000, 6_000..9_000] {
+        let (with, without) = thread::scope(|scope| {
+            let with = scope.spawn(|| measure(&on, values.clone()));
+            let without = measure(&off, values.clone());
+            (with.join().unwrap(), without)
+        });
+        for (at, role) in ["coordinator", "follower"].into_iter().enumerate() {
+            let ([own, all], [_, less]) = (with[at], without[at]);
+            println!(
+                "{role}: crmd {all:.1} % of a processor, {less:.1} % without; the recorder's thread {own:.2} %"
+            );
+        }
+    }
+    println!(
+        "{}",
+        on.on("alpha", "du -sk /run/node/root/var/lib/systole/recorder")
+    );
 }
 
 #[test]
-#[ignore = "a measurement of two minutes, for a quiet machine"]
-fn a_hundred_events_a_second() {
-    let Some(lab) = Lab::up("the recorder's cost") else {
+#[ignore = "too slow for CI"]
+fn no_acknowledged_change_is_lost() {
+    let Some(lab) = Lab::up("the record under load") else {
         return;
     };
-    measure(&lab, "on", 0..3_000);
-    println!(
-        "{}",
-        lab.on("alpha", "du -sk /run/node/root/var/lib/systole/recorder")
-    );
-
     // More changes follow the death than the replicated state remembers, so only the record can have those before it.
     for first in [10_000, 20_000] {
         let leader = coordinator(&lab);
@@ -135,10 +156,4 @@ fn a_hundred_events_a_second() {
             acknowledged.len()
         );
     }
-
-    NODES
-        .iter()
-        .for_each(|node| lab.configure_node(node, "[recorder]\\nsize_mib = 0"));
-    lab.settle();
-    measure(&lab, "off", 30_000..33_000);
 }

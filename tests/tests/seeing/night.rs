@@ -85,6 +85,12 @@ fn every_node_tells_the_whole_night() {
         lab.on(&lost, "systole history; systole availability site")
     );
 
+    let daemons = lab.json(&lost, "systole cluster status --json");
+    assert!(daemons["daemons"]["crmd"].is_number(), "{daemons}");
+    assert_eq!(daemons["members"].as_array().unwrap().len(), NODES.len());
+    let machines: Value = serde_json::from_str(&lab.lab.lab("status", &["--json"]).text).unwrap();
+    assert_eq!(machines["nodes"][0]["state"], "running");
+
     let events = told(&lost);
     find(&events, "web: monitor FAILED");
     let fenced = find(
@@ -167,4 +173,22 @@ fn every_node_tells_the_whole_night() {
         let report = lab.on(others(&last)[0], "systole availability");
         report.contains("planned shutdown of a node")
     });
+}
+
+/// The resource of a job keeps running when its command fails.
+#[test]
+fn a_failing_job_is_not_hidden() {
+    let Some(lab) = Lab::up("a failing job") else {
+        return;
+    };
+    lab.on(
+        "alpha",
+        "systole service add backup --with site --every 1s --command 'exit 3' --yes",
+    );
+    eventually("the history and the list tell of it", || {
+        let list = lab.json("beta", "systole service list --json");
+        let history = lab.on("beta", "systole history backup");
+        history.contains("reports a PROBLEM") && list["services"][0]["failures"][0].is_string()
+    });
+    println!("{}", lab.on("beta", "systole service list"));
 }

@@ -417,12 +417,9 @@ impl Story {
         let Some(event) = self.events.get(at) else {
             return true;
         };
-        let (before, after) = (
-            self.near(at, TOGETHER_MS, false),
-            self.near(at, TOGETHER_MS, true),
-        );
         match &event.what {
             What::Lost { node, .. } => {
+                let [before, after] = [false, true].map(|after| self.near(at, TOGETHER_MS, after));
                 let is_repeated = self
                     .cause(at)
                     .and_then(|c| self.events.get(c))
@@ -445,14 +442,7 @@ impl Story {
 
     fn entry(&self, at: usize, downtime: Option<&String>) -> Option<Entry> {
         let event = self.events.get(at)?;
-        let mut seen_by = vec![event.by.as_str()];
-        let others = self.near(at, TOGETHER_MS, true).iter();
-        seen_by.extend(
-            others
-                .filter(|e| is_same_loss(event, e))
-                .map(|e| e.by.as_str()),
-        );
-        let words = words::of(&event.what, &seen_by.join(" and "))?;
+        let words = words::of(&event.what, &self.seen_by(at, event).join(" and "))?;
         // Reasons and names come from users and agents, who must not be able to add a line.
         let tamed = |text: &String| one_line(text, usize::MAX);
         let mut entry = Entry {
@@ -488,6 +478,16 @@ impl Story {
             _ => {}
         }
         Some(entry)
+    }
+
+    /// The nodes that report an event.
+    fn seen_by<'s>(&'s self, at: usize, event: &'s Event) -> Vec<&'s str> {
+        let later = match event.what {
+            What::Lost { .. } => self.near(at, TOGETHER_MS, true),
+            _ => &[],
+        };
+        let others = later.iter().filter(|other| is_same_loss(event, other));
+        [event].into_iter().chain(others).map(|e| &*e.by).collect()
     }
 
     fn as_cause(&self, at: usize) -> Option<Cause> {

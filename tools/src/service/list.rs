@@ -26,6 +26,8 @@ pub(super) struct Service {
     /// Where it runs, or has its primary.
     node: Option<String>,
     standbys: BTreeSet<String>,
+    /// What has failed since the last clean-up, also if it runs.
+    failures: Vec<String>,
 }
 
 pub(super) fn run(report: &mut Report) -> Result<u8, Failure> {
@@ -42,6 +44,9 @@ pub(super) fn run(report: &mut Report) -> Result<u8, Failure> {
             "{name:<width$}  {template:<10}  {}",
             service.state()
         ));
+        for failure in &service.failures {
+            report.line(&format!("{:width$}  {failure}", ""));
+        }
     }
     Ok(match services.iter().all(|service| service.runs) {
         true => exit::OK,
@@ -66,6 +71,11 @@ pub(super) fn parts<'v>(view: &'v View, ids: &[String]) -> Vec<&'v Resource> {
 
 /// The failed operations of these resources, each in a line of its own.
 pub(super) fn failures(view: &View, ids: &[String]) -> String {
+    let lines = failed_operations(view, ids).into_iter();
+    lines.map(|line| format!("\n  {line}")).collect()
+}
+
+fn failed_operations(view: &View, ids: &[String]) -> Vec<String> {
     let tops: Vec<usize> = places(view, ids).collect();
     let ours = view
         .failures
@@ -75,7 +85,7 @@ pub(super) fn failures(view: &View, ids: &[String]) -> String {
         let (resource, node) = (view.resources.get(f.resource)?, view.nodes.get(f.node)?);
         let why = crate::view::outcome(f.rc, f.reason.as_deref());
         Some(format!(
-            "\n  {} of {} failed on {}: {why}",
+            "{} of {} failed on {}: {why}",
             f.task, resource.name, node.name
         ))
     });
@@ -118,6 +128,7 @@ impl Service {
             runs,
             node: nodes(false).pop_first(),
             standbys: nodes(true),
+            failures: failed_operations(view, &resources),
             resources,
         }
     }

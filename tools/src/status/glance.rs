@@ -54,10 +54,10 @@ impl Watcher {
             (fencing, Instant::now(), live.digest.clone())
         });
         let asked = Asked {
-            fencing: Fencing {
+            fencing: Some(Fencing {
                 last: None,
                 ..fencing.clone()
-            },
+            }),
             links: self.blocked.clone(),
             told: network::told(source),
             ..Asked::of_view(live)

@@ -23,10 +23,7 @@ fn shown(text: &str) -> String {
 fn shown_at(text: &str, now_s: i64) -> String {
     let cib = Element::parse(text).unwrap();
     let view = View::of(&cib, now_s);
-    let asked = Asked {
-        fencing: Fencing::of(&view),
-        ..Asked::default()
-    };
+    let asked = Asked::default();
     Answer::of(&cib, &view, asked, now_s).lines().join("\n")
 }
 
@@ -63,7 +60,6 @@ fn a_wait_that_ends_by_itself_is_told() {
     };
     mark_offline(&mut view, &live, &[]);
     let asked = Asked {
-        fencing: Fencing::of(&view),
         live: Some(live),
         ..Asked::default()
     };
@@ -113,7 +109,6 @@ fn shown_beside(text: &str, others: [MemberView; 2]) -> String {
     mark_offline(&mut view, &live, &links);
     let asked = Asked {
         links,
-        fencing: Fencing::of(&view),
         live: Some(live),
         ..Asked::default()
     };
@@ -263,7 +258,7 @@ fn a_dead_fence_device_is_told_whoever_runs_it() {
         ..Fencing::of(&view)
     };
     let asked = Asked {
-        fencing,
+        fencing: Some(fencing),
         ..Asked::default()
     };
     expect![[r#"
@@ -419,7 +414,6 @@ fn a_cut_is_shown_as_long_as_it_lasts() {
     mark_offline(&mut view, &live, &links);
     let asked = Asked {
         links,
-        fencing: Fencing::of(&view),
         live: Some(live),
         ..Asked::default()
     };
@@ -770,7 +764,6 @@ fn only_nodes_that_may_be_up_are_to_be_confirmed() {
     let links = network::others(&live).flat_map(network::addresses);
     let asked = Asked {
         links: links.map(|(link, _)| link).collect(),
-        fencing: Fencing::of(&view),
         live: Some(live),
         ..Asked::default()
     };
