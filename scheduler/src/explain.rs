@@ -203,8 +203,8 @@ kinds! {
     MaintenanceMode = "maintenance-mode",
     /// The cluster has no quorum.
     NoQuorum = "no-quorum",
-    /// All resources are to be stopped.
-    StopAll = "stop-all-resources",
+    /// A cluster option keeps it stopped, such as `stop-all-resources`.
+    StoppedByOption = "cluster-option",
     /// A resource that must start first does not start.
     Ordering = "ordering",
     /// A node must be fenced first.

@@ -219,6 +219,8 @@ pub struct Resource {
     pub shown_role: String,
     /// The configured target role.
     pub target_role: Option<String>,
+    /// The cluster option that keeps it stopped.
+    pub stopped_by: Option<cib::options::Setting>,
     /// The indices of the nodes on which it is active.
     pub running_on: Vec<usize>,
     /// The node that decisions treat as its current one.

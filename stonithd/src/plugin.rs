@@ -3,12 +3,15 @@
 
 mod agent;
 mod declaration;
+#[cfg(test)]
+mod example;
 pub mod heartbeat;
 mod hetzner;
 mod ipmi;
 mod lab;
 mod secret;
 mod ssh;
+mod web;
 
 #[doc(hidden)]
 pub use agent::understand;
@@ -38,7 +41,7 @@ const VALIDATE: &str = "validate-all";
 /// A built-in plugin: its declaration and its constructor.
 type BuiltIn = (&'static Declaration, fn() -> Box<dyn Plugin>);
 
-/// All built-in plugins. A new one needs a file of its own and a line here.
+/// All built-in plugins. A new one needs a file of its own (copy `example.rs`) and a line here.
 const BUILT_IN: &[BuiltIn] = &[
     (&hetzner::CLOUD, || Box::new(hetzner::Cloud::new())),
     (&hetzner::ROBOT, || Box::new(hetzner::Robot::new())),

@@ -61,7 +61,7 @@ fn show(wanted: &Wanted, output: &mut Output) -> Result<u8, Failure> {
 }
 
 fn draw(picture: &Picture, wanted: &Wanted, output: &mut Output) {
-    let filter = picture.filter(wanted);
+    let filter = wanted.filter(&picture.view);
     let scene = picture.scene(wanted, &filter);
     match wanted.form {
         Form::Xml => view::xml(&scene)
@@ -161,14 +161,6 @@ impl Picture {
             live,
             now_s,
         })
-    }
-
-    fn filter(&self, wanted: &Wanted) -> Filter {
-        Filter::new(
-            &self.view,
-            wanted.node.as_deref(),
-            wanted.resource.as_deref(),
-        )
     }
 
     fn scene<'p>(&'p self, wanted: &'p Wanted, filter: &'p Filter) -> Scene<'p> {

@@ -9,6 +9,7 @@ use crate::{
     explain::{self, Explanation, NodeReasons, Reason, Why, describe, show_score},
     ledger::ordering::find_actions,
     model::{ActIx, Cluster, Kind, NodeIx, Requires, RscIx, Task, causes},
+    place::assign,
     value::{
         document,
         names::base_name,
@@ -41,9 +42,9 @@ pub(crate) fn of_resource(c: &mut Cluster, rsc: RscIx) -> Vec<Reason> {
     if let Some(found) = unwanted(c, rsc) {
         out.push(found);
     }
-    if c.options.stop_all {
-        let text = "stop-all-resources is set";
-        out.push(Reason::new(Why::StopAll, text).id(cluster::STOP_ALL_RESOURCES.name));
+    if let Some(option) = assign::stopped_by(c, rsc) {
+        let text = format!("{} is set", option.name);
+        out.push(Reason::new(Why::StoppedByOption, text).id(option.name));
     }
     let runs = explain::runs_on(c, rsc).is_some();
     if !c.rscs[rsc].managed {

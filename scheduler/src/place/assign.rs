@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use cib::{
-    options::{cluster, resource},
+    options::{Setting, cluster, resource},
     value,
 };
 
@@ -19,6 +19,12 @@ use crate::{
         score::{self, INFINITY},
     },
 };
+
+/// Returns the cluster option that keeps a resource stopped for as long as it is true, if there is one. Placement,
+/// explanations and the tools all ask here, for primitives and for what contains them (`c.rscs[rsc].kind`, `.parent`).
+pub(crate) fn stopped_by(c: &Cluster, _rsc: RscIx) -> Option<Setting> {
+    c.options.stop_all.then_some(cluster::STOP_ALL_RESOURCES)
+}
 
 /// Turns node health, constraints, failures and stickiness into scores.
 pub(crate) fn apply_criteria(c: &mut Cluster) {
@@ -377,7 +383,7 @@ fn primitive(
         c.rscs[rsc].next_role = c.rscs[rsc].role;
         let here = c.current_node(rsc);
         place(c, rsc, here, true, stop_if_fail);
-    } else if c.options.stop_all {
+    } else if stopped_by(c, rsc).is_some() {
         place(c, rsc, None, true, stop_if_fail);
     } else {
         best_node(c, rsc, prefer, stop_if_fail);

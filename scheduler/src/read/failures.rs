@@ -1,4 +1,9 @@
 //! Fail counts: how often a resource failed on a node, and when the failures expire.
+//!
+//! Nodes keep two attributes for each failed operation: `fail-count-RESOURCE#OPERATION_INTERVAL`, and `last-failure-…` with
+//! the time in seconds. Expiry is decided here alone: all counts of a resource on a node expire together ([`is_old`]), then the
+//! entries of its history do ([`entry_expired`], which also says when to look again). The time is `failure_timeout_ms`: the
+//! resource's `failure-timeout`, or the `reconnect_interval` of a remote node; 0 means never.
 
 use std::{ops::Bound, sync::Arc};
 

@@ -62,6 +62,7 @@ pub struct Options {
     pub recheck_ms: i64,
     /// The maximum number of agent operations in progress on one node; 0: not set.
     pub node_action_limit: i64,
+    /// The configured values, for options that need no field: `cluster::NAME.is_on(&options.raw)`.
     pub(crate) raw: BTreeMap<String, String>,
     pub(crate) symmetric: bool,
     /// Nothing is managed (`maintenance-mode`).

@@ -4,6 +4,7 @@ use cib::options::resource;
 
 use crate::{
     model::{self, Cluster, NodeIx, Role, Rsc, RscIx, Table},
+    place::assign,
     read::histories,
     value::names::{self, base_name},
     view::{Kind, Resource, bundle, nodes},
@@ -58,6 +59,7 @@ fn resource(c: &Cluster, ix: RscIx, places: &Table<NodeIx, usize>) -> Resource {
         role: role(r, in_promotable),
         shown_role: shown_role(r, in_promotable).to_owned(),
         target_role: resource::TARGET_ROLE.text(&r.meta).map(str::to_owned),
+        stopped_by: assign::stopped_by(c, ix),
         running_on: r.running_on.iter().map(|n| places[*n]).collect(),
         current: c.current_node(ix).map(|n| places[n]),
         pending_on: r.pending_node.map(|n| places[n]),

@@ -4,7 +4,6 @@
 mod cloud;
 mod failover;
 mod robot;
-mod web;
 
 pub(super) use cloud::{Cloud, DECLARATION as CLOUD};
 pub(super) use robot::{DECLARATION as ROBOT, Robot};

@@ -7,7 +7,7 @@ use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _, Parser, ValueEn
 use super::{INTERVAL, agent::Agent};
 use crate::{
     common::{command_line, exit},
-    view::{Reader, Section, Sections, Show},
+    view::{Filter, Reader, Section, Sections, Show},
 };
 
 /// Shows the state of the cluster.
@@ -200,8 +200,8 @@ pub(super) struct Wanted {
     pub(super) page: String,
     pub(super) cgi: bool,
     pub(super) show: Show,
-    pub(super) node: Option<String>,
-    pub(super) resource: Option<String>,
+    node: Option<String>,
+    resource: Option<String>,
     /// Whether to show every fencing action, not only the newest of its kind.
     pub(super) every_fencing: bool,
     /// Whether to print one line only.
@@ -215,6 +215,13 @@ pub(super) struct Wanted {
     pub(super) agent: Option<Agent>,
     /// The list of section names, if requested.
     pub(super) list: Option<String>,
+}
+
+impl Wanted {
+    /// The nodes and resources to show.
+    pub(super) fn filter(&self, view: &scheduler::view::View) -> Filter {
+        Filter::new(view, self.node.as_deref(), self.resource.as_deref())
+    }
 }
 
 /// Whether to run in the background.

@@ -54,7 +54,7 @@ pub(super) fn run(wanted: &mut Wanted) -> Result<ExitCode, Failure> {
 fn look(wanted: &Wanted, notifier: &mut EventNotifier) -> Result<String, Failure> {
     let picture = Picture::take(wanted)?;
     notifier.see(&picture)?;
-    let filter = picture.filter(wanted);
+    let filter = wanted.filter(&picture.view);
     Ok(view::text(&picture.scene(wanted, &filter)))
 }
 

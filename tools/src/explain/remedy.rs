@@ -377,7 +377,7 @@ fn of_reason(
             Some(_) => one(meta(cib, &part, resource::IS_MANAGED.name, "true")),
             None => Vec::new(),
         },
-        Why::MaintenanceMode | Why::StopAll => {
+        Why::MaintenanceMode | Why::StoppedByOption => {
             let name = reason.id.clone().unwrap_or_default();
             one(Edit::Setting(name, "false".to_owned()))
         }

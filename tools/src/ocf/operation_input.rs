@@ -30,12 +30,11 @@ const OF_THE_MOMENT: [&str; 5] = [
     "standby",
     "shutdown",
 ];
-/// Cluster options that could prevent an operation.
-const IN_THE_WAY: [Setting; 8] = [
+/// Cluster options that could prevent an operation, besides those that stop resources.
+const IN_THE_WAY: [Setting; 7] = [
     cluster::FENCING_ENABLED,
     cluster::NO_QUORUM_POLICY,
     cluster::MAINTENANCE_MODE,
-    cluster::STOP_ALL_RESOURCES,
     cluster::ENABLE_STARTUP_PROBES,
     cluster::SYMMETRIC_CLUSTER,
     cluster::PLACEMENT_STRATEGY,
@@ -434,6 +433,20 @@ fn calm(cib: &mut Element, node: &str) {
             .for_each(|s| forget(s, &is_of_the_moment));
     }
     wake(cib, node);
+    let mut lifted = Vec::new();
+    while let Some(option) = stopping_option(cib).filter(|option| !lifted.contains(option)) {
+        let options = cib
+            .child_or_insert("configuration")
+            .child_or_insert("crm_config");
+        forget(options, &|name| option.is_called(name));
+        lifted.push(option);
+    }
+}
+
+/// Returns a cluster option that keeps resources stopped.
+fn stopping_option(cib: &Element) -> Option<Setting> {
+    let view = scheduler::view::View::of_status(cib, crate::common::time::now_s());
+    view.resources.iter().find_map(|r| r.stopped_by)
 }
 
 /// Sets all nodes online and clears their history. Keeps only node attributes that do not record failures.

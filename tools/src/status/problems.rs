@@ -49,6 +49,23 @@ impl fmt::Display for Problem {
     }
 }
 
+/// The cluster options that keep resources stopped.
+fn stopped_by_options(view: &View) -> impl Iterator<Item = Problem> {
+    let options = || view.resources.iter().map(|r| Some(r.stopped_by?.name));
+    let names: std::collections::BTreeSet<&str> = options().flatten().collect();
+    names.into_iter().map(move |name| {
+        let which = if options().all(|o| o == Some(name)) {
+            "All"
+        } else {
+            "Some"
+        };
+        problem(
+            format!("{which} resources are configured to be stopped ({name})."),
+            format!("to let them run again: crm_attribute -n {name} -D"),
+        )
+    })
+}
+
 /// Problems of the cluster as a whole.
 pub(super) fn whole(cib: &Element, view: &View, cluster: &Cluster) -> Vec<Problem> {
     let mut found = Vec::new();
@@ -62,12 +79,7 @@ pub(super) fn whole(cib: &Element, view: &View, cluster: &Cluster) -> Vec<Proble
         );
         found.push(told.by(option(cluster::MAINTENANCE_MODE.name, "false")));
     }
-    if options.stop_all {
-        found.push(problem(
-            "All resources are configured to be stopped (stop-all-resources).",
-            "to let them run again: crm_attribute -n stop-all-resources -D",
-        ));
-    }
+    found.extend(stopped_by_options(view));
     if !options.fencing {
         let device = match has_fence_device(view) {
             true => "",

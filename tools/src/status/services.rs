@@ -34,7 +34,7 @@ impl Services {
                 continue;
             };
             let failures = Failures::of(view, revisions, at);
-            let is_wanted = !view.summary.options.stop_all && !is_disabled(view, resource);
+            let is_wanted = resource.stopped_by.is_none() && !is_disabled(view, resource);
             let service = Service {
                 view,
                 at,

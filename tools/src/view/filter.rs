@@ -1,4 +1,7 @@
 //! Selects the nodes and resources to show (`--node`, `--resource`).
+//!
+//! Every section of the output, in every format, asks a [`Filter`]; to select resources in another way, narrow its `names`. A
+//! selected primitive brings the group or clone around it. `crm_resource` uses `Filter::new`, too.
 
 use std::collections::BTreeSet;
 

@@ -1,11 +1,11 @@
 //! Fencing of servers of the Hetzner Cloud.
 
-use super::web::{Login, Service, Web};
 use crate::plugin::{
     Plugin, Until, VALIDATE,
     declaration::{Declaration, Kind, parameter},
     failed,
     secret::secret,
+    web::{Login, Service, Web},
 };
 use futures::future::BoxFuture;
 use serde::Deserialize;

@@ -1,7 +1,6 @@
 //! Failover addresses of dedicated servers. Robot routes each to one of the servers; rerouting takes 20 to 110 s.
 
-use super::web::Service;
-use crate::plugin::{Route, Until};
+use crate::plugin::{Route, Until, web::Service};
 use serde::Deserialize;
 use std::{
     collections::BTreeMap,

@@ -1,15 +1,13 @@
 //! Fencing of Hetzner's dedicated servers through the webservice Robot. Robot can press the reset button. It cannot switch a
 //! server off, and it does not know whether a server is on.
 
-use super::{
-    failover::Routes,
-    web::{Login, Service, Web},
-};
+use super::failover::Routes;
 use crate::plugin::{
     Plugin, Route, Until, VALIDATE,
     declaration::{Declaration, Kind, parameter},
     failed,
     secret::secret,
+    web::{Login, Service, Web},
 };
 use futures::future::BoxFuture;
 use serde::Deserialize;

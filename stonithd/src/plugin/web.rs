@@ -1,4 +1,5 @@
-//! Requests to Hetzner's webservices: login, retries and error messages.
+//! Requests to devices that speak JSON over HTTPS: login, time limits, retries and error messages. Errors in Hetzner's format
+//! are quoted; of others, the HTTP status is.
 
 use crate::plugin::{Until, secret::Secret};
 use reqwest::{
@@ -86,7 +87,7 @@ impl From<String> for Problem {
     }
 }
 
-/// The error format of both services.
+/// The error format of Hetzner's services.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 struct Refusal {
