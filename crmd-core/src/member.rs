@@ -24,6 +24,7 @@ pub(crate) mod records;
 pub(crate) mod recovery_without_fencing;
 pub(crate) mod requests;
 mod split_brain;
+mod starting;
 pub mod state;
 pub(crate) mod status;
 pub(crate) mod takeover;
@@ -103,8 +104,8 @@ pub(crate) struct Local {
     pub(crate) now: Now,
     /// When this node last woke from a pause longer than its lease, or started.
     pub(crate) woke_ms: u64,
-    /// When this node started the cluster: nobody else coordinated, so it admitted itself.
-    started_cluster_ms: Option<u64>,
+    /// When this run of the daemon saw its life being admitted.
+    admitted_ms: Option<u64>,
     pub(crate) state: Replicated,
     pub(crate) own: Own,
     pub(crate) others: Others,
@@ -184,7 +185,7 @@ impl Local {
             settings,
             now,
             woke_ms: now.mono_ms,
-            started_cluster_ms: None,
+            admitted_ms: None,
             state: Replicated::default(),
             raft: Raft::default(),
             obeyed: None,
@@ -427,38 +428,6 @@ impl Local {
             && !self.own_life_ended()
             && !self.another_may_lead()
             && self.quorum_until().is_some_and(|end| self.ms() < end)
-    }
-
-    /// Handles the admission of a life, unless the log has refused it.
-    pub(crate) fn admitted(&mut self, node: &NodeName, life: &Life) {
-        if self
-            .state
-            .members
-            .get(node)
-            .is_some_and(|m| m.is_active_in(life))
-        {
-            self.membership.begin_life(self.ms(), node);
-        }
-        if self.leads.is_some() && node == self.me() && *life == self.identity.life {
-            self.started_cluster_ms = Some(self.ms());
-        }
-        self.rehearse_soon();
-    }
-
-    /// How long a node that was never heard may stay silent; longer while the cluster starts (safety.md, 21). Without a
-    /// quorum an admitted node is never more patient, because the other half counts on that.
-    pub(crate) fn patience_ms(&self) -> u64 {
-        let timeout_ms = self.settings.failure_timeout_ms;
-        let grace_ms = self.settings.startup_grace_ms.max(timeout_ms);
-        let me = self.state.members.get(self.me());
-        let is_admitted = me.is_some_and(|m| m.is_active_in(&self.identity.life));
-        let has_just_started = self
-            .started_cluster_ms
-            .is_some_and(|at| self.ms() < at + grace_ms);
-        match !is_admitted || has_just_started && self.may_coordinate() {
-            true => grace_ms,
-            false => timeout_ms,
-        }
     }
 
     /// The node that this node regards as coordinator.

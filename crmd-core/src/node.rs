@@ -441,7 +441,7 @@ impl Node {
         };
         let ended = member.ended;
         self.erase_ended_lives(target, ended);
-        if self.local.membership.end_life(target, ended) {
+        if self.local.end_lives(target, ended) {
             if let Some(mut lead) = self.leading() {
                 lead.fail_orders_to(target, "its current life has ended");
             }
@@ -505,6 +505,7 @@ impl Node {
         let coordinator = Coordinator::new(&self.local);
         self.local.obeyed = Some((term, me.clone()));
         self.local.membership.restart_silence_clocks(ms);
+        self.local.wait_for_late_nodes();
         self.local.membership.hurry(ms);
         // The status that an earlier run of this daemon kept may be of a machine that has been replaced since.
         for (name, member) in &self.local.state.members {

@@ -6,26 +6,28 @@ mod stage;
 
 use crmd_core::{
     entry::{Entry, Grade},
+    input::{HostFinding, Input},
     settings::Settings,
 };
 use stage::{Stage, device, life, options};
 
-/// Nodes a and b have booted and a coordinates; c, which was a member before the outage, is not heard yet.
+/// Nodes a and b have booted; c, which was a member before the outage, is not heard yet. The log ends with `before`.
 fn two_of_three_have_booted(before: Vec<Entry>) -> Stage {
     let mut stage = Stage::in_life(life(2, "a2"));
     stage.obey = true;
     stage.heard.remove("c");
-    for entry in [admitted("a", 1), admitted("c", 1)]
-        .into_iter()
-        .chain(before)
-    {
+    let first = [admitted("a", 1), admitted("c", 1)];
+    for entry in first.into_iter().chain(before) {
         stage.apply(entry);
     }
-    stage.lead(stage.term);
+    stage
+}
+
+fn coordinate(stage: &mut Stage, term: u64) {
+    stage.lead(term);
     stage.pass(1_000);
     stage.ask(options());
     stage.ask(device());
-    stage
 }
 
 fn admitted(node: &str, number: u64) -> Entry {
@@ -33,41 +35,68 @@ fn admitted(node: &str, number: u64) -> Entry {
     Entry::Admitted { node, life }
 }
 
-/// The first life of c ended long ago, and it was admitted again.
-fn c_was_fenced_once() -> Vec<Entry> {
-    let ended = Entry::FenceResult {
+fn fencing_of_c(result: Result<Grade, String>) -> Entry {
+    Entry::FenceResult {
         intent: "long ago".to_owned(),
         target: "c".into(),
         life_number: 1,
-        result: Ok(Grade::VerifiedOff),
+        result,
         device: "power".to_owned(),
         by: None,
         at_s: 0,
-    };
-    vec![ended, admitted("c", 2)]
+    }
 }
 
-fn pass_most_of_the_grace(stage: &mut Stage) {
-    stage.pass(Settings::default().startup_grace_ms - 2_000);
+fn c_was_fenced_once() -> Vec<Entry> {
+    vec![fencing_of_c(Ok(Grade::VerifiedOff)), admitted("c", 2)]
+}
+
+fn c_boots_in_time(mut stage: Stage) {
+    stage.pass(Settings::default().startup_grace_ms - 4_000);
+    stage.lives.insert("c", (3, "c3", 1));
+    stage.heard.insert("c");
+    stage.pass(20_000);
+    assert!(stage.fenced.is_empty(), "{:?}", stage.fenced);
+    assert!(stage.node.replicated().members["c"].is_active());
 }
 
 #[test]
-fn a_node_that_boots_late_is_not_fenced() {
-    for before in [Vec::new(), c_was_fenced_once()] {
+fn a_node_that_boots_late_is_not_fenced_whatever_its_past() {
+    let failed = vec![fencing_of_c(Err("no answer".to_owned()))];
+    for before in [Vec::new(), c_was_fenced_once(), failed] {
         let mut stage = two_of_three_have_booted(before);
-        pass_most_of_the_grace(&mut stage);
-        stage.lives.insert("c", (3, "c3", 1));
-        stage.heard.insert("c");
-        stage.pass(20_000);
-        assert!(stage.fenced.is_empty(), "{:?}", stage.fenced);
-        assert!(stage.node.replicated().members["c"].is_active());
+        coordinate(&mut stage, 2);
+        c_boots_in_time(stage);
     }
+}
+
+#[test]
+fn a_host_that_refused_a_probe_before_the_election_gets_its_grace() {
+    let mut stage = two_of_three_have_booted(Vec::new());
+    stage.finding = Some(HostFinding::AllRefused);
+    stage.pass(12_000);
+    coordinate(&mut stage, 2);
+    c_boots_in_time(stage);
+}
+
+#[test]
+fn the_grace_outlasts_a_change_of_the_coordinator() {
+    let mut stage = two_of_three_have_booted(Vec::new());
+    stage.finding = Some(HostFinding::AllRefused);
+    let leader = Some("b".into());
+    stage.tell(Input::Leader { term: 2, leader });
+    let (node, life) = ("a".into(), life(2, "a2"));
+    stage.apply(Entry::Admitted { node, life });
+    stage.pass(2_000);
+    coordinate(&mut stage, 3);
+    c_boots_in_time(stage);
 }
 
 #[test]
 fn a_node_that_stays_away_is_fenced_after_the_grace() {
     let mut stage = two_of_three_have_booted(c_was_fenced_once());
-    pass_most_of_the_grace(&mut stage);
+    coordinate(&mut stage, 2);
+    stage.pass(Settings::default().startup_grace_ms - 2_000);
     assert!(stage.fenced.is_empty(), "{:?}", stage.fenced);
     stage.pass(3_000);
     assert_eq!(stage.fenced, ["c"]);

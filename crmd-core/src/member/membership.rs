@@ -540,14 +540,13 @@ impl Membership {
         ended
     }
 
-    /// Notes that the log has admitted a new life of a peer. If this daemon has never heard the peer, the end of an
-    /// earlier life, which it may just have read in the log, says nothing about this one.
-    pub(crate) fn begin_life(&mut self, now_ms: u64, node: &str) {
-        if let Some(peer) = self.peers.get_mut(node)
-            && peer.identity.is_none()
-            && peer.reach == (Reach::Lost { proven: true })
-        {
-            *peer = Peer::unknown(now_ms, peer.raft_id);
+    /// Waits anew for a peer that this daemon has never heard. What was concluded about it is out of date.
+    pub(crate) fn expect_anew(&mut self, now_ms: u64, node: &str) {
+        if let Some(peer) = self.peers.get_mut(node).filter(|p| p.identity.is_none()) {
+            *peer = Peer {
+                unattended: peer.unattended,
+                ..Peer::unknown(now_ms, peer.raft_id)
+            };
         }
     }
 
