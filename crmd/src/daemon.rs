@@ -218,8 +218,11 @@ impl Daemon {
         while *ending == Ending::Asked && !self.links.all_told() {
             sleep(Duration::from_millis(2)).await;
         }
-        if let (Some(exchange), Ending::Left(_)) = (&self.exchange, ending) {
-            exchange.finish().await;
+        if let Some(exchange) = &self.exchange {
+            exchange.flush().await;
+            if matches!(ending, Ending::Left(_)) {
+                exchange.finish().await;
+            }
         }
     }
 }

@@ -85,6 +85,13 @@ pub async fn serve(config: &Config, settings: &Web, config_file: &Path) -> Resul
     };
     tracing::info!("serving the web page at https://{address}/");
     let limit = site.limit;
-    listen::accept(listener, tls, routes::all(Arc::new(site)), limit).await;
+    listen::accept(
+        listener,
+        tls,
+        routes::all(Arc::new(site)),
+        limit,
+        &settings.allow,
+    )
+    .await;
     Ok(())
 }

@@ -4,7 +4,7 @@
 //! an outage begins within an interval. It ends when an agent reports the resource started or promoted.
 
 use crate::event::{Event, Operation, Role, What};
-use crmd_core::record::RecordKind;
+use crmd_core::{entry::Grade, record::RecordKind};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -205,6 +205,12 @@ impl<'e> Books<'e> {
             What::Fencing { node, action, .. } if action != "on" => {
                 let end = since(now_ms);
                 self.doubts.entry(node).or_insert(Doubt { by: "", end });
+            }
+            // Its own report of the boot may come later, by its own clock.
+            What::Fenced(fenced) if fenced.result == Ok(Grade::NewLife) => {
+                let up_ms = self.last_up_ms(&fenced.node, at).min(now_ms);
+                let has_doubt = self.doubts.contains_key(&*fenced.node);
+                self.down(&fenced.node, since(if has_doubt { now_ms } else { up_ms }));
             }
             What::Fenced(fenced) if fenced.proves_down() => self.down(&fenced.node, since(now_ms)),
             What::Fenced(fenced) => self

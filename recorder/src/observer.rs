@@ -271,12 +271,14 @@ impl Observer {
 
 fn of_member(before: &MemberView, now: &MemberView) -> Option<What> {
     let node = now.node.to_string();
-    if before.is_here() && now.state == "lost" {
+    let is_lost = now.state == "lost" && (before.is_here() || before.state == "unknown");
+    // Its host may have answered, but its daemon was never heard: nobody knows since when it is down.
+    if is_lost && (before.state == "unknown" || now.incarnation == 0) {
+        return Some(What::Missing { node });
+    }
+    if is_lost {
         let silent_ms = i64::try_from(now.silent_ms).unwrap_or(0);
         return Some(What::Lost { node, silent_ms });
-    }
-    if before.state == "unknown" && now.state == "lost" {
-        return Some(What::Missing { node });
     }
     let is_back = before.state == "lost" && now.is_here() && before.life == now.life;
     is_back.then_some(What::Back { node })

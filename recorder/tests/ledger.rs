@@ -45,12 +45,16 @@ fn event(line: &str) -> Event {
             changes: Vec::new(),
             more: 0,
         },
-        "fenced" => What::Fenced(Fenced {
+        word @ ("fenced" | "sees-reborn") => What::Fenced(Fenced {
             node,
             action: "reboot".to_owned(),
             origin: String::new(),
             device: String::new(),
-            result: Ok(Grade::VerifiedOff),
+            result: Ok(if word == "fenced" {
+                Grade::VerifiedOff
+            } else {
+                Grade::NewLife
+            }),
         }),
         name => What::Operation(operation(name, node, at_ms, words.get(4) == Some(&"fails"))),
     };
@@ -208,4 +212,11 @@ fn a_change_that_went_wrong_did_so_for_all_that_it_stopped() {
         outages(night, &[])[0],
         "address 20090..20100 open FailedChange 20000"
     );
+}
+
+#[test]
+fn a_power_cut_is_no_uptime_although_a_clock_is_ahead_after_it() {
+    let night = "1 b start db; 3600000 a boots 60000; 3601000 a sees-reborn b; 3601500 a start db; 3602000 b boots 60000";
+    let all = outages(night, &[]);
+    assert!(all[0].starts_with("db 60000..3601000 3601500 "), "{all:?}");
 }

@@ -59,6 +59,11 @@ impl Exchange {
         }
     }
 
+    /// Writes what still waits, before the daemon exits.
+    pub(crate) async fn flush(&self) {
+        self.tape.flush().await;
+    }
+
     /// Passes on the last lines of a node that leaves.
     pub(crate) async fn finish(&self) {
         let each = self.peers().into_iter().map(|peer| async move {

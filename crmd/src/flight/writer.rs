@@ -62,6 +62,7 @@ pub(super) enum Job {
     State(Box<State>),
     /// A state that is recorded in any case, because it led to a decision.
     Input(Box<State>),
+    Flush(oneshot::Sender<()>),
     Take(Lines, oneshot::Sender<Held>),
     Offer(Arc<Theirs>, Scope, oneshot::Sender<Lines>),
 }
@@ -147,6 +148,14 @@ impl Tape {
     /// Records something that has just happened.
     pub(crate) fn note(&self, what: What) {
         self.send(Job::Event(now_ms(), what));
+    }
+
+    /// Waits until everything so far is written.
+    pub(super) async fn flush(&self) {
+        let (reply, done) = oneshot::channel();
+        self.send(Job::Flush(reply));
+        // If the queue is full, there is nothing to wait for.
+        let _ = done.await;
     }
 
     /// Adds what another member offers. Returns what this node holds then; `None` if it could not be written.
@@ -306,6 +315,11 @@ impl Writer {
             Job::Input(input) => {
                 self.waiting = None;
                 self.state(*input);
+            }
+            Job::Flush(reply) => {
+                self.state_due = Instant::now();
+                self.do_what_is_due();
+                let _ = reply.send(());
             }
             // Whoever asked may have given up.
             Job::Take(lines, reply) => drop(self.take(&lines).map(|held| reply.send(held))),

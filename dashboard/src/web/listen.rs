@@ -14,6 +14,7 @@ use tokio::{
 };
 use tokio_rustls::TlsAcceptor;
 use tower::ServiceExt as _;
+use transport::config::Addresses;
 
 /// The most connections at the same time, and the most from one visitor.
 const CONNECTIONS: usize = 512;
@@ -45,6 +46,7 @@ pub(super) async fn accept(
     tls: TlsAcceptor,
     router: Router,
     limit: Duration,
+    allow: &[Addresses],
 ) {
     let mut open: Vec<Weak<Visitor>> = Vec::new();
     loop {
@@ -53,6 +55,9 @@ pub(super) async fn accept(
             sleep(Duration::from_millis(100)).await;
             continue;
         };
+        if !is_allowed(allow, from.ip()) {
+            continue;
+        }
         let visitor = Arc::new(Visitor::of(from.ip()));
         open.retain(|connection| connection.strong_count() > 0);
         let theirs = open
@@ -65,6 +70,13 @@ pub(super) async fn accept(
             tokio::spawn(timeout(LIFETIME, serving));
         }
     }
+}
+
+fn is_allowed(allow: &[Addresses], address: IpAddr) -> bool {
+    allow.is_empty()
+        || allow
+            .iter()
+            .any(|some| some.contain(address.to_canonical()))
 }
 
 /// Errors are the visitor's, and are not logged: anybody can cause them.
@@ -88,4 +100,18 @@ async fn serve(
     http.serve_connection(TokioIo::new(stream), service)
         .await
         .ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_list_of_addresses_keeps_out_even_this_machine() {
+        let allow: Vec<Addresses> = serde_json::from_str(r#"["192.0.2.0/24"]"#).unwrap();
+        let addresses = ["192.0.2.7", "::ffff:192.0.2.7", "198.51.100.7", "127.0.0.1"];
+        let allowed = |allow| addresses.map(|a| is_allowed(allow, a.parse().unwrap()));
+        assert_eq!(allowed(&allow), [true, true, false, false]);
+        assert_eq!(allowed(&[]), [true; 4]);
+    }
 }

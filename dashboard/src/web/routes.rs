@@ -167,8 +167,12 @@ impl FromRequestParts<Arc<Site>> for Visit {
 
 async fn session(site: &Site, id: &str, by_person: bool) -> Option<Session> {
     let session = site.sessions.find(id, Instant::now(), by_person)?;
-    let account = Account::find(&session.account.name).await?;
-    (account == session.account).then_some(session)
+    if Account::find(&session.account.name).await.as_ref() != Some(&session.account) {
+        // For good: unlocking the account must not bring back a stolen session.
+        site.sessions.end(id);
+        return None;
+    }
+    Some(session)
 }
 
 impl Visit {
@@ -399,21 +403,32 @@ async fn log_in(
         let text = "Too many failed attempts from your address. Try again in five minutes.";
         return login_page(&site, StatusCode::TOO_MANY_REQUESTS, text);
     }
-    // In a task of its own, so that hanging up does not make room for the next guess.
-    let name = user.clone();
-    let checked = tokio::spawn(async move { Account::log_in(&name, &password).await });
+    // In a task of its own, so that hanging up neither makes room for the next guess nor keeps it out of the log.
+    let checked = tokio::spawn(check_password(site.clone(), from, user, password));
     let Ok(Some(account)) = checked.await else {
-        // Any other name may be a password in the wrong field.
-        let known = Account::find(&user).await.map(|account| account.name);
-        let name = known.unwrap_or_else(|| "somebody".to_owned());
-        tracing::warn!("web page: refused a log-in of {name} from {}", from.0);
         let text =
             "Wrong name or password, or the account is not in the group haclient on this node.";
         return login_page(&site, StatusCode::FORBIDDEN, text);
     };
+    with_cookie(&site.sessions.begin(account, from, Instant::now()), "/")
+}
+
+async fn check_password(
+    site: Arc<Site>,
+    from: Visitor,
+    user: String,
+    password: String,
+) -> Option<Account> {
+    let Some(account) = Account::log_in(&user, &password).await else {
+        // Any other name may be a password in the wrong field.
+        let known = Account::find(&user).await.map(|account| account.name);
+        let name = known.unwrap_or_else(|| "somebody".to_owned());
+        tracing::warn!("web page: refused a log-in of {name} from {}", from.0);
+        return None;
+    };
     site.attempts.succeeded(from);
     tracing::info!("web page: {} logged in from {}", account.name, from.0);
-    with_cookie(&site.sessions.begin(account, from, Instant::now()), "/")
+    Some(account)
 }
 
 async fn log_out(visit: Visit, body: Bytes) -> Answer {

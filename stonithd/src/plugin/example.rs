@@ -20,7 +20,8 @@ pub(super) static DECLARATION: Declaration = Declaration {
     summary: "Fences machines by switching their outlets",
     text: "Switches an outlet of a power strip off and on through its HTTP interface.",
     proves: "that the node is off: the strip reports it in a status check afterwards.",
-    // What `pcmk_host_map` gives for each node, which arrives as `call.port`. Empty: the node's name is enough.
+    // What `pcmk_host_map` gives for each node. Empty: the node's name is enough. It arrives unchanged as `call.port`, so "1,2"
+    // is yours to split, and then a node is off only if all its outlets are. An unmapped node's port is its name.
     map: "the number of its outlet",
     // Why one such device is not enough. Empty: it is.
     alone: "",
@@ -90,7 +91,8 @@ async fn run(web: &Web, call: &Call) -> Result<CallResult, String> {
         given.text("username").unwrap_or_default().to_owned(),
         password,
     );
-    // It refuses plain HTTP to other machines and ends every request in time. Answers are JSON; `post` sends a form.
+    // Basic authentication, over HTTPS with the system's trust store; plain HTTP only to this machine. Every request ends in time.
+    // Every good answer must be JSON; `post` sends a form. A refused login is not tried again for 11 minutes.
     let strip = web.service(given.text("url").unwrap_or_default(), login, until)?;
     let outlet = format!("/outlets/{}", call.port);
     match call.verb {

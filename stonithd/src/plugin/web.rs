@@ -122,11 +122,11 @@ impl Web {
         login: Login,
         until: Until,
     ) -> Result<Service<'_>, String> {
-        let url = Url::parse(base).map_err(|e| format!("api: '{base}': {e}"))?;
+        let url = Url::parse(base).map_err(|e| format!("invalid address '{base}': {e}"))?;
         let is_here = matches!(url.host_str(), Some("127.0.0.1" | "[::1]" | "localhost"));
         if url.scheme() != "https" && !is_here {
             return Err(format!(
-                "api: '{base}' would send the credentials in the clear: use https, or http to this machine only"
+                "'{base}' would send the credentials in the clear: use https, or http to this machine only"
             ));
         }
         Ok(Service {

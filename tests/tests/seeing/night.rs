@@ -183,12 +183,14 @@ fn a_failing_job_is_not_hidden() {
     };
     lab.on(
         "alpha",
-        "systole service add backup --with site --every 1s --command 'exit 3' --yes",
+        "systole service add backup --with site --every 1s --command 'yes | head -c 1000000; exit 3' --yes",
     );
     eventually("the history and the list tell of it", || {
         let list = lab.json("beta", "systole service list --json");
         let history = lab.on("beta", "systole history backup");
         history.contains("reports a PROBLEM") && list["services"][0]["failures"][0].is_string()
     });
-    println!("{}", lab.on("beta", "systole service list"));
+    assert_has(&lab.on("beta", "systole service list"), "exit code 3");
+    let large = "find /run/systole -name 'job-*' -size +4097c";
+    assert_eq!(lab.on(&lab.server(), large).trim(), "");
 }

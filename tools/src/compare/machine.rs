@@ -5,6 +5,7 @@ use std::{
     collections::BTreeMap,
     fs,
     io::Read as _,
+    os::unix::fs::OpenOptionsExt as _,
     path::{Path, PathBuf},
     process::{Command, Stdio},
 };
@@ -13,6 +14,7 @@ use std::{
 const LARGE_BYTES: u64 = 4 << 20;
 /// Limits for a folder: its inventory has to fit into an attribute, and links may form a loop.
 const MOST_FILES: usize = 500;
+const MOST_ENTRIES: usize = 20 * MOST_FILES;
 const MOST_LEVELS: usize = 4;
 /// Enough digits to notice an accident.
 const DIGITS: usize = 12;
@@ -26,18 +28,30 @@ pub(super) fn presence(path: &Path) -> Option<String> {
     path.exists().then(String::new)
 }
 
+/// Whoever owns the folder may have put anything there: a pipe, or a link to a file without an end.
 pub(super) fn content(path: &Path) -> Option<String> {
     let about = fs::metadata(path).ok()?;
     match about.len() {
         _ if !about.is_file() => Some(String::new()),
         bytes if bytes > LARGE_BYTES => Some(format!("{bytes} bytes")),
-        _ => fs::read(path).ok().as_deref().map(short_digest),
+        _ => {
+            let mut options = fs::OpenOptions::new();
+            let file = options
+                .read(true)
+                .custom_flags(nix::libc::O_NONBLOCK)
+                .open(path);
+            let mut bytes = Vec::new();
+            file.ok()?.take(LARGE_BYTES).read_to_end(&mut bytes).ok()?;
+            Some(short_digest(&bytes))
+        }
     }
 }
 
 /// The files below a folder, by their path from there.
 pub(super) fn folder(path: &Path) -> BTreeMap<String, String> {
-    let files = files_below(path, MOST_LEVELS).into_iter().take(MOST_FILES);
+    let files = files_below(path, MOST_LEVELS, &mut { MOST_ENTRIES })
+        .into_iter()
+        .take(MOST_FILES);
     let states = files.filter_map(|file| {
         let name = file.strip_prefix(path).ok()?.display().to_string();
         Some((name, content(&file)?))
@@ -45,12 +59,16 @@ pub(super) fn folder(path: &Path) -> BTreeMap<String, String> {
     states.collect()
 }
 
-fn files_below(folder: &Path, levels: usize) -> Vec<PathBuf> {
+fn files_below(folder: &Path, levels: usize, entries_left: &mut usize) -> Vec<PathBuf> {
     let entries = fs::read_dir(folder).into_iter().flatten().flatten();
-    let mut paths: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
+    let mut paths: Vec<PathBuf> = entries
+        .take(*entries_left)
+        .map(|entry| entry.path())
+        .collect();
+    *entries_left -= paths.len();
     paths.sort();
     let files = paths.into_iter().flat_map(|path| match path.is_dir() {
-        true if levels > 1 => files_below(&path, levels - 1),
+        true if levels > 1 => files_below(&path, levels - 1, entries_left),
         true => Vec::new(),
         false => vec![path],
     });
@@ -159,4 +177,23 @@ fn output(command: &mut Command) -> String {
         |_| String::new(),
         |e| String::from_utf8_lossy(&e.stdout).into_owned(),
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::os::unix::fs::symlink;
+
+    #[test]
+    fn links_do_not_make_a_folder_endless() {
+        let dir = tempfile::tempdir().unwrap();
+        symlink("/proc/self/pagemap", dir.path().join("endless")).unwrap();
+        assert!(content(&dir.path().join("endless")).is_some());
+        for number in 0..200 {
+            symlink(".", dir.path().join(number.to_string())).unwrap();
+        }
+        let mut entries_left = MOST_ENTRIES;
+        assert!(files_below(dir.path(), MOST_LEVELS, &mut entries_left).len() <= MOST_ENTRIES);
+        assert_eq!(entries_left, 0);
+    }
 }

@@ -23,6 +23,8 @@ impl Default for Recorder {
 pub struct Web {
     /// Where it is served, with TLS.
     pub listen: SocketAddr,
+    /// The addresses or networks that may connect, such as `192.0.2.0/24`. Empty: all.
+    pub allow: Vec<super::Addresses>,
     /// The certificate chain in PEM. Without one, the node signs its own.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub certificate: Option<PathBuf>,
@@ -41,6 +43,7 @@ impl Default for Web {
     fn default() -> Self {
         Self {
             listen: ([0, 0, 0, 0], 5564).into(),
+            allow: Vec::new(),
             certificate: None,
             key: None,
             session_idle_s: 3_600,
