@@ -544,7 +544,7 @@ impl Membership {
     pub(crate) fn expect_anew(&mut self, now_ms: u64, node: &str) {
         if let Some(peer) = self.peers.get_mut(node).filter(|p| p.identity.is_none()) {
             *peer = Peer {
-                unattended: peer.unattended,
+                unattended: peer.unattended || peer.lacks_only_its_daemon(),
                 ..Peer::unknown(now_ms, peer.raft_id)
             };
         }
@@ -590,8 +590,7 @@ impl Membership {
                 continue;
             }
             let silent_ms = now_ms.saturating_sub(peer.heard_ms);
-            peer.unattended |= matches!(peer.reach, Reach::DaemonDown { .. })
-                && peer.host == Some(HostFinding::HostLives);
+            peer.unattended |= peer.lacks_only_its_daemon();
             let text = match peer.reach {
                 Reach::DaemonDown { .. } => {
                     format!("{name}: its daemon did not return in time: lost")
@@ -699,6 +698,10 @@ impl Peer {
     /// If silence came first and refusals only later, it may be a firewall.
     pub(crate) fn refuses(&self) -> bool {
         self.reach == Reach::Lost { proven: true } && self.host == Some(HostFinding::AllRefused)
+    }
+
+    fn lacks_only_its_daemon(&self) -> bool {
+        matches!(self.reach, Reach::DaemonDown { .. }) && self.host == Some(HostFinding::HostLives)
     }
 
     /// Whether the known life has ended, as far as can be seen: the peer is lost, or all its connections are closed.

@@ -304,3 +304,18 @@ fn an_old_life_runs_out_although_the_lead_keeps_changing() {
     let events = m.tick(1_500, 1_500, &mut out);
     assert_eq!(events, [Event::NewLife(name("b")), Event::Up(name("b"))]);
 }
+
+/// Its resources may run on unattended, however silent the host is later.
+#[test]
+fn waiting_anew_does_not_forget_a_host_that_answered_without_its_daemon() {
+    for (first, may_have_stopped) in [(HostFinding::HostLives, false), (HostFinding::Silent, true)]
+    {
+        let (mut m, mut out, b) = (membership(), Vec::new(), name("b"));
+        m.link_closed(100, &b, &mut out);
+        m.probed(200, &b, first, &mut out);
+        m.expect_anew(300, "b");
+        m.ask_host(20_000, &b, &mut out);
+        m.probed(20_100, &b, HostFinding::Silent, &mut out);
+        assert_eq!(m.is_host_silent("b", 20_000), may_have_stopped);
+    }
+}
