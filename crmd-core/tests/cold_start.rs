@@ -103,3 +103,30 @@ fn a_node_that_stays_away_is_fenced_after_the_grace() {
     let state = format!("{:?}", stage.node.replicated());
     assert!(state.contains("not heard since this node started"));
 }
+
+/// c lost its power first, and the others lost theirs before they could fence it.
+fn c_was_about_to_be_fenced() -> Vec<Entry> {
+    vec![Entry::FenceIntent {
+        intent: "before the outage".to_owned(),
+        target: "c".into(),
+        life_number: 1,
+        action: "reboot".to_owned(),
+        deadline_s: 1_800_000_120,
+        origin: "the cluster: c is lost".to_owned(),
+    }]
+}
+
+#[test]
+fn fencing_from_before_the_outage_waits_for_a_node_that_boots_late() {
+    let mut stage = two_of_three_have_booted(c_was_about_to_be_fenced());
+    coordinate(&mut stage, 2);
+    c_boots_in_time(stage);
+}
+
+#[test]
+fn fencing_from_before_the_outage_goes_ahead_after_the_grace() {
+    let mut stage = two_of_three_have_booted(c_was_about_to_be_fenced());
+    coordinate(&mut stage, 2);
+    stage.pass(Settings::default().startup_grace_ms + 1_000);
+    assert_eq!(stage.fenced, ["c"]);
+}

@@ -354,7 +354,7 @@ impl Lead<'_> {
             return self.call_off(intent, text);
         }
         let is_back = match adopted {
-            true => self.local.may_return(&f.target),
+            true => self.local.may_return(&f.target) || self.local.may_be_booting(&f.target),
             false => f.was_lost && f.clients.is_empty() && self.local.is_present(&f.target),
         };
         if by_cluster && is_back {

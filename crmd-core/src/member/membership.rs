@@ -75,7 +75,8 @@ pub(crate) struct Peer {
     host: Option<HostFinding>,
     /// When its host was last probed.
     asked_ms: Option<u64>,
-    /// Its host has answered without its daemon: nobody stops anything there, even if the host is silent later.
+    /// Its host has answered without its daemon: nobody stops anything there, even if the host is silent later. Only a
+    /// heartbeat or the proven end of its life takes that back.
     unattended: bool,
     lateness: Lateness,
 }
@@ -391,8 +392,7 @@ impl Membership {
         let grace_ms = self.settings.daemon_grace_ms;
         let peer = self.peers.get_mut(node)?;
         peer.host = Some(finding);
-        peer.unattended |=
-            finding == HostFinding::HostLives && matches!(peer.reach, Reach::Lost { .. });
+        peer.unattended |= finding == HostFinding::HostLives;
         if peer.closed_ms.take().is_none() {
             if finding == HostFinding::HostLives && peer.reach == Reach::Up {
                 self.link_closed(now_ms, node, out);
@@ -544,7 +544,7 @@ impl Membership {
     pub(crate) fn expect_anew(&mut self, now_ms: u64, node: &str) {
         if let Some(peer) = self.peers.get_mut(node).filter(|p| p.identity.is_none()) {
             *peer = Peer {
-                unattended: peer.unattended || peer.lacks_only_its_daemon(),
+                unattended: peer.unattended,
                 ..Peer::unknown(now_ms, peer.raft_id)
             };
         }
@@ -590,7 +590,6 @@ impl Membership {
                 continue;
             }
             let silent_ms = now_ms.saturating_sub(peer.heard_ms);
-            peer.unattended |= peer.lacks_only_its_daemon();
             let text = match peer.reach {
                 Reach::DaemonDown { .. } => {
                     format!("{name}: its daemon did not return in time: lost")
@@ -623,6 +622,7 @@ impl Membership {
             return peer.host.is_none() && now_ms < asked_ms + 2 * deadline_ms;
         }
         peer.asked_ms = Some(now_ms);
+        peer.host = None;
         peer.closed_ms = Some(now_ms);
         out.push(Command::ProbeHost {
             peer: node.clone(),
@@ -698,10 +698,6 @@ impl Peer {
     /// If silence came first and refusals only later, it may be a firewall.
     pub(crate) fn refuses(&self) -> bool {
         self.reach == Reach::Lost { proven: true } && self.host == Some(HostFinding::AllRefused)
-    }
-
-    fn lacks_only_its_daemon(&self) -> bool {
-        matches!(self.reach, Reach::DaemonDown { .. }) && self.host == Some(HostFinding::HostLives)
     }
 
     /// Whether the known life has ended, as far as can be seen: the peer is lost, or all its connections are closed.

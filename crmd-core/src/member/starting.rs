@@ -3,6 +3,7 @@
 use crate::{
     ids::{Life, NodeName},
     member::Local,
+    membership::Reach,
 };
 
 impl Local {
@@ -39,6 +40,13 @@ impl Local {
         for node in late.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
             self.membership.expect_anew(self.ms(), &node);
         }
+    }
+
+    /// Whether a node was never heard by this daemon and its time has not run out yet.
+    pub(crate) fn may_be_booting(&self, node: &NodeName) -> bool {
+        let peer = self.membership.peer(node);
+        peer.is_some_and(|p| p.identity.is_none() && p.reach == Reach::Unknown)
+            && self.known_off(node).is_none()
     }
 
     /// How long a node that was never heard may stay silent. Without a quorum an admitted node is never more patient

@@ -308,14 +308,30 @@ fn an_old_life_runs_out_although_the_lead_keeps_changing() {
 /// Its resources may run on unattended, however silent the host is later.
 #[test]
 fn waiting_anew_does_not_forget_a_host_that_answered_without_its_daemon() {
-    for (first, may_have_stopped) in [(HostFinding::HostLives, false), (HostFinding::Silent, true)]
-    {
-        let (mut m, mut out, b) = (membership(), Vec::new(), name("b"));
-        m.link_closed(100, &b, &mut out);
-        m.probed(200, &b, first, &mut out);
-        m.expect_anew(300, "b");
-        m.ask_host(20_000, &b, &mut out);
-        m.probed(20_100, &b, HostFinding::Silent, &mut out);
-        assert_eq!(m.is_host_silent("b", 20_000), may_have_stopped);
+    let findings = [(HostFinding::HostLives, false), (HostFinding::Silent, true)];
+    for (first, may_have_stopped) in findings {
+        for is_probe_in_flight in [false, true] {
+            let (mut m, mut out, b) = (membership(), Vec::new(), name("b"));
+            m.link_closed(100, &b, &mut out);
+            if is_probe_in_flight {
+                m.expect_anew(150, "b");
+            }
+            m.probed(200, &b, first, &mut out);
+            m.expect_anew(300, "b");
+            m.ask_host(20_000, &b, &mut out);
+            m.probed(20_100, &b, HostFinding::Silent, &mut out);
+            assert_eq!(m.is_host_silent("b", 20_000), may_have_stopped);
+        }
     }
+}
+
+#[test]
+fn an_old_probe_does_not_stand_in_for_the_one_that_ends_the_wait() {
+    let (mut m, mut out, b) = (membership(), Vec::new(), name("b"));
+    m.probed(200, &b, HostFinding::AllRefused, &mut out);
+    for now_ms in [10_000, 10_001] {
+        assert_eq!(m.tick(now_ms, 10_000, &mut out), []);
+    }
+    let event = m.probed(10_100, &b, HostFinding::HostLives, &mut out);
+    assert_eq!(event, Some(Event::DaemonDown(b)));
 }
