@@ -23,13 +23,12 @@ pub(crate) use coordinator::Coordinator;
 pub(crate) use work::Origin;
 
 use crate::{
-    command::{ProposalId, Severity},
-    document::Standing,
+    command::ProposalId,
     entry::Entry,
     ids::{NodeName, Term},
     input::ProposeError,
     member::Local,
-    membership::{Event, Reach},
+    membership::Event,
     message::Message,
 };
 use coordinator::Purpose;
@@ -87,7 +86,7 @@ impl Lead<'_> {
         self.overdue();
         self.decide();
         self.dispatch();
-        self.tell_its_end();
+        self.report_end_of_transition();
         self.leavers();
         self.tell_doubts();
         self.prefer();
@@ -176,7 +175,7 @@ impl Lead<'_> {
 // Incoming messages and events.
 impl Lead<'_> {
     /// Handles a message from a member to its coordinator.
-    pub(crate) fn told(&mut self, from: &NodeName, message: Message) {
+    pub(crate) fn member_message(&mut self, from: &NodeName, message: Message) {
         match message {
             Message::Answer { term, status } => self.answered(from, term, &status),
             Message::OrderTaken { term, number } => self.order_taken(from, term, number),
@@ -213,70 +212,6 @@ impl Lead<'_> {
                 lead.event(event);
             }
         });
-    }
-
-    /// Handles a member coming or going.
-    pub(crate) fn event(&mut self, event: &Event) {
-        match event {
-            Event::Up(node) => {
-                self.ask_newcomer(node);
-                self.node_changed(node, "is up");
-            }
-            Event::NewIncarnation(node) => {
-                self.fail_orders_to(node, "its daemon has restarted");
-                self.ask_newcomer(node);
-                self.node_changed(node, "has restarted its daemon");
-            }
-            Event::NewLife(node) => {
-                self.fail_orders_to(node, "its host has rebooted");
-                self.ask_newcomer(node);
-                self.node_changed(node, "has rebooted");
-            }
-            Event::DaemonDown(_) => {}
-            Event::Lost(node) => {
-                let c = &mut *self.c;
-                c.answered.remove(node);
-                c.ask_ms.remove(node);
-                c.asked_since_ms.remove(node);
-                c.back.remove(node);
-                self.fail_orders_to(node, "it is lost");
-                self.many_losses();
-                self.c.dirty(&format!("{node} is lost"));
-            }
-        }
-    }
-
-    /// Something changed on a node: recalculate. A node that is not admitted yet does not interrupt a promotion,
-    /// because no decision involves it.
-    fn node_changed(&mut self, node: &NodeName, what: &str) {
-        let promotes = self.c.promotes();
-        if !(promotes && self.local.standing(node) == Standing::Joining) {
-            self.c.dirty(&format!("{node} {what}"));
-        }
-    }
-
-    fn many_losses(&mut self) {
-        let lost = self.local.membership.peers().filter(|(name, p)| {
-            matches!(p.reach, Reach::Lost { .. })
-                && self
-                    .local
-                    .state
-                    .members
-                    .get(*name)
-                    .is_some_and(|m| m.is_active())
-        });
-        let count = lost.count();
-        let hold_ms = self.local.ms() + self.local.settings.mass_loss_delay_ms;
-        let threshold = self.local.settings.mass_loss_threshold as usize;
-        let c = &mut *self.c;
-        if count > threshold && c.fence_hold_ms < self.local.now.mono_ms {
-            c.fence_hold_ms = hold_ms;
-            let text = format!(
-                "{count} nodes lost at once: delaying fencing by {} ms; check the network",
-                self.local.settings.mass_loss_delay_ms
-            );
-            self.local.log(Severity::Error, text);
-        }
     }
 
     /// Handles a committed entry.

@@ -142,7 +142,7 @@ pub(crate) struct Local {
     /// The appearance that was published last.
     pub(crate) appearance: Appearance,
     pub(crate) exiting: bool,
-    pub(crate) quarantine_told: bool,
+    pub(crate) quarantine_reported: bool,
     /// Fencing results that arrived after this node stopped coordinating, by intent: if it coordinates again it need
     /// not repeat those.
     pub(crate) late_outcomes: BTreeMap<String, FenceOutcome>,
@@ -198,7 +198,7 @@ impl Local {
             status_changed: false,
             appearance: Appearance::default(),
             exiting: false,
-            quarantine_told: false,
+            quarantine_reported: false,
             late_outcomes: BTreeMap::new(),
             late_shots: BTreeMap::new(),
             quarantine_again_ms: 0,
@@ -485,9 +485,10 @@ impl Local {
         names.map(|name| (name.into(), Standing::Offline)).collect()
     }
 
-    pub(crate) fn known(&self, node: &str) -> Option<&crate::status::Known> {
+    /// The latest status of a node that has reached this one.
+    pub(crate) fn status_of(&self, node: &str) -> Option<&crate::status::HeldStatus> {
         if node == &**self.me() {
-            Some(self.own.known())
+            Some(self.own.status())
         } else {
             self.others.get(node)
         }
@@ -512,7 +513,7 @@ impl Local {
     }
 
     fn unheard_by(&self, node: &NodeName) -> Vec<String> {
-        let attributes = self.known(node).map(|k| &k.attributes);
+        let attributes = self.status_of(node).map(|k| &k.attributes);
         let names = attributes.and_then(|a| a.get(UNHEARD));
         let names = names.iter().flat_map(|names| names.split(' '));
         names.map(str::to_owned).collect()
@@ -558,7 +559,7 @@ impl Local {
                     Standing::Offline => None,
                     Standing::Detached => self.state.left_running(name).map(Cow::Owned),
                     Standing::Online => self.status_of_online(name, standings),
-                    _ => self.known(name).map(Cow::Borrowed),
+                    _ => self.status_of(name).map(Cow::Borrowed),
                 },
             })
             .collect();
@@ -674,7 +675,12 @@ impl Local {
 
     /// Handles a change of a node's status, this node's or another's. `whole`: this status replaces the one held
     /// before.
-    pub(crate) fn status_told(&mut self, node: &NodeName, changes: &[JournalRecord], whole: bool) {
+    pub(crate) fn status_changed(
+        &mut self,
+        node: &NodeName,
+        changes: &[JournalRecord],
+        whole: bool,
+    ) {
         self.isolated_moved(node);
         self.note_arrivals(changes);
         let history = |r: &JournalRecord| matches!(r, JournalRecord::Resource { .. });
@@ -686,7 +692,7 @@ impl Local {
 
     /// Names of the attributes that count a resource's failures on a node.
     pub(crate) fn fail_counts(&self, node: &str, resource: &str) -> Vec<String> {
-        let known = self.known(node).map(|k| k.attributes.keys());
+        let known = self.status_of(node).map(|k| k.attributes.keys());
         let of_resource = |name: &String| {
             let rest = name
                 .strip_prefix("fail-count-")

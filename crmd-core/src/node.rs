@@ -62,7 +62,7 @@ impl Node {
     pub fn install_snapshot(&mut self, snapshot: &[u8]) -> Result<(), SnapshotError> {
         self.local.state = Replicated::restore(snapshot)?;
         self.due_ms = None;
-        self.local.quarantine_told = false;
+        self.local.quarantine_reported = false;
         self.local.trust();
         self.local.peers_changed();
         let ended = self
@@ -278,7 +278,7 @@ impl Node {
             | Message::OrderDone { .. }
             | Message::Forward { .. } => {
                 if let Some(mut lead) = self.leading() {
-                    lead.told(from, message);
+                    lead.member_message(from, message);
                 }
             }
             Message::Order { term, life, order } => {
@@ -360,9 +360,9 @@ impl Node {
 
     /// Handles a change of a node's status, this node's or another's.
     fn status_changed(&mut self, node: &NodeName, changes: &[JournalRecord], whole: bool) {
-        self.local.status_told(node, changes, whole);
+        self.local.status_changed(node, changes, whole);
         if let Some(mut lead) = self.leading() {
-            lead.status_told(node, changes, whole);
+            lead.status_changed(node, changes, whole);
         }
     }
 
@@ -390,10 +390,10 @@ impl Node {
                 deadline_s,
                 ..
             } if self.local.leads.is_none()
-                && self.local.raft.term > 0
+                && self.local.raft.has_started()
                 && *deadline_s > self.local.now.wall_s =>
             {
-                let text = entry::intent_told(target, action, origin);
+                let text = entry::intent_line(target, action, origin);
                 self.local.log(Severity::Warning, text);
             }
             Entry::FenceResult { target, .. } => {
@@ -405,19 +405,18 @@ impl Node {
             Entry::Left { node, detached, .. } => {
                 self.local.note_left_promoted(detached);
                 self.local.rehearse_soon();
-                // Entries replayed after a restart are old news.
-                let is_news = self.local.leads.is_none() && self.local.raft.term > 0;
+                let is_news = self.local.leads.is_none() && self.local.raft.has_started();
                 if is_news && self.local.is_present(node) {
-                    let text = format!("{node} has stopped everything and leaves");
+                    let text = format!("{node} has stopped all resources and is leaving");
                     self.local.log(Severity::Info, text);
                 }
             }
             _ => {}
         }
         if let Some(reason) = &self.local.state.quarantined
-            && !self.local.quarantine_told
+            && !self.local.quarantine_reported
         {
-            self.local.quarantine_told = true;
+            self.local.quarantine_reported = true;
             let text = format!(
                 "quarantined: {reason}; this node no longer trusts its copy of the configuration: its resources keep \
                  running, but it decides nothing until it has the coordinator's copy"
@@ -466,7 +465,7 @@ impl Node {
             self.local
                 .executor
                 .source_ended(&resource, &mut self.local.out);
-            let history = self.local.own.known().resources.get(&resource);
+            let history = self.local.own.status().resources.get(&resource);
             if history
                 .is_some_and(|h| !scheduler::history::is_running(h) && !history::is_pending(h))
             {

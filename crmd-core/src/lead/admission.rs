@@ -16,7 +16,7 @@ use crate::{
     promotions::lost_promotions,
     request::CibChange,
     state::MemberState,
-    status::Known,
+    status::HeldStatus,
     transition::Transition,
 };
 use cib::Element;
@@ -54,7 +54,7 @@ impl Lead<'_> {
             self.warn_once(
                 name,
                 format!(
-                    "{name}: life {life} was declared over, but it is still heard: restart that host"
+                    "{name}: it was declared down (life {life}) but still sends heartbeats: restart that host"
                 ),
             );
             return;
@@ -148,7 +148,10 @@ impl Lead<'_> {
         let members: Vec<&NodeName> = members.map(|(name, _)| name).collect();
         let unseen = members.iter().flat_map(|n| self.local.unseen_on(n));
         let unseen: BTreeSet<&str> = unseen.collect();
-        let known: Vec<&Known> = members.iter().filter_map(|n| self.local.known(n)).collect();
+        let known: Vec<&HeldStatus> = members
+            .iter()
+            .filter_map(|n| self.local.status_of(n))
+            .collect();
         let is = |resource: &str, so: fn(&Element) -> bool| {
             known
                 .iter()
@@ -329,7 +332,7 @@ impl Lead<'_> {
 
     fn note_cuts(&mut self) {
         let ms = self.local.ms();
-        let told = std::mem::take(&mut self.c.cuts_told);
+        let told = std::mem::take(&mut self.c.reported_cuts);
         let cut = self.local.membership.broken_paths(ms);
         self.c.cut_since_ms.retain(|ends, _| cut.contains(ends));
         for ends in cut {
@@ -344,7 +347,7 @@ impl Lead<'_> {
             let text = format!("{one} and {other} hear each other again, or one is gone");
             self.local.log(Severity::Info, text);
         }
-        self.c.cuts_told = lasting;
+        self.c.reported_cuts = lasting;
     }
 
     /// Whether a voter was fenced recently and may soon be back. If the remaining `voters` can prove each other off,

@@ -110,8 +110,8 @@ impl Lead<'_> {
             return;
         }
         if let StatusUpdate::Changed(changes) = self.local.take_status(from, status) {
-            self.local.status_told(from, &changes, true);
-            self.status_told(from, &changes, true);
+            self.local.status_changed(from, &changes, true);
+            self.status_changed(from, &changes, true);
         }
         self.local.membership.has_answered(from);
         let c = &mut *self.c;

@@ -59,7 +59,7 @@ pub(crate) struct Coordinator {
     /// Broken paths between two members, and since when.
     pub(super) cut_since_ms: BTreeMap<[NodeName; 2], u64>,
     /// The broken paths that have been logged.
-    pub(super) cuts_told: BTreeSet<[NodeName; 2]>,
+    pub(super) reported_cuts: BTreeSet<[NodeName; 2]>,
     /// Machines that are back but not admitted yet, and since when.
     pub(super) back: BTreeMap<NodeName, u64>,
     /// What was proposed for each node, and when it may be proposed again.
@@ -134,7 +134,7 @@ impl Coordinator {
             asked_since_ms: ask_ms.clone(),
             ask_ms,
             asked_from: BTreeMap::new(),
-            doubts: local.told_doubts(),
+            doubts: local.reported_doubts(),
             lost_before: local.lost_before(),
             settled: false,
             dirty: Some("a new coordinator".to_owned()),
@@ -154,7 +154,7 @@ impl Coordinator {
             recheck_at_s: None,
             changing: None,
             cut_since_ms: BTreeMap::new(),
-            cuts_told: BTreeSet::new(),
+            reported_cuts: BTreeSet::new(),
             back: BTreeMap::new(),
             proposed: BTreeMap::new(),
             purposes: BTreeMap::new(),

@@ -1,4 +1,7 @@
 //! Decides when to run the scheduler, and takes over its decision.
+//!
+//! Whatever makes the last decision out of date, such as a lost member (`event`), marks the coordinator dirty. `decide` then
+//! hands the document to the scheduler, `scheduled` receives the transition graph, and `dispatch` carries it out.
 
 use super::{Lead, coordinator::Run};
 use crate::{
@@ -7,6 +10,7 @@ use crate::{
     document::{self, Standing},
     history,
     ids::NodeName,
+    membership::{Event, Reach},
     transition::Transition,
 };
 use cib::options::cluster;
@@ -14,6 +18,71 @@ use scheduler::{Decision, graph::Graph};
 use std::collections::{BTreeMap, BTreeSet};
 
 impl Lead<'_> {
+    /// Handles a member coming or going. `dirty` aborts the running transition and asks for a new decision.
+    pub(crate) fn event(&mut self, event: &Event) {
+        match event {
+            Event::Up(node) => {
+                self.ask_newcomer(node);
+                self.node_changed(node, "is up");
+            }
+            Event::NewIncarnation(node) => {
+                self.fail_orders_to(node, "its daemon has restarted");
+                self.ask_newcomer(node);
+                self.node_changed(node, "has restarted its daemon");
+            }
+            Event::NewLife(node) => {
+                self.fail_orders_to(node, "its host has rebooted");
+                self.ask_newcomer(node);
+                self.node_changed(node, "has rebooted");
+            }
+            Event::DaemonDown(_) => {}
+            Event::Lost(node) => {
+                let c = &mut *self.c;
+                c.answered.remove(node);
+                c.ask_ms.remove(node);
+                c.asked_since_ms.remove(node);
+                c.back.remove(node);
+                self.fail_orders_to(node, "it is lost");
+                self.many_losses();
+                self.c.dirty(&format!("{node} is lost"));
+            }
+        }
+    }
+
+    /// Something changed on a node: recalculate. A node that is not admitted yet does not interrupt a promotion,
+    /// because no decision involves it.
+    pub(super) fn node_changed(&mut self, node: &NodeName, what: &str) {
+        let promotes = self.c.promotes();
+        if !(promotes && self.local.standing(node) == Standing::Joining) {
+            self.c.dirty(&format!("{node} {what}"));
+        }
+    }
+
+    fn many_losses(&mut self) {
+        let lost = self.local.membership.peers().filter(|(name, p)| {
+            matches!(p.reach, Reach::Lost { .. })
+                && self
+                    .local
+                    .state
+                    .members
+                    .get(*name)
+                    .is_some_and(|m| m.is_active())
+        });
+        let count = lost.count();
+        let hold_ms = self.local.ms() + self.local.settings.mass_loss_delay_ms;
+        let threshold = self.local.settings.mass_loss_threshold as usize;
+        let c = &mut *self.c;
+        if count > threshold && c.fence_hold_ms < self.local.now.mono_ms {
+            c.fence_hold_ms = hold_ms;
+            let text = format!(
+                "{count} nodes lost at once: delaying fencing by {} ms; check the network",
+                self.local.settings.mass_loss_delay_ms
+            );
+            self.local.log(Severity::Error, text);
+        }
+    }
+
+    /// Notes when every member has answered for the first time in this term. Until then, only fencing is ordered.
     pub(super) fn settle(&mut self) {
         if self.c.settled {
             return;
@@ -115,7 +184,7 @@ impl Lead<'_> {
         for node in self.local.state.members.keys().filter(|n| self.is_ready(n)) {
             let histories = self
                 .local
-                .known(node)
+                .status_of(node)
                 .into_iter()
                 .flat_map(|k| &k.resources);
             for (resource, history) in histories {
@@ -188,15 +257,16 @@ impl Lead<'_> {
         let actions = graph.synapses.iter().flat_map(|s| &s.actions);
         let ends = actions.filter(|a| {
             let place = a.node.as_deref().zip(a.resource.as_ref());
-            let history = place
-                .and_then(|(node, resource)| self.local.known(node)?.resources.get(&resource.id));
+            let history = place.and_then(|(node, resource)| {
+                self.local.status_of(node)?.resources.get(&resource.id)
+            });
             a.operation == "start" && history.is_some_and(|h| h.attr(history::LOCKED).is_some())
         });
         ends.map(|a| a.id).collect()
     }
 
     /// Reports once that a transition has ended.
-    pub(super) fn tell_its_end(&mut self) {
+    pub(super) fn report_end_of_transition(&mut self) {
         let Some(mut transition) = self.c.transition.take() else {
             return;
         };

@@ -197,7 +197,7 @@ impl Lead<'_> {
         }
         let failures = self
             .local
-            .known(node)
+            .status_of(node)
             .and_then(|k| k.resources.get(resource));
         if failures.is_some_and(|h| h.children().any(history::is_last_failure)) {
             let kind = OrderKind::ForgetFailure {
@@ -232,7 +232,7 @@ impl Lead<'_> {
         let source = agent.parameters.get("CRM_meta_migrate_source");
         let source = source.filter(|_| agent.operation == "migrate_from");
         let moves = source
-            .and_then(|source| self.local.known(source))
+            .and_then(|source| self.local.status_of(source))
             .map(|k| &k.moves);
         match moves.and_then(|moves| moves.get(&agent.resource)) {
             Some(with) => agent.with_identity_of(with),
@@ -404,7 +404,7 @@ impl Lead<'_> {
     }
 
     fn settle_orders(&mut self, node: &NodeName) {
-        let Some(held) = self.local.known(node).map(|k| k.stamp.clone()) else {
+        let Some(held) = self.local.status_of(node).map(|k| k.stamp.clone()) else {
             return;
         };
         let done = self.c.orders.iter().filter(|(_, s)| {
@@ -509,7 +509,12 @@ impl Lead<'_> {
 
     /// Handles a change of a node's status. Results of actions are recognised by their transition key; any other change
     /// makes the last decision out of date. `whole`: this status replaces the one held before.
-    pub(crate) fn status_told(&mut self, node: &NodeName, changes: &[JournalRecord], whole: bool) {
+    pub(crate) fn status_changed(
+        &mut self,
+        node: &NodeName,
+        changes: &[JournalRecord],
+        whole: bool,
+    ) {
         for change in changes {
             let expected = match change {
                 JournalRecord::Resource { resource, xml: Some(_) } => {
@@ -543,7 +548,7 @@ impl Lead<'_> {
     fn results_of(&mut self, node: &NodeName, resource: &str) -> bool {
         let Some(element) = self
             .local
-            .known(node)
+            .status_of(node)
             .and_then(|k| k.resources.get(resource))
             .cloned()
         else {
@@ -595,7 +600,7 @@ impl Lead<'_> {
             }
             0 if u64::try_from(code("rc-code")) == Ok(target_rc) => self.end_order(number, Ok(())),
             _ => {
-                let text = history::failure_told(resource, entry, target_rc);
+                let text = history::failure_line(resource, entry, target_rc);
                 // A probe that finds the resource running has not failed.
                 let is_probe = entry.attr("operation") == Some("monitor")
                     && entry.attr("interval") == Some("0");

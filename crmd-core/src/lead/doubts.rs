@@ -113,9 +113,9 @@ impl Local {
     }
 
     /// The doubts of coordinators, as the members told them. This node always knows what runs on itself.
-    pub(crate) fn told_doubts(&self) -> Doubts {
+    pub(crate) fn reported_doubts(&self) -> Doubts {
         let members = self.state.members.keys();
-        let told = members.filter_map(|n| self.known(n)?.attributes.get(DOUBTS));
+        let told = members.filter_map(|n| self.status_of(n)?.attributes.get(DOUBTS));
         let mut doubts = read(told.map(String::as_str));
         doubts.remove(self.me());
         doubts
@@ -123,7 +123,7 @@ impl Local {
 
     /// The configured resources that none of these nodes is known to run.
     fn running_on_none<'a>(&self, nodes: impl IntoIterator<Item = &'a NodeName>) -> Vec<&str> {
-        let known = nodes.into_iter().filter_map(|n| self.known(n));
+        let known = nodes.into_iter().filter_map(|n| self.status_of(n));
         let histories = known.flat_map(|k| &k.resources);
         let running = histories.filter(|(_, h)| scheduler::history::is_running(h));
         let running: BTreeSet<&str> = running.map(|(name, _)| without_instance(name)).collect();
@@ -148,7 +148,7 @@ impl Local {
     fn doubts_of_coordinator(&self) -> Doubts {
         let told = self
             .coordinator()
-            .and_then(|n| self.known(n)?.attributes.get(DOUBTS));
+            .and_then(|n| self.status_of(n)?.attributes.get(DOUBTS));
         read(told.map(String::as_str).into_iter())
     }
 

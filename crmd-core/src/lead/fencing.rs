@@ -44,7 +44,7 @@ pub(crate) struct Fencing {
     fired_ms: Option<u64>,
     /// A device accepted the command without proof before the wait for a watchdog began.
     may_act_late: bool,
-    /// What was tried in vain before a device succeeded.
+    /// The attempts that failed before a device succeeded.
     tried: String,
     phase: Phase,
     /// Transition actions that wait for it.
@@ -233,7 +233,7 @@ impl Lead<'_> {
         };
         c.fencing.insert(intent.clone(), fencing);
         let deadline_s = now_s + i64::try_from(timeout_ms / 1_000 + 1).unwrap_or(60);
-        let text = entry::intent_told(target, action, origin);
+        let text = entry::intent_line(target, action, origin);
         let text = format!("{text} (life {life_number}, intent {intent})");
         self.local.log(Severity::Warning, text);
         let proposal = self.local.propose(Entry::FenceIntent {
@@ -252,7 +252,7 @@ impl Lead<'_> {
         let reason = self.c.fence_reasons.get(&**node).cloned();
         let reason = reason.unwrap_or_else(|| "it is unclean".to_owned());
         let failed = reason.strip_suffix(" failed there");
-        if let Some(text) = failed.and_then(|resource| self.failure_told(node, resource)) {
+        if let Some(text) = failed.and_then(|resource| self.failure_line(node, resource)) {
             return text;
         }
         match self.local.membership.peer(node) {
@@ -271,8 +271,8 @@ impl Lead<'_> {
     }
 
     /// Describes the last failure of a resource on a node.
-    fn failure_told(&self, node: &NodeName, resource: &str) -> Option<String> {
-        let histories = &self.local.known(node)?.resources;
+    fn failure_line(&self, node: &NodeName, resource: &str) -> Option<String> {
+        let histories = &self.local.status_of(node)?.resources;
         let base = resource.split(':').next().unwrap_or(resource);
         let history = histories.get(resource).or_else(|| histories.get(base))?;
         let mut entries = history.children();
@@ -658,7 +658,10 @@ impl Lead<'_> {
             return;
         };
         if !fencing.tried.is_empty() {
-            let text = format!("tried in vain for {target} before: {}", fencing.tried);
+            let text = format!(
+                "earlier attempts to fence {target} failed: {}",
+                fencing.tried
+            );
             self.local.log(Severity::Warning, text);
         }
         let frees = fencing.action == "on" && result.is_ok()

@@ -66,7 +66,7 @@ impl Lead<'_> {
         let detached = self.still_running(name);
         self.local.log(
             Severity::Info,
-            format!("{name} has stopped everything and leaves"),
+            format!("{name} has stopped all resources and is leaving"),
         );
         let proposal = self.local.propose(Entry::Left {
             node: name.clone(),
@@ -86,7 +86,7 @@ impl Lead<'_> {
     /// Whether everything on the node is known to be stopped, or left running on purpose.
     fn has_finished(&self, name: &NodeName) -> bool {
         let transition = self.c.transition.as_ref();
-        let histories = self.local.known(name).map(|k| &k.resources);
+        let histories = self.local.status_of(name).map(|k| &k.resources);
         let mut histories = histories.into_iter().flatten();
         transition.is_some_and(|t| !t.unfinished_nodes().contains(&**name))
             && self.is_ready(name)
@@ -139,7 +139,7 @@ impl Lead<'_> {
 
     /// The histories of resources that still run there, or that wait for the node to come back (`shutdown-lock`).
     fn still_running(&self, name: &NodeName) -> Vec<String> {
-        let histories = self.local.known(name).map(|k| &k.resources);
+        let histories = self.local.status_of(name).map(|k| &k.resources);
         let active = histories.into_iter().flatten().filter(|(_, e)| {
             scheduler::history::is_running(e) || e.attr(history::LOCKED).is_some()
         });

@@ -416,7 +416,7 @@ impl Lead<'_> {
             .keys()
             .filter(|n| node.is_none_or(|w| w == &***n));
         for name in names.filter(|n| self.is_ready(n)) {
-            let Some(known) = self.local.known(name) else {
+            let Some(known) = self.local.status_of(name) else {
                 continue;
             };
             for (id, element) in &known.resources {

@@ -3,7 +3,7 @@
 use crate::{
     history::{self, FEATURE_SET},
     request::PRIVATE,
-    status::Known,
+    status::HeldStatus,
 };
 use cib::{Element, options::cluster};
 use std::{borrow::Cow, collections::BTreeSet};
@@ -18,7 +18,7 @@ pub(crate) struct Shown<'a> {
     /// Its standing.
     pub standing: Standing,
     /// Its status, if known.
-    pub status: Option<Cow<'a, Known>>,
+    pub status: Option<Cow<'a, HeldStatus>>,
 }
 
 /// The standing of a node in the cluster, which determines its `<node_state>`.
@@ -214,7 +214,7 @@ fn node_state(node: &Shown<'_>) -> Element {
     state
 }
 
-fn operations(id: &str, status: &Known) -> Element {
+fn operations(id: &str, status: &HeldStatus) -> Element {
     let mut resources = Element::new("lrm_resources");
     status
         .resources
@@ -225,7 +225,7 @@ fn operations(id: &str, status: &Known) -> Element {
         .with_child(resources)
 }
 
-fn transient(id: &str, status: &Known, standing: Standing) -> Element {
+fn transient(id: &str, status: &HeldStatus, standing: Standing) -> Element {
     let set = format!("status-{id}");
     let mut attributes = Element::new("instance_attributes").with_attr("id", &set);
     // A node that fails while leaving has not left (safety.md, 14). A scheduler assumes that an absent node with
@@ -253,7 +253,7 @@ mod tests {
 
     #[test]
     fn configuration_and_status_become_one_document() {
-        let mut known = Known::default();
+        let mut known = HeldStatus::default();
         let resource = Element::new("lrm_resource").with_attr("id", "r");
         known.resources.insert("r".into(), resource);
         known
@@ -278,7 +278,7 @@ mod tests {
 
     #[test]
     fn who_falls_while_leaving_has_not_left() {
-        let mut known = Known::default();
+        let mut known = HeldStatus::default();
         known.attributes.insert("shutdown".into(), "7".into());
         let with = |standing| {
             let shown = Shown {
@@ -311,7 +311,7 @@ mod tests {
                     );
                     (id.to_owned(), Element::parse(&entry).unwrap())
                 };
-                let mut known = Known::default();
+                let mut known = HeldStatus::default();
                 known.resources.extend(["db", "net"].map(history));
                 known
             };

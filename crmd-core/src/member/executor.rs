@@ -2,7 +2,7 @@
 //! and recurring operations until cancelled.
 //!
 //! Everything is journalled before it is executed (safety.md, 12). Orders of an older term or for another life are
-//! refused (7, 13). Nothing is started without a lease (27). The executor never decides what should run.
+//! refused (7, 13). Nothing is started without a lease (7). The executor never decides what should run.
 
 mod arrivals;
 mod departures;
@@ -315,7 +315,7 @@ impl Executor {
                 true
             }
             OrderKind::ForgetFailure { resource } => {
-                let history = own.known().resources.get(&resource).cloned();
+                let history = own.status().resources.get(&resource).cloned();
                 if let Some(mut history) =
                     history.filter(|h| h.children().any(history::is_last_failure))
                 {
@@ -328,7 +328,7 @@ impl Executor {
                 if let Some(resource) = outside::reported(&name, value.as_deref()) {
                     self.record_reported(now, resource, own, out);
                 }
-                let value = evaluated(own.known().attributes.get(&name), value);
+                let value = evaluated(own.status().attributes.get(&name), value);
                 own.set_attribute(&name, value, out);
                 true
             }
@@ -492,7 +492,7 @@ impl Executor {
             record: &record,
             now_s: now.wall_s,
         };
-        let old = own.known().resources.get(&job.action.resource);
+        let old = own.status().resources.get(&job.action.resource);
         let mut element = history::recorded(old, &run, false);
         element.retain_children(|c| {
             c.attr("interval").is_none_or(|i| i == "0") || history::is_last_failure(c)
@@ -557,7 +557,7 @@ impl Executor {
         }
         if outcome.status != ExecStatus::Cancelled {
             // A clean-up may have erased the history in the meantime.
-            let history = own.known().resources.get(&resource);
+            let history = own.status().resources.get(&resource);
             let promoted = self.started.is_promoted(&resource)
                 || history.is_some_and(scheduler::history::is_promoted);
             let promoted = promoted && !broken::is(Breakage::ReloadHidesTheRole);
@@ -570,8 +570,8 @@ impl Executor {
             *operation = recorded;
         }
         let is_wanted = self.is_wanted(&current);
-        let is_told = is_wanted && self.is_news(now, &current, outcome);
-        if is_told {
+        let is_reported = is_wanted && self.is_news(now, &current, outcome);
+        if is_reported {
             self.record(now, &current, outcome, own, out);
             self.reports.record_result(&self.me, &current.job, outcome);
         }
@@ -585,7 +585,7 @@ impl Executor {
             self.say_done(to, *term, *number, own);
         }
         self.begin(now, &resource, own, out);
-        if is_told && !is_in_history(own, &current.job) {
+        if is_reported && !is_in_history(own, &current.job) {
             self.say_void(
                 current.job.order.as_ref(),
                 "its result was replaced by an operation that this node ran on its own",
@@ -713,7 +713,7 @@ impl Executor {
             now_s: now.wall_s,
         };
         let name = &job.action.resource;
-        let element = history::recorded(own.known().resources.get(name), &run, failed);
+        let element = history::recorded(own.status().resources.get(name), &run, failed);
         let element = match lock {
             Some(since) => element.with_attr(history::LOCKED, since),
             None => element,
@@ -724,7 +724,7 @@ impl Executor {
             }
             let target_rc = u64::try_from(job.target_rc).unwrap_or(0);
             let entry = element.children().find(|e| history::is_last_failure(e));
-            let text = entry.map(|entry| history::failure_told(name, entry, target_rc));
+            let text = entry.map(|entry| history::failure_line(name, entry, target_rc));
             out.extend(text.map(|text| Command::Log {
                 severity: Severity::Warning,
                 text,

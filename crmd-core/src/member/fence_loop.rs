@@ -6,7 +6,7 @@ use crate::{
     entry::{FenceRecord, THE_CLUSTER},
     ids::NodeName,
     member::{Local, document::Standing},
-    status::Known,
+    status::HeldStatus,
     view::FenceLoop,
 };
 use std::borrow::Cow;
@@ -28,8 +28,8 @@ impl Local {
         &self,
         node: &NodeName,
         standings: &[(NodeName, Standing)],
-    ) -> Option<Cow<'_, Known>> {
-        let mut status = Cow::Borrowed(self.known(node)?);
+    ) -> Option<Cow<'_, HeldStatus>> {
+        let mut status = Cow::Borrowed(self.status_of(node)?);
         let serves = |(other, standing): &(NodeName, Standing)| {
             *standing == Standing::Online && !self.is_witness(other) && !self.waits_out_loop(other)
         };

@@ -68,7 +68,7 @@ pub(crate) fn effective_rc(outcome: &AgentOutcome) -> i32 {
 }
 
 /// The log line for a failed operation.
-pub(crate) fn failure_told(resource: &str, entry: &Element, target_rc: u64) -> String {
+pub(crate) fn failure_line(resource: &str, entry: &Element, target_rc: u64) -> String {
     let get = |name: &str| entry.attr(name).unwrap_or_default();
     let how = match get("op-status") {
         "0" => "done",

@@ -8,15 +8,15 @@ use crate::{
     input::ClientId,
     message::Message,
     request::{RefusalKind, Response, refused},
-    status::Known,
+    status::HeldStatus,
 };
 use cib::Element;
 
 impl Local {
     /// Whether a node is leaving: it has the attribute `shutdown`. A restart of its daemon cancels that.
     pub(crate) fn is_leaving(&self, node: &NodeName) -> bool {
-        let wishes = |k: &&Known| k.attributes.get("shutdown").is_some_and(|v| v != "0");
-        let Some(known) = self.known(node).filter(wishes) else {
+        let wishes = |k: &&HeldStatus| k.attributes.get("shutdown").is_some_and(|v| v != "0");
+        let Some(known) = self.status_of(node).filter(wishes) else {
             return false;
         };
         let present = self.identity_of(node);
@@ -86,13 +86,13 @@ impl Local {
             true => Some(e.clone()),
             false => history::left(e),
         };
-        let known = self.own.known().resources.iter();
+        let known = self.own.status().resources.iter();
         let known: Vec<_> = known.map(|(n, e)| (n.clone(), left(e))).collect();
         for (name, left) in known {
             self.own.set_resource(&name, left, &mut self.out);
         }
         // Attributes that last until the node leaves (failures, temporary standby, promotion scores) end here.
-        let transient: Vec<String> = self.own.known().attributes.keys().cloned().collect();
+        let transient: Vec<String> = self.own.status().attributes.keys().cloned().collect();
         for name in transient {
             self.own.set_attribute(&name, None, &mut self.out);
         }

@@ -114,7 +114,7 @@ impl Local {
     fn resources_by_state(&self) -> BTreeMap<(NodeName, &'static str), u64> {
         let mut counts = BTreeMap::new();
         for name in self.state.members.keys() {
-            let resources = self.known(name).map(|k| k.resources.values());
+            let resources = self.status_of(name).map(|k| k.resources.values());
             for history in resources.into_iter().flatten() {
                 *counts.entry((name.clone(), state_of(history))).or_default() += 1;
             }
@@ -125,7 +125,7 @@ impl Local {
     fn all_fail_counts(&self) -> BTreeMap<(NodeName, String), u64> {
         let mut counts = BTreeMap::new();
         for name in self.state.members.keys() {
-            let attributes = self.known(name).map(|k| k.attributes.iter());
+            let attributes = self.status_of(name).map(|k| k.attributes.iter());
             for (attribute, value) in attributes.into_iter().flatten() {
                 let Some(rest) = attribute.strip_prefix("fail-count-") else {
                     continue;

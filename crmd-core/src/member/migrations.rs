@@ -17,7 +17,7 @@ use crate::{
 impl Local {
     /// Whether a node is the source or the target of a migration that is not settled.
     pub(crate) fn is_migrating(&self, node: &str) -> bool {
-        let known = self.known(node);
+        let known = self.status_of(node);
         known.is_some_and(|k| !k.moves.is_empty() || k.attributes.contains_key(ARRIVING))
     }
 }
@@ -73,7 +73,7 @@ impl Local {
     }
 
     fn is_running_here(&self, resource: &str) -> bool {
-        let history = self.own.known().resources.get(resource);
+        let history = self.own.status().resources.get(resource);
         history.is_some_and(scheduler::history::is_running)
     }
 
@@ -87,7 +87,7 @@ impl Local {
     /// it has no quorum. Then only the target's record says that it may have arrived.
     fn is_abandoned(&self, resource: &str) -> bool {
         self.state.members.iter().all(|(node, member)| {
-            let moves = self.known(node).map(|k| k.moves.contains_key(resource));
+            let moves = self.status_of(node).map(|k| k.moves.contains_key(resource));
             match member.is_active() {
                 true => moves == Some(false),
                 // This node's log may not show yet that the source is admitted.
@@ -133,7 +133,7 @@ impl Local {
     /// ignore what it runs until it is admitted again.
     fn is_expected(&self, departure: &Departure) -> bool {
         let target = &departure.target;
-        let member = self.state.members.get(target).zip(self.known(target));
+        let member = self.state.members.get(target).zip(self.status_of(target));
         let mut expected = self.named_by(target, EXPECTS);
         member.is_some_and(|(member, known)| member.is_active_in(&known.stamp.life))
             && expected.any(|key| key == departure.transition_key)
@@ -142,11 +142,11 @@ impl Local {
     fn reason_to_stay(&self, departure: &Departure) -> Option<String> {
         let target = &departure.target;
         if departure.since_ms.is_none() {
-            return Some("not begun: the node has no quorum".to_owned());
+            return Some("migration not started: the node has no quorum".to_owned());
         }
         let limit_ms = self.acknowledgement_limit_ms();
         (self.waits_until_ms(departure) <= self.ms()).then(|| {
-            format!("not begun: {target} has not acknowledged the migration within {limit_ms} ms")
+            format!("migration not started: {target} has not acknowledged the migration within {limit_ms} ms")
         })
     }
 }

@@ -253,7 +253,7 @@ impl Local {
         let Some(transition) = &mut self.isolated.transition else {
             return;
         };
-        let histories = self.own.known().resources.values();
+        let histories = self.own.status().resources.values();
         for entry in histories.flat_map(|h| h.children_named("lrm_rsc_op")) {
             let key = entry.attr("transition-key").unwrap_or_default();
             let (Some(id), Some(status)) = (self.isolated.begun.get(key), entry.attr("op-status"))

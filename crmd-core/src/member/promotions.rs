@@ -1,4 +1,4 @@
-//! Remembers what was promoted in lives that have ended, because the next coordinator must know it (safety.md, 13).
+//! Remembers what was promoted in lives that have ended, because the next coordinator must know it (safety.md, 8).
 
 use super::Local;
 use crate::{attributes::LOST_PROMOTIONS, history, ids::NodeName};
@@ -38,7 +38,7 @@ impl Local {
         if lost.is_empty() {
             return;
         }
-        lost.extend(lost_promotions(&self.own.known().attributes));
+        lost.extend(lost_promotions(&self.own.status().attributes));
         let lost = lost.into_iter().collect::<Vec<_>>().join(" ");
         self.own
             .set_attribute(LOST_PROMOTIONS, Some(lost), &mut self.out);

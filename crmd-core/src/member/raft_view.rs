@@ -16,6 +16,11 @@ pub(crate) struct Raft {
 }
 
 impl Raft {
+    /// Whether Raft runs. Before it does, entries are only replayed from this node's own log, and are old news.
+    pub(crate) fn has_started(&self) -> bool {
+        self.term > 0
+    }
+
     /// Whether a member votes now and will after a change in progress.
     pub(crate) fn votes(&self, id: RaftId) -> bool {
         !self.voters.is_empty() && self.voters.iter().all(|set| set.contains(&id))

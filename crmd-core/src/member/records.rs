@@ -53,7 +53,7 @@ impl Local {
     pub(crate) fn log_records(&mut self, entry: &Entry) {
         let since_s = self.now.wall_s - NEWS_S;
         for record in entry.records() {
-            if self.raft.term > 0 && record.at_s >= since_s {
+            if self.raft.has_started() && record.at_s >= since_s {
                 self.log(Severity::Info, format!("for the history: {record}"));
             }
         }

@@ -112,7 +112,7 @@ impl Local {
         } else {
             0
         };
-        let has_said = self.own.known().attributes.contains_key(WITHOUT_QUORUM);
+        let has_said = self.own.status().attributes.contains_key(WITHOUT_QUORUM);
         if wait_ms > 0 && (has_said || self.executor.has_started_any()) {
             // If this node is lost before it has recalculated, nobody may rely on what it published earlier, nor on its
             // having published nothing.
@@ -137,7 +137,7 @@ impl Local {
 
     /// Whether this node has published that it would keep its resources running.
     pub(crate) fn has_said_that_it_runs_on(&self) -> bool {
-        let said = self.own.known().attributes.get(WITHOUT_QUORUM);
+        let said = self.own.status().attributes.get(WITHOUT_QUORUM);
         said.is_some_and(|said| said == RUNS_ON)
     }
 
@@ -211,13 +211,13 @@ impl Local {
 
     /// The resources running here, without instance numbers.
     pub(crate) fn running(&self) -> BTreeSet<&str> {
-        let histories = self.own.known().resources.iter();
+        let histories = self.own.status().resources.iter();
         let running = histories.filter(|(_, e)| scheduler::history::is_running(e));
         running.map(|(name, _)| without_instance(name)).collect()
     }
 
     fn fate(&self, node: &NodeName) -> Fate {
-        let known = self.known(node);
+        let known = self.status_of(node);
         let said = known.and_then(|k| k.attributes.get(WITHOUT_QUORUM));
         match self.options.no_quorum {
             NoQuorum::Ignore => return Fate::NotWaitedFor,
@@ -252,7 +252,7 @@ impl Local {
     pub(crate) fn takes_over_soon(&self) -> bool {
         self.unfenced().iter().any(|node| {
             let histories = self
-                .known(node)
+                .status_of(node)
                 .into_iter()
                 .flat_map(|k| k.resources.values());
             let mut running = histories.filter(|h| scheduler::history::is_running(h));
@@ -280,7 +280,7 @@ impl Local {
             return false;
         }
         let late = |fate| !matches!(fate, Fate::StopsBy(at_ms) if at_ms > self.ms());
-        self.is_taken_for_stopped(node) || self.known(node).is_some() && late(self.fate(node))
+        self.is_taken_for_stopped(node) || self.status_of(node).is_some() && late(self.fate(node))
     }
 
     /// Whether a node that may be running resources is lost.

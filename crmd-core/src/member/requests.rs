@@ -106,13 +106,13 @@ impl Local {
 
     /// Sets an attribute of this node without involving the coordinator.
     pub(crate) fn set_own_attribute(&mut self, name: &str, value: Option<String>) {
-        let value = evaluated(self.own.known().attributes.get(name), value);
+        let value = evaluated(self.own.status().attributes.get(name), value);
         self.own.set_attribute(name, value, &mut self.out);
     }
 
     pub(crate) fn private_attributes(&self) -> Vec<(NodeName, String, String)> {
         let of_node = |node: &NodeName| {
-            let known = self.known(node).map(|k| k.attributes.clone());
+            let known = self.status_of(node).map(|k| k.attributes.clone());
             let private = known.into_iter().flatten().filter_map(|(name, value)| {
                 let name = name.strip_prefix(PRIVATE)?.to_owned();
                 Some((node.clone(), name, value))

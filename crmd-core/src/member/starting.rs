@@ -14,8 +14,7 @@ impl Local {
             // The end of an earlier life, which may just have been read in the log, says nothing about this one.
             self.membership.expect_anew(self.ms(), node);
         }
-        // Entries replayed after a restart are old news.
-        if node == self.me() && *life == self.identity.life && self.raft.term > 0 {
+        if node == self.me() && *life == self.identity.life && self.raft.has_started() {
             self.admitted_ms = Some(self.ms());
         }
         self.rehearse_soon();

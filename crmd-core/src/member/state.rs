@@ -13,7 +13,7 @@ use crate::{
     ids::{Index, Life, NodeName, RaftId, RequestId},
     pauses::Pauses,
     recent::Recent,
-    status::Known,
+    status::HeldStatus,
 };
 use cib::Element;
 use serde::{Deserialize, Serialize};
@@ -482,13 +482,13 @@ impl Replicated {
     }
 
     /// The histories of the resources that a node left running when it left.
-    pub(crate) fn left_running(&self, node: &str) -> Option<Known> {
+    pub(crate) fn left_running(&self, node: &str) -> Option<HeldStatus> {
         let detached = &self.members.get(node)?.detached;
         let elements = detached.iter().filter_map(|xml| Element::parse(xml).ok());
         let by_name = elements.filter_map(|e| Some((e.id()?.to_owned(), e)));
-        Some(Known {
+        Some(HeldStatus {
             resources: by_name.collect(),
-            ..Known::default()
+            ..HeldStatus::default()
         })
     }
 

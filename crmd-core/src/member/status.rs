@@ -14,9 +14,9 @@ use crate::{
 use cib::Element;
 use std::collections::BTreeMap;
 
-/// The status of one node.
+/// The status of one node, as this node holds it.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Known {
+pub(crate) struct HeldStatus {
     /// See [`NodeStatus::member`].
     pub member: Option<RaftId>,
     /// The owner's stamp for this status.
@@ -29,7 +29,7 @@ pub(crate) struct Known {
     pub moves: BTreeMap<String, AgentAction>,
 }
 
-impl Known {
+impl HeldStatus {
     fn apply(&mut self, change: &JournalRecord) {
         match change {
             JournalRecord::Resource { resource, xml } => {
@@ -87,7 +87,7 @@ impl Known {
 /// This node's own status, the only one it may change.
 #[derive(Debug)]
 pub(crate) struct Own {
-    known: Known,
+    known: HeldStatus,
     published: Stamp,
     changes: Vec<JournalRecord>,
 }
@@ -101,10 +101,10 @@ impl Own {
             sequence: 0,
         };
         Self {
-            known: Known {
+            known: HeldStatus {
                 member: Some(member),
                 stamp: stamp.clone(),
-                ..Known::default()
+                ..HeldStatus::default()
             },
             published: stamp,
             changes: Vec::new(),
@@ -117,7 +117,7 @@ impl Own {
     }
 
     /// The current status.
-    pub(crate) fn known(&self) -> &Known {
+    pub(crate) fn status(&self) -> &HeldStatus {
         &self.known
     }
 
@@ -245,7 +245,7 @@ pub(crate) enum StatusUpdate {
 /// The statuses of the other members.
 #[derive(Debug, Default)]
 pub(crate) struct Others {
-    known: BTreeMap<NodeName, Known>,
+    known: BTreeMap<NodeName, HeldStatus>,
     /// The stamp in the last heartbeat, used to notice lost changes.
     seen: BTreeMap<NodeName, Stamp>,
     /// The lives of each node up to this number are proven over.
@@ -254,12 +254,12 @@ pub(crate) struct Others {
 
 impl Others {
     /// The status of a node.
-    pub(crate) fn get(&self, node: &str) -> Option<&Known> {
+    pub(crate) fn get(&self, node: &str) -> Option<&HeldStatus> {
         self.known.get(node)
     }
 
     /// The statuses of all other nodes.
-    pub(crate) fn all(&self) -> impl Iterator<Item = &Known> {
+    pub(crate) fn all(&self) -> impl Iterator<Item = &HeldStatus> {
         self.known.values()
     }
 
@@ -345,8 +345,8 @@ impl Others {
         if self.is_over(from, &status.stamp) || old.is_some_and(|k| k.stamp >= status.stamp) {
             return StatusUpdate::Nothing;
         }
-        let new = Known::from_full(status);
-        let changes = differences(old.unwrap_or(&Known::default()), &new);
+        let new = HeldStatus::from_full(status);
+        let changes = differences(old.unwrap_or(&HeldStatus::default()), &new);
         self.known.insert(from.clone(), new);
         StatusUpdate::Changed(changes)
     }
@@ -388,7 +388,7 @@ impl Others {
     }
 }
 
-fn differences(old: &Known, new: &Known) -> Vec<JournalRecord> {
+fn differences(old: &HeldStatus, new: &HeldStatus) -> Vec<JournalRecord> {
     let mut changes = Vec::new();
     for (name, element) in &new.resources {
         if old.resources.get(name) != Some(element) {
@@ -542,7 +542,7 @@ mod tests {
             }
         }
         assert_eq!(again.full().resources, b.full().resources);
-        assert!(again.known().attributes.is_empty());
+        assert!(again.status().attributes.is_empty());
         assert!(again.stamp() > b.stamp(), "a new incarnation comes later");
     }
 }

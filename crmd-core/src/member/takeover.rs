@@ -155,8 +155,7 @@ impl Local {
             }
         }
         let rank = self.rank_in(&half);
-        let is_paused =
-            self.is_told_of_pause(&half) || self.fencing_of_halves_returns_ms(&half) > ms;
+        let is_paused = self.knows_of_pause(&half) || self.fencing_of_halves_returns_ms(&half) > ms;
         if is_paused {
             // Both halves count from the end of the pause, so that only one of them fires first.
             self.takeover.since_ms = Some(ms);
@@ -231,7 +230,7 @@ impl Local {
     /// Whether this node can tell which members are missing. Raft starts only after the old log has been replayed;
     /// until then, the state is out of date.
     pub(crate) fn has_listened(&self) -> bool {
-        self.raft.term > 0 && self.membership.has_listened(self.ms())
+        self.raft.has_started() && self.membership.has_listened(self.ms())
     }
 
     /// Why an operator cannot make this node lead alone now.
@@ -383,7 +382,7 @@ impl Local {
         let ms = self.ms();
         let is_long = |since_ms| since_ms + self.one_turn_ms() < ms;
         self.takeover.since_ms.is_some_and(is_long) && !self.is_agreed_on(half)
-            || self.is_told_of_pause(half) && self.fencing_of_halves_returns_ms(half) <= ms
+            || self.knows_of_pause(half) && self.fencing_of_halves_returns_ms(half) <= ms
     }
 
     fn prospect(&self, half: &Half) -> Alone {

@@ -41,7 +41,7 @@ pub(crate) struct Transition {
     /// Actions that promote something.
     promotions: Vec<u32>,
     /// Its end has been reported, or it was empty.
-    is_told: bool,
+    end_reported: bool,
 }
 
 /// An action in its graph.
@@ -177,7 +177,7 @@ impl Transition {
             steps,
             open: BTreeSet::new(),
             under_way: BTreeMap::new(),
-            is_told: graph.synapses.is_empty(),
+            end_reported: graph.synapses.is_empty(),
             node_limit: 0,
             aborted: None,
             graph,
@@ -399,10 +399,10 @@ impl Transition {
 
     /// Returns the outcome once the transition has ended; only the first time.
     pub(crate) fn outcome(&mut self, gate: Gate<'_>) -> Option<Progress> {
-        if self.is_told || !self.is_over(gate) {
+        if self.end_reported || !self.is_over(gate) {
             return None;
         }
-        self.is_told = true;
+        self.end_reported = true;
         let actions = self.graph.synapses.iter().flat_map(|s| &s.actions);
         let real = actions.filter(|a| a.kind != ActionKind::Pseudo);
         let (mut done, mut failed, mut left) = (0, 0, 0);

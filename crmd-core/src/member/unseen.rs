@@ -70,7 +70,9 @@ impl Local {
         node: &NodeName,
         attribute: &'static str,
     ) -> impl Iterator<Item = &str> {
-        let names = self.known(node).and_then(|k| k.attributes.get(attribute));
+        let names = self
+            .status_of(node)
+            .and_then(|k| k.attributes.get(attribute));
         names.into_iter().flat_map(|names| names.split(' '))
     }
 

@@ -50,7 +50,7 @@ impl Local {
         if timeout_ms == 0 || self.exiting || self.lease_until().is_none() {
             return;
         }
-        let is_promised = self.watchdog.runs || self.own.known().attributes.contains_key(WATCHDOG);
+        let is_promised = self.watchdog.runs || self.own.status().attributes.contains_key(WATCHDOG);
         if is_promised {
             let promise = Some(self.watchdog_promise_ms().to_string());
             self.own.set_attribute(WATCHDOG, promise, &mut self.out);

@@ -12,7 +12,7 @@ use std::{collections::BTreeMap, iter::Sum};
 pub(crate) const THE_CLUSTER: &str = "the cluster";
 
 /// The log line for a node that is about to be fenced or switched on.
-pub(crate) fn intent_told(target: &str, action: &str, origin: &str) -> String {
+pub(crate) fn intent_line(target: &str, action: &str, origin: &str) -> String {
     match action {
         "on" => format!("{target}: requesting 'on' from its fence devices, for {origin}"),
         _ => format!("fencing {target} ({action}), requested by {origin}"),

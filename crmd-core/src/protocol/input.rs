@@ -242,7 +242,7 @@ pub enum FenceOutcome {
         device: String,
         /// The node whose fencing daemon ran the device.
         by: NodeName,
-        /// What was tried in vain before, for people; may be empty.
+        /// The earlier attempts that failed, as text; may be empty.
         #[serde(default)]
         tried: String,
     },

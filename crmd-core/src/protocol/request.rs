@@ -255,7 +255,7 @@ pub enum Response {
         device: String,
         /// The node whose fencing daemon did it.
         by: Option<NodeName>,
-        /// What was tried in vain before, for people; may be empty.
+        /// The earlier attempts that failed, as text; may be empty.
         #[serde(default)]
         tried: String,
     },

@@ -30,7 +30,7 @@ impl Lead<'_> {
     pub(in crate::lead) fn watchdogs(&mut self) {
         let members = self.local.state.members.iter();
         let changed = members.filter_map(|(node, member)| {
-            let known = self.local.known(node)?;
+            let known = self.local.status_of(node)?;
             let within_ms = known
                 .attributes
                 .get(WATCHDOG)

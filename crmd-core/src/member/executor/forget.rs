@@ -20,7 +20,7 @@ impl Executor {
             }
         }
         self.drop_recurring(resource, same);
-        if let Some(old) = own.known().resources.get(resource) {
+        if let Some(old) = own.status().resources.get(resource) {
             let new = history::without_recurring(old, resource, operation, interval_ms);
             own.set_resource(resource, Some(new), out);
         }
@@ -47,7 +47,7 @@ impl Executor {
         if changing.is_none_or(|job| job.action.operation != "migrate_to") {
             own.set_move(resource, None, out);
         }
-        let history = own.known().resources.get(resource);
+        let history = own.status().resources.get(resource);
         let left = history
             .filter(|_| changing.is_some())
             .and_then(history::only_pending);

@@ -67,7 +67,7 @@ impl Job {
 
 /// Whether the history contains the result.
 pub(super) fn is_in_history(own: &Own, job: &Job) -> bool {
-    let history = own.known().resources.get(&job.action.resource);
+    let history = own.status().resources.get(&job.action.resource);
     let mut entries = history
         .into_iter()
         .flat_map(|h| h.children_named("lrm_rsc_op"));
@@ -132,7 +132,7 @@ pub(super) fn count_failure(
         Some("INFINITY") => "INFINITY".to_owned(),
         _ => format!("{count}++"),
     };
-    let value = evaluated(own.known().attributes.get(&count), Some(change));
+    let value = evaluated(own.status().attributes.get(&count), Some(change));
     own.set_attribute(&count, value, out);
     own.set_attribute(
         &format!("last-failure-{suffix}"),

@@ -1,5 +1,5 @@
-//! What is coming up when the node loses its quorum is killed, because everything must be stopped within a limited time.
-//! That is no failure: a start is followed by a stop, a promotion by a demotion.
+//! Kills starts and promotions when the node loses its quorum, because everything must be stopped within a limited time.
+//! That is not a failure: a start is followed by a stop, a promotion by a demotion.
 
 use super::*;
 

@@ -26,14 +26,14 @@ impl Executor {
         own: &mut Own,
         out: &mut Vec<Command>,
     ) {
-        let Some(old) = own.known().resources.get(resource) else {
+        let Some(old) = own.status().resources.get(resource) else {
             return;
         };
         let (new, entry) = history::reported_failed(old, &self.me, self.next_call, now.wall_s);
         self.next_call += 1;
         out.push(Command::Log {
             severity: Severity::Warning,
-            text: history::failure_told(resource, &entry, 0),
+            text: history::failure_line(resource, &entry, 0),
         });
         own.set_resource(resource, Some(new), out);
         let at = format!("last-failure-{resource}#asyncmon_0");

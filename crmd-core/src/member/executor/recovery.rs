@@ -47,7 +47,7 @@ impl Executor {
                 _ => {}
             }
         }
-        let known = own.known();
+        let known = own.status();
         for (name, element) in &known.resources {
             self.next_call = self.next_call.max(history::last_call_id(element) + 1);
             self.slots.entry(name.clone()).or_default();
@@ -111,7 +111,7 @@ impl Executor {
         job: Job,
     ) {
         let id = history::entry_id(&job.action);
-        let Some(element) = own.known().resources.get(resource) else {
+        let Some(element) = own.status().resources.get(resource) else {
             return;
         };
         let Some(entry) = element.children().find(|c| c.id() == Some(&id)) else {
@@ -156,7 +156,7 @@ impl Executor {
     /// to migrate here, and those that were started here but whose history was erased (clean-up).
     pub(crate) fn unseen(&self, own: &Own) -> Vec<AgentAction> {
         // Both iterators are in the same order.
-        let mut told = own.known().resources.keys().peekable();
+        let mut told = own.status().resources.keys().peekable();
         let forgotten = self.started.all().filter(|a| {
             while told.next_if(|name| **name < a.resource).is_some() {}
             told.peek() != Some(&&a.resource) && !self.arrivals.contains(&a.resource)

@@ -91,7 +91,7 @@ impl Bench {
         let digest = ("op-digest".to_owned(), started::digest(&action));
         let exec = self.run_action(1, action, BTreeMap::from([digest]))[0];
         self.done(10, exec, 0);
-        let history = &self.own.known().resources["r"];
+        let history = &self.own.status().resources["r"];
         let last = history.find_id("r_last_0").unwrap();
         last.attr("op-digest").unwrap().to_owned()
     }
@@ -162,7 +162,7 @@ fn one_operation_at_a_time_and_recurring_ones_from_completion() {
     );
     let third = b.tick(2_060);
     b.done(2_061, third[0], 7);
-    assert_eq!(b.own.known().attributes["fail-count-r#monitor_1000"], "1");
+    assert_eq!(b.own.status().attributes["fail-count-r#monitor_1000"], "1");
     let stop = b.run(1, "stop", 0);
     b.done(2_100, stop[0], 0);
     assert!(b.tick(3_061).is_empty(), "a stop ends recurring operations");
@@ -310,14 +310,14 @@ fn a_restarted_daemon_resumes_monitors_and_probes_what_was_under_way() {
         ("monitor", 0)
     );
     third.agent_done(at(21), exec, &done(7), &mut own, &mut b.out);
-    let entry = own.known().resources["r"]
+    let entry = own.status().resources["r"]
         .child("lrm_rsc_op")
         .unwrap()
         .clone();
     assert_eq!(entry.attr("operation"), Some("monitor"));
     assert_eq!(entry.attr("rc-code"), Some("7"));
     assert!(
-        own.known().attributes.is_empty(),
+        own.status().attributes.is_empty(),
         "a probe that finds it stopped is no failure"
     );
 }
@@ -327,16 +327,16 @@ fn a_failed_migration_does_not_count() {
     let mut b = Bench::new();
     let moves = b.run(1, "migrate_to", 0);
     b.done(5, moves[0], 1);
-    assert!(b.own.known().attributes.is_empty());
+    assert!(b.own.status().attributes.is_empty());
     let stop = b.run(1, "stop", 0);
     b.done(9, stop[0], 1);
-    assert_eq!(b.own.known().attributes["fail-count-r#stop_0"], "1");
+    assert_eq!(b.own.status().attributes["fail-count-r#stop_0"], "1");
 }
 
 #[test]
 fn a_probe_that_cannot_tell_is_remembered_as_a_failure_and_does_not_count() {
     let failures = |b: &Bench| {
-        let entries = b.own.known().resources["r"].children();
+        let entries = b.own.status().resources["r"].children();
         entries
             .filter(|e| scheduler::history::tells_of_failure(e))
             .count()
@@ -350,7 +350,7 @@ fn a_probe_that_cannot_tell_is_remembered_as_a_failure_and_does_not_count() {
     let stop = b.run(1, "stop", 0);
     b.done(9, stop[0], 0);
     assert_eq!(failures(&b), 1, "also after the stop that follows");
-    assert!(b.own.known().attributes.is_empty());
+    assert!(b.own.status().attributes.is_empty());
 }
 
 #[test]
@@ -358,10 +358,10 @@ fn what_is_degraded_works_and_does_not_count() {
     let mut b = Bench::new();
     let monitor = b.run(1, "monitor", 1_000);
     b.done(5, monitor[0], 190);
-    assert!(b.own.known().attributes.is_empty());
+    assert!(b.own.status().attributes.is_empty());
     let monitor = b.tick(1_005);
     b.done(1_010, monitor[0], 1);
-    assert_eq!(b.own.known().attributes["fail-count-r#monitor_1000"], "1");
+    assert_eq!(b.own.status().attributes["fail-count-r#monitor_1000"], "1");
 }
 
 /// A coordinator waits for the first result of the monitor it ordered. It must get one even if the monitor ordered by
@@ -369,7 +369,7 @@ fn what_is_degraded_works_and_does_not_count() {
 #[test]
 fn whoever_ordered_a_monitor_sees_its_first_result() {
     let key = |b: &Bench| {
-        let entry = b.own.known().resources["r"].find_id("r_monitor_1000");
+        let entry = b.own.status().resources["r"].find_id("r_monitor_1000");
         entry
             .and_then(|e| e.attr("transition-key"))
             .map(str::to_owned)
@@ -405,7 +405,7 @@ fn whoever_ordered_what_nobody_wants_any_more_hears_of_it() {
     let running = *b.executor.running.keys().next().unwrap();
     b.done(5, running, 0);
     assert_eq!(b.refused(), [1]);
-    assert!(!b.own.known().resources.contains_key("r"));
+    assert!(!b.own.status().resources.contains_key("r"));
 }
 
 /// A node without a quorum accepts an order, and then stops the resource itself as soon as the ordered operation has
@@ -489,14 +489,14 @@ fn a_clean_up_leaves_the_record_of_what_is_under_way() {
     bench.done(10, start, 0);
     let moves = bench.run(1, "migrate_to", 0)[0];
     forget(&mut bench);
-    let known = bench.own.known();
+    let known = bench.own.status();
     let entries = known.resources["r"].children();
     let operations: Vec<_> = entries.filter_map(|e| e.attr("operation")).collect();
     assert_eq!(operations, ["migrate_to"]);
     assert!(known.moves.contains_key("r"));
     bench.done(30, moves, 0);
     forget(&mut bench);
-    let known = bench.own.known();
+    let known = bench.own.status();
     assert!(!known.resources.contains_key("r") && !known.moves.contains_key("r"));
 }
 
@@ -518,7 +518,7 @@ fn a_failure_reported_from_outside_is_in_the_history_and_counted() {
             },
         };
         bench.order(1, order);
-        let known = bench.own.known();
+        let known = bench.own.status();
         let failure = known.resources["r"].find_id("r_last_failure_0").cloned();
         (known.attributes.get(name).cloned(), failure)
     };
@@ -528,7 +528,7 @@ fn a_failure_reported_from_outside_is_in_the_history_and_counted() {
     let failure = failure.unwrap();
     assert_eq!(failure.attr("operation"), Some("asyncmon"));
     assert_eq!(failure.attr("rc-code"), Some("1"));
-    let history = &bench.own.known().resources["r"];
+    let history = &bench.own.status().resources["r"];
     assert!(scheduler::history::is_running(history));
     let started = history.find_id("r_last_0").unwrap();
     let call = |e: &Element| e.attr("call-id").unwrap().parse::<i64>().unwrap();
@@ -538,7 +538,7 @@ fn a_failure_reported_from_outside_is_in_the_history_and_counted() {
 #[test]
 fn a_reload_leaves_a_resource_in_its_role() {
     let promoted = |bench: &Bench| {
-        let history = &bench.own.known().resources["r"];
+        let history = &bench.own.status().resources["r"];
         assert!(scheduler::history::is_running(history));
         scheduler::history::is_promoted(history)
     };
@@ -559,7 +559,7 @@ fn a_reload_leaves_a_resource_in_its_role() {
                 before,
                 "after {operation} and a reload: {rc}"
             );
-            let history = &bench.own.known().resources["r"];
+            let history = &bench.own.status().resources["r"];
             let mut entries = history.children();
             assert!(entries.any(|e| e.attr(scheduler::history::RELOADED).is_some()));
         }
@@ -570,7 +570,7 @@ fn a_reload_leaves_a_resource_in_its_role() {
 #[test]
 fn a_missing_program_does_not_prove_that_nothing_runs() {
     let runs = |bench: &Bench| {
-        let history = &bench.own.known().resources["r"];
+        let history = &bench.own.status().resources["r"];
         scheduler::history::is_running(history)
     };
     let probe = |bench: &mut Bench, rc| {
@@ -625,7 +625,7 @@ fn after_an_interrupted_move(found: i32) -> cib::Element {
     let (exec, operation) = run.unwrap();
     assert_eq!(operation, "monitor", "it is looked for, not moved again");
     again.agent_done(at(6), exec, &done(found), &mut own, &mut out);
-    let history = &own.known().resources["r"];
+    let history = &own.status().resources["r"];
     history.child("lrm_rsc_op").unwrap().clone()
 }
 

@@ -1,4 +1,4 @@
-//! How far the survivors of a lost majority have come in the log. A node that is behind must neither fence for its half
+//! The log position of each survivor of a lost majority. A node that is behind must neither fence for its half
 //! (safety.md, 19) nor be made to lead alone (21).
 
 use super::Half;
@@ -54,7 +54,10 @@ impl Local {
 
     fn applied_by(&self, node: &NodeName) -> Option<u64> {
         let life = &self.identity_of(node)?.life;
-        match self.known(node).filter(|known| known.stamp.life == *life) {
+        match self
+            .status_of(node)
+            .filter(|known| known.stamp.life == *life)
+        {
             Some(known) => known.attributes.get(APPLIED)?.parse().ok(),
             None => {
                 let noted = self.takeover.rebooted.get(node);
@@ -68,7 +71,7 @@ impl Local {
     pub(super) fn is_agreed_on(&self, half: &Half) -> bool {
         half.with.iter().all(|node| {
             let beat = self.membership.peer(node).and_then(|p| p.beat.as_ref());
-            beat.zip(self.known(node)).is_some_and(|(beat, known)| {
+            beat.zip(self.status_of(node)).is_some_and(|(beat, known)| {
                 let agrees = known.attributes.contains_key(HALF) || self.is_no_further(node);
                 known.stamp >= beat.stamp && agrees
             })
@@ -78,7 +81,9 @@ impl Local {
     /// Whether a node has applied no more than this one, and knows of no other voters. Those count before they are
     /// committed.
     fn is_no_further(&self, node: &NodeName) -> bool {
-        let next = self.known(node).and_then(|k| k.attributes.get(NEXT_VOTERS));
+        let next = self
+            .status_of(node)
+            .and_then(|k| k.attributes.get(NEXT_VOTERS));
         let own = self.raft.in_log.last().map(listed);
         let applied = self.applied_by(node);
         applied.is_some_and(|a| a <= self.state.applied) && (next.is_none() || next == own.as_ref())

@@ -190,7 +190,7 @@ impl Local {
         let at_ms = self.ms();
         let client = self.takeover.asked.remove(intent);
         if let Some(client) = client {
-            let response = told(outcome);
+            let response = response_to(outcome);
             self.out.push(Command::Reply { client, response });
         }
         let mut shots = self.takeover.shots.iter_mut();
@@ -371,7 +371,7 @@ impl Local {
     }
 }
 
-fn told(outcome: &FenceOutcome) -> Response {
+fn response_to(outcome: &FenceOutcome) -> Response {
     match outcome {
         FenceOutcome::Confirmed {
             grade,

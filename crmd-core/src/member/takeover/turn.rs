@@ -98,7 +98,7 @@ impl Local {
             return 0;
         }
         let said = |rival: &NodeName, name: &str| -> u64 {
-            let value = self.known(rival).and_then(|k| k.attributes.get(name));
+            let value = self.status_of(rival).and_then(|k| k.attributes.get(name));
             value.and_then(|v| v.parse().ok()).unwrap_or(0)
         };
         let mut rivals = half.rivals.iter();
@@ -190,7 +190,7 @@ impl Local {
     }
 
     /// Whether another voter of this half knows that fencing of any voter is paused.
-    pub(super) fn is_told_of_pause(&self, half: &Half) -> bool {
+    pub(super) fn knows_of_pause(&self, half: &Half) -> bool {
         let mut paused = half.with.iter().flat_map(|n| self.named_by(n, PAUSED));
         paused.any(|n| half.rivals.contains(n) || half.with.contains(n) || *n == **self.me())
     }
@@ -233,7 +233,7 @@ impl Local {
     /// of resources.
     fn weigh_voters(&mut self) {
         let voters = self.voter_names();
-        let stamp = |n: &NodeName| (n.clone(), self.known(n).map(|k| k.stamp.clone()));
+        let stamp = |n: &NodeName| (n.clone(), self.status_of(n).map(|k| k.stamp.clone()));
         let stamps: Vec<_> = voters.iter().map(stamp).collect();
         if stamps != self.takeover.weighing.stamps {
             let worth = voters.iter().map(|n| (n.clone(), self.worth_of(n)));
@@ -243,7 +243,7 @@ impl Local {
     }
 
     fn worth_of(&self, node: &NodeName) -> Worth {
-        let Some(known) = self.known(node) else {
+        let Some(known) = self.status_of(node) else {
             return Worth::default();
         };
         let histories = known.resources.values();
