@@ -3,7 +3,7 @@
 mod declared;
 
 use crate::{
-    driver::{Event, Events},
+    events::{Event, Events},
     fence_devices::{self, FenceDevices},
     journal::{ExecGroup, Journal, Unfinished},
     machine::SimulatedAgents,
@@ -13,7 +13,7 @@ use crmd_core::{
     ids::Life,
     input::{AgentOutcome, ExecStatus, Input},
 };
-use declared::Known;
+use declared::ReportedAgents;
 use ocf_runner::{Action, OcfCode, Outcome, Runner, Status};
 use process::{Canceller, leftover};
 use std::{
@@ -34,7 +34,7 @@ pub(crate) struct Agents {
     runner: Runner,
     devices: FenceDevices,
     events: Events,
-    declared: Known,
+    declared: ReportedAgents,
     life: Arc<str>,
     simulated: Option<Arc<dyn SimulatedAgents>>,
     running: Arc<Mutex<BTreeMap<ExecId, Handle>>>,
@@ -60,7 +60,7 @@ impl Agents {
             runner,
             devices,
             events,
-            declared: Known::default(),
+            declared: ReportedAgents::default(),
             life: life.id.as_str().into(),
             simulated,
             running: Arc::default(),

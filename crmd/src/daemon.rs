@@ -3,9 +3,12 @@
 use crate::{
     agents::{self, Agents},
     alerts::{self, Alerts},
+    audit_trail::AuditTrail,
+    calls::Calls,
     cib_file::CibFile,
     corosync_conf,
-    driver::{Driver, Effects, Ending, Event, EventQueue, Events, Snapshot},
+    driver::{Driver, Effects},
+    events::{Ending, Event, EventQueue, Events, Snapshot},
     fence_devices::FenceDevices,
     fencing::Fencing,
     flight::{Flight, Tape, exchange::Exchange},
@@ -13,7 +16,7 @@ use crate::{
     journal::{Journal, JournalError},
     link_status,
     links::Links,
-    local_server::{self, Calls, Client},
+    local_server::{self, Client},
     log_store::{LogStore, OpenError, distrust},
     machine::Machine,
     metrics,
@@ -22,9 +25,9 @@ use crate::{
     raft_control::RaftControl,
     raft_net::RaftNets,
     raft_timers::Rhythm,
-    raft_types::{PeerNode, Raft},
-    recorder::Recorder,
+    raft_types::PeerNode,
     saved_inputs::Inputs,
+    state_machine::Raft,
     state_machine::StateMachine,
     storage_watch,
     voter_changes::VoterChanges,
@@ -215,7 +218,7 @@ impl Daemon {
     }
 
     async fn farewell(&self, ending: &Ending) {
-        while *ending == Ending::Asked && !self.links.all_told() {
+        while *ending == Ending::Asked && !self.links.all_acknowledged() {
             sleep(Duration::from_millis(2)).await;
         }
         if let Some(exchange) = &self.exchange {
@@ -526,11 +529,11 @@ impl Start<'_> {
         )
     }
 
-    fn client(&self, published: crate::driver::Published) -> Client {
+    fn client(&self, published: crate::events::Published) -> Client {
         let limit = Duration::from_millis(self.config.timing.request_timeout_ms);
         let calls = Calls::new(self.events.clone(), limit);
         Client {
-            recorder: Recorder::new(calls.clone()),
+            audit_trail: AuditTrail::new(calls.clone()),
             record: self.config.paths.recorder_dir(),
             work: self.machine.work,
             readers: Arc::default(),

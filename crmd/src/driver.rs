@@ -8,14 +8,14 @@ use crate::{
     agents::Agents,
     alerts::Alerts,
     cib_file::CibFile,
-    clock,
+    events::{Ending, Event, EventQueue, Events, Snapshot},
     fencing::Fencing,
     flight::Flight,
     host_probe, join,
     journal::{Journal, JournalError},
     links::Links,
     log_store::distrust,
-    machine::{Clock, Now, Work},
+    machine::{Clock, Now, Work, clock},
     raft_control::RaftControl,
     raft_net::RaftNets,
     saved_inputs::Inputs,
@@ -23,108 +23,17 @@ use crate::{
     voter_changes::VoterChanges,
     watchdog::Watchdog,
 };
-use cib::Element;
 use crmd_core::{
     Node,
-    command::{Command, ExecId, RunId, Severity},
+    command::{Command, Severity},
     entry::Entry,
     input::{ClientId, Input},
     message::Message,
-    metrics::Figures,
-    request::{Request, Response},
-    view::NodeView,
+    request::Response,
 };
-use scheduler::Decision;
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{oneshot, watch};
 use transport::{life, members::Members, net::Network};
-
-/// An event for the driver.
-#[derive(Debug)]
-pub(crate) enum Event {
-    /// An input to pass to the core unchanged.
-    Input(Input),
-    /// A request from a local caller.
-    Client {
-        /// The caller's number, counted by [`crate::local_server::Calls`].
-        client: ClientId,
-        /// The request.
-        request: Request,
-        /// Where the answer goes.
-        reply: oneshot::Sender<Response>,
-    },
-    /// The scheduler's decision.
-    Decided {
-        /// The scheduler run.
-        run: RunId,
-        /// Its decision.
-        decision: Box<Decision>,
-        /// The scheduler's input, if there is something to do.
-        input: Option<Element>,
-    },
-    /// The error output of an agent; its outcome follows.
-    Complaint {
-        /// The execution.
-        exec: ExecId,
-        /// The last lines.
-        lines: Vec<String>,
-    },
-    /// The caller stopped waiting.
-    ClientGone {
-        /// Who.
-        client: ClientId,
-    },
-    /// Asks for the replicated state at this point of the queue.
-    Snapshot {
-        /// Where it goes.
-        reply: oneshot::Sender<Vec<u8>>,
-    },
-    /// Asks for the node's state as people and tests see it.
-    View {
-        /// Where it goes.
-        reply: oneshot::Sender<NodeView>,
-    },
-    /// Asks for the numbers that metrics show.
-    Figures {
-        /// Where it goes.
-        reply: oneshot::Sender<Figures>,
-    },
-    /// All entries from before this start have been replayed, so the member list is current.
-    Recovered,
-    /// Stop the daemon; resources keep running.
-    Stop(Ending),
-}
-
-/// Why the daemon stops.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Ending {
-    /// It was asked to (SIGTERM). Resources keep running, the other members are told that it will be back, and
-    /// the next start takes the resources over.
-    Asked,
-    /// The core said so: all resources are stopped and the node has left the cluster.
-    Left(String),
-    /// A fatal error; the supervisor restarts it.
-    Broken(String),
-}
-
-/// The sending end of the queue.
-pub(crate) type Events = mpsc::UnboundedSender<Event>;
-/// The receiving end of the queue.
-pub(crate) type EventQueue = mpsc::UnboundedReceiver<Event>;
-
-/// The document that tools read.
-pub(crate) type Published = watch::Receiver<Snapshot>;
-
-/// The document after a change.
-#[derive(Clone, Debug)]
-pub(crate) struct Snapshot {
-    /// Configuration and status.
-    pub(crate) document: Element,
-    /// Counts changes of the configuration.
-    pub(crate) configuration: u64,
-    /// Counts all changes.
-    pub(crate) change: u64,
-}
 
 /// Everything needed to carry out commands.
 #[derive(Debug)]

@@ -1,6 +1,6 @@
 //! Asks this node's fencing daemon to carry out fencing whose intent is committed.
 
-use crate::driver::{Event, Events};
+use crate::events::{Event, Events};
 use crmd_core::{
     command::FenceOrder,
     entry::Grade,

@@ -37,7 +37,7 @@ pub(crate) struct Flight {
     decided_ms: Option<i64>,
     leads: bool,
     quorate: bool,
-    running_told_ms: i64,
+    running_noted_ms: i64,
     /// Events have been dropped since then.
     has_gap: bool,
 }
@@ -53,7 +53,7 @@ impl Flight {
             decided_ms: None,
             leads: false,
             quorate: false,
-            running_told_ms: now_ms(),
+            running_noted_ms: now_ms(),
             has_gap: false,
         }
     }
@@ -76,8 +76,8 @@ impl Flight {
         } else {
             RUNNING_EVERY_MS
         };
-        if now_ms.abs_diff(self.running_told_ms) > every_ms.unsigned_abs() {
-            (self.running_told_ms, self.has_gap) = (now_ms, false);
+        if now_ms.abs_diff(self.running_noted_ms) > every_ms.unsigned_abs() {
+            (self.running_noted_ms, self.has_gap) = (now_ms, false);
             self.observer
                 .running()
                 .into_iter()

@@ -1,7 +1,7 @@
 //! Finds out what still answers on a host whose crmd is gone. Opens TCP connections to its crmd, stonithd
 //! and supervisor, all at once, on every address (safety.md, 3).
 
-use crate::driver::{Event, Events};
+use crate::events::{Event, Events};
 use crmd_core::{
     entry::Ports,
     ids::NodeName,

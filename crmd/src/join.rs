@@ -2,8 +2,8 @@
 //! member list from the log to `transport`'s types.
 
 use crate::{
-    local_server::Calls,
-    recorder::{Recorder, describe},
+    audit_trail::{AuditTrail, describe},
+    calls::Calls,
 };
 use crmd_core::{
     entry::{Member as CoreMember, Ports as CorePorts},
@@ -25,14 +25,14 @@ const TELL_AGAIN: Duration = Duration::from_secs(10);
 #[derive(Debug)]
 pub(crate) struct Admissions {
     calls: Calls,
-    recorder: Recorder,
+    audit_trail: AuditTrail,
 }
 
 impl Admissions {
     /// Uses these calls to the core.
     pub(crate) fn new(calls: Calls) -> Self {
-        let recorder = Recorder::new(calls.clone());
-        Self { calls, recorder }
+        let audit_trail = AuditTrail::new(calls.clone());
+        Self { calls, audit_trail }
     }
 
     /// Passes on the request of another machine, and records the outcome.
@@ -40,7 +40,7 @@ impl Admissions {
         let what = describe(&request, false);
         let answer = self.calls.call(request, None).await;
         let answer = answer.map_err(|status| status.message().to_owned())?;
-        self.recorder.answered("another machine/", what, &answer);
+        self.audit_trail.answered("another machine/", what, &answer);
         Ok(answer)
     }
 }

@@ -3,9 +3,9 @@
 //! Says nothing about members that no link reaches: the core reports those as lost.
 
 use crate::{
+    calls::Calls,
     flight::Tape,
     links::{LinkState, Links},
-    local_server::Calls,
 };
 use crmd_core::{
     ids::NodeName,

@@ -5,7 +5,7 @@
 //! (safety.md, 3).
 
 use crate::{
-    driver::{Event, Events},
+    events::{Event, Events},
     host_probe::Targets,
     peer_link::{self, Answer, Latest, News, Patience, PeerLink},
     raft_types::PeerNode,
@@ -120,8 +120,8 @@ impl Links {
     }
 
     /// Returns whether every member has acknowledged everything sent to it.
-    pub(crate) fn all_told(&self) -> bool {
-        self.peers().values().all(PeerLink::is_told)
+    pub(crate) fn all_acknowledged(&self) -> bool {
+        self.peers().values().all(PeerLink::is_acknowledged)
     }
 
     /// Sends Raft's heartbeat along with the beats; `None` if it needs a call of its own.

@@ -3,14 +3,14 @@
 
 use crate::{
     acl::{self, Bound},
-    driver::{Event, Events, Published, Snapshot},
+    audit_trail::{AuditTrail, describe},
+    calls::{Calls, ending},
+    events::{Event, Published, Snapshot},
     machine::Work,
-    recorder::{Recorder, describe},
 };
 use cib::{Element, xpath::check_cheap};
 use crmd_core::{
-    input::ClientId,
-    request::{Refusal, RefusalKind, Request as CoreRequest, Response as CoreResponse},
+    request::{Request as CoreRequest, Response as CoreResponse},
     view::NodeView,
 };
 use futures::{Stream, StreamExt};
@@ -20,16 +20,8 @@ use proto::local::{
     local_server::{Local, LocalServer},
 };
 use recorder::{Question, ledger::STOP_REQUEST};
-use std::{
-    path::PathBuf,
-    pin::Pin,
-    sync::{
-        Arc,
-        atomic::{AtomicU64, Ordering},
-    },
-    time::Duration,
-};
-use tokio::{sync::Mutex, sync::oneshot, time::timeout};
+use std::{path::PathBuf, pin::Pin, sync::Arc, time::Duration};
+use tokio::sync::{Mutex, oneshot};
 use tokio_stream::wrappers::WatchStream;
 use tonic::{Request, Response, Status, service::Routes};
 use transport::{local::Caller, members::Members};
@@ -47,71 +39,6 @@ const DOCUMENTS_APART: Duration = Duration::from_millis(20);
 /// The most events in one answer: they are collected in this daemon's memory.
 const MOST_EVENTS: usize = 50_000;
 
-/// Sends requests to the core and waits for the answers. Clones share the count of callers.
-#[derive(Clone, Debug)]
-pub(crate) struct Calls {
-    events: Events,
-    limit: Duration,
-    clients: Arc<AtomicU64>,
-}
-
-/// Tells the core when the caller stops waiting, for whatever reason.
-struct Waiting {
-    client: ClientId,
-    events: Events,
-}
-
-impl Drop for Waiting {
-    fn drop(&mut self) {
-        let client = self.client;
-        // A closed queue means that the daemon is stopping.
-        let _ = self.events.send(Event::ClientGone { client });
-    }
-}
-
-impl Calls {
-    /// `limit` applies to calls without a time-out of their own.
-    pub(crate) fn new(events: Events, limit: Duration) -> Self {
-        Self {
-            events,
-            limit,
-            clients: Arc::default(),
-        }
-    }
-
-    /// Sends a request to the core and waits for its answer.
-    ///
-    /// # Errors
-    /// The daemon is ending.
-    pub(crate) async fn call(
-        &self,
-        request: CoreRequest,
-        limit: Option<Duration>,
-    ) -> Result<CoreResponse, Status> {
-        let limit = limit.unwrap_or(self.limit);
-        let client = self.clients.fetch_add(1, Ordering::Relaxed);
-        let (reply, answer) = oneshot::channel();
-        self.send(Event::Client {
-            client,
-            request,
-            reply,
-        })?;
-        let _waiting = Waiting {
-            client,
-            events: self.events.clone(),
-        };
-        match timeout(limit, answer).await {
-            Ok(Ok(response)) => Ok(response),
-            Ok(Err(_)) => Err(ending()),
-            Err(_) => Ok(too_late(limit)),
-        }
-    }
-
-    fn send(&self, event: Event) -> Result<(), Status> {
-        self.events.send(event).map_err(|_| ending())
-    }
-}
-
 /// Returns the service.
 pub(crate) fn routes(client: Client) -> Routes {
     Routes::new(
@@ -127,7 +54,7 @@ pub struct Client {
     pub(crate) calls: Calls,
     pub(crate) published: Published,
     pub(crate) members: Members,
-    pub(crate) recorder: Recorder,
+    pub(crate) audit_trail: AuditTrail,
     /// The directory of the flight recorder.
     pub(crate) record: PathBuf,
     pub(crate) work: Work,
@@ -163,7 +90,7 @@ impl Client {
     /// Returns the document by which a caller's rights are judged. While the log is replayed, it would be an old one.
     async fn snapshot_for(&self, caller: Caller) -> Snapshot {
         if !transport::local::is_free(&caller) {
-            self.members.known().await;
+            self.members.wait_for_list().await;
         }
         self.published.borrow().clone()
     }
@@ -220,7 +147,7 @@ impl Client {
                 .map_or(Ok(()), |b| b.check(&document, &other))
                 .map(|()| other),
         };
-        let allowed = allowed.inspect_err(|text| self.recorder.refused(&origin, text.clone()));
+        let allowed = allowed.inspect_err(|text| self.audit_trail.refused(&origin, text.clone()));
         Ok((allowed.map_err(Status::permission_denied)?, origin))
     }
 
@@ -234,10 +161,10 @@ impl Client {
     ) -> Result<CoreResponse, Status> {
         if request == CoreRequest::Leave {
             // The answer comes when this daemon ends.
-            self.recorder.done(&origin, STOP_REQUEST.to_owned());
+            self.audit_trail.done(&origin, STOP_REQUEST.to_owned());
         }
         let answer = self.calls.call(request, limit).await?;
-        self.recorder.answered(&origin, what, &answer);
+        self.audit_trail.answered(&origin, what, &answer);
         Ok(answer)
     }
 
@@ -276,20 +203,6 @@ fn read(call: &CallRequest) -> Result<(CoreRequest, String), Status> {
         .map_or(&call.origin, |own| &*own)
         .clone();
     Ok((request, origin))
-}
-
-fn ending() -> Status {
-    Status::unavailable("the daemon is stopping")
-}
-
-fn too_late(limit: Duration) -> CoreResponse {
-    CoreResponse::Refused(Refusal {
-        kind: RefusalKind::TimedOut,
-        text: format!(
-            "no answer within {} ms; the request may still take effect",
-            limit.as_millis()
-        ),
-    })
 }
 
 fn document(all: &Element, xpath: &str) -> Result<Document, Status> {

@@ -403,7 +403,7 @@ fn parse_value<T: serde::de::DeserializeOwned>(
 mod tests {
     use super::*;
     use crate::{
-        driver::Event,
+        events::Event,
         raft_types::{Fact, TypeConfig},
         state_machine::StateMachine,
     };

@@ -4,10 +4,13 @@
 //!
 //! Must never do more than provide access, or let the daemon know which kind of machine it has.
 
+pub(crate) mod clock;
+
 pub use crate::log_store::{Disk, SimulatedDisk};
 pub use crmd_core::ids::Now;
 
-use crate::{clock::HostClock, realtime};
+use crate::realtime;
+use clock::HostClock;
 use crmd_core::{
     command::{AgentAction, ExecId},
     input::AgentOutcome,

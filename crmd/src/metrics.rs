@@ -4,11 +4,9 @@
 //! daemon from starting: if the address is taken, the daemon runs without metrics and retries.
 
 mod gather;
-mod histogram;
 mod text;
 
-use crate::{alerts::Alerts, driver::Events, links::Links, raft_control::RaftControl};
-pub(crate) use histogram::Histogram;
+use crate::{alerts::Alerts, events::Events, links::Links, raft_control::RaftControl};
 use std::{net::IpAddr, sync::Arc, time::Duration};
 use tokio::{
     net::TcpListener,

@@ -170,7 +170,7 @@ impl PeerLink {
     }
 
     /// Returns whether the member has acknowledged all messages to it.
-    pub(crate) fn is_told(&self) -> bool {
+    pub(crate) fn is_acknowledged(&self) -> bool {
         let messages = self.outbox.messages();
         messages.waiting.is_empty() && messages.under_way.is_empty()
     }

@@ -2,12 +2,13 @@
 //! nothing is accepted on a connection before its greeting.
 
 use crate::{
-    driver::{Event, Events},
+    events::{Event, Events},
     flight::Tape,
     links::Links,
     raft_control::RaftControl,
     raft_net::{MAX_MESSAGE_BYTES, SnapshotHead},
-    raft_types::{Raft, Snapshot, TypeConfig},
+    raft_types::{Snapshot, TypeConfig},
+    state_machine::Raft,
 };
 use crmd_core::{ids::NodeName, input::Input};
 use futures::{Stream, StreamExt};
@@ -186,7 +187,7 @@ impl Peer for PeerCalls {
     async fn greet(&self, request: Request<Hello>) -> Result<Response<Hello>, Status> {
         let peer = tls::peer(request.extensions())?;
         let node = &peer.named.node;
-        self.gate.members.known().await;
+        self.gate.members.wait_for_list().await;
         self.gate.members.admit(&peer.named)?;
         if let Err(refusal) = hello::check(&self.hello, request.get_ref(), node, 0) {
             tracing::warn!(peer = node, "refused: {refusal}");

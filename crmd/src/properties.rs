@@ -3,7 +3,7 @@
 //! They are written once, when the cluster is created. Afterwards each new coordinator only corrects those that are there, so that
 //! an ordinary failover does not change the configuration.
 
-use crate::{driver::Snapshot, local_server::Client};
+use crate::{events::Snapshot, local_server::Client};
 use cib::{
     Element,
     options::{BOOTSTRAP as SET, cluster},

@@ -1,11 +1,12 @@
 //! Carries out the core's commands to Raft, and reports changes in Raft's state to the core.
 
 use crate::{
-    driver::{Ending, Event, Events},
-    metrics::Histogram,
+    events::{Ending, Event, Events},
+    histogram::Histogram,
     raft_net::RaftNets,
     raft_timers::{Pace, Rhythm},
-    raft_types::{Fact, Raft, TypeConfig},
+    raft_types::{Fact, TypeConfig},
+    state_machine::Raft,
     takeover,
 };
 use crmd_core::{
@@ -290,9 +291,9 @@ fn send_outcome(events: &Events, proposal: ProposalId, result: Result<Index, Pro
     let _ = events.send(Event::Input(Input::Proposed { proposal, result }));
 }
 
-/// What the core was last told.
+/// What the core was last last.
 #[derive(Debug, Default, PartialEq)]
-struct Told {
+struct LastReported {
     term: Term,
     leader: Option<NodeName>,
     ready: Term,
@@ -303,7 +304,7 @@ struct Told {
 /// Reports changes in Raft's metrics as events until Raft stops.
 async fn watch(raft: Raft, me: NodeName, events: Events) {
     let mut metrics = raft.metrics();
-    let mut told = Told::default();
+    let mut last = LastReported::default();
     loop {
         {
             let now = metrics.borrow_and_update();
@@ -312,7 +313,7 @@ async fn watch(raft: Raft, me: NodeName, events: Events) {
                 let _ = events.send(Event::Stop(ending));
                 return;
             }
-            for input in news(&mut told, &now, &me) {
+            for input in news(&mut last, &now, &me) {
                 let _ = events.send(Event::Input(input));
             }
         }
@@ -322,18 +323,18 @@ async fn watch(raft: Raft, me: NodeName, events: Events) {
     }
 }
 
-fn news(told: &mut Told, now: &RaftMetrics<TypeConfig>, me: &NodeName) -> Vec<Input> {
+fn news(last: &mut LastReported, now: &RaftMetrics<TypeConfig>, me: &NodeName) -> Vec<Input> {
     let mut inputs = Vec::new();
     let voters = now.membership_config.get_joint_config();
-    if *voters != told.voters {
-        told.voters.clone_from(voters);
+    if *voters != last.voters {
+        last.voters.clone_from(voters);
         let voters = voters.clone();
         inputs.push(Input::VotersInLog { voters });
     }
     let (term, leader) = (now.current_term, leader_name(now, me));
-    if (term, &leader) != (told.term, &told.leader) {
-        told.term = term;
-        told.leader = leader.clone();
+    if (term, &leader) != (last.term, &last.leader) {
+        last.term = term;
+        last.leader = leader.clone();
         inputs.push(Input::Leader { term, leader });
     }
     // A new leader's first entry has its term. Once that is applied, so is everything before it.
@@ -343,10 +344,10 @@ fn news(told: &mut Told, now: &RaftMetrics<TypeConfig>, me: &NodeName) -> Vec<In
     let leads = now.state == ServerState::Leader && now.current_leader == Some(now.id);
     if !leads {
         // If it leads again in the same term, the core must be told again.
-        told.ready = 0;
+        last.ready = 0;
     }
-    if leads && applied_own && told.ready != term {
-        told.ready = term;
+    if leads && applied_own && last.ready != term {
+        last.ready = term;
         inputs.push(Input::LeaderReady { term });
     }
     inputs
@@ -393,10 +394,10 @@ mod tests {
         leader.state = ServerState::Leader;
         leader.current_leader = Some(id);
         leader.last_applied = Some(LogId::new_term_index(3, 1));
-        let (mut told, me) = (Told::default(), NodeName::from("alpha"));
-        let inputs = news(&mut told, &leader, &me);
+        let (mut last, me) = (LastReported::default(), NodeName::from("alpha"));
+        let inputs = news(&mut last, &leader, &me);
         // The membership has no names yet.
-        assert_eq!(told.leader, Some(me));
+        assert_eq!(last.leader, Some(me));
         assert!(matches!(
             inputs[..],
             [Input::Leader { .. }, Input::LeaderReady { term: 3 }]

@@ -282,7 +282,7 @@ fn snapshot_messages(vote: Vote, snapshot: Snapshot) -> Result<Vec<RaftMessage>,
 
 fn message(body: Vec<u8>) -> RaftMessage {
     RaftMessage {
-        // The first generation; a forced membership starts a new one (safety.md, 18).
+        // Not used: two histories are told apart by their terms (safety.md, 18).
         generation: String::new(),
         body,
     }

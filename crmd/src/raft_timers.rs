@@ -9,7 +9,7 @@
 //!
 //! Must never stand for election without asking first, or while the disk is in trouble.
 
-use crate::raft_types::{Raft, TypeConfig};
+use crate::{raft_types::TypeConfig, state_machine::Raft};
 use openraft::{RaftMetrics, ServerState, async_runtime::watch::WatchReceiver, errors::Fatal};
 use rand::Rng as _;
 use std::{

@@ -1,7 +1,6 @@
 //! The types used with openraft. Leader ids follow standard Raft (`leader_id_std`): at most one leader per
 //! term, so the term alone tells which coordinator is the newer one (safety.md, 7).
 
-use crate::state_machine::StateMachine;
 use crmd_core::{
     entry::{Entry as FactEntry, Member, Ports},
     ids::RaftId,
@@ -52,8 +51,6 @@ impl From<&Member> for PeerNode {
     }
 }
 
-/// The Raft instance of this daemon.
-pub(crate) type Raft = openraft::Raft<TypeConfig, StateMachine>;
 /// An entry of the log.
 pub(crate) type LogEntry = alias::EntryOf<TypeConfig>;
 /// Position in the log.

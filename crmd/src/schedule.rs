@@ -1,7 +1,7 @@
 //! Runs the scheduler beside the driver, so that heartbeats continue meanwhile.
 
 use crate::{
-    driver::{Event, Events},
+    events::{Event, Events},
     machine::Work,
 };
 use cib::Element;

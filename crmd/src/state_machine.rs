@@ -6,7 +6,7 @@
 //! snapshot request, `LeaderReady`) sees it applied.
 
 use crate::{
-    driver::{Event, Events},
+    events::{Event, Events},
     log_store::LogStore,
     raft_types::{LogId, Snapshot, SnapshotMeta, StoredMembership, TypeConfig},
 };
@@ -18,6 +18,9 @@ use openraft::{
 };
 use std::io;
 use tokio::sync::oneshot;
+
+/// The Raft instance of this daemon.
+pub(crate) type Raft = openraft::Raft<TypeConfig, StateMachine>;
 
 /// Passes committed entries on to the core.
 #[derive(Debug)]

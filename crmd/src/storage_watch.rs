@@ -2,7 +2,7 @@
 //! the disk does not write, so that another node becomes leader (safety.md, 5).
 
 use crate::{
-    driver::{Event, Events},
+    events::{Event, Events},
     log_store::Health,
     raft_timers::Pace,
 };

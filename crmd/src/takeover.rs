@@ -8,7 +8,8 @@
 
 use crate::{
     raft_net::RaftNets,
-    raft_types::{Fact, LogEntry, LogId, PeerNode, Raft, TypeConfig, Vote},
+    raft_types::{Fact, LogEntry, LogId, PeerNode, TypeConfig, Vote},
+    state_machine::Raft,
 };
 use crmd_core::{
     command::Takeover,

@@ -2,7 +2,8 @@
 
 use crate::{
     raft_control::RaftControl,
-    raft_types::{PeerNode, Raft, StoredMembership},
+    raft_types::{PeerNode, StoredMembership},
+    state_machine::Raft,
 };
 use crmd_core::{entry::Member, ids::RaftId};
 use openraft::{ChangeMembers, async_runtime::watch::WatchReceiver};

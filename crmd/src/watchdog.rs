@@ -96,7 +96,7 @@ fn open(settings: &config::Watchdog, is_promised: bool) -> io::Result<Box<dyn De
     if is_virtual_machine() {
         consent(
             settings,
-            "it stands still when this virtual machine is paused",
+            "it stops counting when this virtual machine is paused",
         )?;
     }
     let mut device = Kernel(File::options().write(true).open(&settings.device)?);
@@ -141,7 +141,7 @@ impl Kernel {
         if info[8..].starts_with(b"Software Watchdog") {
             consent(
                 settings,
-                "it is softdog, which stands still when the kernel does",
+                "it is softdog, which stops counting when the kernel hangs",
             )?;
         }
         let mut timeout_s = i32::from(settings.timeout_s);

@@ -112,7 +112,7 @@ impl Wire {
     }
 
     async fn greet(&self, node: &str, connection: &Connection) -> Result<(), WireError> {
-        self.members.known().await;
+        self.members.wait_for_list().await;
         self.members.check(&connection.peer)?;
         let theirs = PeerClient::new(connection.channel.clone())
             .greet(Hello::clone(&self.hello))

@@ -104,11 +104,11 @@ impl Peers {
         if let Some(channel) = self.open_channel(node) {
             let answer = ask(FencingClient::new(channel)).await;
             if answer.is_ok() || self.open_channel(node).is_some() {
-                return answer.map(Response::into_inner).map_err(told);
+                return answer.map(Response::into_inner).map_err(refusal);
             }
         }
         let answer = ask(FencingClient::new(self.channel(node).await?)).await;
-        answer.map(Response::into_inner).map_err(told)
+        answer.map(Response::into_inner).map_err(refusal)
     }
 
     /// Asks these members, a few at a time. For a member that does not answer, the reason is returned.
@@ -222,7 +222,7 @@ impl Peers {
 }
 
 /// Why a member did not carry out a request.
-fn told(status: Status) -> String {
+fn refusal(status: Status) -> String {
     match status.code() {
         Code::Unimplemented => "its fencing daemon is too old for this".to_owned(),
         _ => status.message().to_owned(),

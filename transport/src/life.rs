@@ -1,4 +1,4 @@
-//! Counts boots of the host and runs of a daemon (safety.md, "Words").
+//! Counts boots of the host and runs of a daemon (safety.md, "Terms").
 //!
 //! A *life* is one boot of a host. It is recognised by the kernel's boot id and the start time of the first process (a
 //! restarted container counts as booted), and numbered by a durable counter in the state directory. An *incarnation* is

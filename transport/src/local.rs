@@ -369,7 +369,7 @@ fn daemon_of(path: &Path) -> String {
     stem.to_string_lossy().into_owned()
 }
 
-fn told(path: &Path, error: io::Error) -> LocalError {
+fn local_error(path: &Path, error: io::Error) -> LocalError {
     match error.kind() {
         io::ErrorKind::NotFound | io::ErrorKind::ConnectionRefused => LocalError::NotRunning {
             daemon: daemon_of(path),

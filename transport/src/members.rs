@@ -331,7 +331,7 @@ impl Members {
     }
 
     /// Waits until there is a list, which takes a daemon a moment after its start.
-    pub async fn known(&self) {
+    pub async fn wait_for_list(&self) {
         // This cannot fail, because we hold the sender.
         let _ = self.now.subscribe().wait_for(Option::is_some).await;
     }
@@ -511,7 +511,7 @@ mod tests {
         let b = named("b", None, "k");
         let (first, later) = (members.clone(), members.clone());
         let greeted = tokio::spawn(async move {
-            first.known().await;
+            first.wait_for_list().await;
             first.check(&named("b", None, "k"))
         });
         tokio::task::yield_now().await;

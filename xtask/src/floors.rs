@@ -4,7 +4,11 @@
 //! paths. Comments are ignored.
 
 use crate::{run, tally::Tally};
-use std::{collections::BTreeMap, fs, path::Path};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs,
+    path::Path,
+};
 
 /// The files and folders directly under `src/`, lowest floor first.
 const CRATES: &[(&str, &[&str])] = &[
@@ -21,6 +25,9 @@ const CRATES: &[(&str, &[&str])] = &[
     ),
 ];
 
+/// Crates without named floors, whose modules must still not import each other in a circle.
+const WITHOUT_CIRCLES: &[&str] = &["crmd"];
+
 /// Source texts by their paths under `src/`.
 type Sources = BTreeMap<String, String>;
 
@@ -34,6 +41,36 @@ pub(crate) fn check(tally: &mut Tally) {
         }
         let is_right = wrong.is_empty() && !sources.is_empty();
         tally.check(&format!("{name} imports only from floors below"), is_right);
+    }
+    for name in WITHOUT_CIRCLES {
+        let sources = sources(&run::root().join(name).join("src"));
+        let wrong = in_circles(&sources);
+        if !wrong.is_empty() {
+            println!("       in or between circles: {}", wrong.join(", "));
+        }
+        let is_right = wrong.is_empty() && !sources.is_empty();
+        tally.check(&format!("{name} has no circular imports"), is_right);
+    }
+}
+
+/// Returns the top-level modules that are left when those that import nothing, or that nothing imports, are taken away again and
+/// again. Tests do not count.
+fn in_circles(sources: &Sources) -> Vec<String> {
+    let mut imports: BTreeSet<(String, String)> = BTreeSet::new();
+    for (path, text) in sources.iter().filter(|(p, _)| !p.ends_with("tests.rs")) {
+        let module = path.trim_end_matches(".rs");
+        let own = module.split('/').next().unwrap_or(module);
+        let code = text.split("\nmod tests {").next().unwrap_or(text);
+        let others = mentioned(&without_comments(code), module.split('/').count());
+        let others = others.into_iter().filter(|other| other != own);
+        imports.extend(others.map(|other| (own.to_owned(), other)));
+    }
+    loop {
+        let (importing, imported): (BTreeSet<_>, BTreeSet<_>) = imports.iter().cloned().unzip();
+        if importing == imported {
+            return importing.into_iter().collect();
+        }
+        imports.retain(|(from, to)| imported.contains(from) && importing.contains(to));
     }
 }
 
@@ -209,6 +246,15 @@ mod tests {
         ] {
             assert!(wrong(low).is_empty(), "{low}: {:?}", wrong(low));
         }
+    }
+
+    #[test]
+    fn a_circle_in_the_real_sources_is_found() {
+        let mut sources = sources(&run::root().join("crmd/src"));
+        assert_eq!(in_circles(&sources), [""; 0]);
+        let events = sources.entry("events.rs".to_owned()).or_default();
+        events.push_str("use crate::calls::Calls;\n");
+        assert_eq!(in_circles(&sources), ["calls", "events"]);
     }
 
     #[test]

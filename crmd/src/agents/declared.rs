@@ -1,6 +1,6 @@
 //! Reads what resource agents declare about their parameters, once per version of an agent.
 
-use crate::driver::{Event, Events};
+use crate::events::{Event, Events};
 use crmd_core::{
     agents::{AgentName, Declared},
     command::AgentAction,
@@ -22,7 +22,7 @@ const SECRETS: &[&str] = &["passwd", "password", "user"];
 
 /// The agents whose declarations the core already has.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Known(Arc<Mutex<BTreeMap<AgentName, Version>>>);
+pub(super) struct ReportedAgents(Arc<Mutex<BTreeMap<AgentName, Version>>>);
 
 #[derive(Clone, Copy, Debug)]
 struct Version {
@@ -31,7 +31,7 @@ struct Version {
     reload: Option<Reload>,
 }
 
-impl Known {
+impl ReportedAgents {
     /// Sends the core what the agent of an operation declares, unless the core has it. Runs beside the operation, whose
     /// result must arrive later.
     pub(super) async fn tell(&self, runner: &Runner, events: &Events, action: &AgentAction) {

@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     alerts::Count,
-    driver::Event,
+    events::Event,
     links::{FailedCalls, LinkState},
     raft_control::RaftFigures,
 };

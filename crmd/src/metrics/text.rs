@@ -1,6 +1,6 @@
 //! Writes Prometheus' text format, version 0.0.4.
 
-use super::Histogram;
+use crate::histogram::Histogram;
 use std::fmt::{Display, Write};
 
 /// The type of a figure.

@@ -127,7 +127,9 @@ pub async fn join(
             timing,
         )
     };
-    let channel = reach().await.map_err(|error| told(address, token, error))?;
+    let channel = reach()
+        .await
+        .map_err(|error| join_error(address, token, error))?;
     let request = JoinRequest {
         token: token.secret.clone(),
         node: newcomer.node.clone(),
@@ -200,7 +202,7 @@ pub async fn leave(
     }
 }
 
-fn told(address: SocketAddr, token: &Token, error: ConnectError) -> JoinError {
+fn join_error(address: SocketAddr, token: &Token, error: ConnectError) -> JoinError {
     match error {
         ConnectError::Tls { reason, .. } => JoinError::OtherCluster {
             address,

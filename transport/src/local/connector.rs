@@ -2,7 +2,7 @@
 //!
 //! Must never identify a caller by anything but the kernel (or the simulation).
 
-use super::{LocalError, LocalListener, daemon_of, told};
+use super::{LocalError, LocalListener, daemon_of, local_error};
 use hyper_util::rt::TokioIo;
 use std::{
     fmt::Debug,
@@ -88,7 +88,7 @@ impl LocalConnector {
         let first = timeout(limit, self.sockets.connect(&self.path))
             .await
             .map_err(|_| self.silent())?
-            .map_err(|e| told(&self.path, e))?;
+            .map_err(|e| local_error(&self.path, e))?;
         let mut first = Some(first);
         let again = self.clone();
         let connector = tower::service_fn(move |_: Uri| {
@@ -104,7 +104,10 @@ impl LocalConnector {
         let endpoint = Endpoint::from_static("http://local.systole");
         match timeout(limit, endpoint.connect_with_connector(connector)).await {
             Ok(Ok(channel)) => Ok(channel),
-            Ok(Err(_)) => Err(told(&self.path, io::ErrorKind::ConnectionRefused.into())),
+            Ok(Err(_)) => Err(local_error(
+                &self.path,
+                io::ErrorKind::ConnectionRefused.into(),
+            )),
             Err(_) => Err(self.silent()),
         }
     }

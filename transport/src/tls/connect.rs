@@ -225,11 +225,11 @@ async fn establish(
 ) -> Result<(Channel, watch::Receiver<Ending>), ConnectError> {
     let deadline = Duration::from_millis(timing.connect_timeout_ms);
     let all = async {
-        let tcp = reached.await.map_err(|e| told(address, &e))?;
-        tcp.tune(timing).map_err(|e| told(address, &e))?;
+        let tcp = reached.await.map_err(|e| connect_error(address, &e))?;
+        tcp.tune(timing).map_err(|e| connect_error(address, &e))?;
         let tls = tls(address, tcp, config)
             .await
-            .map_err(|e| told(address, &e))?;
+            .map_err(|e| connect_error(address, &e))?;
         let (stream, ending) = Watched::new(tls);
         let channel = once(stream).await.map_err(|e| ConnectError::Closed {
             address,
@@ -263,7 +263,7 @@ async fn tls(
     Ok(stream)
 }
 
-fn told(address: SocketAddr, error: &io::Error) -> ConnectError {
+fn connect_error(address: SocketAddr, error: &io::Error) -> ConnectError {
     use io::ErrorKind as Kind;
     let reason = verify::reason(error);
     match error.kind() {

@@ -37,14 +37,14 @@ fn roots(authorities: &[CertificateDer<'static>]) -> Result<Arc<RootCertStore>, 
 
 /// Checks that a certificate can be trusted as an authority.
 pub(crate) fn check_authority(ca: &CertificateDer<'static>) -> Result<(), String> {
-    roots(from_ref(ca)).map(drop).map_err(|e| words(&e))
+    roots(from_ref(ca)).map(drop).map_err(|e| describe(&e))
 }
 
 /// Checks that an identity is usable: key and certificate match, and the authority signed the certificate.
 pub(crate) fn check(identity: &Identity) -> Result<(), String> {
-    client(identity, Expect::Cluster).map_err(|e| words(&e))?;
-    let roots = roots(from_ref(&identity.ca)).map_err(|e| words(&e))?;
-    signed_by(&identity.certificate, &roots, UnixTime::now(), &provider()).map_err(|e| words(&e))
+    client(identity, Expect::Cluster).map_err(|e| describe(&e))?;
+    let roots = roots(from_ref(&identity.ca)).map_err(|e| describe(&e))?;
+    signed_by(&identity.certificate, &roots, UnixTime::now(), &provider()).map_err(|e| describe(&e))
 }
 
 /// Creates a client's configuration; the server must be a node of the same cluster.
@@ -330,7 +330,7 @@ fn refusal(words: String) -> Error {
 pub(super) fn reason(error: &io::Error) -> String {
     let inner = error.get_ref().and_then(|e| e.downcast_ref::<Error>());
     match inner {
-        Some(tls) => words(tls),
+        Some(tls) => describe(tls),
         None if error.kind() == io::ErrorKind::UnexpectedEof => {
             "closed in the middle of the handshake".to_owned()
         }
@@ -349,7 +349,7 @@ pub(super) fn is_tls(error: &io::Error) -> bool {
     error.get_ref().is_some_and(|e| e.is::<Error>())
 }
 
-fn words(error: &Error) -> String {
+fn describe(error: &Error) -> String {
     match error {
         Error::InvalidCertificate(reason) => certificate_words(reason),
         Error::NoCertificatesPresented => "it presented no certificate: not a member".to_owned(),

@@ -41,7 +41,7 @@ impl Histogram {
     }
 
     /// Returns each bound with the number of observations up to it (the last is `+Inf`), and the sum in seconds.
-    pub(super) fn cumulative(&self) -> (Vec<(&'static str, u64)>, f64) {
+    pub(crate) fn cumulative(&self) -> (Vec<(&'static str, u64)>, f64) {
         let names = BOUNDS.iter().map(|(_, name)| *name).chain(["+Inf"]);
         let mut so_far = 0;
         let bounds = names.zip(&self.buckets).map(|(name, bucket)| {

@@ -1,7 +1,7 @@
 //! Puts into the cluster's history what was requested at this node. Changes of the configuration and fencing get there by
 //! themselves, with the entries that carry them out.
 
-use crate::local_server::Calls;
+use crate::calls::Calls;
 use crmd_core::{
     record::RecordKind,
     request::{RefusalKind, Request, Response},
@@ -13,12 +13,12 @@ const CONTROLS: [&str; 2] = ["standby", "maintenance"];
 
 /// Clones share the limit on refusals.
 #[derive(Clone, Debug)]
-pub(crate) struct Recorder {
+pub(crate) struct AuditTrail {
     calls: Calls,
     refusals: Throttle,
 }
 
-impl Recorder {
+impl AuditTrail {
     pub(crate) fn new(calls: Calls) -> Self {
         Self {
             calls,
