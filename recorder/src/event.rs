@@ -124,7 +124,7 @@ pub enum What {
     Operation(Operation),
     /// What is in service on the node, and what no longer is. Repeated now and then, for readers who lack the start or stop.
     Running(Vec<(String, Option<Role>)>),
-    /// Events are missing here, because the node's disk did not take them.
+    /// Events are missing here, because they could not be written to the node's disk.
     Dropped {
         /// How many.
         count: u64,

@@ -41,8 +41,8 @@ pub struct Observer {
     outcomes: Outcomes,
     view: Option<NodeView>,
     has_had_quorum: bool,
-    /// The latest decision and its summary.
-    decision: Option<(RunId, Vec<String>)>,
+    /// The latest decision with the first lines of its summary, and the number of the others.
+    decision: Option<(RunId, Vec<String>, usize)>,
     /// Fencing in progress: action and origin by intent.
     intents: BTreeMap<String, (String, String)>,
     /// The orders to this node's fencing daemon.
@@ -70,7 +70,9 @@ impl Observer {
                 operation.map(What::Operation)
             }
             Input::Scheduled { run, decision } => {
-                self.decision = Some((*run, decision.report.clone()));
+                let first = decision.plan.iter().take(CHANGES);
+                let more = decision.plan.len().saturating_sub(CHANGES);
+                self.decision = Some((*run, first.map(|p| p.short_line()).collect(), more));
                 None
             }
             Input::FenceDone { intent, outcome } => self.fence_done(intent, outcome),
@@ -93,13 +95,11 @@ impl Observer {
             Command::Transition(Progress::Begins {
                 transition, run, ..
             }) => {
-                let (_, report) = self.decision.take_if(|(decided, _)| decided == run)?;
-                let squeezed =
-                    |line: &String| line.split_whitespace().collect::<Vec<_>>().join(" ");
-                (!report.is_empty()).then(|| What::Decided {
+                let (_, changes, more) = self.decision.take_if(|(decided, ..)| decided == run)?;
+                (!changes.is_empty()).then_some(What::Decided {
                     transition: *transition,
-                    changes: report.iter().take(CHANGES).map(squeezed).collect(),
-                    more: report.len().saturating_sub(CHANGES),
+                    changes,
+                    more,
                 })
             }
             Command::Fence(order) => {

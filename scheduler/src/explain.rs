@@ -33,8 +33,8 @@ pub struct Explanation {
     pub current: Vec<Place>,
     /// Where it will be after the planned transition.
     pub decided: Vec<Place>,
-    /// What the next transition does with it, as in a transition summary.
-    pub plan: Vec<String>,
+    /// What the next transition does with it.
+    pub plan: Vec<report::Planned>,
     /// What prevents it from running or from moving to its node, regardless of the node.
     pub blockers: Vec<Reason>,
     /// Every node, sorted by name.
@@ -254,7 +254,7 @@ pub fn explain(cib: &Element, now_s: i64, resource: &str) -> Option<Explanation>
     decide(&mut c);
     produce::build(&mut c, false);
     let rsc = constraints::find(&c, resource)?;
-    let plan = report::transition(&mut c);
+    let plan = report::transition(&c);
     Some(explanation(&mut c, rsc, &plan))
 }
 
@@ -292,8 +292,12 @@ fn those(cib: &Element, now_s: i64, wanted: impl Fn(&Cluster, RscIx) -> bool) ->
     let mut c = read_for(cib, now_s, asked, None);
     decide(&mut c);
     produce::build(&mut c, false);
-    let plan = report::transition(&mut c);
-    let top = c.top.iter().copied().filter(|rsc| !c.rscs[*rsc].removed);
+    let plan = report::transition(&c);
+    let top = c
+        .top
+        .iter()
+        .copied()
+        .filter(|rsc| !c.rscs[*rsc].is_removed());
     let all = top.flat_map(|rsc| match c.rscs[rsc].kind {
         Kind::Group => c.rscs[rsc].children.clone(),
         _ => vec![rsc],
@@ -323,7 +327,7 @@ fn explanation(c: &mut Cluster, rsc: RscIx, plan: &[report::Planned]) -> Explana
         member: (c.rscs[rsc].kind == Kind::Group).then(|| c.rscs[lead].id.clone()),
         current: current(c, rsc),
         decided: decided(c, rsc),
-        plan: mine.map(|p| p.line(0, 0)).collect(),
+        plan: mine.cloned().collect(),
         ..Explanation::default()
     };
     out.blockers = obstacles::of_resource(c, lead);

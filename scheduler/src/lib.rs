@@ -26,7 +26,11 @@ pub mod view;
 pub use cib::dates::parse_moment;
 pub use memory::Memory;
 pub use model::graph;
-pub use plan::{lint::lint, report::Planned};
+pub use plan::{
+    lint::lint,
+    report::{Planned, PlannedAction},
+};
+pub use read::status::is_in_membership;
 pub use run::{Run, RunOptions, run, run_with};
 pub use simulate::{Executed, Failing, Step, count_failure, simulate, simulate_with, updated};
 pub use value::{
@@ -48,15 +52,15 @@ pub struct Decision {
     pub graph: Graph,
     /// Seconds since the epoch at which time alone would change the decision (a rule, a failure-timeout).
     pub recheck_at_s: Option<i64>,
-    /// Things in the configuration that were ignored or mended, with ids, for people.
+    /// Problems in the configuration that were ignored or corrected, with their ids.
     pub problems: Vec<String>,
-    /// What happens to each resource and why, one line each, as in a transition summary.
-    pub report: Vec<String>,
-    /// Why each node is fenced that is.
+    /// What happens to each resource and node, and why.
+    pub plan: Vec<Planned>,
+    /// The nodes to be fenced, each with the reason.
     pub fencing: BTreeMap<String, String>,
-    /// What runs and is left alone (maintenance, unmanaged): nodes, and the names histories there have for it.
+    /// Running resources that are left alone (maintenance, unmanaged): the node, and the resource's name in its history.
     pub left_alone: BTreeSet<(String, String)>,
-    /// The priorities of what runs on each member, together: one more for what is promoted.
+    /// The total priority of the resources running on each member; a promoted resource counts one more.
     pub importance: BTreeMap<String, i64>,
 }
 
@@ -106,16 +110,16 @@ pub fn schedule_again(cib: &Element, now_s: i64, memory: &mut Memory) -> Decisio
 }
 
 fn decision(run: Run) -> Decision {
-    let fenced = run.plan.into_iter().filter(|p| p.is_node);
+    let fenced = run.plan.iter().filter(|p| p.is_fencing());
     Decision {
         fencing: fenced
-            .filter_map(|p| Some((p.subject, p.reason?)))
+            .filter_map(|p| Some((p.subject.clone(), p.reason.clone()?)))
             .collect(),
         left_alone: run.left_alone,
         importance: run.importance,
         recheck_at_s: run.graph.recheck_at_s,
         graph: run.graph,
         problems: run.problems,
-        report: run.transition_summary,
+        plan: run.plan,
     }
 }

@@ -132,7 +132,7 @@ impl Configuration {
         for (kept, used) in self.rscs.iter_mut().zip(c.rscs.iter_mut()) {
             kept.params.assign_from(&used.params);
             // The default `on-fail` of a connection depends on more than the configuration.
-            let depends = operations_told || used.is_remote;
+            let depends = operations_told || used.is_connection();
             if depends || Arc::ptr_eq(&kept.op_meta, &used.op_meta) {
                 continue;
             }

@@ -8,6 +8,7 @@ mod node_set;
 pub(crate) mod recall;
 pub(crate) mod replicas;
 mod reuse;
+mod state;
 mod table;
 
 use std::{
@@ -31,6 +32,7 @@ use crate::value::{
 pub(crate) use action::{Act, Link, OnFail, OpMeta, Task, ar};
 pub(crate) use node_set::NodeSet;
 pub(crate) use reuse::{AssignFrom, assign_from, assign_table};
+pub(crate) use state::{Due, Failed, Maintenance, Placing, Presence, Purpose, Traits};
 pub(crate) use table::{ActIx, NodeIx, RscIx, Table};
 
 /// The state of a resource on a node.
@@ -303,7 +305,6 @@ pub(crate) struct Rsc {
     pub(crate) meta: Arc<BTreeMap<String, String>>,
     pub(crate) utilization: Arc<BTreeMap<String, i64>>,
     pub(crate) params: Option<Arc<BTreeMap<String, String>>>,
-    pub(crate) params_by_rule: bool,
     pub(crate) clone: CloneSettings,
     pub(crate) bundle: Option<Box<BundleSettings>>,
 
@@ -317,41 +318,21 @@ pub(crate) struct Rsc {
     pub(crate) requires: Requires,
     pub(crate) remote_reconnect_ms: u32,
 
-    /// Whether `target-role` is set in its meta-attributes.
-    pub(crate) has_target_role: bool,
+    pub(crate) purpose: Purpose,
+    pub(crate) traits: Traits,
+
+    pub(crate) presence: Presence,
+    pub(crate) maintenance: Maintenance,
+    pub(crate) failed: Failed,
+    /// The cluster may start and stop it.
     pub(crate) managed: bool,
+    /// It cannot be recovered without an administrator.
     pub(crate) blocked: bool,
-    pub(crate) failed: bool,
-    pub(crate) stop_if_failed: bool,
-    pub(crate) removed: bool,
-    pub(crate) removed_filler: bool,
-    pub(crate) maintenance: bool,
-    /// In maintenance only because a node on which it is active is in maintenance.
-    pub(crate) maintenance_by_node: bool,
-    pub(crate) unique: bool,
-    pub(crate) notify: bool,
-    pub(crate) promotable: bool,
-    pub(crate) migratable: bool,
-    pub(crate) critical: bool,
-    pub(crate) is_remote: bool,
-    pub(crate) is_fence_device: bool,
-    pub(crate) allow_remote: bool,
-    /// The connection to a bundle's container, which may itself run on a remote node.
-    pub(crate) nesting_allowed: bool,
-    pub(crate) exclusive_probes: bool,
-    pub(crate) start_pending: bool,
-    pub(crate) stop_unexpected: bool,
-    pub(crate) reload: bool,
+    /// One of its failures has `on-fail=ignore`.
     pub(crate) ignored_failure: bool,
-    pub(crate) assigning: bool,
-    pub(crate) unassigned: bool,
-    /// An instance for which no node was found; only with the earlier rule `one-try`.
-    pub(crate) tried: bool,
-    pub(crate) updating_nodes: bool,
-    pub(crate) promotion_added: bool,
-    /// Roles are being assigned to the instances of this clone.
-    pub(crate) choosing_roles: bool,
-    pub(crate) provides_unfencing: bool,
+
+    pub(crate) placing: Placing,
+    pub(crate) due: Due,
 
     /// The resource in which this one runs: the container of a guest node's connection.
     pub(crate) container: Option<RscIx>,
@@ -381,8 +362,6 @@ pub(crate) struct Rsc {
     pub(crate) tasks: Vec<Task>,
     /// The probe on each node.
     pub(crate) probes: Table<NodeIx, Option<ActIx>>,
-    /// There is a probe whose node is not known yet.
-    pub(crate) unplaced_probe: bool,
     pub(crate) this_with: Vec<usize>,
     pub(crate) with_this: Vec<usize>,
     pub(crate) locations: Vec<usize>,
@@ -394,6 +373,33 @@ pub(crate) struct Rsc {
 }
 
 impl Rsc {
+    pub(crate) fn is_fence_device(&self) -> bool {
+        self.purpose == Purpose::FenceDevice
+    }
+
+    /// Whether it is the connection to a remote or guest node.
+    pub(crate) fn is_connection(&self) -> bool {
+        self.purpose == Purpose::Connection
+    }
+
+    /// Whether it is no longer configured.
+    pub(crate) fn is_removed(&self) -> bool {
+        self.presence != Presence::Configured
+    }
+
+    pub(crate) fn is_in_maintenance(&self) -> bool {
+        self.maintenance != Maintenance::Off
+    }
+
+    pub(crate) fn has_failed(&self) -> bool {
+        self.failed != Failed::No
+    }
+
+    /// Notes a failure, unless a worse one is known.
+    pub(crate) fn fail(&mut self, failed: Failed) {
+        self.failed = self.failed.max(failed);
+    }
+
     /// Returns its actions for a task, oldest first.
     pub(crate) fn actions_of(&self, task: Task) -> impl DoubleEndedIterator<Item = ActIx> {
         let all = self.actions.iter().zip(&self.tasks);
@@ -408,7 +414,7 @@ impl Rsc {
             return;
         }
         let Some(node) = act.node else {
-            self.unplaced_probe = true;
+            self.due.unplaced_probe = true;
             return;
         };
         *self.probes.grow_to(node) = Some(ix);
@@ -566,13 +572,13 @@ impl<'a> Cluster<'a> {
     /// Whether a resource is in an anonymous clone.
     pub(crate) fn is_anonymous_instance(&self, rsc: RscIx) -> bool {
         self.clone_of(rsc)
-            .is_some_and(|clone| clone != rsc && !self.rscs[clone].unique)
+            .is_some_and(|clone| clone != rsc && !self.rscs[clone].traits.unique)
     }
 
     /// Whether a resource has a name of its own, which histories and fail counts use in full, including an instance
     /// number.
     pub(crate) fn has_own_name(&self, rsc: RscIx) -> bool {
-        self.rscs[rsc].unique || self.clone_of(rsc).is_none()
+        self.rscs[rsc].traits.unique || self.clone_of(rsc).is_none()
     }
 
     /// Returns all primitives in a resource, or the resource itself if it is a primitive.

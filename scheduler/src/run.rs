@@ -9,7 +9,7 @@ use crate::{
     act::{changes, create, fencing, notify, probes, remote},
     ledger::{fences, reasons},
     memory::{self, Memory},
-    model::{Cluster, Kind, NodeKind, Table, graph::Graph, recall::Recall},
+    model::{Cluster, Kind, Maintenance, NodeKind, Table, graph::Graph, recall::Recall},
     place::assign,
     plan::{
         produce,
@@ -34,9 +34,7 @@ pub struct Run {
     pub graph: Graph,
     /// Problems in the configuration that were ignored or corrected.
     pub problems: Vec<String>,
-    /// Planned changes, one line each.
-    pub transition_summary: Vec<String>,
-    /// Planned changes in parts.
+    /// What happens to each resource and node, and why.
     pub plan: Vec<Planned>,
     /// Running resources that are left alone (maintenance, unmanaged): the node, and the resource's name in its
     /// history.
@@ -49,6 +47,14 @@ pub struct Run {
     pub utilization: Vec<String>,
     /// The score lines again, calculated from the recorded reasons alone, if both were requested.
     pub score_sums: Vec<String>,
+}
+
+impl Run {
+    /// Returns the planned changes, one line each.
+    #[must_use]
+    pub fn transition_summary(&self) -> Vec<String> {
+        self.plan.iter().map(Planned::to_string).collect()
+    }
 }
 
 /// What a run records in addition to its decision.
@@ -100,20 +106,20 @@ pub(crate) fn finish(mut c: Cluster, asked: RunOptions) -> (Run, Cluster) {
         c.options.concurrent_fencing = false;
     }
     if c.old_rules.held_where_active {
-        for r in c.rscs.iter_mut().filter(|r| r.maintenance_by_node) {
-            r.maintenance = false;
+        let all = c.rscs.iter_mut();
+        for r in all.filter(|r| r.maintenance == Maintenance::ByNode) {
+            r.maintenance = Maintenance::Off;
         }
     }
     c.trace = asked.scores.then(Vec::new);
     c.utilization_trace = asked.utilization.then(Vec::new);
     decide(&mut c);
     let graph = produce::build(&mut c, !asked.no_actions);
-    let plan = report::transition(&mut c);
+    let plan = report::transition(&c);
     let run = Run {
         graph,
         left_alone: left_alone(&c),
         importance: importance(&c),
-        transition_summary: plan.iter().map(|p| p.line(0, 0)).collect(),
         plan,
         problems: std::mem::take(&mut c.problems),
         scores: c.trace.take().unwrap_or_default(),
@@ -134,7 +140,7 @@ fn importance(c: &Cluster) -> BTreeMap<String, i64> {
 /// A resource that is blocked by a failure does not count as left alone: it needs an administrator.
 fn left_alone(c: &Cluster) -> BTreeSet<(String, String)> {
     let alone = c.rscs.iter().filter(|r| r.kind == Kind::Primitive);
-    let alone = alone.filter(|r| !r.managed && (!r.blocked || r.maintenance));
+    let alone = alone.filter(|r| !r.managed && (!r.blocked || r.is_in_maintenance()));
     let places = alone.flat_map(|r| {
         let name = r.history_id.as_ref().unwrap_or(&r.id);
         let nodes = r.running_on.iter();

@@ -23,7 +23,7 @@ pub(crate) fn apply_all(c: &mut Cluster) {
         apply_one(c, ordering);
     }
     let mut extras = Vec::new();
-    let migratable = c.rscs.iter().any(|r| r.migratable);
+    let migratable = c.rscs.iter().any(|r| r.traits.migratable);
     for ordering in all.iter().filter(|_| migratable) {
         for extra in for_migrations(c, ordering) {
             let exists = |c: &Cluster, end: &End| {
@@ -50,14 +50,14 @@ fn for_migrations(c: &Cluster, o: &Ordering) -> Vec<Ordering> {
     let (Some(first), Some(then)) = (o.first.rsc, o.then.rsc) else {
         return Vec::new();
     };
-    if first == then || !c.rscs[then].migratable {
+    if first == then || !c.rscs[then].traits.migratable {
         return Vec::new();
     }
     if is_parent(c, first, then) || is_parent(c, then, first) {
         return Vec::new();
     }
     let mut flags = o.flags;
-    let both = c.rscs[first].migratable;
+    let both = c.rscs[first].traits.migratable;
     let make = |a: Task, b: Task, flags: u32| Ordering {
         first: task_end(first, a),
         then: task_end(then, b),

@@ -45,7 +45,7 @@ fn decided_on(
     let run = scheduler::run(&Element::parse(&text).unwrap(), NOW_S, false);
     assert!(scheduler::lint(&run.graph).is_empty());
     let starts = run
-        .transition_summary
+        .transition_summary()
         .iter()
         .filter(|line| line.contains("Start") && !line.contains("blocked"))
         .count();

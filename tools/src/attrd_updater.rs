@@ -143,10 +143,10 @@ impl Tool for Arguments {
 
 /// Returns attributes that only the daemons know: node, name, value. A file has none.
 fn private_attributes(source: &mut Source) -> Result<Vec<(NodeName, String, String)>, Failure> {
-    told(source, &Request::PrivateAttributes)
+    attributes_in_daemon(source, &Request::PrivateAttributes)
 }
 
-fn told(
+fn attributes_in_daemon(
     source: &mut Source,
     request: &Request,
 ) -> Result<Vec<(NodeName, String, String)>, Failure> {
@@ -209,7 +209,7 @@ impl Arguments {
         let mut found = false;
         let private = private_attributes(source)?;
         // A dampened value is shown to queries even before it takes effect.
-        let waiting = told(source, &Request::DampenedAttributes)?;
+        let waiting = attributes_in_daemon(source, &Request::DampenedAttributes)?;
         for node in of {
             let shown = nodes::transient_attributes(document, &node).into_iter();
             let of_node = |all: &[(NodeName, String, String)]| {

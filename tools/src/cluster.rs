@@ -11,14 +11,13 @@ mod restart;
 mod start;
 mod status;
 mod stop;
+pub(crate) mod supervisor;
 mod takeover;
 mod waiting;
 
 use clap::{Parser, Subcommand};
 use std::{ffi::OsString, path::PathBuf, process::ExitCode};
 use transport::config::{self, Config};
-
-pub(crate) use drain::{LeaveError, leave};
 
 /// An error for the person who typed the command.
 type Failure = Box<dyn std::error::Error>;
@@ -89,7 +88,7 @@ fn act(verb: Verb, path: PathBuf) -> Result<(), Failure> {
     // `init` and `join` create the configuration file; the supervisor has its own runtime.
     match verb {
         Verb::Init(init) => return init.run(&path),
-        Verb::Start(start) if start.foreground => return crate::supervise::run(&path),
+        Verb::Start(start) if start.foreground => return supervisor::run(&path),
         _ => {}
     }
     let runtime = tokio::runtime::Builder::new_current_thread()

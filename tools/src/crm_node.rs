@@ -154,12 +154,7 @@ fn state_of(document: &Element, view: Option<&NodeView>, node: &Node) -> &'stati
             .iter()
             .find(|m| *m.node == *node.name)
             .is_some_and(MemberView::is_here),
-        None => document
-            .child("status")
-            .into_iter()
-            .flat_map(|s| s.children_named("node_state"))
-            .find(|s| s.id() == Some(&node.id))
-            .is_some_and(|s| s.attr("in_ccm").is_some_and(|v| v != "false" && v != "0")),
+        None => nodes::is_in_membership(document, node),
     };
     if is_member { "member" } else { "lost" }
 }

@@ -1,6 +1,6 @@
 //! `crm_simulate`: shows what the cluster would do, and its state afterwards.
 
-pub(crate) mod inject;
+mod inject;
 pub(crate) mod options;
 mod show;
 

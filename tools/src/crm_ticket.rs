@@ -173,7 +173,7 @@ impl Arguments {
         id.ok_or_else(|| Failure::usage("Must supply ticket ID with -t"))
     }
 
-    fn known<'d>(&self, document: &'d Element) -> Result<&'d Element, Failure> {
+    fn existing<'d>(&self, document: &'d Element) -> Result<&'d Element, Failure> {
         let id = self.id()?;
         ticket(document, id).ok_or_else(|| Failure::no_such(format!("no such ticket '{id}'")))
     }
@@ -194,7 +194,7 @@ impl Arguments {
 
     fn list(&self, document: &Element, output: &mut Output) -> Result<u8, Failure> {
         let shown: Vec<Element> = match &self.ticket {
-            Some(_) => vec![self.known(document)?.clone()],
+            Some(_) => vec![self.existing(document)?.clone()],
             None => all(document),
         };
         let mut list = Element::new("tickets");
@@ -236,7 +236,7 @@ impl Arguments {
     }
 
     fn show_xml(&self, document: &Element, output: &mut Output) -> Result<u8, Failure> {
-        let state = self.known(document)?;
+        let state = self.existing(document)?;
         output.line(&format!("State XML:\n\n{}", state.to_xml().trim_end()));
         let mut shown = Element::new("ticket");
         for (name, value) in state.attrs() {
@@ -325,14 +325,14 @@ impl Arguments {
             );
             return Err(Failure::new(exit::INSUFFICIENT_PRIVILEGE, text));
         }
-        let mut state = self.known(document)?.clone();
+        let mut state = self.existing(document)?.clone();
         state.remove_attr(name);
         source.apply(&Operation::new(Action::Replace, Some(state)).in_section("status"))?;
         Ok(exit::OK)
     }
 
     fn forget(&self, source: &mut Source, document: &Element) -> Result<u8, Failure> {
-        let state = self.known(document)?;
+        let state = self.existing(document)?;
         if is_true(state.attr("granted")) && !self.force {
             let text = "the ticket is granted: revoke it first, or add --force";
             return Err(Failure::new(exit::INSUFFICIENT_PRIVILEGE, text));

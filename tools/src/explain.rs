@@ -1,6 +1,5 @@
 //! `systole explain`: why a resource is where it is, what blocks it, and what would have to change.
 
-mod edit;
 mod quorum;
 mod reasons;
 mod remedy;
@@ -27,10 +26,9 @@ use crate::{
         time,
     },
     crm_resource::config,
-    crm_simulate::inject::NodeChange,
     history, status,
+    what_if::{Edit, status::NodeChange},
 };
-pub(crate) use edit::Edit;
 use remedy::{Case, Goal, Remedy, Search};
 
 /// The time spent searching for changes that would help, in seconds. Each try runs the scheduler, which takes tenths of
@@ -406,18 +404,18 @@ fn plan_differences(
     now_s: i64,
     explanation: &Explanation,
 ) -> Vec<String> {
-    let own: Vec<&str> = explanation.plan.iter().map(|l| l.trim()).collect();
+    let own: Vec<String> = explanation.plan.iter().map(ToString::to_string).collect();
     let mut actions = new_actions(before, after, now_s);
-    actions.retain(|action| !own.contains(&action.as_str()));
+    actions.retain(|action| !own.contains(action));
     actions
 }
 
 /// Returns planned actions, as in a transition summary, that the plan for `before` does not have.
 fn new_actions(before: &Element, after: &Element, now_s: i64) -> Vec<String> {
-    let plan = |cib: &Element| scheduler::run(cib, now_s, false).transition_summary;
+    let plan = |cib: &Element| scheduler::run(cib, now_s, false).transition_summary();
     let (old, new) = (plan(before), plan(after));
     let added = new.iter().filter(|l| !old.contains(l));
-    added.map(|line| line.trim().to_owned()).collect()
+    added.cloned().collect()
 }
 
 /// Returns the warning for a node that has lost the other one of two. It runs on, whatever its policy for a lost

@@ -1,10 +1,10 @@
 //! `systole history`: what happened, in one timeline for the whole cluster, with effects linked to their causes.
 
 mod configuration;
+mod line;
 mod remembered;
 mod story;
 mod times;
-mod words;
 
 pub(crate) use configuration::{before_failures, deletion, shortly_before, since_failure};
 pub(crate) use story::{Past, Story};

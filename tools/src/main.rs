@@ -37,10 +37,10 @@ mod pacemaker;
 mod service;
 mod status;
 mod stonith_admin;
-mod supervise;
 mod view;
 mod watch;
 mod web;
+mod what_if;
 
 use std::{ffi::OsString, io::Write, path::Path, process::ExitCode};
 
@@ -67,7 +67,7 @@ const SUBCOMMANDS: Applets = &[
     ("migrate", migrate::main, "convert the configuration of Pacemaker or Heartbeat"),
     ("service", service::main, "add, list and remove services, without XML"),
     ("status", status::main, "show the state of the cluster, problems and what to do"),
-    ("supervise", supervise::main, "keep both daemons running (started by systemd)"),
+    ("supervise", cluster::supervisor::main, "keep both daemons running (started by systemd)"),
     ("watch", watch::main, "show the cluster live in this terminal"),
     ("web", web::main, "serve the web page (started by supervise)"),
 ];

@@ -5,7 +5,7 @@ use crate::{
     PROGRAMS, SUBCOMMANDS, attrd_updater, cibadmin, cibsecret, cluster, compare, corosync,
     crm_attribute, crm_diff, crm_error, crm_failcount, crm_mon, crm_node, crm_report, crm_resource,
     crm_rule, crm_shadow, crm_simulate, crm_standby, crm_ticket, crm_verify, crmadmin, explain,
-    fence, history, iso8601, migrate, ocf, service, status, stonith_admin, supervise,
+    fence, history, iso8601, migrate, ocf, service, status, stonith_admin,
 };
 use clap::{Command, CommandFactory as _, Parser};
 use clap_complete::Shell;
@@ -44,7 +44,7 @@ const OF_WORDS: &[Definition] = &[
     ("migrate", migrate::Arguments::command),
     ("service", service::Arguments::command),
     ("status", status::Arguments::command),
-    ("supervise", supervise::Arguments::command),
+    ("supervise", cluster::supervisor::Arguments::command),
     ("watch", crate::watch::Arguments::command),
     ("web", crate::web::Arguments::command),
 ];

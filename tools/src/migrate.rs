@@ -103,7 +103,7 @@ impl Tool for Arguments {
         // The file contains all passwords of the old configuration.
         transport::durable::write(&self.write, new.to_xml().as_bytes(), 0o600)
             .map_err(|e| Failure::new(exit::CANNOT_CREATE, e.to_string()))?;
-        for line in told(&found, &self.write) {
+        for line in summary_lines(&found, &self.write) {
             output.line(&line);
         }
         Ok(exit::OK)
@@ -164,7 +164,7 @@ fn read(root: &Path, place: &str, found: &mut Found) -> Result<Option<String>, F
     }
 }
 
-fn told(found: &Found, written: &Path) -> Vec<String> {
+fn summary_lines(found: &Found, written: &Path) -> Vec<String> {
     let files = found.files.iter().map(|file| file.display().to_string());
     let files: Vec<String> = files.collect();
     let mut lines = vec![format!("Read {}.", files.join(", "))];

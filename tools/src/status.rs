@@ -40,7 +40,7 @@ use serde::Serialize;
 use services::Services;
 use settled_state::Limit;
 use std::{collections::BTreeMap, ffi::OsString, process::ExitCode, thread, time::Duration};
-pub(crate) use votes::{Minority, Votes};
+pub(crate) use votes::{Minority, Votes, has_majority};
 
 /// Shows the state of the cluster and its problems. The exit code is 1 if something is wrong.
 #[derive(Debug, Parser)]
@@ -325,7 +325,7 @@ impl Answer {
             fencing.ask(&view, &mut source);
         }
         let asked = Asked {
-            told: network::told(&mut source),
+            told: network::reported_down_links(&mut source),
             links,
             revisions: match live {
                 Some(_) => history::before_failures(source.live()?, &view),
@@ -608,10 +608,10 @@ pub(crate) fn numbered(problems: &[Problem]) -> impl Iterator<Item = String> {
 impl ResourceState {
     /// The line on the screen. `is_partial`: this node does not know what runs on others.
     fn line(&self, width: usize, is_partial: bool) -> String {
-        format!("  {:width$}  {}", self.id, self.words(is_partial))
+        format!("  {:width$}  {}", self.id, self.describe(is_partial))
     }
 
-    fn words(&self, is_partial: bool) -> String {
+    fn describe(&self, is_partial: bool) -> String {
         let changes: Vec<String> = self.changes.iter().map(ToString::to_string).collect();
         let changes = changes.join("; ");
         let mut words = match self.nodes.as_slice() {

@@ -320,7 +320,7 @@ fn act(fencing: &mut Fencing, arguments: &Arguments) -> Result<CommandResult, Da
     if let Some(event) = done {
         return Ok(CommandResult::Text(format!(
             "nothing to do, this was done recently (--tolerance): {}\n",
-            event.told().1
+            event.timed_line().1
         )));
     }
     let reply = fencing.ask(AskRequest {

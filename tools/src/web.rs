@@ -9,7 +9,7 @@ use transport::{
 };
 
 /// The name of the process and of its lock file.
-pub(crate) const NAME: &str = "web";
+pub(crate) const NAME: &str = supervise::WEB;
 
 /// Serves the web page, as the table [web] of the configuration file says. Started by `systole supervise`.
 #[derive(Debug, Parser)]

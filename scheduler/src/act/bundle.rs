@@ -31,7 +31,7 @@ pub(crate) fn internal(c: &mut Cluster, bundle: RscIx) {
     order_tasks(c, bundle, Task::Stop, child, Task::Stop, begin);
     order_tasks(c, child, Task::Stopped, bundle, Task::Stopped, done);
     create::internal(c, child);
-    if c.rscs[child].promotable {
+    if c.rscs[child].traits.promotable {
         create::promotable_restart(c, bundle);
         order_tasks(c, bundle, Task::Demote, child, Task::Demote, begin);
         order_tasks(c, child, Task::Demoted, bundle, Task::Demoted, done);
@@ -95,7 +95,7 @@ pub(crate) fn create(c: &mut Cluster, bundle: RscIx) {
         return;
     };
     create::create(c, child);
-    if c.rscs[child].promotable {
+    if c.rscs[child].traits.promotable {
         for task in [Task::Promote, Task::Promoted, Task::Demote, Task::Demoted] {
             let ix = create::pseudo(c, bundle, task, true, true);
             if matches!(task, Task::Promoted | Task::Demoted) {

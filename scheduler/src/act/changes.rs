@@ -100,7 +100,7 @@ fn check_history(c: &mut Cluster, node: NodeIx, xml: &Element, others: &ByName) 
 /// Whether a history needs comparing. Most belong to unchanged resources that are not running there.
 fn concerns(c: &Cluster, rsc: RscIx, node: NodeIx, xml: &Element) -> bool {
     let r = &c.rscs[rsc];
-    r.removed || r.running_on.contains(&node) || agent_changed(c, rsc, xml)
+    r.is_removed() || r.running_on.contains(&node) || agent_changed(c, rsc, xml)
 }
 
 /// Resources by names.
@@ -139,9 +139,9 @@ fn named(c: &Cluster, history: &Element, others: &ByName) -> Vec<RscIx> {
 
 /// Compares a history with the configuration. Returns whether they differ.
 fn check_resource(c: &mut Cluster, rsc: RscIx, node: NodeIx, xml: &Element) -> bool {
-    if c.rscs[rsc].removed {
+    if c.rscs[rsc].is_removed() {
         let top = c.top_parent(rsc, false);
-        let anonymous = c.rscs[top].kind == Kind::Clone && !c.rscs[top].unique;
+        let anonymous = c.rscs[top].kind == Kind::Clone && !c.rscs[top].traits.unique;
         // A surplus instance shares its name in histories with other instances.
         if !anonymous {
             create::clean_up(c, rsc, node, false);
@@ -158,13 +158,13 @@ fn check_resource(c: &mut Cluster, rsc: RscIx, node: NodeIx, xml: &Element) -> b
     if changed {
         unfencing::device_changed(c, rsc, node, "definition changed");
         actions::stop(c, rsc, node, false);
-        c.rscs[rsc].start_pending = true;
+        c.rscs[rsc].due.start_pending = true;
         create::clean_up(c, rsc, node, false);
     }
     for op in histories::live(xml) {
         let name = op.attr("operation").unwrap_or("");
         let interval_ms = interval_ms(op);
-        if interval_ms > 0 && (c.rscs[rsc].maintenance || c.nodes[node].maintenance) {
+        if interval_ms > 0 && (c.rscs[rsc].is_in_maintenance() || c.nodes[node].maintenance) {
             schedule_cancel(c, rsc, node, op, name, interval_ms);
             changed = true;
         } else if (interval_ms > 0
@@ -268,18 +268,18 @@ fn force(c: &mut Cluster, rsc: RscIx, task: Task, interval_ms: u32) {
 
 fn reload(c: &mut Cluster, rsc: RscIx, node: NodeIx) {
     let r = &c.rscs[rsc];
-    if !r.managed || r.running_on.len() > 1 || r.failed || r.reload {
+    if !r.managed || r.running_on.len() > 1 || r.has_failed() || r.due.reload {
         return;
     }
     if c.nodes[node].unclean || !c.nodes[node].online {
         return;
     }
-    if c.rscs[rsc].start_pending {
+    if c.rscs[rsc].due.start_pending {
         // It is unknown with which parameters the pending start runs.
         actions::stop(c, rsc, node, false);
         return;
     }
-    c.rscs[rsc].reload = true;
+    c.rscs[rsc].due.reload = true;
     let ix = actions::action(c, rsc, Task::ReloadAgent, 0, Some(node), false);
     actions::set_reason(c, ix, "resource definition change", false);
     // A start or stop makes the reload unnecessary.

@@ -7,7 +7,9 @@ use crate::{
         actions,
         ordering::{self, first_action, order_actions, order_tasks},
     },
-    model::{self, ActIx, Cluster, Kind, MultiplyActive, NodeIx, Role, RscIx, Task, ar, replicas},
+    model::{
+        self, ActIx, Cluster, Failed, Kind, MultiplyActive, NodeIx, Role, RscIx, Task, ar, replicas,
+    },
     place::instances,
     read::{constraints, failures},
     value::score::INFINITY,
@@ -43,7 +45,7 @@ fn internal_primitive(c: &mut Cluster, rsc: RscIx) {
     );
     let promotable = c
         .clone_of(rsc)
-        .is_some_and(|clone| c.rscs[clone].promotable);
+        .is_some_and(|clone| c.rscs[clone].traits.promotable);
     if promotable || c.rscs[rsc].role > Role::Unpromoted {
         order_tasks(
             c,
@@ -93,7 +95,7 @@ fn internal_group(c: &mut Cluster, rsc: RscIx) {
         colocated: c.is_group_colocated(rsc),
         promotable: c
             .clone_of(rsc)
-            .is_some_and(|clone| c.rscs[clone].promotable),
+            .is_some_and(|clone| c.rscs[clone].traits.promotable),
         previous: None,
         last_active: None,
     };
@@ -119,7 +121,7 @@ fn group_member(c: &mut Cluster, state: &mut GroupState, member: RscIx) {
             post_down = ar::FIRST_IMPLIES_THEN;
         }
         Some(previous) if state.colocated => {
-            let (id, influence) = ("#group-members".into(), c.rscs[member].critical);
+            let (id, influence) = ("#group-members".into(), c.rscs[member].traits.critical);
             let (dependent, primary) = ((member, Role::Unknown), (previous, Role::Unknown));
             constraints::new(c, &id, None, INFINITY, dependent, primary, influence);
         }
@@ -194,7 +196,7 @@ fn internal_clone(c: &mut Cluster, rsc: RscIx) {
         Task::Stopped,
         ar::UNRUNNABLE_FIRST_BLOCKS,
     );
-    if c.rscs[rsc].promotable {
+    if c.rscs[rsc].traits.promotable {
         order_tasks(c, rsc, Task::Demoted, rsc, Task::Stop, ar::ORDERED);
         order_tasks(
             c,
@@ -233,7 +235,7 @@ fn internal_clone(c: &mut Cluster, rsc: RscIx) {
             order_tasks(c, later, Task::Stop, child, Task::Stop, ar::ORDERED);
         }
     }
-    if c.rscs[rsc].promotable {
+    if c.rscs[rsc].traits.promotable {
         internal_promotable(c, rsc, &children, ordered);
     }
 }
@@ -311,7 +313,7 @@ pub(crate) fn all(c: &mut Cluster) {
 }
 
 fn forget_failures_of_removed(c: &mut Cluster, rsc: RscIx) {
-    if !c.rscs[rsc].removed || c.rscs[rsc].kind != Kind::Primitive {
+    if !c.rscs[rsc].is_removed() || c.rscs[rsc].kind != Kind::Primitive {
         return;
     }
     for node in c.nodes.indices() {
@@ -328,7 +330,7 @@ pub(crate) fn create(c: &mut Cluster, rsc: RscIx) {
         Kind::Group => group(c, rsc),
         Kind::Clone => {
             collective(c, rsc);
-            if c.rscs[rsc].promotable {
+            if c.rscs[rsc].traits.promotable {
                 promotable(c, rsc);
             }
         }
@@ -360,7 +362,7 @@ fn group(c: &mut Cluster, rsc: RscIx) {
     }
     let promotable = c
         .clone_of(rsc)
-        .is_some_and(|clone| c.rscs[clone].promotable);
+        .is_some_and(|clone| c.rscs[clone].traits.promotable);
     if promotable {
         for task in [Task::Demote, Task::Demoted, Task::Promote, Task::Promoted] {
             pseudo(c, rsc, task, true, true);
@@ -429,7 +431,7 @@ pub(crate) fn collective(c: &mut Cluster, rsc: RscIx) {
     let stopped = pseudo(c, rsc, Task::Stopped, !state.stopping, true);
     c.acts[stopped].priority = INFINITY;
     c.acts[stop].migratable = !state.restarting;
-    if c.rscs[rsc].notify && c.rscs[rsc].kind == Kind::Clone {
+    if c.rscs[rsc].traits.notify && c.rscs[rsc].kind == Kind::Clone {
         notify::create_pair(c, rsc, Task::Start, start, started);
         notify::create_pair(c, rsc, Task::Stop, stop, stopped);
         notify::chain(c, rsc, Task::Stop, Task::Start);
@@ -450,7 +452,7 @@ fn promotable(c: &mut Cluster, rsc: RscIx) {
     let demote = pseudo(c, rsc, Task::Demote, !state.demoting, true);
     let demoted = pseudo(c, rsc, Task::Demoted, !state.demoting, true);
     c.acts[demoted].priority = INFINITY;
-    if c.rscs[rsc].notify {
+    if c.rscs[rsc].traits.notify {
         notify::create_pair(c, rsc, Task::Promote, promote, promoted);
         notify::create_pair(c, rsc, Task::Demote, demote, demoted);
         notify::chain(c, rsc, Task::Demote, Task::Promote);
@@ -502,7 +504,7 @@ fn primitive(c: &mut Cluster, rsc: RscIx) {
         let assigned = c.rscs[rsc].assigned.is_some();
         let promotable = c
             .clone_of(rsc)
-            .is_some_and(|clone| c.rscs[clone].promotable);
+            .is_some_and(|clone| c.rscs[clone].traits.promotable);
         c.rscs[rsc].next_role = match (assigned, promotable) {
             (false, _) => Role::Stopped,
             (true, false) => Role::Started,
@@ -518,7 +520,7 @@ fn primitive(c: &mut Cluster, rsc: RscIx) {
     }
     let mut multiply_active = false;
     let mut need_stop = false;
-    let mut migrate = c.rscs[rsc].migratable;
+    let mut migrate = c.rscs[rsc].traits.migratable;
     let (target, source) = (c.rscs[rsc].partial_target, c.rscs[rsc].partial_source);
     let assigned = c.rscs[rsc].assigned;
     let continues = all_active == 2
@@ -557,14 +559,14 @@ fn primitive(c: &mut Cluster, rsc: RscIx) {
             MultiplyActive::StopStart => need_stop = true,
             MultiplyActive::StopUnexpected => {
                 need_stop = true;
-                c.rscs[rsc].stop_unexpected = true;
+                c.rscs[rsc].due.stop_unexpected = true;
             }
             _ => {}
         }
     } else {
-        c.rscs[rsc].stop_unexpected = false;
+        c.rscs[rsc].due.stop_unexpected = false;
     }
-    if c.rscs[rsc].start_pending {
+    if c.rscs[rsc].due.start_pending {
         let ix = actions::start(c, rsc, assigned, true);
         c.acts[ix].print_always = true;
     }
@@ -574,8 +576,8 @@ fn primitive(c: &mut Cluster, rsc: RscIx) {
         && c.rscs[rsc].next_role > Role::Stopped;
     if moving {
         need_stop = true;
-    } else if c.rscs[rsc].failed {
-        if c.rscs[rsc].stop_if_failed {
+    } else if c.rscs[rsc].has_failed() {
+        if c.rscs[rsc].failed == Failed::NeedsStop {
             need_stop = true;
         } else {
             // Only the failed operation is repeated, below.
@@ -588,7 +590,7 @@ fn primitive(c: &mut Cluster, rsc: RscIx) {
             need_stop = true;
         }
     }
-    let need_promote = c.rscs[rsc].failed && c.rscs[rsc].next_role == Role::Promoted;
+    let need_promote = c.rscs[rsc].has_failed() && c.rscs[rsc].next_role == Role::Promoted;
     restart(c, rsc, current, need_stop, need_promote);
     advance(c, rsc);
     recurring::create(c, rsc);
@@ -644,7 +646,7 @@ fn advance(c: &mut Cluster, rsc: RscIx) {
 
 fn stop(c: &mut Cluster, rsc: RscIx, optional: bool) {
     for node in c.rscs[rsc].running_on.clone() {
-        if c.rscs[rsc].stop_unexpected
+        if c.rscs[rsc].due.stop_unexpected
             && c.rscs[rsc].assigned == Some(node)
             && c.rscs[rsc].next_role > Role::Stopped
         {
@@ -656,7 +658,7 @@ fn stop(c: &mut Cluster, rsc: RscIx, optional: bool) {
         let ix = actions::stop(c, rsc, node, optional);
         if c.rscs[rsc].assigned.is_none() {
             actions::set_reason(c, ix, "node availability", false);
-        } else if c.rscs[rsc].stop_unexpected {
+        } else if c.rscs[rsc].due.stop_unexpected {
             actions::set_reason(c, ix, "being multiply active", false);
         }
         if !c.rscs[rsc].managed {
@@ -683,7 +685,7 @@ fn start(c: &mut Cluster, rsc: RscIx, node: Option<NodeIx>, optional: bool) {
 
 /// Schedules erasing the history of a resource on a node after its stop.
 pub(crate) fn clean_up(c: &mut Cluster, rsc: RscIx, node: NodeIx, optional: bool) {
-    if c.rscs[rsc].failed || c.nodes[node].unclean || !c.nodes[node].online {
+    if c.rscs[rsc].has_failed() || c.nodes[node].unclean || !c.nodes[node].online {
         return;
     }
     actions::action(c, rsc, Task::Delete, 0, Some(node), optional);
@@ -698,7 +700,7 @@ pub(crate) fn clean_up(c: &mut Cluster, rsc: RscIx, node: NodeIx, optional: bool
 
 fn expected_there(c: &Cluster, rsc: RscIx, node: Option<NodeIx>) -> bool {
     let r = &c.rscs[rsc];
-    r.stop_unexpected
+    r.due.stop_unexpected
         && r.running_on.len() > 1
         && (c.old_rules.expected_anywhere || node.is_some_and(|n| r.running_on.contains(&n)))
         && r.next_role > Role::Stopped

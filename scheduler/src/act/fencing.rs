@@ -80,7 +80,7 @@ fn order_shutdown(c: &mut Cluster, node: NodeIx, shutdown: ActIx) {
             continue;
         }
         let r = &c.rscs[rsc];
-        if r.maintenance || c.nodes[node].maintenance || !r.managed && !r.blocked {
+        if r.is_in_maintenance() || c.nodes[node].maintenance || !r.managed && !r.blocked {
             continue;
         }
         c.acts[ix].optional = false;
@@ -126,7 +126,7 @@ fn order_starts(c: &mut Cluster, rsc: RscIx, fence: ActIx) {
 fn is_known_on(c: &Cluster, rsc: RscIx, node: NodeIx) -> bool {
     let clone = c.rscs[rsc].parent.filter(|p| {
         let parent = &c.rscs[*p];
-        parent.kind == model::Kind::Clone && !parent.unique
+        parent.kind == model::Kind::Clone && !parent.traits.unique
     });
     let known = |r: RscIx| c.rscs[r].known_on.contains(node);
     known(rsc) || clone.is_some_and(known)
@@ -158,12 +158,12 @@ fn order_stops(c: &mut Cluster, rsc: RscIx, node: NodeIx, fence: ActIx) {
                 ordering::order_actions(c, fence, whole, ar::GUEST_ALLOWED);
             }
         }
-        if c.rscs[rsc].notify {
+        if c.rscs[rsc].traits.notify {
             notify::order_fencing(c, rsc, ix, fence);
         }
     }
     for ix in there(c, Task::Demote) {
-        if c.clean_online(node) && !c.rscs[rsc].failed {
+        if c.clean_online(node) && !c.rscs[rsc].has_failed() {
             continue;
         }
         c.acts[ix].pseudo = true;

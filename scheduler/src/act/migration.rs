@@ -12,8 +12,8 @@ pub(crate) fn possible(c: &Cluster, rsc: RscIx, current: Option<NodeIx>) -> bool
         return false;
     };
     r.managed
-        && !r.failed
-        && !r.start_pending
+        && !r.has_failed()
+        && !r.due.start_pending
         && current != target
         && r.next_role > Role::Stopped
         && (r.running_on.len() <= 1 || r.partial_target.is_some() || c.old_rules.migrating_copies)
@@ -23,7 +23,7 @@ pub(crate) fn possible(c: &Cluster, rsc: RscIx, current: Option<NodeIx>) -> bool
 }
 
 fn migratable_here(c: &Cluster, rsc: RscIx) -> bool {
-    c.rscs[rsc].migratable
+    c.rscs[rsc].traits.migratable
 }
 
 /// Creates the two halves of a migration. The stop and start remain around them.
@@ -67,7 +67,7 @@ pub(crate) fn create(c: &mut Cluster, rsc: RscIx, current: Option<NodeIx>) {
     // If only `migrate_from` remains, it has the requirements of the start; otherwise `migrate_to` has them.
     c.acts[to.unwrap_or(from)].needs = needs;
     if let Some(to) = to {
-        if !c.rscs[rsc].is_remote {
+        if !c.rscs[rsc].is_connection() {
             c.acts[to].extra.push(("record_pending", "true".to_owned()));
         }
         order_tasks(c, rsc, Task::Monitor, rsc, Task::MigrateTo, ar::ORDERED);

@@ -112,7 +112,7 @@ pub(crate) fn chain(c: &mut Cluster, clone: RscIx, first: Task, then: Task) {
 /// Creates the notifications of all instances, once their actions are known.
 pub(crate) fn create_all(c: &mut Cluster) {
     for clone in c.rscs.indices() {
-        if c.rscs[clone].kind != Kind::Clone || !c.rscs[clone].notify {
+        if c.rscs[clone].kind != Kind::Clone || !c.rscs[clone].traits.notify {
             continue;
         }
         let notices: Vec<(Task, Notices)> = c.rscs[clone]
@@ -259,7 +259,7 @@ fn keys(c: &Cluster, clone: RscIx, lists: &Lists) -> Vec<(&'static str, String)>
         out.push((node_key, nodes(list)));
     }
     out.push(("notify_inactive_resource", resources("inactive")));
-    let exclusive = c.rscs[clone].exclusive_probes;
+    let exclusive = c.rscs[clone].traits.exclusive_probes;
     let all = c.rscs[clone].allowed.entries();
     let open = all.filter(|(_, e)| !exclusive || e.discover == Discover::Exclusive);
     let mut available: Vec<NodeIx> = open.map(|(node, _)| node).collect();
@@ -457,7 +457,7 @@ pub(crate) fn order_fencing(c: &mut Cluster, rsc: RscIx, stop: ActIx, fence: Act
         return add_keys(c, stop, &own_stop);
     }
     // A clone with notifications passes these values later.
-    let later = c.rscs[whole].notify && !c.old_rules.told_of_first;
+    let later = c.rscs[whole].traits.notify && !c.old_rules.told_of_first;
     let keys: &[_] = if later && c.rscs[whole].kind == Kind::Clone {
         &[]
     } else {

@@ -60,7 +60,7 @@ fn known_everywhere(c: &Cluster, rsc: RscIx) -> bool {
 pub(crate) fn probe(c: &mut Cluster, rsc: RscIx, node: NodeIx) -> bool {
     match c.rscs[rsc].kind {
         Kind::Primitive => primitive(c, rsc, node),
-        Kind::Clone if !c.rscs[rsc].unique => anonymous(c, rsc, node),
+        Kind::Clone if !c.rscs[rsc].traits.unique => anonymous(c, rsc, node),
         Kind::Bundle => bundle::probe(c, rsc, node),
         _ => {
             let mut any = false;
@@ -73,7 +73,7 @@ pub(crate) fn probe(c: &mut Cluster, rsc: RscIx, node: NodeIx) -> bool {
 }
 
 fn anonymous(c: &mut Cluster, clone: RscIx, node: NodeIx) -> bool {
-    let excluded = c.rscs[clone].exclusive_probes
+    let excluded = c.rscs[clone].traits.exclusive_probes
         && c.rscs[clone]
             .allowed
             .get(node)
@@ -83,7 +83,8 @@ fn anonymous(c: &mut Cluster, clone: RscIx, node: NodeIx) -> bool {
     }
     // Prefer an instance whose state is known there, then the one that will run there.
     let is_known = |r: &&RscIx| c.rscs[**r].known_on.contains(node);
-    let is_placed = |r: &&RscIx| !c.rscs[**r].removed && colocation::location(c, **r) == Some(node);
+    let is_placed =
+        |r: &&RscIx| !c.rscs[**r].is_removed() && colocation::location(c, **r) == Some(node);
     let children = &c.rscs[clone].children;
     let here = children.iter().find(is_known);
     let here = here.or_else(|| children.iter().find(is_placed));
@@ -131,16 +132,16 @@ fn probe_top(c: &Cluster, rsc: RscIx) -> RscIx {
 fn wanted(c: &Cluster, rsc: RscIx, node: NodeIx) -> bool {
     let r = &c.rscs[rsc];
     if c.is_remote_node(node) {
-        if r.is_fence_device || !r.allow_remote || r.is_remote {
+        if r.is_fence_device() || !r.traits.allow_remote || r.is_connection() {
             return false;
         }
-        if c.is_guest(node) && (r.is_remote || !r.contained.is_empty()) {
+        if c.is_guest(node) && (r.is_connection() || !r.contained.is_empty()) {
             return false;
         }
     }
     let top = c.top_parent(rsc, false);
     let entry = r.allowed.get(node);
-    if r.exclusive_probes || c.rscs[top].exclusive_probes {
+    if r.traits.exclusive_probes || c.rscs[top].traits.exclusive_probes {
         match entry {
             Some(e) if e.discover == Discover::Exclusive => {}
             _ => return false,
@@ -152,13 +153,13 @@ fn wanted(c: &Cluster, rsc: RscIx, node: NodeIx) -> bool {
     if c.nodes[node].bundle && !entry.is_some_and(|e| e.discover == Discover::Exclusive) {
         return false;
     }
-    if r.container.is_some() && !r.is_remote || r.removed {
+    if r.container.is_some() && !r.is_connection() || r.is_removed() {
         return false;
     }
-    !known(c, rsc, node)
+    !is_state_known(c, rsc, node)
 }
 
-fn known(c: &Cluster, rsc: RscIx, node: NodeIx) -> bool {
+fn is_state_known(c: &Cluster, rsc: RscIx, node: NodeIx) -> bool {
     if c.rscs[rsc].known_on.contains(node) {
         return true;
     }
@@ -196,7 +197,12 @@ fn guest_settles_it(c: &mut Cluster, rsc: RscIx, node: NodeIx) -> bool {
     }
     let moves = r.assigned.is_some_and(|n| !r.running_on.contains(&n));
     let n = &c.nodes[node];
-    if n.remote_requires_reset || n.unclean || r.failed || r.next_role == Role::Stopped || moves {
+    if n.remote_requires_reset
+        || n.unclean
+        || r.has_failed()
+        || r.next_role == Role::Stopped
+        || moves
+    {
         // The container may restart: then the resources in it start afterwards. If it migrates, nothing in it stops.
         let flags = ar::ORDERED | ar::IF_FIRST_UNMIGRATABLE;
         order_tasks(c, container, Task::Stop, top, Task::Start, flags);

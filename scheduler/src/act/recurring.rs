@@ -10,7 +10,7 @@ use crate::{
 
 /// Creates the recurring operations of a resource.
 pub(crate) fn create(c: &mut Cluster, rsc: RscIx) {
-    if c.rscs[rsc].blocked || c.rscs[rsc].maintenance {
+    if c.rscs[rsc].blocked || c.rscs[rsc].is_in_maintenance() {
         return;
     }
     let node = c.rscs[rsc].assigned;

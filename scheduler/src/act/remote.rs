@@ -20,7 +20,7 @@ pub(crate) fn internal(c: &mut Cluster, rsc: RscIx) {
     if let Some(container) = c.rscs[rsc].container {
         with_container(c, rsc, container);
     }
-    if c.rscs[rsc].is_remote || c.rscs[rsc].is_fence_device {
+    if c.rscs[rsc].is_connection() || c.rscs[rsc].is_fence_device() {
         ban_remote_nodes(c, rsc);
     }
 }
@@ -39,19 +39,22 @@ fn ban_remote_nodes(c: &mut Cluster, rsc: RscIx) {
 
 fn with_container(c: &mut Cluster, rsc: RscIx, container: RscIx) {
     let mut remote = None;
-    if c.rscs[rsc].is_remote {
-        if !c.rscs[rsc].nesting_allowed {
+    if c.rscs[rsc].is_connection() {
+        if !c.rscs[rsc].traits.nesting_allowed {
             // A guest node cannot run on another remote node.
             ban_remote_nodes(c, container);
         }
         // If the container's history was erased, the probe may find it running. Then the connection need not be
         // recovered.
         order_tasks(c, container, Task::Monitor, rsc, Task::Stop, ar::ORDERED);
-    } else if c.rscs[container].is_remote {
+    } else if c.rscs[container].is_connection() {
         remote = Some(container);
     } else {
         let contained = &c.rscs[container].contained;
-        remote = contained.iter().copied().find(|f| c.rscs[*f].is_remote);
+        remote = contained
+            .iter()
+            .copied()
+            .find(|f| c.rscs[*f].is_connection());
     }
     if let Some(remote) = remote {
         let only = c.rscs[remote].remote_node;
@@ -69,7 +72,7 @@ fn with_container(c: &mut Cluster, rsc: RscIx, container: RscIx) {
     let down = ar::THEN_IMPLIES_FIRST;
     order_tasks(c, rsc, Task::Stop, container, Task::Stop, down);
     // The connection to a bundle's container may run on another node if necessary.
-    let score = if c.rscs[rsc].nesting_allowed {
+    let score = if c.rscs[rsc].traits.nesting_allowed {
         10_000
     } else {
         INFINITY
@@ -112,7 +115,7 @@ fn order_one(c: &mut Cluster, act: ActIx) {
         return;
     };
     let task = a.task;
-    if c.rscs[rsc].is_remote && task == Task::ClearFailCount {
+    if c.rscs[rsc].is_connection() && task == Task::ClearFailCount {
         return order_action_task(c, act, rsc, Task::Start, ar::ORDERED);
     }
     let Some(node) = a.node.filter(|n| c.is_remote_node(*n) && !a.pseudo) else {
@@ -151,7 +154,7 @@ fn before_stop(c: &mut Cluster, connection: RscIx, act: ActIx, extra: u32) {
 }
 
 fn order_guest(c: &mut Cluster, act: ActIx, node: NodeIx, connection: RscIx, container: RscIx) {
-    let failed = c.rscs[container].failed;
+    let failed = c.rscs[container].has_failed();
     if failed {
         fences::fence_node(c, node, "container failed", false);
     }
@@ -184,7 +187,7 @@ fn is_watched(c: &Cluster, act: ActIx) -> bool {
         let end = &c.acts[ix];
         (end.interval_ms, end.node) == (a.interval_ms, a.node)
     };
-    !c.rscs[rsc].maintenance && !c.rscs[rsc].actions_of(Task::Cancel).any(is_its_end)
+    !c.rscs[rsc].is_in_maintenance() && !c.rscs[rsc].actions_of(Task::Cancel).any(is_its_end)
 }
 
 /// The planned state of the connection to a remote node.
@@ -209,7 +212,7 @@ fn connection_state(c: &Cluster, connection: RscIx, node: NodeIx) -> ConnectionS
         if host.is_some_and(|h| c.nodes[h].unclean) {
             return ConnectionState::Failed;
         }
-        if !r.failed {
+        if !r.has_failed() {
             return ConnectionState::Stopped;
         }
         let n = &c.nodes[node];
@@ -372,7 +375,7 @@ pub(crate) fn downed_by_stop(c: &Cluster, ix: ActIx) -> Vec<String> {
     let Some(rsc) = a.rsc else {
         return Vec::new();
     };
-    if !c.rscs[rsc].is_remote {
+    if !c.rscs[rsc].is_connection() {
         return Vec::new();
     }
     let migrates = a.before.iter().any(|link| {

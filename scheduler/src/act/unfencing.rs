@@ -11,7 +11,7 @@ use crate::{
 /// Orders an action after the unfencing of its node. Fence devices wait, too: many of them cannot even be probed
 /// before.
 pub(crate) fn order(c: &mut Cluster, rsc: RscIx, node: NodeIx, act: ActIx, flags: u32) {
-    let device = c.rscs[rsc].is_fence_device && c.unfencing;
+    let device = c.rscs[rsc].is_fence_device() && c.unfencing;
     if !device && c.rscs[rsc].requires != Requires::Unfencing {
         return;
     }
@@ -38,7 +38,7 @@ pub(crate) fn trigger(c: &mut Cluster, node: NodeIx, reason: &str, then: Option<
 /// Orders a resource's stops before, and its starts after, the unfencing of the same node.
 pub(crate) fn internal(c: &mut Cluster, rsc: RscIx) {
     let r = &c.rscs[rsc];
-    if r.is_fence_device || !c.unfencing || r.requires != Requires::Unfencing {
+    if r.is_fence_device() || !c.unfencing || r.requires != Requires::Unfencing {
         return;
     }
     let nodes: Vec<NodeIx> = r.allowed.nodes().collect();
@@ -53,7 +53,7 @@ pub(crate) fn internal(c: &mut Cluster, rsc: RscIx) {
 
 /// Unfences a node again because a fence device running there has changed.
 pub(crate) fn device_changed(c: &mut Cluster, rsc: RscIx, node: NodeIx, what: &str) {
-    if c.rscs[rsc].is_fence_device {
+    if c.rscs[rsc].is_fence_device() {
         trigger(c, node, &format!("Device {what}"), None);
     }
 }

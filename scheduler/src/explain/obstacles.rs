@@ -118,7 +118,7 @@ fn unmanaged(c: &Cluster, rsc: RscIx) -> Reason {
             .id("maintenance")
             .about(name);
     }
-    if r.is_fence_device && !c.have_fence_device {
+    if r.is_fence_device() && !c.have_fence_device {
         return Reason::new(Why::Unmanaged, "a fence device that cannot be used");
     }
     let text = "is-managed is false: the cluster neither starts nor stops it";

@@ -16,7 +16,7 @@ use crate::{
 
 /// Returns one row for each placed instance, in order of promotion.
 pub(crate) fn promotion(c: &mut Cluster, clone: RscIx) -> Vec<NodeReasons> {
-    if c.rscs[clone].kind != Kind::Clone || !c.rscs[clone].promotable {
+    if c.rscs[clone].kind != Kind::Clone || !c.rscs[clone].traits.promotable {
         return Vec::new();
     }
     let mut instances = c.rscs[clone].children.clone();

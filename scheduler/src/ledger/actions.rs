@@ -27,7 +27,7 @@ pub(crate) fn action(
 ) -> ActIx {
     let r = &c.rscs[rsc];
     let found = match node.filter(|_| task == Task::Monitor && interval_ms == 0) {
-        Some(node) if !r.unplaced_probe => r.probes.get(node).copied().flatten(),
+        Some(node) if !r.due.unplaced_probe => r.probes.get(node).copied().flatten(),
         _ => r.actions_of(task).find(|ix| {
             let a = &c.acts[*ix];
             a.interval_ms == interval_ms
@@ -305,7 +305,7 @@ fn shared_with_last(c: &mut Cluster, meta: OpMeta) -> Arc<OpMeta> {
 
 fn first_instance(c: &Cluster, rsc: RscIx) -> Option<RscIx> {
     let r = &c.rscs[rsc];
-    if r.removed {
+    if r.is_removed() {
         return None;
     }
     let (base, number) = r.id.rsplit_once(':')?;
@@ -429,7 +429,7 @@ fn timeout(
     interval_ms: u32,
 ) -> i64 {
     let is_probe = name == "monitor" && interval_ms == 0;
-    if c.rscs[rsc].is_fence_device && (name == "start" || name == "monitor") {
+    if c.rscs[rsc].is_fence_device() && (name == "start" || name == "monitor") {
         let params = params::params(c, rsc, None);
         let own = options::fencing::MONITOR_TIMEOUT.text(&params);
         if let Some(ms) = own.and_then(score::parse_ms) {
@@ -562,7 +562,7 @@ fn default_on_fail(c: &Cluster, rsc: RscIx, name: &str, interval_ms: u32) -> OnF
         return OnFail::RestartContainer;
     }
     let is_probe = name == "monitor" && interval_ms == 0;
-    if r.is_remote && r.container.is_none() && !is_probe && name != "start" {
+    if r.is_connection() && r.container.is_none() && !is_probe && name != "start" {
         return if r.managed {
             OnFail::ResetRemote
         } else {

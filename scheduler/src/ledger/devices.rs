@@ -26,7 +26,7 @@ pub(crate) fn digests(c: &mut Cluster, node: NodeIx) -> Digests {
         changed: false,
     };
     for rsc in c.rscs.indices().rev() {
-        if !c.rscs[rsc].provides_unfencing {
+        if !c.rscs[rsc].traits.provides_unfencing {
             continue;
         }
         let params = params::params(c, rsc, Some(node));

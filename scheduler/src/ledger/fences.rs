@@ -2,7 +2,7 @@
 
 use crate::{
     ledger::{actions, devices},
-    model::{self, ActIx, Cluster, NodeIx, NodeKind, OnFail, Requires, Task},
+    model::{self, ActIx, Cluster, Failed, NodeIx, NodeKind, OnFail, Presence, Requires, Task},
     value::options::NoQuorum,
 };
 
@@ -48,7 +48,7 @@ pub(crate) fn fence_node(c: &mut Cluster, node: NodeIx, reason: &str, lost_conta
     let removed_guest = c.nodes[node].kind == NodeKind::Remote
         && c.nodes[node]
             .connection
-            .is_some_and(|r| c.rscs[r].removed_filler);
+            .is_some_and(|r| c.rscs[r].presence == Presence::RemovedGuest);
     if removed_guest {
         c.nodes[node].remote_requires_reset = true;
         return;
@@ -70,12 +70,11 @@ pub(crate) fn fence_node(c: &mut Cluster, node: NodeIx, reason: &str, lost_conta
 fn fence_guest(c: &mut Cluster, node: NodeIx) {
     let container = c.nodes[node].connection.and_then(|r| c.rscs[r].container);
     if let Some(container) = container
-        && !c.rscs[container].failed
+        && !c.rscs[container].has_failed()
         && c.rscs[container].managed
     {
         c.nodes[node].remote_requires_reset = true;
-        c.rscs[container].failed = true;
-        c.rscs[container].stop_if_failed = true;
+        c.rscs[container].fail(Failed::NeedsStop);
     }
 }
 

@@ -40,8 +40,10 @@ pub(crate) fn params(
         }
     }
     let out = Arc::new(out);
-    let parent_by_rule = c.rscs[ix].parent.is_some_and(|p| c.rscs[p].params_by_rule);
-    if !c.rscs[ix].params_by_rule && !parent_by_rule {
+    let parent_by_rule = c.rscs[ix]
+        .parent
+        .is_some_and(|p| c.rscs[p].traits.params_by_rule);
+    if !c.rscs[ix].traits.params_by_rule && !parent_by_rule {
         c.rscs[ix].params = Some(out.clone());
     }
     out

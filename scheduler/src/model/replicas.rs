@@ -52,10 +52,10 @@ pub(crate) fn represents(c: &Cluster, bundle: RscIx, part: RscIx) -> bool {
     if bundle == part || replica_of(c, part).is_some_and(|r| r.container == part) {
         return true;
     }
-    let inside = bundled(c, bundle).filter(|clone| c.rscs[*clone].promotable);
+    let inside = bundled(c, bundle).filter(|clone| c.rscs[*clone].traits.promotable);
     match inside {
-        Some(clone) if clone == part => c.rscs[clone].choosing_roles,
-        Some(clone) => c.top_parent(part, false) == clone && !c.rscs[part].unassigned,
+        Some(clone) if clone == part => c.rscs[clone].placing.choosing_roles,
+        Some(clone) => c.top_parent(part, false) == clone && !c.rscs[part].placing.unassigned,
         None => false,
     }
 }

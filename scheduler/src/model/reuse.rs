@@ -8,8 +8,9 @@ use std::{collections::BTreeMap, sync::Arc};
 use cib::Element;
 
 use crate::model::{
-    Allowed, BundleSettings, CloneSettings, Discover, Kind, MultiplyActive, NodeIx, NodeSet,
-    NodeTable, Requires, RestartType, Role, RscIx, Table, Task,
+    Allowed, BundleSettings, CloneSettings, Discover, Due, Failed, Kind, Maintenance,
+    MultiplyActive, NodeIx, NodeSet, NodeTable, Placing, Presence, Purpose, Requires, RestartType,
+    Role, RscIx, Table, Task, Traits,
 };
 
 /// A value that can be made equal to another in place.
@@ -82,16 +83,23 @@ as_a_whole!(
     Box<BundleSettings>,
     CloneSettings,
     Discover,
+    Due,
+    Failed,
     Kind,
+    Maintenance,
     MultiplyActive,
     NodeIx,
     NodeSet,
+    Placing,
+    Presence,
+    Purpose,
     Requires,
     RestartType,
     Role,
     RscIx,
     String,
     Task,
+    Traits,
 );
 
 /// Defines a struct and implements `AssignFrom` for it, field by field.

@@ -41,7 +41,7 @@ pub(crate) fn apply_criteria(c: &mut Cluster) {
     let any_failed = failed.contains(&true);
     for at in 0..c.top.len() {
         let rsc = c.top[at];
-        if !any_failed && !c.rscs[rsc].exclusive_probes {
+        if !any_failed && !c.rscs[rsc].traits.exclusive_probes {
             continue;
         }
         for (node, failed) in failed.indexed() {
@@ -192,7 +192,7 @@ pub(crate) fn apply_location_here(c: &mut Cluster, rsc: RscIx, ix: usize, zero: 
         };
         entry.discover = stronger;
         if location.discover == Discover::Exclusive {
-            r.exclusive_probes = true;
+            r.traits.exclusive_probes = true;
         }
     }
     if !zero {
@@ -211,7 +211,11 @@ fn apply_lock(c: &mut Cluster, rsc: RscIx) {
         }
         return;
     }
-    if r.kind != Kind::Primitive || r.is_fence_device || r.is_remote || c.clone_of(rsc).is_some() {
+    if r.kind != Kind::Primitive
+        || r.is_fence_device()
+        || r.is_connection()
+        || c.clone_of(rsc).is_some()
+    {
         return;
     }
     if let Some(node) = r.lock_node {
@@ -260,7 +264,7 @@ fn apply_failures(c: &mut Cluster, rsc: RscIx, node: NodeIx) {
 
 fn apply_exclusive(c: &mut Cluster, rsc: RscIx, node: NodeIx) {
     let top = c.top_parent(rsc, false);
-    if !c.rscs[rsc].exclusive_probes && !c.rscs[top].exclusive_probes {
+    if !c.rscs[rsc].traits.exclusive_probes && !c.rscs[top].traits.exclusive_probes {
         return;
     }
     for at in 0..c.rscs[rsc].children.len() {
@@ -299,14 +303,14 @@ pub(crate) fn assign_all(c: &mut Cluster) {
     utilization::show(c, "Original");
     if c.have_remote {
         for rsc in &order {
-            if c.rscs[*rsc].is_remote && c.rscs[*rsc].kind == Kind::Primitive {
+            if c.rscs[*rsc].is_connection() && c.rscs[*rsc].kind == Kind::Primitive {
                 let prefer = c.rscs[*rsc].partial_target;
                 assign(c, *rsc, prefer, true);
             }
         }
     }
     for rsc in order {
-        if !(c.rscs[rsc].is_remote && c.rscs[rsc].kind == Kind::Primitive) {
+        if !(c.rscs[rsc].is_connection() && c.rscs[rsc].kind == Kind::Primitive) {
             assign(c, rsc, None, true);
         }
     }
@@ -355,18 +359,18 @@ fn primitive(
     stop_if_fail: bool,
 ) -> Option<NodeIx> {
     if let Some(parent) = c.rscs[rsc].parent
-        && !c.rscs[parent].assigning
-        && c.rscs[parent].unassigned
+        && !c.rscs[parent].placing.assigning
+        && c.rscs[parent].placing.unassigned
     {
         assign(c, parent, prefer, stop_if_fail);
     }
-    if !c.rscs[rsc].unassigned {
+    if !c.rscs[rsc].placing.unassigned {
         return c.rscs[rsc].assigned;
     }
-    if c.rscs[rsc].assigning {
+    if c.rscs[rsc].placing.assigning {
         return None;
     }
-    c.rscs[rsc].assigning = true;
+    c.rscs[rsc].placing.assigning = true;
     colocation::apply_all(c, rsc);
     if c.rscs[rsc].next_role == Role::Stopped {
         add_node_score(c, rsc, None, -INFINITY, resource::TARGET_ROLE.name);
@@ -389,8 +393,8 @@ fn primitive(
     } else {
         best_node(c, rsc, prefer, stop_if_fail);
     }
-    c.rscs[rsc].assigning = false;
-    if c.rscs[rsc].is_remote {
+    c.rscs[rsc].placing.assigning = false;
+    if c.rscs[rsc].is_connection() {
         connection_assigned(c, rsc);
     }
     c.rscs[rsc].assigned
@@ -414,7 +418,7 @@ fn best_node(c: &mut Cluster, rsc: RscIx, prefer: Option<NodeIx>, stop_if_fail: 
         chosen = first;
         let unique_instance = c.rscs[rsc]
             .parent
-            .is_some_and(|p| c.rscs[p].kind == Kind::Clone && c.rscs[p].unique);
+            .is_some_and(|p| c.rscs[p].kind == Kind::Clone && c.rscs[p].traits.unique);
         if let Some(best) =
             chosen.filter(|best| !unique_instance && score_of(c, *best) > 0 && c.can_run(*best))
             && let Some(running) = c.current_node(rsc).filter(|n| c.can_run(*n))
@@ -449,7 +453,7 @@ pub(crate) fn guest_usable(c: &Cluster, node: NodeIx) -> bool {
     let container = c.nodes[node].connection.and_then(|r| c.rscs[r].container);
     container.is_none_or(|container| {
         let r = &c.rscs[container];
-        r.unassigned || r.assigned.is_some()
+        r.placing.unassigned || r.assigned.is_some()
     })
 }
 
@@ -564,7 +568,7 @@ pub(crate) fn place(
         }
         return changed;
     }
-    let was_assigned = !c.rscs[rsc].unassigned;
+    let was_assigned = !c.rscs[rsc].placing.unassigned;
     let before = c.rscs[rsc].assigned;
     let mut node = node;
     if let Some(wanted) = node
@@ -577,7 +581,7 @@ pub(crate) fn place(
         }
     }
     unassign(c, rsc);
-    c.rscs[rsc].unassigned = false;
+    c.rscs[rsc].placing.unassigned = false;
     let Some(node) = node else {
         if stop_if_fail {
             c.rscs[rsc].next_role = Role::Stopped;
@@ -618,7 +622,7 @@ pub(crate) fn unassign(c: &mut Cluster, rsc: RscIx) {
     for child in c.rscs[rsc].children.clone() {
         unassign(c, child);
     }
-    c.rscs[rsc].unassigned = true;
+    c.rscs[rsc].placing.unassigned = true;
     if let Some(node) = c.rscs[rsc].assigned.take() {
         c.nodes[node].placed = c.nodes[node].placed.saturating_sub(1);
         c.nodes[node].assigned.retain(|r| *r != rsc);
@@ -633,23 +637,23 @@ fn group(
     stop_if_fail: bool,
 ) -> Option<NodeIx> {
     if let Some(parent) = c.rscs[rsc].parent
-        && !c.rscs[parent].assigning
-        && c.rscs[parent].unassigned
+        && !c.rscs[parent].placing.assigning
+        && c.rscs[parent].placing.unassigned
     {
         assign(c, parent, prefer, stop_if_fail);
     }
     let first = c.rscs[rsc].children.first().copied();
-    if !c.rscs[rsc].unassigned {
+    if !c.rscs[rsc].placing.unassigned {
         return first.and_then(|f| c.rscs[f].assigned);
     }
-    if c.rscs[rsc].assigning {
+    if c.rscs[rsc].placing.assigning {
         return None;
     }
     let Some(first) = first else {
-        c.rscs[rsc].unassigned = false;
+        c.rscs[rsc].placing.unassigned = false;
         return None;
     };
-    c.rscs[rsc].assigning = true;
+    c.rscs[rsc].placing.assigning = true;
     c.rscs[rsc].role = c.rscs[first].role;
     show_scores(c, rsc);
     for at in 0..c.rscs[rsc].children.len() {
@@ -657,8 +661,8 @@ fn group(
         assign(c, member, prefer, stop_if_fail);
     }
     c.rscs[rsc].next_role = c.rscs[first].next_role;
-    c.rscs[rsc].assigning = false;
-    c.rscs[rsc].unassigned = false;
+    c.rscs[rsc].placing.assigning = false;
+    c.rscs[rsc].placing.unassigned = false;
     if !c.is_group_colocated(rsc) {
         return None;
     }
@@ -687,7 +691,7 @@ fn show_scores_by(c: &mut Cluster, rsc: RscIx, by: &str) {
 }
 
 fn show_one(c: &mut Cluster, rsc: RscIx, by: &str) {
-    if c.rscs[rsc].removed {
+    if c.rscs[rsc].is_removed() {
         return;
     }
     let scores = c.node_order.iter().filter_map(|node| {

@@ -58,7 +58,7 @@ fn apply_this_with(c: &mut Cluster, ix: usize, rsc: RscIx) {
     let col = &c.colocations[ix];
     let (primary, score) = (col.primary, col.score);
     let keep = col.dependent_role >= Role::Promoted || score < 0 && score > -INFINITY;
-    if c.rscs[primary].unassigned {
+    if c.rscs[primary].placing.unassigned {
         assign(c, primary, None, true);
     }
     let before = reasons::snapshot(c, rsc);
@@ -152,7 +152,7 @@ fn times(c: &Cluster, clone: RscIx, inside: RscIx) -> usize {
     while let Some(parent) = c.rscs[instance].parent.filter(|p| *p != clone) {
         instance = parent;
     }
-    1 + usize::from(instance != clone && c.rscs[instance].tried)
+    1 + usize::from(instance != clone && c.rscs[instance].placing.tried)
 }
 
 /// Adds all colocations for the resource itself; for what contains it, only the configured ones.
@@ -231,7 +231,11 @@ fn collect_with_this(c: &Cluster, rsc: RscIx, origin: RscIx, out: &mut Vec<usize
 
 fn rank(c: &Cluster, rsc: RscIx) -> (i32, Kind, bool) {
     let r = &c.rscs[rsc];
-    (r.priority, r.kind, r.kind == Kind::Clone && r.promotable)
+    (
+        r.priority,
+        r.kind,
+        r.kind == Kind::Clone && r.traits.promotable,
+    )
 }
 
 fn by_primary(c: &Cluster, a: usize, b: usize) -> std::cmp::Ordering {
@@ -257,7 +261,7 @@ pub(crate) fn has_influence(c: &Cluster, ix: usize, rsc: Option<RscIx>) -> bool 
     let r = &c.rscs[rsc];
     let dependent = &c.rscs[col.dependent];
     // Moving the connection to a bundle's container is cheap; moving the container is not.
-    if dependent.nesting_allowed && !r.failed && r.running_on.len() == 1 {
+    if dependent.traits.nesting_allowed && !r.has_failed() && r.running_on.len() == 1 {
         return false;
     }
     col.influence || r.running_on.is_empty()
@@ -330,7 +334,7 @@ fn member_as_dependent(c: &mut Cluster, member: RscIx, primary: RscIx, ix: usize
 }
 
 fn group_as_primary(c: &mut Cluster, dependent: RscIx, group: RscIx, ix: usize) {
-    if c.rscs[group].unassigned {
+    if c.rscs[group].placing.unassigned {
         return;
     }
     let members = c.rscs[group].children.clone();
@@ -375,17 +379,20 @@ pub(crate) fn affects(
     preview: bool,
 ) -> Affects {
     let col = &c.colocations[ix];
-    if !preview && c.rscs[primary].unassigned {
+    if !preview && c.rscs[primary].placing.unassigned {
         return Affects::Nothing;
     }
     let role_rsc = role_of(c, dependent);
     let is_promotable = c
         .clone_of(role_rsc)
-        .is_some_and(|clone| c.rscs[clone].promotable);
-    if col.dependent_role >= Role::Unpromoted && is_promotable && !c.rscs[dependent].unassigned {
+        .is_some_and(|clone| c.rscs[clone].traits.promotable);
+    if col.dependent_role >= Role::Unpromoted
+        && is_promotable
+        && !c.rscs[dependent].placing.unassigned
+    {
         return Affects::Role;
     }
-    if !preview && !c.rscs[dependent].unassigned {
+    if !preview && !c.rscs[dependent].placing.unassigned {
         return Affects::Nothing;
     }
     if c.old_rules.apart_in_any_role && col.score < 0 {
@@ -493,12 +500,12 @@ fn to_priority(c: &mut Cluster, dependent: RscIx, primary: RscIx, ix: usize) {
 }
 
 fn clone_as_primary(c: &mut Cluster, dependent: RscIx, clone: RscIx, ix: usize) {
-    if c.rscs[clone].unassigned {
+    if c.rscs[clone].placing.unassigned {
         return;
     }
     let col = c.colocations[ix].clone();
-    if c.rscs[clone].promotable && col.primary_role != Role::Unknown {
-        if c.rscs[dependent].unassigned {
+    if c.rscs[clone].traits.promotable && col.primary_role != Role::Unknown {
+        if c.rscs[dependent].placing.unassigned {
             return promotable_to_scores(c, dependent, clone, ix);
         }
         if col.dependent_role == Role::Promoted {

@@ -30,10 +30,10 @@ pub(crate) fn apply_location(c: &mut Cluster, bundle: RscIx, ix: usize) {
 
 /// Places a bundle: the containers first, then the other parts of each replica, then the resources inside.
 pub(crate) fn assign(c: &mut Cluster, bundle: RscIx, stop_if_fail: bool) {
-    if c.rscs[bundle].assigning {
+    if c.rscs[bundle].placing.assigning {
         return;
     }
-    c.rscs[bundle].assigning = true;
+    c.rscs[bundle].placing.assigning = true;
     assign::show_scores(c, bundle);
     let mut containers = instances(c, bundle);
     instances::sort(c, &mut containers);
@@ -55,8 +55,8 @@ pub(crate) fn assign(c: &mut Cluster, bundle: RscIx, stop_if_fail: bool) {
         reasons::changed(c, child, before, &Cause::Bundle);
         assign::assign(c, child, None, stop_if_fail);
     }
-    c.rscs[bundle].assigning = false;
-    c.rscs[bundle].unassigned = false;
+    c.rscs[bundle].placing.assigning = false;
+    c.rscs[bundle].placing.unassigned = false;
 }
 
 fn assign_replica(c: &mut Cluster, replica: &Replica, stop_if_fail: bool) {
@@ -95,7 +95,7 @@ fn assign_replica(c: &mut Cluster, replica: &Replica, stop_if_fail: bool) {
     let parent = c.rscs[child].parent;
     for value in [true, false] {
         if let Some(parent) = parent {
-            c.rscs[parent].assigning = value;
+            c.rscs[parent].placing.assigning = value;
         }
         if value {
             assign::assign(c, child, replica.node, stop_if_fail);
@@ -105,7 +105,7 @@ fn assign_replica(c: &mut Cluster, replica: &Replica, stop_if_fail: bool) {
 
 /// Applies a colocation with a bundle, based on the nodes of its containers.
 pub(crate) fn as_primary(c: &mut Cluster, dependent: RscIx, bundle: RscIx, ix: usize) {
-    if c.rscs[bundle].unassigned {
+    if c.rscs[bundle].placing.unassigned {
         return;
     }
     let col = c.colocations[ix].clone();

@@ -18,11 +18,11 @@ use crate::{
 
 /// Places all instances of a clone and assigns roles if it is promotable.
 pub(crate) fn assign_clone(c: &mut Cluster, clone: RscIx, stop_if_fail: bool) {
-    if !c.rscs[clone].unassigned || c.rscs[clone].assigning {
+    if !c.rscs[clone].placing.unassigned || c.rscs[clone].placing.assigning {
         return;
     }
-    c.rscs[clone].assigning = true;
-    if c.rscs[clone].promotable {
+    c.rscs[clone].placing.assigning = true;
+    if c.rscs[clone].traits.promotable {
         promotion::add_scores(c, clone);
     }
     for ix in colocation::this_with(c, clone) {
@@ -38,11 +38,11 @@ pub(crate) fn assign_clone(c: &mut Cluster, clone: RscIx, stop_if_fail: bool) {
     c.rscs[clone].children = instances.clone();
     let (max, per_node) = (c.rscs[clone].clone.max, c.rscs[clone].clone.node_max);
     assign_instances(c, clone, &instances, max, per_node);
-    if c.rscs[clone].promotable {
+    if c.rscs[clone].traits.promotable {
         promotion::set_roles(c, clone);
     }
-    c.rscs[clone].unassigned = false;
-    c.rscs[clone].assigning = false;
+    c.rscs[clone].placing.unassigned = false;
+    c.rscs[clone].placing.assigning = false;
 }
 
 /// Places up to `max` instances in the given order. An instance stays where it is if the distribution remains even.
@@ -75,7 +75,7 @@ pub(crate) fn assign_instances(
         }
     }
     for instance in instances {
-        if !c.rscs[*instance].unassigned {
+        if !c.rscs[*instance].placing.unassigned {
             continue;
         }
         if assigned >= max {
@@ -89,8 +89,8 @@ pub(crate) fn assign_instances(
 /// Returns the current node of an instance, if it can stay there without crowding the node.
 fn preferred(c: &Cluster, owner: RscIx, instance: RscIx, optimal: u32) -> Option<NodeIx> {
     if c.active_nodes(instance).is_empty()
-        || !c.rscs[instance].unassigned
-        || c.rscs[instance].failed
+        || !c.rscs[instance].placing.unassigned
+        || c.rscs[instance].has_failed()
     {
         return None;
     }
@@ -115,7 +115,7 @@ fn assign_early(
 ) -> bool {
     if c.rscs[instance].allowed.get(here).is_none() || !available(c, instance, here, true, false) {
         // 2.1.5 counted this as an attempt.
-        c.rscs[instance].tried = c.old_rules.one_try;
+        c.rscs[instance].placing.tried = c.old_rules.one_try;
         return false;
     }
     let (saved, mark) = (tables(c, instance), reasons::mark(c));
@@ -125,7 +125,7 @@ fn assign_early(
         if c.rscs[instance].kind != Kind::Group && chosen.is_some_and(|node| node != here) {
             unassign(c, instance);
             restore(c, &saved);
-            c.rscs[instance].tried = true;
+            c.rscs[instance].placing.tried = true;
         }
         return chosen == Some(here);
     }
@@ -143,7 +143,7 @@ fn assign_early(
         reasons::rewind(c, mark, &saved);
         let Some(other) = chosen else {
             // The members of a cloned group keep the nodes found for them.
-            c.rscs[instance].unassigned = true;
+            c.rscs[instance].placing.unassigned = true;
             break;
         };
         unassign(c, instance);
@@ -181,10 +181,10 @@ fn assign_one(
     prefer: Option<NodeIx>,
     per_node: u32,
 ) -> Option<NodeIx> {
-    if !c.rscs[instance].unassigned {
+    if !c.rscs[instance].placing.unassigned {
         return colocation::location(c, instance);
     }
-    if c.rscs[instance].assigning {
+    if c.rscs[instance].placing.assigning {
         return None;
     }
     ban_unusable(c, owner, instance, per_node);
@@ -205,7 +205,7 @@ fn assign_one(
 
 /// Bans an instance, and what it contains, from nodes that are down or full.
 fn ban_unusable(c: &mut Cluster, owner: RscIx, instance: RscIx, per_node: u32) {
-    let removed = c.rscs[instance].removed;
+    let removed = c.rscs[instance].is_removed();
     let nodes: Vec<NodeIx> = c.rscs[instance].allowed.nodes().collect();
     for node in nodes {
         let room = c.rscs[owner].allowed.get(node).copied();
@@ -311,7 +311,7 @@ fn usable_here(c: &Cluster, rsc: RscIx, node: &mut Option<NodeIx>) -> bool {
 }
 
 fn failed(c: &Cluster, rsc: RscIx) -> bool {
-    c.rscs[rsc].failed || c.rscs[rsc].children.iter().any(|r| failed(c, *r))
+    c.rscs[rsc].has_failed() || c.rscs[rsc].children.iter().any(|r| failed(c, *r))
 }
 
 fn compare_colocated(
@@ -393,7 +393,7 @@ fn fits(c: &Cluster, instance: RscIx, node: NodeIx, role: Role, current: bool) -
     if current {
         c.active_nodes(instance).contains(&node)
     } else {
-        !c.rscs[instance].unassigned && colocation::location(c, instance) == Some(node)
+        !c.rscs[instance].placing.unassigned && colocation::location(c, instance) == Some(node)
     }
 }
 

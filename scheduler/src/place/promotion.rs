@@ -19,10 +19,10 @@ use crate::{
 
 /// Adds positive promotion scores to the instances' scores for their nodes.
 pub(crate) fn add_scores(c: &mut Cluster, clone: RscIx) {
-    if c.rscs[clone].promotion_added {
+    if c.rscs[clone].placing.promotion_added {
         return;
     }
-    c.rscs[clone].promotion_added = true;
+    c.rscs[clone].placing.promotion_added = true;
     for instance in c.rscs[clone].children.clone() {
         let nodes: Vec<NodeIx> = c.rscs[instance].allowed.nodes().collect();
         for node in nodes {
@@ -86,7 +86,7 @@ fn attribute_node(c: &Cluster, rsc: RscIx, node: NodeIx) -> Option<NodeIx> {
         .and_then(|connection| c.rscs[connection].container);
     match container.filter(|_| of_host) {
         None => Some(node),
-        Some(container) if r.unassigned => c.rscs[container].running_on.first().copied(),
+        Some(container) if r.placing.unassigned => c.rscs[container].running_on.first().copied(),
         Some(container) => c.rscs[container].assigned,
     }
 }
@@ -106,7 +106,7 @@ fn applies(c: &Cluster, rsc: RscIx, node: NodeIx) -> bool {
 
 fn score_is_its_own(c: &Cluster, rsc: RscIx, node: NodeIx) -> bool {
     let r = &c.rscs[rsc];
-    if !r.unique
+    if !r.traits.unique
         && let Some(clone) = c.clone_of(rsc)
     {
         let base = base_name(&r.id);
@@ -232,7 +232,7 @@ fn promoted_locations(c: &mut Cluster, holder: RscIx, instance: RscIx, node: Nod
 /// Returns the instances in the order in which they are promoted.
 fn sort(c: &mut Cluster, clone: RscIx) -> Vec<RscIx> {
     let children = c.rscs[clone].children.clone();
-    c.rscs[clone].choosing_roles = true;
+    c.rscs[clone].placing.choosing_roles = true;
     for child in &children {
         // The clone's node table is reused to add up the promotion scores of its instances.
         let node = colocation::location(c, *child);
@@ -310,9 +310,9 @@ fn add_primaries(c: &mut Cluster, clone: RscIx) {
 /// Adds another resource's preferences to a clone's scores.
 fn add_wishes(c: &mut Cluster, clone: RscIx, other: RscIx, ix: usize, factor: f32, select: Select) {
     let mut table = c.rscs[clone].allowed.clone();
-    c.rscs[clone].updating_nodes = true;
+    c.rscs[clone].placing.updating_nodes = true;
     colocation::add_colocated(c, other, clone, &mut table, Some(ix), factor, select);
-    c.rscs[clone].updating_nodes = false;
+    c.rscs[clone].placing.updating_nodes = false;
     let before = reasons::snapshot(c, clone);
     c.rscs[clone].allowed = table;
     reasons::changed(c, clone, before, &Cause::Wish(ix));

@@ -97,7 +97,7 @@ pub(crate) fn ban_full(c: &mut Cluster, rsc: RscIx) -> Option<NodeIx> {
     colocated(c, rsc, &mut all);
     let mut needs: BTreeMap<String, i64> = BTreeMap::new();
     for other in all {
-        if c.rscs[other].unassigned {
+        if c.rscs[other].placing.unassigned {
             add_needs(c, other, &mut needs);
         }
     }

@@ -81,7 +81,10 @@ fn known_instances(c: &Cluster) -> BTreeSet<String> {
     };
     let instances = c.rscs.iter().filter(in_collection);
     let names = instances.filter_map(|r| r.history_id.clone());
-    let removed = c.rscs.iter().filter(|r| r.removed && r.parent.is_none());
+    let removed = c
+        .rscs
+        .iter()
+        .filter(|r| r.is_removed() && r.parent.is_none());
     names.chain(removed.map(|r| r.id.clone())).collect()
 }
 
@@ -357,7 +360,8 @@ fn wants_input(c: &Cluster, ix: ActIx, link: Link) -> bool {
         return false;
     }
     if let (Some(x), Some(y)) = (first.rsc, a.rsc) {
-        let stuck = x != y && c.rscs[x].failed && !c.rscs[x].managed && first.task == Task::Stop;
+        let stuck =
+            x != y && c.rscs[x].has_failed() && !c.rscs[x].managed && first.task == Task::Stop;
         if stuck && c.rscs[y].kind == Kind::Clone {
             return false;
         }
@@ -464,7 +468,7 @@ fn reference(c: &Cluster, rsc: RscIx) -> ResourceRef {
     // The executor knows the resource by its name in the history.
     let unique = c.has_own_name(rsc) && r.history_id.as_ref().is_none_or(|h| *h == r.id);
     let is_numbered = !unique && r.history_id.as_ref() == Some(&r.id);
-    let (id, long_id) = if r.removed && r.history_id.is_some() && !is_numbered {
+    let (id, long_id) = if r.is_removed() && r.history_id.is_some() && !is_numbered {
         (
             r.history_id.clone().unwrap_or_default(),
             Some(r.id.clone()).filter(|id| Some(id) != r.history_id.as_ref()),
@@ -564,11 +568,11 @@ fn collection_meta(c: &Cluster, rsc: RscIx, out: &mut BTreeMap<String, String>) 
                 let mut put = |name: &str, value: String| {
                     out.insert(format!("CRM_meta_{name}"), value);
                 };
-                put("globally_unique", r.unique.to_string());
-                put("notify", r.notify.to_string());
+                put("globally_unique", r.traits.unique.to_string());
+                put("notify", r.traits.notify.to_string());
                 put("clone_max", s.max.to_string());
                 put("clone_node_max", s.node_max.to_string());
-                if r.promotable {
+                if r.traits.promotable {
                     put("promoted_max", s.promoted_max.to_string());
                     put("promoted_node_max", s.promoted_node_max.to_string());
                     put("master_max", s.promoted_max.to_string());

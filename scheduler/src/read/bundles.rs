@@ -42,7 +42,7 @@ pub(crate) fn unpack(c: &mut Cluster, ix: RscIx, xml: &Element) {
     let Some(config) = read(c, ix, xml) else {
         return;
     };
-    c.rscs[ix].unique = config.per_host > 1;
+    c.rscs[ix].traits.unique = config.per_host > 1;
     c.rscs[ix].bundle = Some(Box::new(BundleSettings {
         per_host: config.per_host,
         ..BundleSettings::default()
@@ -77,9 +77,9 @@ pub(crate) fn unpack(c: &mut Cluster, ix: RscIx, xml: &Element) {
         address = address.as_deref().and_then(next_address);
     }
     if let Some(child) = child {
-        if c.rscs[child].notify {
+        if c.rscs[child].traits.notify {
             for part in c.rscs[ix].children.clone() {
-                c.rscs[part].notify = true;
+                c.rscs[part].traits.notify = true;
             }
         }
         c.rscs[ix].children.push(child);
@@ -273,7 +273,7 @@ fn make_child(
         score::is_true(notify)
     });
     for ix in std::iter::once(child).chain(instances) {
-        c.rscs[ix].notify = notify;
+        c.rscs[ix].traits.notify = notify;
     }
     Some(child)
 }
@@ -492,7 +492,7 @@ fn make_connection(
         }
         c.nodes[node].connection = Some(remote);
         c.rscs[remote].remote_node = Some(node);
-        c.rscs[remote].nesting_allowed = true;
+        c.rscs[remote].traits.nesting_allowed = true;
         resources::attach_guest(c, replica.container, remote);
     }
     (remote, node)
@@ -500,7 +500,7 @@ fn make_connection(
 
 /// Allows the bundled resource on its own guest node only.
 fn open_for_child(c: &mut Cluster, child: RscIx, node: NodeIx) {
-    c.rscs[child].exclusive_probes = true;
+    c.rscs[child].traits.exclusive_probes = true;
     c.rscs[child].allowed = Default::default();
     let entry = c.rscs[child].allowed.entry(node, 500);
     entry.score = 500;

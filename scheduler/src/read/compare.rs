@@ -75,7 +75,7 @@ fn public_changed(
         .map_or_else(Vec::new, |list| list.split_whitespace().collect());
     // Old executors included neither the cluster's own parameters nor timeouts.
     let old = op.attr("crm_feature_set").is_some_and(older_than_3_16);
-    let device = c.rscs[rsc].is_fence_device;
+    let device = c.rscs[rsc].is_fence_device();
     let counts = |name: &str| {
         let clusters = device && is_for_cluster(name);
         !private.contains(&name) && !(old && (clusters || name == "CRM_meta_timeout"))
@@ -96,7 +96,7 @@ pub(crate) fn params_changed(c: &mut Cluster, rsc: RscIx, node: NodeIx, op: &Ele
 fn settings(c: &mut Cluster, rsc: RscIx, name: &str, interval_ms: u32) -> Arc<OpMeta> {
     let task = Task::parse(name);
     // The default `on-fail` of a connection depends on whether it is managed, which may still change.
-    if task.text() == name && !c.rscs[rsc].is_remote {
+    if task.text() == name && !c.rscs[rsc].is_connection() {
         return actions::op_meta(c, rsc, task, interval_ms);
     }
     let found = actions::find_op(c, rsc, name, interval_ms, true);

@@ -306,7 +306,7 @@ fn add(
     nodes: Vec<(NodeIx, i32)>,
 ) {
     // With `exclusive`, nodes that no such constraint names are banned, whatever the role and even if no rule matches.
-    c.rscs[rsc].exclusive_probes |= discover == Discover::Exclusive;
+    c.rscs[rsc].traits.exclusive_probes |= discover == Discover::Exclusive;
     if nodes.is_empty() {
         return;
     }
@@ -390,7 +390,7 @@ fn simple_colocation(c: &mut Cluster, xml: &Element, score: i32) {
 fn influence(c: &Cluster, xml: &Element, dependent: RscIx) -> bool {
     xml.attr("influence")
         .and_then(value::boolean)
-        .unwrap_or(c.rscs[dependent].critical)
+        .unwrap_or(c.rscs[dependent].traits.critical)
 }
 
 fn sequential(set: &Element) -> bool {

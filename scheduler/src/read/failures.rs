@@ -48,9 +48,19 @@ fn count_for(c: &mut Cluster, rsc: RscIx, node: NodeIx, entry: &Element) -> Fail
     out
 }
 
+/// How long the failures of a resource count; 0: for ever.
+fn timeout_s(c: &Cluster, rsc: RscIx) -> i64 {
+    c.rscs[rsc].failure_timeout_ms / 1000
+}
+
+/// Whether time alone can change what a resource's failures mean. If so, that is never remembered from run to run.
+pub(crate) fn can_expire(c: &Cluster, rsc: RscIx) -> bool {
+    timeout_s(c, rsc) > 0
+}
+
 /// Whether the last failure is older than `failure-timeout`.
 fn is_old(c: &Cluster, rsc: RscIx, found: FailCount) -> bool {
-    let timeout_s = c.rscs[rsc].failure_timeout_ms / 1000;
+    let timeout_s = timeout_s(c, rsc);
     found.count > 0
         && timeout_s > 0
         && found.last_s > 0
@@ -176,7 +186,7 @@ pub(crate) fn entry_expired(c: &mut Cluster, rsc: RscIx, node: NodeIx, entry: &E
         // Waiting does not help if the agent is missing.
         return false;
     }
-    let timeout_s = c.rscs[rsc].failure_timeout_ms / 1000;
+    let timeout_s = timeout_s(c, rsc);
     let mut expired = false;
     let mut recent = FailCount::default();
     if let Some(at) = entry.changed_s.filter(|_| timeout_s > 0) {

@@ -17,7 +17,7 @@ use cib::{
 
 use crate::{
     ledger::{actions, scores},
-    model::{Cluster, Kind, NodeIx, OnFail, Role, RscIx, Task},
+    model::{Cluster, Kind, NodeIx, OnFail, Presence, Role, RscIx, Task},
     read::resources,
     value::{merge_sort, score::INFINITY},
 };
@@ -179,7 +179,7 @@ pub(crate) fn unpack_node(c: &mut Cluster, node: NodeIx, state: &Element) {
     for xml in resources.children().filter(|x| x.is(word::LRM_RESOURCE)) {
         if let Some(rsc) = unpack_resource(c, node, xml)
             && xml.attr("container").is_some()
-            && c.rscs[rsc].removed
+            && c.rscs[rsc].is_removed()
         {
             removed_containers.push((rsc, xml));
         }
@@ -201,8 +201,8 @@ fn link_removed_filler(c: &mut Cluster, rsc: RscIx, xml: &Element) {
         .and_then(|id| c.rsc_ids.get(id))
         .copied();
     if let Some(container) = container {
-        c.rscs[rsc].removed_filler = true;
-        if c.rscs[container].removed && c.rscs[rsc].container.is_none() {
+        c.rscs[rsc].presence = Presence::RemovedGuest;
+        if c.rscs[container].is_removed() && c.rscs[rsc].container.is_none() {
             resources::attach_guest(c, container, rsc);
         }
     }
@@ -510,7 +510,7 @@ fn active_since(entries: &[Entry]) -> (i64, i64) {
 }
 
 fn target_role(c: &mut Cluster, rsc: RscIx) -> Option<Role> {
-    if !c.rscs[rsc].has_target_role {
+    if !c.rscs[rsc].traits.has_target_role {
         return None;
     }
     let text = resource::TARGET_ROLE.text(&c.rscs[rsc].meta)?.to_owned();
@@ -524,7 +524,7 @@ fn target_role(c: &mut Cluster, rsc: RscIx) -> Option<Role> {
     };
     if role > Role::Started {
         let top = c.top_parent(rsc, false);
-        if !c.rscs[top].promotable {
+        if !c.rscs[top].traits.promotable {
             let text = format!("target-role '{text}' is for promotable clones only; using Started");
             c.problem_of(rsc, &text);
             return None;

@@ -10,8 +10,8 @@ use cib::{
 
 use crate::{
     model::{
-        CloneSettings, Cluster, Kind, MultiplyActive, OpDef, Requires, RestartType, Role, Rsc,
-        RscIx,
+        CloneSettings, Cluster, Kind, Maintenance, MultiplyActive, OpDef, Presence, Purpose,
+        Requires, RestartType, Role, Rsc, RscIx,
     },
     read::{bundles, nodes},
     value::{
@@ -46,7 +46,7 @@ pub(crate) fn unpack(c: &mut Cluster) {
     let mut top = std::mem::take(&mut c.top);
     top.sort_by_key(|rsc| std::cmp::Reverse(c.rscs[*rsc].priority));
     c.top = top;
-    c.have_fence_device |= c.options.have_watchdog || c.rscs.iter().any(|r| r.is_fence_device);
+    c.have_fence_device |= c.options.have_watchdog || c.rscs.iter().any(|r| r.is_fence_device());
 }
 
 fn read_defaults(c: &mut Cluster) {
@@ -211,11 +211,13 @@ fn unpack_common(c: &mut Cluster, ix: RscIx, xml: &Element, copy: bool) {
             &mut utilization,
         );
         c.rscs[ix].utilization = Arc::new(nodes::numbers(&utilization));
-        c.rscs[ix].params_by_rule = nvpairs::has_rules(&c.ids, xml, "instance_attributes");
+        c.rscs[ix].traits.params_by_rule = nvpairs::has_rules(&c.ids, xml, "instance_attributes");
     }
     let r = &mut c.rscs[ix];
-    r.is_fence_device = &*r.class == "stonith";
-    r.unassigned = true;
+    if &*r.class == "stonith" {
+        r.purpose = Purpose::FenceDevice;
+    }
+    r.placing.unassigned = true;
     r.role = Role::Stopped;
     read_settings(c, ix);
     init_allowed(c, ix);
@@ -230,11 +232,11 @@ fn share_with_first_instance(c: &mut Cluster, ix: RscIx) {
     let f = &c.rscs[first];
     let (class, provider, agent) = (f.class.clone(), f.provider.clone(), f.agent.clone());
     let (meta, ops, utilization) = (f.meta.clone(), f.ops.clone(), f.utilization.clone());
-    let by_rule = f.params_by_rule;
+    let by_rule = f.traits.params_by_rule;
     let r = &mut c.rscs[ix];
     (r.class, r.provider, r.agent) = (class, provider, agent);
     (r.meta, r.ops, r.utilization) = (meta, ops, utilization);
-    r.params_by_rule = by_rule;
+    r.traits.params_by_rule = by_rule;
 }
 
 fn read_meta(c: &mut Cluster, ix: RscIx, xml: &Element) -> BTreeMap<String, String> {
@@ -315,11 +317,14 @@ fn read_settings(c: &mut Cluster, ix: RscIx) {
     let requires = requirement(c, ix, resource::REQUIRES.word(&meta));
     let has_container = text("container").is_some() || resource::REMOTE_NODE.text(&meta).is_some();
     let r = &mut c.rscs[ix];
-    r.has_target_role = resource::TARGET_ROLE.text(&meta).is_some();
-    r.maintenance = maintenance;
+    r.traits.has_target_role = resource::TARGET_ROLE.text(&meta).is_some();
+    r.maintenance = match maintenance {
+        true => Maintenance::Configured,
+        false => Maintenance::Off,
+    };
     r.managed = !maintenance && resource::IS_MANAGED.is_on(&meta);
-    r.notify = clone::NOTIFY.is_on(&meta);
-    r.critical = resource::CRITICAL.is_on(&meta);
+    r.traits.notify = clone::NOTIFY.is_on(&meta);
+    r.traits.critical = resource::CRITICAL.is_on(&meta);
     r.priority = resource::PRIORITY.score(&meta);
     r.stickiness = resource::RESOURCE_STICKINESS.score(&meta);
     // As in Pacemaker 3; Pacemaker 2 treated a negative value as 1.
@@ -340,11 +345,11 @@ fn read_settings(c: &mut Cluster, ix: RscIx) {
         _ => MultiplyActive::StopStart,
     };
     r.requires = requires;
-    r.allow_remote = text("allow-remote")
+    r.traits.allow_remote = text("allow-remote")
         .and_then(value::boolean)
         .unwrap_or(true)
         || has_container;
-    r.unique = clone::GLOBALLY_UNIQUE.is_on(&meta);
+    r.traits.unique = clone::GLOBALLY_UNIQUE.is_on(&meta);
     r.next_role = Role::Unknown;
     report_invalid_settings(c, ix, &meta);
 }
@@ -423,20 +428,20 @@ fn unpack_primitive(c: &mut Cluster, ix: RscIx, xml: &Element) {
     let in_guest = text("container").is_some();
     let default_migrate = is_remote && !in_guest;
     let r = &mut c.rscs[ix];
-    r.migratable = resource::ALLOW_MIGRATE
+    r.traits.migratable = resource::ALLOW_MIGRATE
         .text(&meta)
         .and_then(value::boolean)
         .unwrap_or(default_migrate);
-    r.is_remote = is_remote;
     if is_remote {
+        r.purpose = Purpose::Connection;
         r.remote_reconnect_ms = reconnect_interval(xml);
         if r.remote_reconnect_ms > 0 {
             // The connection is retried once its failure has expired.
             r.failure_timeout_ms = i64::from(r.remote_reconnect_ms);
         }
     }
-    if r.is_fence_device && text("provides") == Some("unfencing") {
-        r.provides_unfencing = true;
+    if r.is_fence_device() && text("provides") == Some("unfencing") {
+        r.traits.provides_unfencing = true;
         c.unfencing = true;
     }
     if is_remote {
@@ -515,8 +520,8 @@ fn unpack_clone(c: &mut Cluster, ix: RscIx, xml: &Element) {
         ..CloneSettings::default()
     };
     let r = &mut c.rscs[ix];
-    r.promotable = promotable;
-    r.unique = unique;
+    r.traits.promotable = promotable;
+    r.traits.unique = unique;
     let mut meta = (*meta).clone();
     meta.entry(resource::RESOURCE_STICKINESS.name.to_owned())
         .or_insert_with(|| "1".to_owned());
@@ -527,7 +532,7 @@ fn unpack_clone(c: &mut Cluster, ix: RscIx, xml: &Element) {
     );
     r.meta = Arc::new(meta);
     r.clone = settings;
-    r.migratable = resource::ALLOW_MIGRATE.is_on(&r.meta);
+    r.traits.migratable = resource::ALLOW_MIGRATE.is_on(&r.meta);
     let Some(first) = add_instance(c, ix, 0) else {
         return;
     };
@@ -544,7 +549,7 @@ fn unpack_clone(c: &mut Cluster, ix: RscIx, xml: &Element) {
 
 /// Marks a resource, and everything in it, as no longer configured.
 pub(crate) fn mark_removed(c: &mut Cluster, rsc: RscIx) {
-    c.rscs[rsc].removed = true;
+    c.rscs[rsc].presence = c.rscs[rsc].presence.max(Presence::Removed);
     for child in c.rscs[rsc].children.clone() {
         mark_removed(c, child);
     }
@@ -565,14 +570,14 @@ pub(crate) fn add_instance(c: &mut Cluster, clone: RscIx, number: u32) -> Option
 }
 
 fn mark_instance(c: &mut Cluster, clone: RscIx, rsc: RscIx) {
-    let (promotable, notify) = (c.rscs[clone].promotable, c.rscs[clone].notify);
+    let (promotable, notify) = (c.rscs[clone].traits.promotable, c.rscs[clone].traits.notify);
     for ix in std::iter::once(rsc).chain(c.rscs[rsc].children.clone()) {
         let r = &mut c.rscs[ix];
-        r.promotable = promotable;
+        r.traits.promotable = promotable;
         // An instance that sets `notify` itself is notified at least of its own stop.
-        r.notify |= notify;
-        if r.unique && r.kind == Kind::Primitive && has_no_instances(&r.class) {
-            r.unique = false;
+        r.traits.notify |= notify;
+        if r.traits.unique && r.kind == Kind::Primitive && has_no_instances(&r.class) {
+            r.traits.unique = false;
             make_anonymous(c, clone, ix);
         }
     }
@@ -592,14 +597,14 @@ fn has_no_instances(class: &str) -> bool {
 fn make_anonymous(c: &mut Cluster, clone: RscIx, member: RscIx) {
     for earlier in c.rscs[clone].children.clone() {
         for part in std::iter::once(earlier).chain(c.rscs[earlier].children.clone()) {
-            c.rscs[part].unique = false;
+            c.rscs[part].traits.unique = false;
         }
     }
     let nodes = u32::try_from(c.nodes.len()).unwrap_or(1).max(1);
     let settings = &mut c.rscs[clone].clone;
     settings.max = settings.max.min(nodes);
     settings.node_max = settings.node_max.min(1);
-    if !std::mem::take(&mut c.rscs[clone].unique) {
+    if !std::mem::take(&mut c.rscs[clone].traits.unique) {
         return;
     }
     let member = &c.rscs[member];

@@ -183,6 +183,12 @@ fn since(state: &Element, name: &str, default: i64) -> i64 {
     }
 }
 
+/// Whether a `<node_state>` has its node in the membership, even if it has not joined yet.
+#[must_use]
+pub fn is_in_membership(state: &Element) -> bool {
+    since(state, "in_ccm", 0) > 0
+}
+
 fn online_without_fencing(c: &mut Cluster, node: NodeIx, state: &Element) -> bool {
     let member = since(state, "in_ccm", 0);
     let process = since(state, "crmd", 0);
@@ -303,9 +309,9 @@ pub(crate) fn remote_online(c: &mut Cluster, node: NodeIx) {
     let r = &c.rscs[rsc];
     let host = (r.running_on.len() == 1).then(|| r.running_on[0]);
     let container = r.container.map(|x| &c.rscs[x]);
-    let container_failed = container.is_some_and(|x| x.failed);
+    let container_failed = container.is_some_and(|x| x.has_failed());
     let container_stopped = container.is_some_and(|x| x.role == Role::Stopped);
-    let (role, next, failed) = (r.role, r.next_role, r.failed);
+    let (role, next, failed) = (r.role, r.next_role, r.has_failed());
     let guest = r.container.is_some();
     let host_lost = host.is_some_and(|h| !c.nodes[h].online && c.nodes[h].unclean);
     let n = &mut c.nodes[node];

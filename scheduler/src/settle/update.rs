@@ -229,7 +229,7 @@ impl Updater {
             if c.acts[original].task == Task::ReloadAgent
                 && let Some(rsc) = c.acts[original].rsc
             {
-                c.rscs[rsc].reload = false;
+                c.rscs[rsc].due.reload = false;
             }
         }
         let mut first = original;
@@ -721,7 +721,7 @@ fn completion_of(c: &Cluster, act: ActIx) -> ActIx {
         _ => return act,
     };
     let collective = matches!(c.rscs[rsc].kind, Kind::Clone | Kind::Bundle);
-    if !(c.rscs[rsc].notify && collective) {
+    if !(c.rscs[rsc].traits.notify && collective) {
         return first_action(c, rsc, done, None).unwrap_or(act);
     }
     let key = format!("{}_confirmed-post_notify_{}_0", c.rscs[rsc].id, done.text());

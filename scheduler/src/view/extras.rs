@@ -53,7 +53,8 @@ pub(crate) fn summary(c: &Cluster, view: &View) -> Summary {
 
 fn counts(c: &Cluster) -> Counts {
     // A removed resource counts while it is still active.
-    let is_there = |r: &&Rsc| r.kind == Kind::Primitive && (!r.removed || r.role > Role::Stopped);
+    let is_there =
+        |r: &&Rsc| r.kind == Kind::Primitive && (!r.is_removed() || r.role > Role::Stopped);
     let there = || c.rscs.iter().filter(is_there);
     let wants_stopped = |r: &&Rsc| {
         let target = resource::TARGET_ROLE.text(&r.meta);
@@ -63,7 +64,7 @@ fn counts(c: &Cluster) -> Counts {
             Some(Role::Unpromoted) => r
                 .parent
                 .and_then(|parent| c.clone_of(parent))
-                .is_some_and(|clone| c.rscs[clone].promotable),
+                .is_some_and(|clone| c.rscs[clone].traits.promotable),
             _ => false,
         }
     };

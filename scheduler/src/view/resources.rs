@@ -43,7 +43,9 @@ fn resource(c: &Cluster, ix: RscIx, places: &Table<NodeIx, usize>) -> Resource {
         .map(|n| places[*n])
         .collect();
     allowed.sort_unstable();
-    let in_promotable = c.clone_of(ix).is_some_and(|clone| c.rscs[clone].promotable);
+    let in_promotable = c
+        .clone_of(ix)
+        .is_some_and(|clone| c.rscs[clone].traits.promotable);
     Resource {
         id: r.id.clone(),
         name: shown_name(c, ix).to_owned(),
@@ -66,15 +68,15 @@ fn resource(c: &Cluster, ix: RscIx, places: &Table<NodeIx, usize>) -> Resource {
         locked_to: r.lock_node.map(|n| places[n]),
         pending: r.pending_op.clone().filter(|p| p == "Monitoring"),
         is_pending: r.pending_op.is_some(),
-        internal: r.is_remote && r.meta.get("internal").is_some_and(|v| v == "true"),
-        removed: r.removed,
+        internal: r.is_connection() && r.meta.get("internal").is_some_and(|v| v == "true"),
+        removed: r.is_removed(),
         blocked: r.blocked,
-        maintenance: r.maintenance,
+        maintenance: r.is_in_maintenance(),
         managed: r.managed,
-        failed: r.failed,
+        failed: r.has_failed(),
         failure_ignored: r.ignored_failure,
-        unique: r.unique,
-        promotable: r.promotable,
+        unique: r.traits.unique,
+        promotable: r.traits.promotable,
         in_promotable,
         clone_max: usize::try_from(r.clone.max).unwrap_or_default(),
         allowed,
@@ -160,7 +162,7 @@ fn tells_probes(c: &Cluster, ix: RscIx) -> bool {
     };
     let name = c.history_id(ix);
     let is_numbered = names::base_name(name) != name;
-    c.rscs[ix].parent == Some(clone) && !c.rscs[clone].unique && !is_numbered
+    c.rscs[ix].parent == Some(clone) && !c.rscs[clone].traits.unique && !is_numbered
 }
 
 fn failed_probes(c: &Cluster, ix: RscIx, places: &Table<NodeIx, usize>) -> Vec<(usize, i64)> {

@@ -194,7 +194,7 @@ fn what_needs_fencing_is_recovered_from_where_it_was_first() {
         status: &[failed("node1", "stop"), failed("node2", "monitor")],
         ..Small::default()
     };
-    let lines = scheduler::run(&small.cib(), NOW_S, false).transition_summary;
+    let lines = scheduler::run(&small.cib(), NOW_S, false).transition_summary();
     let recovers = |line: &&String| line.starts_with("Recover") && line.contains("rsc1");
     let line = lines.iter().find(recovers).unwrap();
     // The first node will be fenced because the stop failed there.

@@ -278,7 +278,7 @@ fn what_cannot_start_is_not_promoted_either() {
     };
     let mut cib = small.cib();
     cib.set_attr("have-quorum", "0");
-    let lines = scheduler::run(&cib, NOW_S, false).transition_summary;
+    let lines = scheduler::run(&cib, NOW_S, false).transition_summary();
     let line = lines.first().map_or("", String::as_str);
     // The reason for not starting is not a reason for not being promoted.
     assert!(line.starts_with("Promote "), "{lines:?}");

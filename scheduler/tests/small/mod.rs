@@ -108,7 +108,7 @@ impl Small<'_> {
     }
 
     pub(crate) fn planned(&self) -> Vec<String> {
-        let lines = scheduler::run(&self.cib(), NOW_S, false).transition_summary;
+        let lines = scheduler::run(&self.cib(), NOW_S, false).transition_summary();
         let folded = lines
             .iter()
             .map(|l| l.split_whitespace().collect::<Vec<_>>().join(" "));

@@ -105,7 +105,7 @@ fn escalation_of(document: &Element, now_s: i64) -> Duration {
 async fn returns(config: &Config) -> bool {
     let held = |daemon| matches!(lock::holder(&config.paths.lock_file(daemon)), Ok(Some(_)));
     let until = Instant::now() + RETURN;
-    while held(crate::supervise::SUPERVISOR) && Instant::now() < until {
+    while held(supervise::SUPERVISOR) && Instant::now() < until {
         if held("crmd") {
             return true;
         }
@@ -177,7 +177,7 @@ impl<'a> Watch<'a> {
             .until
             .saturating_duration_since(Instant::now())
             .as_secs();
-        let told: Vec<String> = waited.iter().map(|w| w.told(now_s)).collect();
+        let told: Vec<String> = waited.iter().map(|w| w.describe(now_s)).collect();
         let told = match told.is_empty() {
             false => told.join(", "),
             true => otherwise,
@@ -189,7 +189,7 @@ impl<'a> Watch<'a> {
 
 impl LeaveError {
     /// Returns the error with advice, for the person who typed the command.
-    pub(super) fn told(self) -> Failure {
+    pub(super) fn with_advice(self) -> Failure {
         match self {
             Self::Stays => self.into(),
             Self::Failed(_) => {

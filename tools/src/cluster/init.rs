@@ -196,7 +196,7 @@ fn traces(path: &Path, paths: &Paths) -> Vec<PathBuf> {
 
 /// Returns the files of an earlier membership that must be moved aside first; without `force` they are an error.
 pub(super) fn obstacles(path: &Path, paths: &Paths, force: bool) -> Result<Vec<PathBuf>, Failure> {
-    for daemon in ["crmd", "stonithd", crate::supervise::SUPERVISOR] {
+    for daemon in ["crmd", "stonithd", supervise::SUPERVISOR] {
         if let Ok(Some(pid)) = transport::lock::holder(&paths.lock_file(daemon)) {
             let advice = "run `systole cluster stop` first";
             return Err(

@@ -6,7 +6,6 @@ use super::{
     stop::{ends_within, send},
     waiting,
 };
-use crate::supervise::SUPERVISOR;
 use clap::Args;
 use rustix::process::Signal;
 use std::{
@@ -14,6 +13,7 @@ use std::{
     path::Path,
     time::{Duration, Instant, SystemTime},
 };
+use supervise::SUPERVISOR;
 use tokio::time::sleep;
 use transport::{config::Config, local, lock};
 
@@ -112,7 +112,7 @@ async fn wait_for_operations(config: &Config, limit: Duration) -> Result<(), Fai
         if open.is_empty() {
             return Ok(());
         }
-        let open: Vec<String> = open.iter().map(|w| w.told(now_s)).collect();
+        let open: Vec<String> = open.iter().map(|w| w.describe(now_s)).collect();
         let open = open.join(", ");
         if Instant::now() >= until {
             return Err(format!(

@@ -5,7 +5,6 @@ use super::{
     call::{self, call},
     output::say,
 };
-use crate::supervise::{STOPPING, SUPERVISOR};
 use clap::Args;
 use crmd_core::request::Request;
 use rustix::process::{Pid, Signal, kill_process};
@@ -16,6 +15,7 @@ use std::{
     process::{Command, Stdio},
     time::{Duration, Instant},
 };
+use supervise::{STOPPING, SUPERVISOR};
 use tokio::time::sleep;
 use transport::{
     config::{self, Config},

@@ -1,8 +1,8 @@
 //! `status`: shows the daemons of this node and the members that crmd sees.
 
 use super::{Failure, call, output::say};
-use crate::supervise::SUPERVISOR;
 use serde_json::{Map, json};
+use supervise::SUPERVISOR;
 use transport::{config::Config, lock};
 
 const DAEMONS: [&str; 3] = [SUPERVISOR, "crmd", "stonithd"];

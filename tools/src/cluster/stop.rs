@@ -1,10 +1,10 @@
 //! `stop`: moves or stops the resources of this node, then ends its daemons.
 
 use super::{Failure, drain::leave, output::say};
-use crate::supervise::{STOPPING, SUPERVISOR};
 use clap::Args;
 use rustix::process::{Pid, Signal, kill_process};
 use std::time::{Duration, Instant};
+use supervise::{STOPPING, SUPERVISOR};
 use tokio::time::sleep;
 use transport::{
     config::Config,
@@ -36,7 +36,7 @@ impl Stop {
 pub(super) async fn stop(config: &Config, limit: Option<Duration>) -> Result<(), Failure> {
     let _held = hold(config)?;
     let left = leave(config, limit, |line| say(line)).await;
-    left.map_err(super::drain::LeaveError::told)?;
+    left.map_err(super::drain::LeaveError::with_advice)?;
     end(config).await
 }
 

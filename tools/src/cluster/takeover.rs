@@ -34,7 +34,7 @@ impl Takeover {
         if view.quorate && !view.cannot_commit {
             return Err("this node has quorum; there is nothing to take over (if changes time out, see systole status on the coordinator)".into());
         }
-        say(told(&view));
+        say(situation(&view));
         if !self.yes && !is_sure()? {
             return Err("cancelled; nothing was changed".into());
         }
@@ -95,7 +95,7 @@ async fn switch_off(
 }
 
 /// Returns what is known, and what may be lost.
-fn told(view: &NodeView) -> String {
+fn situation(view: &NodeView) -> String {
     let gone = gone(view).map(|m| match m.silent_ms / 1_000 {
         0 => format!("  {}: not heard now\n", m.node),
         s => format!("  {}: not heard for {s} s\n", m.node),

@@ -27,7 +27,7 @@ pub(super) struct Waited {
 
 impl Waited {
     /// Returns the operation with how long it has taken.
-    pub(super) fn told(&self, now_s: i64) -> String {
+    pub(super) fn describe(&self, now_s: i64) -> String {
         let time = match (self.since_s, self.limit_s) {
             (None, _) => "not started yet".to_owned(),
             (Some(since_s), None) => format!("for {} s", (now_s - since_s).max(0)),
@@ -288,16 +288,16 @@ mod tests {
         )
     }
 
-    fn told(document: &Element) -> Vec<String> {
+    fn describe(document: &Element) -> Vec<String> {
         let all = before_leaving(document, "beta", 1012);
-        all.iter().map(|w| w.told(1012)).collect()
+        all.iter().map(|w| w.describe(1012)).collect()
     }
 
     #[test]
     fn names_what_is_under_way_and_how_long_it_may_take_yet() {
         let document = document(&entry("db", "stop", -1, 193), "");
         assert_eq!(
-            told(&document),
+            describe(&document),
             ["stop of db on beta (for 12 s, at most 48 s more)"]
         );
     }
@@ -324,7 +324,10 @@ mod tests {
     fn names_what_comes_first_on_another_node() {
         let runs = |resource| entry(resource, "start", 0, 0);
         let document = document(&runs("db"), &runs("web"));
-        assert_eq!(told(&document), ["stop of web on alpha (not started yet)"]);
+        assert_eq!(
+            describe(&document),
+            ["stop of web on alpha (not started yet)"]
+        );
         assert_eq!(on_node(&document, "beta"), []);
     }
 }

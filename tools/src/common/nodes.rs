@@ -55,6 +55,14 @@ pub(crate) fn all(document: &Element) -> Vec<Node> {
     nodes
 }
 
+/// Whether the document has a node in the membership, even if it has not joined yet.
+pub(crate) fn is_in_membership(document: &Element, node: &Node) -> bool {
+    let states = document.child("status").into_iter();
+    let mut states = states.flat_map(|s| s.children_named("node_state"));
+    let state = states.find(|s| s.id() == Some(&node.id));
+    state.is_some_and(scheduler::is_in_membership)
+}
+
 /// Returns the node with this name.
 pub(crate) fn find(document: &Element, name: &str) -> Option<Node> {
     let same = |n: &Node| n.name.eq_ignore_ascii_case(name);

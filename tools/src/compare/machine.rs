@@ -62,10 +62,15 @@ pub(super) fn folder(path: &Path) -> BTreeMap<String, String> {
 fn files_below(folder: &Path, levels: usize, entries_left: &mut usize) -> Vec<PathBuf> {
     let entries = fs::read_dir(folder).into_iter().flatten().flatten();
     let mut paths: Vec<PathBuf> = entries
-        .take(*entries_left)
+        .take(*entries_left + 1)
         .map(|entry| entry.path())
         .collect();
-    *entries_left -= paths.len();
+    // Directories are read in a different order on each node, so a part of one would make equal folders differ.
+    let Some(left) = entries_left.checked_sub(paths.len()) else {
+        *entries_left = 0;
+        return Vec::new();
+    };
+    *entries_left = left;
     paths.sort();
     let files = paths.into_iter().flat_map(|path| match path.is_dir() {
         true if levels > 1 => files_below(&path, levels - 1, entries_left),
@@ -195,5 +200,15 @@ mod tests {
         let mut entries_left = MOST_ENTRIES;
         assert!(files_below(dir.path(), MOST_LEVELS, &mut entries_left).len() <= MOST_ENTRIES);
         assert_eq!(entries_left, 0);
+    }
+
+    #[test]
+    fn a_directory_is_read_whole_or_not_at_all() {
+        let dir = tempfile::tempdir().unwrap();
+        for name in ["a", "b", "c"] {
+            fs::write(dir.path().join(name), "").unwrap();
+        }
+        let found = |mut limit| files_below(dir.path(), 1, &mut limit).len();
+        assert_eq!([found(2), found(3)], [0, 3]);
     }
 }

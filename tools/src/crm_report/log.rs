@@ -9,7 +9,7 @@ use std::{
 
 use transport::{config::Config, lock};
 
-use crate::supervise::SUPERVISOR;
+use supervise::SUPERVISOR;
 
 /// How much of a file is read, from its end.
 const TAIL_BYTES: u64 = 16 * 1024 * 1024;

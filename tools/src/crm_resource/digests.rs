@@ -43,14 +43,14 @@ pub(super) fn tell(
         .with_attr("task", "start")
         .with_attr("interval", format!("{interval_ms}ms"));
     let own = |name: &str| !digest::is_meta(name);
-    let words = |attribute: &str| words(operation, attribute);
-    let secret = words("op-secure-params");
+    let names_in = |attribute: &str| listed_names(operation, attribute);
+    let secret = names_in("op-secure-params");
     let mut kinds = vec![("all", parameters.clone())];
     if !secret.is_empty() {
         let public = |name: &str| own(name) && !secret.iter().any(|s| s == name);
         kinds.push(("nonprivate", keep(&parameters, public)));
     }
-    let restart = words("op-force-restart");
+    let restart = names_in("op-force-restart");
     if operation.is_some_and(|o| o.attr("op-restart-digest").is_some()) {
         let wanted = |name: &str| own(name) && restart.iter().any(|s| s == name);
         kinds.push(("nonreloadable", keep(&parameters, wanted)));
@@ -98,7 +98,7 @@ fn last<'d>(state: &'d State, node: &nodes::Node, resource: &str) -> Option<&'d 
     operations.rfind(|o| o.attr("operation") == Some("start"))
 }
 
-fn words(operation: Option<&Element>, attribute: &str) -> Vec<String> {
+fn listed_names(operation: Option<&Element>, attribute: &str) -> Vec<String> {
     let text = operation
         .and_then(|o| o.attr(attribute))
         .unwrap_or_default();

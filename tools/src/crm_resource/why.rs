@@ -6,7 +6,7 @@ use crate::{
     view::in_service,
 };
 use cib::{Element, options::resource};
-use scheduler::view::{Kind, Resource};
+use scheduler::view::{Kind, Resource, Role};
 
 /// The settings that work against a resource.
 #[derive(Debug, Default)]
@@ -180,11 +180,10 @@ fn check(state: &State, place: usize, node: Option<usize>) -> Check {
 
 impl Check {
     fn add(&mut self, r: &Resource) {
-        let target = r.target_role.as_deref().unwrap_or_default();
-        let is = |role: &str| target.eq_ignore_ascii_case(role);
-        self.remain_stopped |= is("stopped");
+        let target = r.target_role.as_deref().and_then(Role::parse);
+        self.remain_stopped |= target == Some(Role::Stopped);
         self.not_promoted |=
-            r.kind == Kind::Clone && r.promotable && (is("unpromoted") || is("slave"));
+            r.kind == Kind::Clone && r.promotable && target == Some(Role::Unpromoted);
     }
 
     fn tell(&self, output: &mut Output) -> Element {

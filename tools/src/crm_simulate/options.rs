@@ -1,5 +1,6 @@
 //! The command line of `crm_simulate`.
 
+use crate::what_if::status::TicketChange;
 use std::{ffi::OsString, path::PathBuf, process::ExitCode};
 
 use clap::Parser;
@@ -161,15 +162,6 @@ pub(super) struct Options {
     pub(super) save_dotfile: Option<PathBuf>,
     pub(super) quiet: bool,
     pub(super) earlier: OldRules,
-}
-
-/// A change of a ticket.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum TicketChange {
-    Grant,
-    Revoke,
-    Standby,
-    Activate,
 }
 
 impl Options {

@@ -1,13 +1,10 @@
 //! The output of `crm_simulate`, as text and as XML.
 
 use cib::Element;
-use scheduler::{Executed, Planned, Run, Step, view::View};
+use scheduler::{Executed, Planned, PlannedAction, Run, Step, view::View};
 
-use super::{
-    ShownParts,
-    inject::{Injected, NodeChange},
-    options::{Options, TicketChange},
-};
+use super::{ShownParts, inject::Injected, options::Options};
+use crate::what_if::status::{NodeChange, TicketChange};
 use crate::{
     common::output::Output,
     view::{self, Filter, Scene, Section, Sections, Show},
@@ -233,7 +230,7 @@ pub(super) fn plan(parts: &ShownParts, run: &Run, output: &mut Output) {
     if parts.prose && parts.plan {
         output.line("Transition Summary:");
         let width = |of: &dyn Fn(&Planned) -> usize| {
-            let resources = run.plan.iter().filter(|p| !p.is_node);
+            let resources = run.plan.iter().filter(|p| !p.is_fencing());
             resources.map(of).max().unwrap_or(0)
         };
         let subjects = width(&|p| p.subject.chars().count()) + 4;
@@ -246,13 +243,13 @@ pub(super) fn plan(parts: &ShownParts, run: &Run, output: &mut Output) {
 }
 
 fn planned(p: &Planned) -> Element {
-    let mut element = if p.is_node {
+    let mut element = if p.is_fencing() {
         Element::new("node_action")
-            .with_attr("task", &p.action)
+            .with_attr("task", p.action.to_string())
             .with_attr("node", &p.subject)
     } else {
         Element::new("rsc_action")
-            .with_attr("action", p.action.to_lowercase())
+            .with_attr("action", p.action.to_string().to_lowercase())
             .with_attr("resource", &p.subject)
     };
     for (name, role) in [("role", p.role), ("next-role", p.next_role)] {
@@ -265,7 +262,7 @@ fn planned(p: &Planned) -> Element {
         (None, Some(node)) | (Some(node), None) => element.set_attr("node", node),
         // A resource that recovers in place has one node; anything else has a source.
         (Some(node), Some(dest))
-            if node == dest && p.action == "Recover" && p.next_role.is_none() =>
+            if node == dest && p.action == PlannedAction::Recover && p.next_role.is_none() =>
         {
             element.set_attr("node", node);
         }

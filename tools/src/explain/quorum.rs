@@ -1,10 +1,9 @@
 //! Checks whether the nodes that are assumed to fail leave a majority.
 
-use super::edit::Edit;
 use crate::{
     common::source::Source,
-    crm_simulate::inject::NodeChange,
     status::{Minority, votes_now},
+    what_if::{Edit, status::NodeChange},
 };
 use cib::{Element, options::cluster};
 use crmd_core::view::{Alone, NodeView};

@@ -7,8 +7,8 @@ use scheduler::{
     view::{Failure, Node, Role, Values, View},
 };
 
-use super::edit::base;
 use crate::view::{self, in_service};
+use scheduler::base_name;
 
 /// Like [`explain::explain`]. If the resource stays on a node that is lost, or that was stopped without stopping the
 /// resource, the first blocker says so.
@@ -126,18 +126,18 @@ fn closes_node(why: Why) -> bool {
 pub(super) fn failure(cib: &Element, now_s: i64, resource: &str, node: &str) -> Option<String> {
     let view = View::of_status(cib, now_s);
     let found = failures(&view, resource).find(|(_, at)| at.name == node)?;
-    Some(told(resource, found))
+    Some(failure_text(resource, found))
 }
 
 fn failures<'v>(view: &'v View, name: &str) -> impl Iterator<Item = (&'v Failure, &'v Node)> {
     view.failures.iter().rev().filter_map(move |failure| {
         let resource = view.resources.get(failure.resource)?;
-        let is_meant = base(&resource.id) == base(name);
+        let is_meant = base_name(&resource.id) == base_name(name);
         Some((failure, view.nodes.get(failure.node)?)).filter(|_| is_meant)
     })
 }
 
-fn told(resource: &str, (failure, node): (&Failure, &Node)) -> String {
+fn failure_text(resource: &str, (failure, node): (&Failure, &Node)) -> String {
     let why = view::outcome(failure.rc, failure.reason.as_deref());
     let (task, node) = (&failure.task, &node.name);
     format!("{task} of {resource} failed on {node}: {why}")
@@ -189,10 +189,10 @@ fn complete(cib: &Element, now_s: i64, view: &View, explanation: &mut Explanatio
 
 /// Fills in reasons for which the scheduler gives no text: the planned action.
 fn put_into_words(explanation: &mut Explanation) {
-    let plan = explanation.plan.first().map(|line| {
-        let words: Vec<&str> = line.split_whitespace().collect();
-        format!("the planned action is '{}'", words.join(" "))
-    });
+    let plan = explanation
+        .plan
+        .first()
+        .map(|planned| format!("the planned action is '{}'", planned.short_line()));
     let silent = explanation
         .blockers
         .iter_mut()
@@ -236,7 +236,10 @@ fn errors_elsewhere(view: &View, resource: &str, node: &str, reason: &mut Reason
         return;
     }
     if let Some(found) = failures(view, resource).next() {
-        reason.text = format!("{}, which rules out every node", told(resource, found));
+        reason.text = format!(
+            "{}, which rules out every node",
+            failure_text(resource, found)
+        );
         reason.about = Some(found.1.name.clone());
     }
 }
@@ -303,13 +306,21 @@ mod tests {
     fn no_reason_is_without_words() {
         let mut explanation = Explanation {
             blockers: vec![reason(Why::Other, None, "")],
-            plan: vec![
-                "  * Stop       address ( alpha )  due to unrunnable server stop".to_owned(),
-            ],
+            plan: vec![scheduler::Planned {
+                action: scheduler::PlannedAction::Stop,
+                subject: "address".to_owned(),
+                place: "alpha".to_owned(),
+                source: Some("alpha".to_owned()),
+                dest: None,
+                role: None,
+                next_role: None,
+                reason: Some("unrunnable server stop".to_owned()),
+                blocked: false,
+            }],
             ..Explanation::default()
         };
         put_into_words(&mut explanation);
-        let told = "the planned action is '* Stop address ( alpha ) due to unrunnable server stop'";
+        let told = "the planned action is 'Stop address ( alpha ) due to unrunnable server stop'";
         assert_eq!(explanation.blockers[0].text, told);
     }
 

@@ -8,15 +8,17 @@ use cib::{
     options::{clone, resource},
     value::INFINITY,
 };
+use scheduler::base_name;
 use scheduler::explain::{self, Explanation, NodeReasons, Place, Reason, Why};
 
-use super::{
-    edit::{Edit, base},
-    reasons,
-};
+use super::reasons;
 use crate::{
     common::nodes,
-    crm_simulate::{inject::NodeChange, options::TicketChange},
+    status::has_majority,
+    what_if::{
+        Edit,
+        status::{NodeChange, TicketChange},
+    },
 };
 
 /// The most proposals that are tried; each runs the scheduler.
@@ -326,7 +328,7 @@ fn of_reason(
     let node = row.map(|r| r.node.clone()).unwrap_or_default();
     // The primitive in question, as constraints and fail counts name it.
     let part = row.map_or(explanation.member.as_deref(), |r| Some(r.instance.as_str()));
-    let part = base(part.unwrap_or(&explanation.resource)).to_owned();
+    let part = base_name(part.unwrap_or(&explanation.resource)).to_owned();
     let deletion = || Some(vec![Edit::Without(to_delete(cib, reason)?)]);
     let one = |edit: Edit| vec![vec![edit]];
     match reason.why {
@@ -600,22 +602,13 @@ fn failed_there(cib: &Element, node: &str) -> Vec<Vec<Edit>> {
 
 /// Brings back as few members as make a quorum.
 fn quorum(cib: &Element) -> Vec<Vec<Edit>> {
-    let members: Vec<String> = nodes::all(cib)
-        .into_iter()
-        .filter(|n| !n.is_remote())
-        .map(|n| n.name)
-        .collect();
-    let online = |name: &String| {
-        let states = cib.child("status").into_iter().flat_map(Element::children);
-        states
-            .filter(|s| s.attr("uname") == Some(name.as_str()))
-            .any(|s| s.attr("in_ccm").is_some_and(|v| v != "false" && v != "0"))
-    };
-    let (up, down): (Vec<&String>, Vec<&String>) = members.iter().partition(|n| online(n));
-    let missing = (members.len() / 2 + 1).saturating_sub(up.len());
-    let back = down.into_iter().take(missing);
+    let members = nodes::all(cib).into_iter().filter(|n| !n.is_remote());
+    let (up, down): (Vec<_>, Vec<_>) = members.partition(|n| nodes::is_in_membership(cib, n));
+    let all = up.len() + down.len();
+    let missing = (up.len()..all).take_while(|here| !has_majority(*here, all));
+    let back = down.into_iter().zip(missing);
     let mut edits: Vec<Edit> = back
-        .map(|node| Edit::Node(NodeChange::Up, node.clone()))
+        .map(|(node, _)| Edit::Node(NodeChange::Up, node.name))
         .collect();
     edits.push(Edit::Quorum(true));
     // Ignoring the loss of quorum would also work, but may destroy data, so it is not proposed.

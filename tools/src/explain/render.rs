@@ -7,7 +7,8 @@ use scheduler::{
 };
 use serde_json::{Value, json};
 
-use super::{Answer, edit::Edit, reasons, remedy::Goal, remedy::Remedy};
+use super::{Answer, reasons, remedy::Goal, remedy::Remedy};
+use crate::what_if::Edit;
 use crate::{common::output::Output, status::can_fence};
 
 /// The most actions on other resources that are printed.
@@ -41,7 +42,11 @@ pub(super) fn headline(e: &Explanation, on: Option<&str>) -> String {
     } else if e.current.is_empty() {
         format!("{name} starts on {then}.")
     } else if e.current.len() == 1 && e.decided.len() == 1 {
-        let verb = if e.plan.iter().any(|l| l.starts_with("Migrate")) {
+        let verb = if e
+            .plan
+            .iter()
+            .any(|p| p.action == scheduler::PlannedAction::Migrate)
+        {
             "migrates"
         } else {
             "moves"
@@ -530,7 +535,7 @@ pub(super) fn json(answer: &Answer, cib: &Element) -> String {
         "answer": first_line(answer, e),
         "current": json_places(&e.current),
         "decided": json_places(&e.decided),
-        "plan": e.plan.iter().map(|l| l.trim()).collect::<Vec<_>>(),
+        "plan": e.plan.iter().map(ToString::to_string).collect::<Vec<_>>(),
         "blockers": e.blockers.iter().map(json_reason).collect::<Vec<_>>(),
         "waits": e.waits.iter().map(json_reason).collect::<Vec<_>>(),
         "nodes": e.nodes.iter().map(json_node).collect::<Vec<_>>(),

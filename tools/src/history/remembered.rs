@@ -147,7 +147,7 @@ pub(super) fn operations(view: &View) -> Vec<Event> {
 
 #[cfg(test)]
 mod tests {
-    use super::{super::words, *};
+    use super::{super::line, *};
     use cib::Element;
 
     #[test]
@@ -167,7 +167,7 @@ mod tests {
             let told = operations(&view);
             let told: Vec<_> = told
                 .iter()
-                .map(|e| (e.at_ms, words::of(&e.what, &e.by).unwrap().text))
+                .map(|e| (e.at_ms, line::of(&e.what, &e.by).unwrap().text))
                 .collect();
             assert_eq!(
                 told,

@@ -1,6 +1,6 @@
 //! Reads the flight recorder: the events of a period, or the cluster at one moment.
 
-use super::{remembered, times, words};
+use super::{line, remembered, times};
 use crate::{
     common::{
         Failure, exit,
@@ -83,7 +83,7 @@ impl Past {
         }
         if source::file_from_environment().is_some() {
             return Err(Failure::usage(
-                "a file has no past: unset CIB_file and CIB_shadow to use --at",
+                "--at needs a running cluster, not a file: unset CIB_file and CIB_shadow",
             ));
         }
         let answer = ask(&Question::State(at_ms));
@@ -309,11 +309,11 @@ impl Story {
 
     /// An event in words.
     pub(crate) fn text(&self, at: usize) -> String {
-        let words = self
+        let line = self
             .events
             .get(at)
-            .and_then(|event| words::of(&event.what, &event.by));
-        words.map_or_else(String::new, |words| one_line(&words.text, usize::MAX))
+            .and_then(|event| line::of(&event.what, &event.by));
+        line.map_or_else(String::new, |line| one_line(&line.text, usize::MAX))
     }
 
     /// The wanted events, with their causes.
@@ -442,16 +442,16 @@ impl Story {
 
     fn entry(&self, at: usize, downtime: Option<&String>) -> Option<Entry> {
         let event = self.events.get(at)?;
-        let words = words::of(&event.what, &self.seen_by(at, event).join(" and "))?;
+        let line = line::of(&event.what, &self.seen_by(at, event).join(" and "))?;
         // Reasons and names come from users and agents, who must not be able to add a line.
         let tamed = |text: &String| one_line(text, usize::MAX);
         let mut entry = Entry {
             id: at,
             time: times::shown(event.at_ms),
             at_ms: event.at_ms,
-            kind: words.kind.to_owned(),
-            text: tamed(&(words.text + downtime.map_or("", String::as_str))),
-            tone: words.tone,
+            kind: line.kind.to_owned(),
+            text: tamed(&(line.text + downtime.map_or("", String::as_str))),
+            tone: line.tone,
             node: node_of(event).to_owned(),
             cause: self.cause(at).and_then(|cause| self.as_cause(cause)),
             ..Entry::default()

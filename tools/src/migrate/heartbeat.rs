@@ -24,7 +24,7 @@ pub(super) fn read(text: &str, found: &mut Found) {
             }
             "auto_failback" => found.goes_back = values.first() == Some(&"on"),
             "ucast" => peers.extend(values.get(1).map(|address| (*address).to_owned())),
-            _ => told(directive, &values, found),
+            _ => report_directive(directive, &values, found),
         }
     }
     if !peers.is_empty() {
@@ -39,7 +39,7 @@ pub(super) fn read(text: &str, found: &mut Found) {
         .taken(format!("the nodes {}", names.join(", ")));
 }
 
-fn told(directive: &str, values: &[&str], found: &mut Found) {
+fn report_directive(directive: &str, values: &[&str], found: &mut Found) {
     let report = &mut found.report;
     let value = values.join(" ");
     match directive {

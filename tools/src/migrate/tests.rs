@@ -72,7 +72,7 @@ fn migrated(files: &[(&str, &str)]) -> (Element, String) {
     let mut found = find(root.path()).unwrap();
     let old = found.document.take().unwrap();
     let new = document::taken_over(&old, &mut found.report);
-    (new, told(&found, Path::new("new.xml")).join("\n"))
+    (new, summary_lines(&found, Path::new("new.xml")).join("\n"))
 }
 
 #[test]

@@ -4,7 +4,7 @@
 use crate::{
     common::{Failure, nodes},
     crm_resource::config::{Definition, is_resource},
-    crm_simulate::inject::{NodeChange, change_node},
+    what_if::status::{NodeChange, change_node},
 };
 use cib::{
     Element,

@@ -7,8 +7,8 @@ use super::{
     subject::Subject,
 };
 use crate::{
-    crm_simulate::inject::{self, NodeChange},
     status::starts_nothing,
+    what_if::status::{NodeChange, change_node, record},
 };
 use cib::{Element, options::resource};
 use crmd_core::{UNCOUNTED, what_if};
@@ -199,7 +199,7 @@ fn after(subject: &Subject, ordered: &Ordered, rc: i32) -> Element {
             .map_or_else(|| Element::new("status"), Element::clone),
     );
     if subject.is_agent {
-        inject::change_node(&mut cib, NodeChange::Up, ANOTHER);
+        change_node(&mut cib, NodeChange::Up, ANOTHER);
     }
     let target = planned.attributes.get("CRM_meta_migrate_target");
     let place = Element::new("rsc_location")
@@ -216,7 +216,7 @@ fn after(subject: &Subject, ordered: &Ordered, rc: i32) -> Element {
         constraints.push(place.with_attr("role", "Promoted"));
     }
     constraints.push(place);
-    inject::record(&mut cib, planned, rc, subject.now_s);
+    record(&mut cib, planned, rc, subject.now_s);
     if ordered.fail_offset != UNCOUNTED {
         let failing = Failing {
             resource: ordered.action.resource.clone(),

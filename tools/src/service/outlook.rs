@@ -1,4 +1,4 @@
-//! Asks `crm_verify` and `systole status` what speaks against a service, and what it would not survive.
+//! Asks `crm_verify` and `systole status` about the problems of a proposed service, and which failures it would not survive.
 
 use crate::{
     common::{Failure, source::Source, time},

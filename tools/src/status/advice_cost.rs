@@ -5,7 +5,7 @@ use super::{
     problems::Problem,
     settled_state::{self, Limit},
 };
-use crate::{explain::Edit, view::in_service};
+use crate::{view::in_service, what_if::Edit};
 use cib::Element;
 use scheduler::view::{Resource, View};
 use std::collections::BTreeSet;

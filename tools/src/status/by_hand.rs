@@ -2,11 +2,11 @@
 
 use crate::{
     common::time,
-    explain::Edit,
     status::{
         is_disabled,
         problems::{Problem, problem},
     },
+    what_if::Edit,
 };
 use cib::{Element, options::resource};
 use scheduler::view::{Kind, Resource, View};
@@ -59,7 +59,7 @@ pub(super) fn is_kept_unpromoted(resource: &Resource) -> bool {
 
 /// Bans without an expiry date. Each takes away a node that will be needed one day.
 pub(super) fn bans(cib: &Element, view: &View) -> Vec<Problem> {
-    let all = told(cib, view).into_iter();
+    let all = constraints_once(cib, view).into_iter();
     let lasting = all.filter(|c| !c.prefers && c.end.is_none());
     let problems = lasting.map(|c| {
         let (name, node, id) = (&c.resource, &c.node, &c.id);
@@ -77,7 +77,7 @@ pub(super) fn bans(cib: &Element, view: &View) -> Vec<Problem> {
 
 /// Manual moves, which bring a resource back whenever its node returns, and everything that expires.
 pub(super) fn notes(cib: &Element, view: &View) -> Vec<Problem> {
-    let all = told(cib, view).into_iter();
+    let all = constraints_once(cib, view).into_iter();
     let notes = all.filter(|c| c.prefers || c.end.is_some()).map(|c| {
         let (name, node, id) = (&c.resource, &c.node, &c.id);
         let what = match c.prefers {
@@ -118,7 +118,7 @@ struct Constraint {
 }
 
 /// Returns each constraint once. The view repeats one on a group for each member.
-fn told(cib: &Element, view: &View) -> Vec<Constraint> {
+fn constraints_once(cib: &Element, view: &View) -> Vec<Constraint> {
     let bans = view.bans.iter().map(|b| {
         let forbidden = if b.promoted_only {
             "be promoted"

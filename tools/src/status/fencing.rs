@@ -416,15 +416,15 @@ pub(crate) fn cost_of_losing(source: &mut Source, node: &str) -> Result<Vec<Stri
 
 /// The nodes that the cluster keeps fencing, as long as they have to wait for that.
 pub(super) fn loops(live: &NodeView) -> impl Iterator<Item = Problem> {
-    told_loops(live, true)
+    fence_loops(live, true)
 }
 
 /// The other nodes that it has fenced again and again.
 pub(super) fn past_loops(live: &NodeView) -> impl Iterator<Item = Problem> {
-    told_loops(live, false)
+    fence_loops(live, false)
 }
 
-fn told_loops(live: &NodeView, waiting: bool) -> impl Iterator<Item = Problem> {
+fn fence_loops(live: &NodeView, waiting: bool) -> impl Iterator<Item = Problem> {
     live.members.iter().filter_map(move |m| {
         let FenceLoop { times, waits_ms } = m.fence_loop.filter(|l| (l.waits_ms > 0) == waiting)?;
         let (node, wait_s) = (&m.node, waits_ms.div_ceil(1_000));

@@ -59,7 +59,7 @@ impl Watcher {
                 ..fencing.clone()
             }),
             links: self.blocked.clone(),
-            told: network::told(source),
+            told: network::reported_down_links(source),
             ..Asked::of_view(live)
         };
         of(document, asked, now_s)
@@ -178,7 +178,7 @@ fn rows(
         rows.push(Resource {
             id: state.id.clone(),
             is_member: parent.is_some(),
-            state: state.words(is_partial),
+            state: state.describe(is_partial),
             tone: tone(state),
             nodes: nodes.map(|node| node.name.clone()).collect(),
             progress,

@@ -301,7 +301,7 @@ pub(crate) fn proves_too_little(nodes: &[&str]) -> Problem {
 fn half_is_left(both: &[String], unproven: bool) -> Problem {
     let (why, what_to_do) = match unproven {
         true => (
-            "neither a watchdog nor a device that only accepts commands proves that to one of two nodes",
+            "with two nodes, neither a watchdog nor a device that only accepts commands can prove that",
             "add a witness (docs/two-nodes.md), or a device that can tell whether the node is off",
         ),
         false => (

@@ -91,7 +91,7 @@ pub(super) fn blocked_fencing(own: &str, links: &[Link]) -> Option<Problem> {
     (!blocked.is_empty()).then(|| {
         problem(
             format!(
-                "{own} cannot reach the fencing daemon of {}: it cannot have that node fence for it, nor share passwords with it.",
+                "{own} cannot reach the fencing daemon of {}: it can neither delegate fencing to that node nor share passwords with it.",
                 blocked.join(", ")
             ),
             "open TCP ports 5560 to 5563 between the nodes (or those under [ports] in systole.toml)",
@@ -133,7 +133,7 @@ pub(super) struct DownLink {
 }
 
 /// The links that members report as down.
-pub(super) fn told(source: &mut Source) -> Vec<DownLink> {
+pub(super) fn reported_down_links(source: &mut Source) -> Vec<DownLink> {
     if source.is_file() {
         return Vec::new();
     }

@@ -1,7 +1,7 @@
 //! Problems of the cluster as a whole and of its nodes, each with what to do about it.
 
 use super::{Cluster, pauses};
-use crate::{crm_verify::advice, explain::Edit, view::in_service};
+use crate::{crm_verify::advice, view::in_service, what_if::Edit};
 use cib::{
     Element,
     options::{self, cluster, node, resource},
@@ -52,7 +52,14 @@ impl fmt::Display for Problem {
 /// The cluster options that keep resources stopped.
 fn stopped_by_options(view: &View) -> impl Iterator<Item = Problem> {
     let options = || view.resources.iter().map(|r| Some(r.stopped_by?.name));
-    let names: std::collections::BTreeSet<&str> = options().flatten().collect();
+    let mut names: std::collections::BTreeSet<&str> = options().flatten().collect();
+    // This one is worth a warning before the first resource is added.
+    names.extend(
+        view.summary
+            .options
+            .stop_all
+            .then_some(cluster::STOP_ALL_RESOURCES.name),
+    );
     names.into_iter().map(move |name| {
         let which = if options().all(|o| o == Some(name)) {
             "All"

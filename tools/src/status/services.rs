@@ -283,7 +283,10 @@ impl Failures {
                 None => kinds.push(vec![failure]),
             }
         }
-        let told: Vec<String> = kinds.iter().filter_map(|same| told(view, same)).collect();
+        let told: Vec<String> = kinds
+            .iter()
+            .filter_map(|same| failure_text(view, same))
+            .collect();
         let last_s = kinds.iter().flatten().map(|f| seen_s(f)).max()?;
         let cause = history::shortly_before(revisions, view, at);
         let cause = cause.map(|c| format!(", shortly after {c}"));
@@ -300,7 +303,7 @@ fn is_same(one: &Failure, other: &Failure) -> bool {
 }
 
 /// Describes one failure and all nodes on which it happened.
-fn told(view: &View, same: &[&Failure]) -> Option<String> {
+fn failure_text(view: &View, same: &[&Failure]) -> Option<String> {
     let first = same.first()?;
     let why = match first.reason.as_deref().unwrap_or_default() {
         "" => format!("exit code {}", first.rc),

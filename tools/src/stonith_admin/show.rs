@@ -121,7 +121,7 @@ impl Event {
     }
 
     /// The time in seconds since the epoch, and a description for a list of events.
-    pub(super) fn told(&self) -> (i64, String) {
+    pub(super) fn timed_line(&self) -> (i64, String) {
         let Self {
             target,
             action,

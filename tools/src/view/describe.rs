@@ -141,7 +141,7 @@ pub(super) fn primitive_as(
     if r.role <= Role::Stopped
         && let Some(rc) = failed_probe(r, node)
     {
-        text.push_str(&format!(" ({}) ", words(rc)));
+        text.push_str(&format!(" ({}) ", exit_status(rc)));
     }
     // If it runs on several nodes, none of them is marked as unclean.
     text.push_str(&brackets(&flags(r, at.filter(|_| !several))));
@@ -171,13 +171,13 @@ pub(super) fn failed_probe(r: &Resource, node: Option<usize>) -> Option<i64> {
 }
 
 /// Pacemaker's words for an exit code of an agent.
-pub(super) fn words(rc: i64) -> &'static str {
+pub(super) fn exit_status(rc: i64) -> &'static str {
     u8::try_from(rc).map_or("Unknown exit status", exit::description)
 }
 
 /// Describes an agent's exit code within a sentence: `not running`, with the agent's reason in parentheses.
 pub(crate) fn outcome(rc: i64, reason: Option<&str>) -> String {
-    let words = words(rc).to_lowercase();
+    let words = exit_status(rc).to_lowercase();
     match reason.unwrap_or_default() {
         "" => words,
         reason => format!("{words} ({reason})"),

@@ -33,11 +33,11 @@ pub(super) fn operations(scene: &Scene<'_>) -> Option<Outline> {
     } else {
         "Migration Summary"
     };
-    is_told(scene).then(|| Outline::list(title, items))
+    has_histories(scene).then(|| Outline::list(title, items))
 }
 
 /// Whether there are nodes with histories to show, even if those are empty.
-pub(super) fn is_told(scene: &Scene<'_>) -> bool {
+pub(super) fn has_histories(scene: &Scene<'_>) -> bool {
     let mut nodes = scene.view.histories.iter();
     nodes.any(|h| scene.filter.has_node(h.node))
 }
@@ -101,7 +101,7 @@ fn operation(scene: &Scene<'_>, op: &Operation) -> Outline {
         if let Some(ms) = &op.queue_ms {
             details.push(format!("queue-time=\"{ms}ms\""));
         }
-        details.push(format!("rc={} ({})", op.rc, describe::words(op.rc)));
+        details.push(format!("rc={} ({})", op.rc, describe::exit_status(op.rc)));
     }
     if !details.is_empty() {
         line.push_str(&format!(": {}", details.join(" ")));
@@ -143,7 +143,7 @@ fn exact_failure(scene: &Scene<'_>, f: &Failure) -> String {
     let node = &scene.view.nodes[f.node].name;
     let mut line = format!(
         "{key} on {node} '{}' ({}): call={}, status='{}'",
-        describe::words(f.rc),
+        describe::exit_status(f.rc),
         f.rc,
         f.call,
         execution(f.status)
@@ -170,7 +170,7 @@ fn friendly_failure(scene: &Scene<'_>, f: &Failure) -> String {
     let node = &scene.view.nodes[f.node].name;
     let mut line = format!("{resource} {operation} on {node}");
     if f.status == 0 {
-        line.push_str(&format!(" returned '{}'", describe::words(f.rc)));
+        line.push_str(&format!(" returned '{}'", describe::exit_status(f.rc)));
         if let Some(reason) = said(f) {
             line.push_str(&format!(" ({reason})"));
         }

@@ -263,7 +263,7 @@ fn lists<'v>(scene: &Scene<'v>, place: usize, mut gathered: Gathered<'v>) -> Vec
             };
             let probed = describe::failed_probe(r, Some(*at));
             let state = match probed {
-                Some(rc) => format!("Stopped ({})", describe::words(rc)),
+                Some(rc) => format!("Stopped ({})", describe::exit_status(rc)),
                 None if wanted == Some(Role::Stopped) => "Stopped (disabled)".to_owned(),
                 None => "Stopped".to_owned(),
             };

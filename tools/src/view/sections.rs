@@ -75,7 +75,7 @@ pub(crate) enum SectionError {
     /// An unknown section.
     #[error(
         "{option}: unknown section '{word}'; available: all, default, none, {}",
-        known()
+        all_names()
     )]
     Unknown {
         /// `--include` or `--exclude`.
@@ -85,7 +85,7 @@ pub(crate) enum SectionError {
     },
 }
 
-fn known() -> String {
+fn all_names() -> String {
     let names: Vec<&str> = NAMES.iter().map(|(name, _)| *name).collect();
     names.join(", ")
 }
@@ -175,7 +175,7 @@ impl Sections {
 
     /// The names of all sections, for the help.
     pub(crate) fn names() -> String {
-        format!("Sections: all, default, none, {}", known())
+        format!("Sections: all, default, none, {}", all_names())
     }
 
     /// Applies `--include` (a comma-separated list). Returns the prefix of `bans:PREFIX`.

@@ -230,7 +230,7 @@ pub(super) fn operations(scene: &Scene<'_>) -> Option<Element> {
         })
     });
     let all = nodes.fold(Element::new("node_history"), Element::with_child);
-    history::is_told(scene).then_some(all)
+    history::has_histories(scene).then_some(all)
 }
 
 fn resource_history(scene: &Scene<'_>, h: &ResourceHistory, whole: bool) -> Element {
@@ -256,7 +256,7 @@ fn operation(op: &Operation) -> Element {
         .with_attr("call", &op.call)
         .with_attr("task", &op.task)
         .with_attr("rc", op.rc.to_string())
-        .with_attr("rc_text", describe::words(op.rc));
+        .with_attr("rc_text", describe::exit_status(op.rc));
     if op.interval_ms > 0 {
         element.set_attr("interval", format!("{}ms", op.interval_ms));
     }
@@ -285,7 +285,7 @@ fn failure(scene: &Scene<'_>, f: &Failure) -> Element {
     let mut element = Element::new("failure")
         .with_attr(name, value)
         .with_attr("node", &scene.view.nodes[f.node].name)
-        .with_attr("exitstatus", describe::words(f.rc))
+        .with_attr("exitstatus", describe::exit_status(f.rc))
         .with_attr("exitreason", f.reason.as_deref().unwrap_or("none"))
         .with_attr("exitcode", f.rc.to_string())
         .with_attr("call", &f.call)

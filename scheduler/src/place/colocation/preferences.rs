@@ -80,10 +80,10 @@ fn follow(
     let (Some(first), Some(last)) = (members.first().copied(), members.last().copied()) else {
         return;
     };
-    if c.rscs[source].updating_nodes {
+    if c.rscs[source].placing.updating_nodes {
         return;
     }
-    c.rscs[source].updating_nodes = true;
+    c.rscs[source].placing.updating_nodes = true;
     // If the group is the starting point, its last member represents it, because that one includes all members before
     // it. A group that the resource is colocated with is represented by its first member.
     let is_asked = ix.is_none();
@@ -93,7 +93,7 @@ fn follow(
         first
     };
     add_colocated_of(c, member, target, table, ix, factor, select);
-    let begun = |r: &Rsc| r.assigning || !r.unassigned;
+    let begun = |r: &Rsc| r.placing.assigning || !r.placing.unassigned;
     if c.old_rules.groups_twice && any_available(c, table) {
         if begun(&c.rscs[source]) {
             let member = if select.this_with { first } else { last };
@@ -103,7 +103,7 @@ fn follow(
             add_linked(c, source, target, table, factor, select);
         }
     }
-    c.rscs[source].updating_nodes = false;
+    c.rscs[source].placing.updating_nodes = false;
 }
 
 /// Whether a colocation belongs to the group of `source`, which is not being placed yet: 2.1.5 had not passed it on to
@@ -117,7 +117,7 @@ fn is_of_group_to_come(c: &Cluster, source: RscIx, select: Select, col: &Colocat
             col.primary
         }
     });
-    of_group.is_some_and(|g| c.rscs[g].unassigned && !c.rscs[g].assigning)
+    of_group.is_some_and(|g| c.rscs[g].placing.unassigned && !c.rscs[g].placing.assigning)
 }
 
 /// Adds the preferences of resources that depend on `source`, or that it depends on.
@@ -182,22 +182,22 @@ fn add_colocated_of(
     factor: f32,
     select: Select,
 ) {
-    if c.rscs[source].updating_nodes {
+    if c.rscs[source].placing.updating_nodes {
         return;
     }
-    c.rscs[source].updating_nodes = true;
+    c.rscs[source].placing.updating_nodes = true;
     let mut work = table.clone();
     if let Some(ix) = ix {
         add_matching(c, &mut work, source, target, ix, factor, select.nonnegative);
     }
     if work.is_empty() {
-        c.rscs[source].updating_nodes = false;
+        c.rscs[source].placing.updating_nodes = false;
         return;
     }
     if any_available(c, &work) {
         recursion::step(|| add_linked(c, source, target, &mut work, factor, select));
     } else if select.active {
-        c.rscs[source].updating_nodes = false;
+        c.rscs[source].placing.updating_nodes = false;
         return;
     }
     if select.nonnegative {
@@ -208,7 +208,7 @@ fn add_colocated_of(
         }
     }
     *table = work;
-    c.rscs[source].updating_nodes = false;
+    c.rscs[source].placing.updating_nodes = false;
 }
 
 fn add_matching(

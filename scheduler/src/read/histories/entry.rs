@@ -63,7 +63,11 @@ fn failure<'e>(
 ) {
     let mut op = settings(c, rsc, entry);
     let missing = entry.status == exec::NOT_INSTALLED || entry.rc == ocf::NOT_INSTALLED;
-    if missing && c.rscs[rsc].removed && entry.task == Task::Stop && op.on_fail == OnFail::Fence {
+    if missing
+        && c.rscs[rsc].is_removed()
+        && entry.task == Task::Stop
+        && op.on_fail == OnFail::Fence
+    {
         // The resource and its package were removed. Do not fence the node for that: other resources run there.
         op = Arc::new(OpMeta {
             on_fail: OnFail::Block,
@@ -194,7 +198,7 @@ fn remap(
 
 fn set_active(c: &mut Cluster, rsc: RscIx) {
     let top = c.top_parent(rsc, false);
-    c.rscs[rsc].role = if c.rscs[top].promotable {
+    c.rscs[rsc].role = if c.rscs[top].traits.promotable {
         Role::Unpromoted
     } else {
         Role::Started
@@ -204,7 +208,7 @@ fn set_active(c: &mut Cluster, rsc: RscIx) {
 fn pending(c: &mut Cluster, rsc: RscIx, node: NodeIx, entry: &Entry) {
     match entry.task {
         Task::Start => {
-            c.rscs[rsc].start_pending = true;
+            c.rscs[rsc].due.start_pending = true;
             set_active(c, rsc);
         }
         Task::Promote => c.rscs[rsc].role = Role::Promoted,

@@ -4,7 +4,7 @@
 use cib::Element;
 
 use crate::{
-    model::{Cluster, Kind, NodeIx, NodeKind, Requires, Rsc, RscIx},
+    model::{Cluster, Kind, NodeIx, NodeKind, Presence, Requires, Rsc, RscIx},
     read::{histories::ban, nodes, resources},
     value::names::base_name,
 };
@@ -22,7 +22,7 @@ pub(crate) fn resource(c: &mut Cluster, node: NodeIx, id: &str) -> Option<RscIx>
         }
     };
     let clone = c.top_parent(found, false);
-    let is_shared = c.rscs[clone].kind == Kind::Clone && !c.rscs[clone].unique;
+    let is_shared = c.rscs[clone].kind == Kind::Clone && !c.rscs[clone].traits.unique;
     let found = match is_shared {
         // A bundled resource can only be on the guest node of its replica.
         true => bundled_instance(c, clone, node)
@@ -115,7 +115,7 @@ fn place(c: &Cluster, rsc: RscIx) -> Option<NodeIx> {
 
 fn on_every_node(c: &Cluster, clone: RscIx) -> bool {
     let r = &c.rscs[clone];
-    !r.unique && r.clone.max as usize == c.nodes.len()
+    !r.traits.unique && r.clone.max as usize == c.nodes.len()
 }
 
 /// Adds an instance beyond the configured ones.
@@ -153,10 +153,10 @@ pub(crate) fn create_removed(c: &mut Cluster, xml: &Element) -> RscIx {
         }),
     };
     c.top.push(ix);
-    c.rscs[ix].removed = true;
+    c.rscs[ix].presence = Presence::Removed;
     // A removed fence device can fence until it is stopped.
-    c.have_fence_device |= c.rscs[ix].is_fence_device;
-    if c.rscs[ix].is_remote {
+    c.have_fence_device |= c.rscs[ix].is_fence_device();
+    if c.rscs[ix].is_connection() {
         removed_remote(c, ix);
     }
     if c.options.stop_removed {

@@ -7,7 +7,7 @@
 use cib::{Element, value};
 
 use crate::{
-    model::{Cluster, NodeIx, Role, RscIx},
+    model::{Cluster, Failed, NodeIx, Role, RscIx},
     read::histories::{Entry, exec, newer, state::add_running, transition},
 };
 
@@ -140,9 +140,8 @@ fn dangles(c: &mut Cluster, rsc: RscIx, source: NodeIx) {
 /// Marks a migration whose other node was lost: the resource must be stopped everywhere and is not migrated.
 fn unfinished(c: &mut Cluster, rsc: RscIx) {
     let r = &mut c.rscs[rsc];
-    r.failed = true;
-    r.stop_if_failed = true;
-    r.migratable = false;
+    r.fail(Failed::NeedsStop);
+    r.traits.migratable = false;
 }
 
 /// Returns the entries of a resource's history on the named node.

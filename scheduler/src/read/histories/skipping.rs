@@ -116,9 +116,9 @@ fn is_calm(r: &Rsc) -> bool {
         && r.history_id.is_none()
         && r.container.is_none()
         && r.contained.is_empty()
-        && !r.has_target_role
-        && !r.failed
-        && !r.is_remote
+        && !r.traits.has_target_role
+        && !r.has_failed()
+        && !r.is_connection()
 }
 
 /// Starts a run: determines which histories must be read, before any is read.
@@ -175,7 +175,7 @@ impl Skipped {
             self.read_everywhere.extend(says_more.filter_map(resource));
         }
         if failures::has_failures(c, node) {
-            let forgets = |rsc: &RscIx| summaries::forgets_failures(c, *rsc);
+            let forgets = |rsc: &RscIx| failures::can_expire(c, *rsc);
             let all = known.all.iter().filter_map(resource);
             self.read_everywhere.extend(all.filter(forgets));
         }

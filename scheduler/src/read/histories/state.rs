@@ -3,7 +3,8 @@
 use crate::{
     ledger::{actions, fences, reasons, scores},
     model::{
-        Cluster, Kind, MultiplyActive, NodeIx, NodeSet, OnFail, Requires, Role, RscIx, Task, causes,
+        Cluster, Failed, Kind, Maintenance, MultiplyActive, NodeIx, NodeSet, OnFail, Requires,
+        Role, RscIx, Task, causes,
     },
     read::histories,
     value::score::INFINITY,
@@ -27,8 +28,8 @@ pub(crate) fn process(c: &mut Cluster, rsc: RscIx, node: NodeIx, on_fail: OnFail
         on_fail
     };
     apply_on_fail(c, rsc, node, now);
-    if c.rscs[rsc].failed
-        && c.rscs[rsc].is_remote
+    if c.rscs[rsc].has_failed()
+        && c.rscs[rsc].is_connection()
         && let Some(remote) = c.rscs[rsc].remote_node.filter(|n| c.nodes[*n].unclean)
     {
         c.nodes[remote].unseen = false;
@@ -38,8 +39,8 @@ pub(crate) fn process(c: &mut Cluster, rsc: RscIx, node: NodeIx, on_fail: OnFail
         add_running(c, rsc, node, on_fail != OnFail::Ignore);
         match now {
             OnFail::Ignore => {}
-            OnFail::Demote | OnFail::Block => c.rscs[rsc].failed = true,
-            _ => mark_failed(c, rsc),
+            OnFail::Demote | OnFail::Block => c.rscs[rsc].fail(Failed::InPlace),
+            _ => c.rscs[rsc].fail(Failed::NeedsStop),
         }
     } else if c.rscs[rsc]
         .history_id
@@ -68,11 +69,6 @@ pub(crate) fn process(c: &mut Cluster, rsc: RscIx, node: NodeIx, on_fail: OnFail
     }
 }
 
-fn mark_failed(c: &mut Cluster, rsc: RscIx) {
-    c.rscs[rsc].failed = true;
-    c.rscs[rsc].stop_if_failed = true;
-}
-
 fn note_known(c: &mut Cluster, rsc: RscIx, node: NodeIx) {
     if c.rscs[rsc].role != Role::Unknown {
         note_known_on(c, rsc, node);
@@ -91,7 +87,7 @@ pub(crate) fn note_known_on_all(c: &mut Cluster, rsc: RscIx, nodes: &NodeSet) {
     let mut at = Some(rsc);
     while let Some(ix) = at {
         c.rscs[ix].known_on.extend(nodes);
-        if c.rscs[ix].unique {
+        if c.rscs[ix].traits.unique {
             break;
         }
         at = c.rscs[ix].parent;
@@ -101,14 +97,18 @@ pub(crate) fn note_known_on_all(c: &mut Cluster, rsc: RscIx, nodes: &NodeSet) {
 fn fence_for_active(c: &mut Cluster, rsc: RscIx, node: NodeIx) {
     let mut reason = format!("{} is thought to be active there", c.rscs[rsc].id);
     if c.is_guest(node) {
-        mark_failed(c, rsc);
+        c.rscs[rsc].fail(Failed::NeedsStop);
         fences::fence_node(c, node, &reason, false);
         return;
     }
     if !c.options.fencing {
         return;
     }
-    if c.is_remote_node(node) && c.nodes[node].connection.is_some_and(|r| !c.rscs[r].failed) {
+    if c.is_remote_node(node)
+        && c.nodes[node]
+            .connection
+            .is_some_and(|r| !c.rscs[r].has_failed())
+    {
         // Fence it only if the connection cannot be recovered elsewhere.
         c.nodes[node].unseen = true;
         reason = format!(
@@ -124,7 +124,7 @@ fn apply_on_fail(c: &mut Cluster, rsc: RscIx, node: NodeIx, on_fail: OnFail) {
     match on_fail {
         OnFail::Ignore => {}
         OnFail::Demote => {
-            c.rscs[rsc].failed = true;
+            c.rscs[rsc].fail(Failed::InPlace);
             actions::demote(c, rsc, node, false);
         }
         OnFail::Fence => {
@@ -143,12 +143,12 @@ fn apply_on_fail(c: &mut Cluster, rsc: RscIx, node: NodeIx, on_fail: OnFail) {
         OnFail::Stop => c.rscs[rsc].next_role = Role::Stopped,
         OnFail::Restart => {
             if active {
-                mark_failed(c, rsc);
+                c.rscs[rsc].fail(Failed::NeedsStop);
                 actions::stop(c, rsc, node, false);
             }
         }
         OnFail::RestartContainer => {
-            mark_failed(c, rsc);
+            c.rscs[rsc].fail(Failed::NeedsStop);
             match c.rscs[rsc].container {
                 // A bundle's connection may be on another node than its container, whose location is not known yet.
                 Some(container) if c.is_bundled(rsc) => c.stop_needed.push(container),
@@ -166,7 +166,7 @@ fn apply_on_fail(c: &mut Cluster, rsc: RscIx, node: NodeIx, on_fail: OnFail) {
 }
 
 fn reset_remote(c: &mut Cluster, rsc: RscIx, node: NodeIx) {
-    mark_failed(c, rsc);
+    c.rscs[rsc].fail(Failed::NeedsStop);
     let remote = c.rscs[rsc].remote_node.filter(|_| c.options.fencing);
     if let Some(remote) = remote.filter(|n| !c.nodes[*n].remote_was_fenced) {
         fences::fence_node(c, remote, "remote connection is unrecoverable", false);
@@ -192,8 +192,7 @@ pub(crate) fn add_running(c: &mut Cluster, rsc: RscIx, node: NodeIx, failed: boo
         if c.nodes[node].maintenance {
             let r = &mut c.rscs[rsc];
             r.managed = false;
-            r.maintenance_by_node |= !r.maintenance;
-            r.maintenance = true;
+            r.maintenance = r.maintenance.max(Maintenance::ByNode);
         }
     }
     let mut parent = c.rscs[rsc].parent;

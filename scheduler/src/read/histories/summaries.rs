@@ -79,9 +79,9 @@ impl History {
 /// Whether only the configuration matters when operations are compared.
 fn is_comparable(c: &Cluster, rsc: RscIx, node: NodeIx) -> bool {
     let r = &c.rscs[rsc];
-    !r.maintenance
+    !r.is_in_maintenance()
         && !c.nodes[node].maintenance
-        && !r.is_remote
+        && !r.is_connection()
         && r.monitors_to_renew.is_empty()
         && !c.secrets_masked
 }
@@ -169,7 +169,9 @@ impl Plain {
             PlainRole::Started => Role::Started,
             PlainRole::Unpromoted => Role::Unpromoted,
             PlainRole::Promoted => Role::Promoted,
-            PlainRole::Active if c.rscs[c.top_parent(rsc, false)].promotable => Role::Unpromoted,
+            PlainRole::Active if c.rscs[c.top_parent(rsc, false)].traits.promotable => {
+                Role::Unpromoted
+            }
             PlainRole::Active => Role::Started,
         }
     }
@@ -192,7 +194,7 @@ pub(crate) fn unpack_node(
             continue;
         };
         if let Some(rsc) = unpack(c, node, history, fails)
-            && c.rscs[rsc].removed
+            && c.rscs[rsc].is_removed()
             && history.xml.attr("container").is_some()
         {
             removed_containers.push((rsc, history.xml.clone()));
@@ -274,7 +276,7 @@ fn unpack(c: &mut Cluster, node: NodeIx, history: &mut History, fails: bool) -> 
             found
         }
     };
-    let Some(rsc) = found.filter(|rsc| !(fails && forgets_failures(c, *rsc))) else {
+    let Some(rsc) = found.filter(|rsc| !(fails && failures::can_expire(c, *rsc))) else {
         let entries = read_entries(&history.xml);
         return histories::unpack_entries(c, node, &history.xml, entries, found);
     };
@@ -295,17 +297,12 @@ fn unpack(c: &mut Cluster, node: NodeIx, history: &mut History, fails: bool) -> 
     Some(rsc)
 }
 
-/// Whether failures of a resource expire.
-pub(crate) fn forgets_failures(c: &Cluster, rsc: RscIx) -> bool {
-    c.rscs[rsc].failure_timeout_ms >= 1000
-}
-
 /// Handles a history of a resource that is not running on the node and to which nothing else applies: only records that
 /// its state there is known. Returns whether this was the case.
 fn rests(c: &mut Cluster, rsc: RscIx, node: NodeIx) -> bool {
     let r = &mut c.rscs[rsc];
-    let more = r.has_target_role
-        || r.failed
+    let more = r.traits.has_target_role
+        || r.has_failed()
         || r.history_id.is_some()
         || r.partial_source.is_some()
         || r.tasks.contains(&Task::Stop);
@@ -322,7 +319,7 @@ fn rests(c: &mut Cluster, rsc: RscIx, node: NodeIx) -> bool {
 fn follows_from_configuration(c: &Cluster, rsc: RscIx) -> bool {
     let configured = c.recall.as_ref().map_or(0, |r| r.configured);
     let top = c.top_parent(rsc, false);
-    let shared = c.rscs[top].kind == Kind::Clone && !c.rscs[top].unique;
+    let shared = c.rscs[top].kind == Kind::Clone && !c.rscs[top].traits.unique;
     let is_alone = !shared && c.has_own_name(rsc);
     usize::from(rsc) < configured && c.rscs[rsc].kind == Kind::Primitive && is_alone
 }

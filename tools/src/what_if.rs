@@ -1,19 +1,17 @@
-//! Changes to a CIB, for `--if` and for remedies. Each can be parsed, printed, applied to a copy, and shown as the
-//! command that makes it on a cluster.
+//! Assumed changes to a CIB. Every tool that asks "what if" makes them here: `explain`, `status`, `crm_simulate` and `ocf-runner`.
+//!
+//! An [`Edit`] can be parsed, printed, applied to a copy, and shown as the command that makes it on a cluster. [`status`] has the
+//! single events that edits are made of.
+
+pub(crate) mod status;
 
 use std::fmt;
 
 use cib::Element;
-use crmd_core::what_if;
-use scheduler::view::View;
+use scheduler::{base_name, view::View};
 
-use crate::{
-    common::{Failure, names, nodes},
-    crm_simulate::{
-        inject::{self, NodeChange},
-        options::TicketChange,
-    },
-};
+use crate::common::{Failure, names, nodes};
+use status::{NodeChange, TicketChange};
 
 /// One change.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -51,7 +49,7 @@ pub(crate) enum Edit {
 }
 
 /// The forms of `--if`, for messages and help.
-pub(super) const FORMS: &str = "'node-online NODE', 'node-offline NODE', 'node-fail NODE', \
+pub(crate) const FORMS: &str = "'node-online NODE', 'node-offline NODE', 'node-fail NODE', \
      'fenced NODE', 'standby NODE', 'unstandby NODE', 'attribute NODE NAME=VALUE', \
      'no-attribute NODE NAME', 'capacity NODE NAME=VALUE', 'resource-fail RESOURCE NODE', \
      'forget-failures RESOURCE NODE', 'cleanup RESOURCE NODE', 'without CONSTRAINT', \
@@ -64,7 +62,7 @@ impl Edit {
     ///
     /// # Errors
     /// The text is not a change; the message lists the forms.
-    pub(super) fn parse(text: &str) -> Result<Self, Failure> {
+    pub(crate) fn parse(text: &str) -> Result<Self, Failure> {
         let words: Vec<&str> = text.split_whitespace().collect();
         parse_words(&words).ok_or_else(|| {
             let text = format!("'{text}' is not a valid change; use one of {FORMS}");
@@ -84,7 +82,7 @@ impl Edit {
             }
             Self::Fenced(node) => {
                 known_node(cib, node)?;
-                inject::change_node(cib, NodeChange::Down, node);
+                status::change_node(cib, NodeChange::Down, node);
             }
             Self::Standby(node, true) => {
                 set_node_attribute(cib, node, "instance_attributes", "standby", "on")?;
@@ -109,7 +107,7 @@ impl Edit {
             Self::Quorum(has) => {
                 cib.set_attr("have-quorum", if *has { "1" } else { "0" });
             }
-            Self::Ticket(change, name) => inject::change_ticket(cib, *change, name, now_s),
+            Self::Ticket(change, name) => status::change_ticket(cib, *change, name, now_s),
             Self::Setting(name, value) => set_option(cib, name, value),
             Self::Meta(resource, name, value) => set_meta(cib, resource, name, value)?,
             Self::Move(resource, node) => move_to(cib, resource, node, "Started")?,
@@ -120,7 +118,7 @@ impl Edit {
 
     /// Returns the command that makes the change, and whether it also works on a file (`CIB_file`). `None`: no command
     /// does it; something has to be done to a machine.
-    pub(super) fn command(&self, cib: &Element) -> Option<(Vec<String>, bool)> {
+    pub(crate) fn command(&self, cib: &Element) -> Option<(Vec<String>, bool)> {
         let (words, on_file): (Vec<&str>, bool) = match self {
             Self::Node(..) | Self::Quorum(_) | Self::ResourceFails(..) => return None,
             Self::Fenced(node) => (vec!["stonith_admin", "--confirm", node], false),
@@ -205,7 +203,7 @@ impl Edit {
     }
 
     /// Describes the change where there is no command.
-    pub(super) fn in_words(&self) -> String {
+    pub(crate) fn in_words(&self) -> String {
         match self {
             Self::Node(NodeChange::Up, node) => {
                 format!("bring {node} back (on {node}: systole cluster start)")
@@ -386,7 +384,7 @@ fn set_option(cib: &mut Element, name: &str, value: &str) {
 fn change_node(cib: &mut Element, change: NodeChange, node: &str, now_s: i64) {
     let has_state = node_state(cib, node).is_some();
     if change == NodeChange::Fail && has_state && !scheduler::Options::of(cib, now_s).fencing {
-        *cib = what_if::lost(cib, node, now_s);
+        *cib = crmd_core::what_if::lost(cib, node, now_s);
         return;
     }
     let alone = scheduler::schedule(cib, now_s).left_alone;
@@ -396,16 +394,16 @@ fn change_node(cib: &mut Element, change: NodeChange, node: &str, now_s: i64) {
         .map(|(_, resource)| resource.as_str())
         .collect();
     let mut running = node_state(cib, node).and_then(|s| s.child("lrm").cloned());
-    inject::change_node(cib, change, node);
+    status::change_node(cib, change, node);
     if alone.is_empty() {
         return;
     }
     if change == NodeChange::Fail && scheduler::schedule(cib, now_s).fencing.contains_key(node) {
-        inject::change_node(cib, NodeChange::Down, node);
+        status::change_node(cib, NodeChange::Down, node);
     }
     if change == NodeChange::Down {
         if let Some(all) = running.as_mut().and_then(|l| l.child_mut("lrm_resources")) {
-            all.retain_children(|r| r.id().is_some_and(|id| alone.contains(&base(id))));
+            all.retain_children(|r| r.id().is_some_and(|id| alone.contains(&base_name(id))));
         }
         if let Some(state) = node_state(cib, node) {
             state.set_attr("detached", "true");
@@ -465,15 +463,7 @@ fn is_transient(cib: &Element, node: &str, name: &str) -> bool {
 /// Returns whether the name of a fail count (without its prefix) belongs to a resource or an instance of it.
 fn is_of(rest: &str, resource: &str) -> bool {
     let name = rest.split_once('#').map_or(rest, |(name, _)| name);
-    name == resource || base(name) == resource
-}
-
-/// Returns an id without its instance number.
-pub(super) fn base(id: &str) -> &str {
-    match id.rsplit_once(':') {
-        Some((base, number)) if number.bytes().all(|b| b.is_ascii_digit()) => base,
-        _ => id,
-    }
+    name == resource || base_name(name) == resource
 }
 
 fn forget_failures(cib: &mut Element, resource: &str, node: &str) -> Result<(), Failure> {
@@ -515,7 +505,7 @@ fn fail(cib: &mut Element, resource: &str, node: &str, now_s: i64) -> Result<(),
     let interval_ms = interval_ms.unwrap_or(10_000);
     let spec = format!("{resource}_monitor_{interval_ms}@{node}=1");
     let view = View::of_status(cib, now_s);
-    inject::operation_as_configured(cib, &view, &spec, now_s)
+    status::operation_as_configured(cib, &view, &spec, now_s)
 }
 
 /// Deletes a constraint or a rule.

@@ -1,4 +1,4 @@
-//! Puts events into words.
+//! Describes each event in one line.
 
 use crate::{status::pauses::lasting, view};
 use crmd_core::{entry::Grade, record::RecordKind};
@@ -15,19 +15,19 @@ const CHANGES_SHOWN: usize = 6;
 const SLOW_MS: i64 = 1_000;
 
 #[derive(Debug)]
-pub(super) struct Words {
+pub(super) struct Line {
     /// For programs.
     pub(super) kind: &'static str,
     pub(super) tone: Tone,
     pub(super) text: String,
 }
 
-fn words(kind: &'static str, tone: Tone, text: String) -> Words {
-    Words { kind, tone, text }
+fn line(kind: &'static str, tone: Tone, text: String) -> Line {
+    Line { kind, tone, text }
 }
 
 /// `by` is who saw it. `None` if it is only there for the ledger.
-pub(super) fn of(what: &What, by: &str) -> Option<Words> {
+pub(super) fn of(what: &What, by: &str) -> Option<Line> {
     use Tone::{Bad, Good, Notice, Plain};
     #[rustfmt::skip] // a table
     let (kind, tone, text) = match what {
@@ -59,12 +59,12 @@ pub(super) fn of(what: &What, by: &str) -> Option<Words> {
             RecordKind::Refused => ("refused", Notice, record.to_string()),
         },
         What::Decided { changes, more, .. } => ("decided", Plain, decided(by, changes, *more)),
-        What::Dropped { count } => ("dropped", Notice, format!("{count} events of {by} are missing here: its disk did not take them")),
+        What::Dropped { count } => ("dropped", Notice, format!("{count} events of {by} are missing here: they could not be written to its disk")),
         What::Fenced(fenced) => return Some(of_fenced(fenced)),
         What::Operation(operation) => return of_operation(operation, by),
         What::Running(_) => return None,
     };
-    Some(words(kind, tone, text))
+    Some(line(kind, tone, text))
 }
 
 fn fencing_of(node: Option<&str>) -> String {
@@ -82,7 +82,7 @@ fn decided(by: &str, changes: &[String], more: usize) -> String {
     }
 }
 
-fn of_fenced(fenced: &Fenced) -> Words {
+fn of_fenced(fenced: &Fenced) -> Line {
     let Fenced {
         node,
         action,
@@ -95,14 +95,14 @@ fn of_fenced(fenced: &Fenced) -> Words {
     };
     let proof = match &fenced.result {
         Err(reason) => {
-            return words(
+            return line(
                 "fencing-failed",
                 Tone::Bad,
                 format!("fencing {node} FAILED ({action}{by}): {reason}"),
             );
         }
         Ok(_) if action == "on" => {
-            return words(
+            return line(
                 "powered-on",
                 Tone::Plain,
                 format!("{node} was powered on{by}"),
@@ -122,10 +122,10 @@ fn of_fenced(fenced: &Fenced) -> Words {
             format!("{node} was told to go down{by}; that is no proof, so its resources wait")
         }
     };
-    words("fenced", Tone::Notice, proof)
+    line("fenced", Tone::Notice, proof)
 }
 
-fn of_operation(operation: &Operation, node: &str) -> Option<Words> {
+fn of_operation(operation: &Operation, node: &str) -> Option<Line> {
     let Operation { resource, name, .. } = operation;
     let took = match operation.took_ms {
         ms if ms > SLOW_MS => format!(" after {}", span(ms)),
@@ -137,13 +137,13 @@ fn of_operation(operation: &Operation, node: &str) -> Option<Words> {
                 "{resource} runs on {node}, but reports a PROBLEM: {}",
                 failure.reason
             );
-            return Some(words("degraded", Tone::Notice, text));
+            return Some(line("degraded", Tone::Notice, text));
         }
         let why = match failure.rc {
             Some(rc) => view::outcome(rc.into(), Some(&failure.reason)),
             None => failure.reason.clone(),
         };
-        return Some(words(
+        return Some(line(
             "failed",
             Tone::Bad,
             format!("{resource}: {name} FAILED on {node}{took}: {why}"),
@@ -169,7 +169,7 @@ fn of_operation(operation: &Operation, node: &str) -> Option<Words> {
     } else {
         Tone::Plain
     };
-    Some(words(
+    Some(line(
         kind,
         tone,
         format!("{resource} {did} on {node}{took}"),

@@ -36,16 +36,16 @@ async fn answer_on(config: Config, address: SocketAddr) {
 }
 
 async fn listen(address: SocketAddr) -> Box<dyn net::Listener> {
-    let mut told = false;
+    let mut is_logged = false;
     loop {
         match net::kernel().listen(address) {
             Ok(listener) => return listener,
-            Err(error) if !told => {
+            Err(error) if !is_logged => {
                 warn!("witness port {address}: {error}; retrying every {PAUSE:?}")
             }
             Err(_) => {}
         }
-        told = true;
+        is_logged = true;
         sleep(PAUSE).await;
     }
 }

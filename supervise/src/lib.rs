@@ -1,22 +1,19 @@
 //! `systole supervise`: starts crmd and stonithd, restarts them when they crash, and answers the witness
 //! port (safety.md, 3), which shows that the host is alive.
 //!
-//! It is small and knows nothing of the cluster, so that it runs as long as its host does. If it is
-//! killed anyway, the daemons keep running. The next supervisor adopts them by their lock files
-//! (`transport::lock`) and never starts a second instance.
+//! It is small and knows nothing of resources, quorum or the log, so that it runs as long as its host does; how a
+//! node leaves is passed in. If it is killed anyway, the daemons keep running. The next supervisor adopts them by
+//! their lock files (`transport::lock`) and never starts a second instance.
 
 mod daemon;
 mod witness;
 
-use crate::cluster::{self, LeaveError};
-use clap::Parser;
 use daemon::{Context, keep};
 use sd_notify::NotifyState;
 use std::{
-    ffi::{OsStr, OsString},
+    ffi::OsStr,
     os::unix::{ffi::OsStrExt, process::CommandExt},
     path::{Path, PathBuf},
-    process::ExitCode,
     rc::Rc,
     time::Duration,
 };
@@ -26,33 +23,38 @@ use tokio::{
     task::LocalSet,
 };
 use tracing::{error, info, warn};
-use transport::{
-    config::{self, Config},
-    durable, lock,
-};
+use transport::{config::Config, durable, lock};
 
 /// The lock held by the process that is stopping this node, until it is done or gives up.
-pub(crate) const STOPPING: &str = "stopping";
+pub const STOPPING: &str = "stopping";
 
 /// The supervisor's own lock file, which is also its pid file.
-pub(crate) const SUPERVISOR: &str = "supervise";
+pub const SUPERVISOR: &str = "supervise";
+
+/// The command that serves the web page, and the name of its lock file.
+pub const WEB: &str = "web";
 
 /// The time by which each progress message of a stop extends systemd's timeout.
 const PATIENCE_US: u32 = 60_000_000;
 
-/// Keep crmd and stonithd running, and answer the witness port.
-#[derive(Debug, Parser)]
-#[command(name = "systole supervise", version)]
-pub(crate) struct Arguments {
-    /// Configuration file.
-    #[arg(long, value_name = "FILE")]
-    config: Option<PathBuf>,
-    /// Detach from the terminal and its session (used by `systole cluster start`).
-    #[arg(long)]
-    detach: bool,
+/// The result of an attempt to move or stop the resources of this node.
+#[derive(Debug)]
+pub enum Departure {
+    /// Nothing runs here any more.
+    Left,
+    /// An administrator has told the node to stay.
+    Stays,
+    /// Resources may still be running, for this reason.
+    Failed(String),
 }
 
-/// The program `supervise`. It ends only on request:
+/// How a node leaves its cluster. The second argument takes a line for each step of progress.
+pub trait Leave: AsyncFn(&Config, &dyn Fn(&str)) -> Departure {}
+
+impl<F: AsyncFn(&Config, &dyn Fn(&str)) -> Departure> Leave for F {}
+
+/// Runs the supervisor. It reads the configuration once; later changes of the file affect only the daemons. It ends only
+/// on request:
 ///
 /// | signal | effect |
 /// |---|---|
@@ -60,32 +62,10 @@ pub(crate) struct Arguments {
 /// | SIGQUIT | the daemons end at once, without leaving |
 /// | SIGUSR1 | the currently installed program replaces this process; the daemons keep running |
 /// | SIGHUP | a daemon that exited cleanly is started again |
-pub(crate) fn main(args: Vec<OsString>) -> ExitCode {
-    let name = OsString::from("systole supervise");
-    let arguments = match Arguments::try_parse_from(std::iter::once(name).chain(args)) {
-        Ok(arguments) => arguments,
-        Err(error) => {
-            let _ = error.print();
-            return ExitCode::from(if error.use_stderr() { 64 } else { 0 });
-        }
-    };
-    if arguments.detach {
-        // Fails only if this process already leads a session or group. Then it needs no new one.
-        let _ = rustix::process::setsid();
-    }
-    transport::log::to_stderr();
-    let path = config::path(arguments.config.as_deref());
-    match run(&path) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(reason) => {
-            error!("supervise cannot start: {reason}");
-            ExitCode::FAILURE
-        }
-    }
-}
-
-/// Runs the supervisor. It reads the configuration once; later changes of the file affect only the daemons.
-pub(crate) fn run(path: &Path) -> Result<(), Box<dyn std::error::Error>> {
+///
+/// # Errors
+/// The configuration cannot be read, or another supervisor is running.
+pub fn run(path: &Path, leave: impl Leave) -> Result<(), Box<dyn std::error::Error>> {
     let path = std::path::absolute(path)?;
     let config = Config::load(&path)?;
     durable::create_dir(&config.paths.run_dir, 0o755)?;
@@ -93,11 +73,11 @@ pub(crate) fn run(path: &Path) -> Result<(), Box<dyn std::error::Error>> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
-    LocalSet::new().block_on(&runtime, supervise(config, path))?;
+    LocalSet::new().block_on(&runtime, supervise(config, path, leave))?;
     Ok(())
 }
 
-async fn supervise(config: Config, path: PathBuf) -> std::io::Result<()> {
+async fn supervise(config: Config, path: PathBuf, leave: impl Leave) -> std::io::Result<()> {
     let mut signals = Signals::new()?;
     witness::answer(&config);
     let node = config.node.name.clone();
@@ -109,7 +89,7 @@ async fn supervise(config: Config, path: PathBuf) -> std::io::Result<()> {
         .config
         .web
         .as_ref()
-        .map(|_| Keeper::start(crate::web::NAME, &context, &woken));
+        .map(|_| Keeper::start(WEB, &context, &woken));
     info!("supervising crmd and stonithd of node '{node}'");
     notify(&[
         NotifyState::Ready,
@@ -127,7 +107,7 @@ async fn supervise(config: Config, path: PathBuf) -> std::io::Result<()> {
             SignalRequest::Leave(signal) => {
                 info!("{signal}: leaving the cluster");
                 let done = tokio::select! {
-                    done = leave(&context.config) => done,
+                    done = depart(&context.config, &leave) => done,
                     () = signals.end() => true,
                 };
                 if done {
@@ -153,10 +133,10 @@ async fn supervise(config: Config, path: PathBuf) -> std::io::Result<()> {
 }
 
 /// Moves or stops the resources of this node. Returns whether the daemons should stop: not if the node was told to stay.
-async fn leave(config: &Config) -> bool {
+async fn depart(config: &Config, leave: &impl Leave) -> bool {
     // Another process may be stopping this node, too. It must leave only once.
     let held = lock::acquire(&config.paths.lock_file(STOPPING));
-    let tell = |line: &str| {
+    let progress = |line: &str| {
         info!("{line}");
         // Extend systemd's timeout as long as the cluster makes progress.
         notify(&[
@@ -164,14 +144,14 @@ async fn leave(config: &Config) -> bool {
             NotifyState::ExtendTimeoutUsec(PATIENCE_US),
         ]);
     };
-    match cluster::leave(config, None, tell).await {
-        Ok(()) => true,
-        Err(LeaveError::Stays) => {
+    match leave(config, &progress).await {
+        Departure::Left => true,
+        Departure::Stays => {
             // Keep the lock until this process has exited. Then the next supervisor may start.
             std::mem::forget(held);
             false
         }
-        Err(error) => {
+        Departure::Failed(error) => {
             error!("{error}; stopping the daemons anyway, so the other nodes will fence this one");
             true
         }
