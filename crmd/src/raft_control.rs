@@ -291,7 +291,7 @@ fn send_outcome(events: &Events, proposal: ProposalId, result: Result<Index, Pro
     let _ = events.send(Event::Input(Input::Proposed { proposal, result }));
 }
 
-/// What the core was last last.
+/// What the core was last told.
 #[derive(Debug, Default, PartialEq)]
 struct LastReported {
     term: Term,

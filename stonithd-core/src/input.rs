@@ -195,7 +195,7 @@ pub struct Reply {
     pub device: String,
     /// Nodes whose fencing daemons called the devices.
     pub by_node: String,
-    /// The earlier attempts that failed, as text; empty if the first attempt did.
+    /// The earlier attempts that failed, as text; empty if the first attempt succeeded.
     pub tried: String,
     /// Time since the request, in milliseconds.
     pub elapsed_ms: u64,

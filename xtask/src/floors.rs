@@ -56,13 +56,19 @@ pub(crate) fn check(tally: &mut Tally) {
 /// Returns the top-level modules that are left when those that import nothing, or that nothing imports, are taken away again and
 /// again. Tests do not count.
 fn in_circles(sources: &Sources) -> Vec<String> {
+    let root = sources.get("lib.rs").map(|text| root_names(text));
+    let root = root.unwrap_or_default();
     let mut imports: BTreeSet<(String, String)> = BTreeSet::new();
     for (path, text) in sources.iter().filter(|(p, _)| !p.ends_with("tests.rs")) {
         let module = path.trim_end_matches(".rs");
         let own = module.split('/').next().unwrap_or(module);
         let code = text.split("\nmod tests {").next().unwrap_or(text);
         let others = mentioned(&without_comments(code), module.split('/').count());
-        let others = others.into_iter().filter(|other| other != own);
+        let module_of = |name: String| root.get(&name).cloned().unwrap_or(name);
+        let others = others
+            .into_iter()
+            .map(module_of)
+            .filter(|other| other != own);
         imports.extend(others.map(|other| (own.to_owned(), other)));
     }
     loop {
@@ -255,6 +261,8 @@ mod tests {
         let events = sources.entry("events.rs".to_owned()).or_default();
         events.push_str("use crate::calls::Calls;\n");
         assert_eq!(in_circles(&sources), ["calls", "events"]);
+        sources.insert("events.rs".to_owned(), "use crate::Client;".to_owned());
+        assert!(in_circles(&sources).contains(&"local_server".to_owned()));
     }
 
     #[test]

@@ -46,7 +46,7 @@ pub struct FenceReply {
     /// node whose fencing daemon used the device
     #[prost(string, tag = "4")]
     pub by_node: ::prost::alloc::string::String,
-    /// why it failed, and what to do next; if done: what was tried in vain before
+    /// why it failed, and what to do next; if done: the attempts that failed before
     #[prost(string, tag = "5")]
     pub reason: ::prost::alloc::string::String,
     #[prost(uint64, tag = "6")]

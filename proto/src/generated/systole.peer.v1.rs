@@ -44,7 +44,7 @@ pub struct Hello {
     pub life_id: ::prost::alloc::string::String,
     #[prost(uint64, tag = "10")]
     pub incarnation: u64,
-    /// the forced membership this node follows; empty for the first
+    /// not used; always empty
     #[prost(string, tag = "11")]
     pub generation: ::prost::alloc::string::String,
 }

@@ -59,7 +59,7 @@ pub(crate) fn all(document: &Element) -> Vec<Node> {
 pub(crate) fn is_in_membership(document: &Element, node: &Node) -> bool {
     let states = document.child("status").into_iter();
     let mut states = states.flat_map(|s| s.children_named("node_state"));
-    let state = states.find(|s| s.id() == Some(&node.id));
+    let state = states.find(|s| s.id() == Some(&node.id) || s.attr("uname") == Some(&node.name));
     state.is_some_and(scheduler::is_in_membership)
 }
 

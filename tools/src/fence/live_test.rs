@@ -62,7 +62,7 @@ impl LiveTest {
         // Printed at once, because the user is waiting.
         print(&format!("{}\n", confirmed(node, &reply, begun.elapsed())));
         if !reply.reason.is_empty() {
-            print(&format!("Tried in vain before: {}.\n", reply.reason));
+            print(&format!("Earlier attempts failed: {}.\n", reply.reason));
         }
         self.follow(source.live()?, &before, begun, output)
     }
