@@ -616,6 +616,7 @@ mod tests {
         );
     }
 
+    // Long: a list of independent cases.
     #[test]
     fn refusals_say_where_what_and_what_would_be_right() {
         refused(

@@ -310,6 +310,7 @@ struct Start<'a> {
 }
 
 impl Start<'_> {
+    // Long: it connects all parts of the daemon, and the order in which they start matters.
     async fn run(
         self,
         (node, journal): (Node, Journal),

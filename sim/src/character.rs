@@ -192,6 +192,7 @@ pub(crate) struct Universe {
 
 impl Universe {
     /// Returns the universe of this seed. A [`Wish`] changes nothing else in it.
+    // Long: the order in which random numbers are drawn is what a seed means.
     pub(crate) fn new(seed: u64, wish: &Wish, rng: &mut Rng) -> Self {
         let twisted = wish.twist.and_then(Twist::course);
         let course = twisted.or(wish.course).unwrap_or_else(|| Course::of(seed));

@@ -59,6 +59,7 @@ fn play(text: &str) -> String {
 }
 
 impl Player {
+    // Long: one arm for each kind of event.
     fn event(&mut self, line: &str, body: &str) -> String {
         let words: Vec<&str> = line.split_whitespace().collect();
         let number = |at: usize| words[at].parse::<u64>().unwrap();

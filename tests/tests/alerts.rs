@@ -125,6 +125,7 @@ fn file_agent() -> String {
     fs::read_to_string(path).unwrap()
 }
 
+// Long: all checks share one cluster, which takes seconds to start.
 #[test]
 fn every_node_is_told_what_concerns_it_and_once() {
     let Some(program) = executable("alerts") else {

@@ -202,7 +202,7 @@ struct Asked {
     live: Option<NodeView>,
     links: Vec<Link>,
     /// Links that other nodes report as down.
-    told: Vec<DownLink>,
+    down_links: Vec<DownLink>,
     /// `None`: only what the document says is known.
     fencing: Option<Fencing>,
     /// Configuration changes made before something failed.
@@ -276,6 +276,50 @@ struct Cluster {
     may_have_started: BTreeMap<String, Vec<String>>,
 }
 
+impl Cluster {
+    /// What the daemon says counts for more than the document.
+    fn of(view: &View, live: Option<&NodeView>, links: &[Link]) -> Self {
+        let dc = view.summary.dc.and_then(|dc| view.nodes.get(dc));
+        let coordinator = match live {
+            Some(live) => live.coordinator.as_ref().map(ToString::to_string),
+            None => dc.map(|n| n.name.clone()),
+        };
+        let is_coordinator = live.is_some_and(|l| coordinator.as_deref() == Some(&*l.node));
+        Self {
+            node: live.map(|l| l.node.clone()),
+            version: live.map(|l| l.version.clone()),
+            quorum: live.map_or(view.summary.quorate, |l| l.quorate),
+            hears_nobody: live.is_some_and(|l| network::hears_nobody(l, links)),
+            missed: live.map_or_else(Vec::new, |l| network::missed(l, links)),
+            cannot_commit: live.is_some_and(|l| l.cannot_commit),
+            unaccounted: live.map_or_else(Vec::new, unaccounted),
+            alone: live.and_then(|l| l.alone),
+            is_last: live.is_some_and(|l| l.is_last),
+            coordinator,
+            at_rest: live.filter(|_| is_coordinator).map(|l| l.idle),
+            members: live.map(|l| l.members.iter().map(|m| m.node.to_string()).collect()),
+            witnesses: live.map_or_else(Vec::new, witnesses),
+            stopped: live.map_or_else(Vec::new, stopped),
+            fencing_pauses: live.map_or_else(Vec::new, |l| l.pauses.clone()),
+            freed_in_s: live.map_or_else(BTreeMap::new, freed_in_s),
+            may_have_started: live.map_or_else(BTreeMap::new, may_have_started),
+        }
+    }
+
+    fn node_states(&self, view: &View) -> Vec<NodeState> {
+        let is_unheard = |n: &Node| self.hears_nobody && self.node.as_ref() != Some(&n.name);
+        let nodes = view.nodes.iter().map(|n| NodeState {
+            name: n.name.clone(),
+            state: match node_state(n) {
+                _ if is_unheard(n) => "unreachable",
+                "offline" if self.stopped.contains(&n.name) => "shut down",
+                state => state,
+            },
+        });
+        nodes.collect()
+    }
+}
+
 #[derive(Debug, Serialize)]
 struct NodeState {
     name: String,
@@ -325,7 +369,7 @@ impl Answer {
             fencing.ask(&view, &mut source);
         }
         let asked = Asked {
-            told: network::reported_down_links(&mut source),
+            down_links: network::reported_down_links(&mut source),
             links,
             revisions: match live {
                 Some(_) => history::before_failures(source.live()?, &view),
@@ -350,46 +394,13 @@ impl Answer {
         let Asked {
             live,
             links,
-            told,
+            down_links,
             fencing,
             revisions,
         } = asked;
         let mut fencing = fencing.unwrap_or_else(|| Fencing::of(view));
         let live = live.as_ref();
-        let dc = view.summary.dc.and_then(|dc| view.nodes.get(dc));
-        let coordinator = match live {
-            Some(live) => live.coordinator.as_ref().map(ToString::to_string),
-            None => dc.map(|n| n.name.clone()),
-        };
-        let is_coordinator = live.is_some_and(|l| coordinator.as_deref() == Some(&*l.node));
-        let cluster = Cluster {
-            node: live.map(|l| l.node.clone()),
-            version: live.map(|l| l.version.clone()),
-            quorum: live.map_or(view.summary.quorate, |l| l.quorate),
-            hears_nobody: live.is_some_and(|l| network::hears_nobody(l, &links)),
-            missed: live.map_or_else(Vec::new, |l| network::missed(l, &links)),
-            cannot_commit: live.is_some_and(|l| l.cannot_commit),
-            unaccounted: live.map_or_else(Vec::new, unaccounted),
-            alone: live.and_then(|l| l.alone),
-            is_last: live.is_some_and(|l| l.is_last),
-            coordinator,
-            at_rest: live.filter(|_| is_coordinator).map(|l| l.idle),
-            members: live.map(|l| l.members.iter().map(|m| m.node.to_string()).collect()),
-            witnesses: live.map_or_else(Vec::new, witnesses),
-            stopped: live.map_or_else(Vec::new, stopped),
-            fencing_pauses: live.map_or_else(Vec::new, |l| l.pauses.clone()),
-            freed_in_s: live.map_or_else(BTreeMap::new, freed_in_s),
-            may_have_started: live.map_or_else(BTreeMap::new, may_have_started),
-        };
-        let is_unheard = |n: &Node| cluster.hears_nobody && cluster.node.as_ref() != Some(&n.name);
-        let nodes = view.nodes.iter().map(|n| NodeState {
-            name: n.name.clone(),
-            state: match node_state(n) {
-                _ if is_unheard(n) => "unreachable",
-                "offline" if cluster.stopped.contains(&n.name) => "shut down",
-                state => state,
-            },
-        });
+        let cluster = Cluster::of(view, live, &links);
         let limit = Limit::new(now_s);
         let at_rest = settled_state::of(cib, &|_| true, limit);
         let settled = at_rest.as_ref().unwrap_or(view);
@@ -423,7 +434,8 @@ impl Answer {
         problems.extend(network::problems(own, &uncut));
         problems.extend(network::blocked_fencing(own, &uncut));
         // Unless this node has tried its own links, their reports count like any other.
-        let links_elsewhere = network::elsewhere(if links.is_empty() { "" } else { own }, told);
+        let links_elsewhere =
+            network::elsewhere(if links.is_empty() { "" } else { own }, down_links);
         problems.extend(links_elsewhere.iter().map(DownLink::problem));
         problems.extend(live.into_iter().flat_map(network::unused));
         problems.extend(problems::other_nodes(view, &cluster));
@@ -465,7 +477,7 @@ impl Answer {
         let advice = problems.iter_mut().chain(&mut notes);
         advice_cost::on_a_copy(advice, cib, view, cluster.quorum, limit);
         Self {
-            nodes: nodes.collect(),
+            nodes: cluster.node_states(view),
             links,
             links_elsewhere,
             fencing,

@@ -122,6 +122,7 @@ impl Lead<'_> {
         }
     }
 
+    // Long: one arm for each kind of request.
     pub(crate) fn work_on(&mut self, origin: Origin, request: Request) {
         if let (Request::Cib(_) | Request::CibFor(..), Some(text)) =
             (&request, self.local.unstorable())

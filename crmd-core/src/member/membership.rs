@@ -240,6 +240,7 @@ impl Membership {
 
     /// Handles a heartbeat. `ended_life`: the sender's lives up to this number are proven over; heartbeats from them
     /// are late, or a device was wrong.
+    // Long: each check may drop the heartbeat, and their order matters.
     pub(crate) fn beat(
         &mut self,
         now_ms: u64,

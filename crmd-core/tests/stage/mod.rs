@@ -297,6 +297,7 @@ impl Stage {
         self.tell(Input::Client { client, request });
     }
 
+    // Long: one arm for each command.
     fn carry_out(&mut self, command: Command) {
         match command {
             Command::Propose { proposal, entry } => self.propose(proposal, entry),

@@ -252,6 +252,7 @@ impl Updater {
         changed
     }
 
+    // Long: one step for each kind of ordering, and their order matters.
     fn apply_flags(
         &mut self,
         c: &mut Cluster,

@@ -10,6 +10,7 @@ pub(super) fn with(resources: &str) -> Small<'_> {
     }
 }
 
+// Long: a list of independent cases.
 pub(super) fn resources(seen: &mut Seen) {
     let set = with(SET_WEB);
     let at = |node| [(node, runs("web"))];

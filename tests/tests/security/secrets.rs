@@ -17,6 +17,7 @@ monitor)
 esac
 "#;
 
+// Long: all checks share one cluster, which takes seconds to start.
 #[test]
 fn a_secret_reaches_agents_and_devices_on_every_node_and_shows_nowhere() {
     let Some(site) = Site::up("secrets") else {

@@ -133,6 +133,7 @@ fn rights<'a>(element: &'a Element, around: &'a str, found: &mut Vec<(&'a Elemen
     }
 }
 
+// Long: all checks share one cluster, which takes seconds to start.
 #[test]
 fn live_callers_get_what_show_access_says_of_the_file() {
     let Some(site) = Site::with_users("access control lists") else {

@@ -54,6 +54,7 @@ fn cause(event: &Value) -> &str {
         .unwrap_or_else(|| panic!("{event} has no cause"))
 }
 
+// Long: all checks share one cluster, which takes seconds to start.
 #[test]
 fn every_node_tells_the_whole_night() {
     let Some(lab) = Lab::up("a bad night") else {

@@ -76,6 +76,7 @@ impl Visitor<'_> {
     }
 }
 
+// Long: all checks share one cluster, which takes seconds to start.
 #[test]
 fn only_members_get_in_and_their_lists_apply() {
     let Some(lab) = lab_with_haclient("the web page") else {

@@ -315,6 +315,7 @@ fn move_to(explanation: &Explanation, node: &str) -> Edit {
 }
 
 /// Returns changes that might remove one reason.
+// Long: one arm for each kind of reason.
 fn of_reason(
     case: &Case,
     explanation: &Explanation,

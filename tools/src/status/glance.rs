@@ -59,7 +59,7 @@ impl Watcher {
                 ..fencing.clone()
             }),
             links: self.blocked.clone(),
-            told: network::reported_down_links(source),
+            down_links: network::reported_down_links(source),
             ..Asked::of_view(live)
         };
         of(document, asked, now_s)

@@ -1,7 +1,8 @@
 //! Selects the nodes and resources to show (`--node`, `--resource`).
 //!
 //! Every section of the output, in every format, asks a [`Filter`]; to select resources in another way, narrow its `names`. A
-//! selected primitive brings the group or clone around it. `crm_resource` uses `Filter::new`, too.
+//! selected primitive brings the group or clone around it, and where resources are listed by node, the other members too (`has`).
+//! `crm_resource` uses `Filter::new`, too.
 
 use std::collections::BTreeSet;
 
