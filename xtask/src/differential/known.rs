@@ -45,6 +45,7 @@ pub(crate) fn explain(document: &str, ours: &mut Said, peer: &mut Said) -> Vec<&
     }
     if let (Some(ours), Some(peer)) = (ours.get_mut(&Part::Graph), peer.get_mut(&Part::Graph)) {
         fencing_attributes(document, peer, ours, &mut met);
+        lost_but_available(ours, peer, &mut met);
     }
     if let (Some(ours), Some(peer)) = (ours.get_mut(&Part::Scores), peer.get_mut(&Part::Scores)) {
         reword(
@@ -74,6 +75,40 @@ pub(crate) fn explain(document: &str, ours: &mut Said, peer: &mut Said) -> Vec<&
     }
     instances(ours, peer, &mut met);
     met
+}
+
+/// Recognises notifications that differ only in that ours count nodes as available that are being fenced.
+fn lost_but_available(ours: &mut [String], peer: &[String], met: &mut Vec<&'static str>) {
+    let fencings = peer.iter().filter(|line| {
+        let action = line.split(" AFTER ").next();
+        action.is_some_and(|action| action.contains("operation=stonith"))
+    });
+    let words = fencings.flat_map(|line| line.split(' ').take_while(|word| *word != "AFTER"));
+    let fenced: Vec<&str> = words.filter_map(|w| w.strip_prefix("on_node=")).collect();
+    for line in ours.iter_mut().filter(|line| !peer.contains(line)) {
+        let Some((before, mine, after)) = available(line) else {
+            continue;
+        };
+        let is_same = |theirs: &&String| {
+            available(theirs).is_some_and(|(start, nodes, end)| {
+                let kept = mine
+                    .iter()
+                    .filter(|n| nodes.contains(n) || !fenced.contains(n));
+                (start, end) == (before, after) && kept.eq(&nodes)
+            })
+        };
+        if let Some(theirs) = peer.iter().find(is_same) {
+            line.clone_from(theirs);
+            met.push("notifications count a lost node as available if an instance ran there");
+        }
+    }
+}
+
+/// Splits an action into what precedes its list of available nodes, that list, and what follows.
+fn available(line: &str) -> Option<(&str, Vec<&str>, &str)> {
+    let (before, rest) = line.split_once("CRM_meta_notify_available_uname=")?;
+    let (nodes, after) = rest.split_once("CRM_meta_")?;
+    Some((before, nodes.split_whitespace().collect(), after))
 }
 
 /// Returns why the peer has no valid answer, if so.
@@ -300,6 +335,15 @@ mod tests {
         let mut peer = said(Part::Summary, &["* r (disabled)"]);
         assert!(explain("<cib/>", &mut ours, &mut peer).is_empty());
         assert_ne!(ours, peer);
+    }
+
+    #[test]
+    fn only_fenced_nodes_are_available_in_addition() {
+        let line = |nodes| format!("op CRM_meta_notify_available_uname={nodes} CRM_meta_x=1");
+        let peer = [line("b"), "event on_node=a operation=stonith".to_owned()];
+        let mut ours = [line("a b"), line("b c"), line("a")];
+        lost_but_available(&mut ours, &peer, &mut Vec::new());
+        assert_eq!(ours, [line("b"), line("b c"), line("a")]);
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Cancellations that are in decisions of 3.0.2 but not of 2.1.5.
+//! Cancellations that 3.0.2 decides differently from 2.1.5.
 
 use super::super::compare::{Part, Said};
 use cib::Element;
@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 pub(super) fn explain(cib: &Element, ours: &mut Said, peer: &Said, met: &mut Vec<&'static str>) {
     let held = held_resources(cib);
     if let (Some(ours), Some(peer)) = (ours.get_mut(&Part::Graph), peer.get(&Part::Graph)) {
+        latest_call(ours, peer, met);
         ours.retain(|line| {
             let name = match peer.contains(line) || line.contains(" AFTER ") {
                 true => None,
@@ -26,6 +27,25 @@ pub(super) fn explain(cib: &Element, ours: &mut Said, peer: &Said, met: &mut Vec
             met.extend(name);
             name.is_none()
         });
+    }
+}
+
+/// Recognises a cancellation that differs only in that ours names a later call of the operation.
+fn latest_call(ours: &mut [String], peer: &[String], met: &mut Vec<&'static str>) {
+    const CALL: &str = "CRM_meta_call_id=";
+    let call = |line: &str| word(line, CALL)?.parse::<u64>().ok();
+    for line in ours.iter_mut().filter(|l| l.contains(" operation=cancel ")) {
+        let Some(later) = call(line) else { continue };
+        let is_same = |theirs: &&String| {
+            call(theirs).is_some_and(|first| {
+                let renamed = line.replace(&format!("{CALL}{later} "), &format!("{CALL}{first} "));
+                first < later && renamed == **theirs
+            })
+        };
+        if let Some(theirs) = peer.iter().find(is_same) {
+            line.clone_from(theirs);
+            met.push("a cancellation names the latest call of its operation, not the first");
+        }
     }
 }
 
@@ -111,6 +131,17 @@ mod tests {
             &mut Vec::new(),
         );
         ours.remove(&part).unwrap()
+    }
+
+    #[test]
+    fn only_a_later_call_of_the_same_cancellation() {
+        let line = |rsc: &str, call: u32| {
+            format!("rsc_op operation=cancel key={rsc} CRM_meta_call_id={call} on=n")
+        };
+        let peer = [line("r", 11)];
+        let mut ours = [line("r", 12), line("r", 10), line("s", 12)];
+        latest_call(&mut ours, &peer, &mut Vec::new());
+        assert_eq!(ours, [line("r", 11), line("r", 10), line("s", 12)]);
     }
 
     #[test]
