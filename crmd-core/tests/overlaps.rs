@@ -165,6 +165,30 @@ fn a_request_to_fence_is_carried_out_once() {
     assert_eq!(stage.fenced, ["b"], "its new life is healthy");
 }
 
+/// 23: b was rebooting anyway when a device queued the command against it. If its new life were admitted and then hit,
+/// it would be fenced for that, and so on for ever (seed 70087819).
+#[test]
+fn a_node_is_not_admitted_while_a_queued_command_may_hit_it() {
+    for grade in [Grade::AcknowledgedTrusted, Grade::Acknowledged] {
+        let mut stage = serving_on_b(false);
+        stage.fences_with = Some(grade);
+        stage.heard.remove("b");
+        let fenced = (0..100).any(|_| {
+            stage.pass(100);
+            !stage.fenced.is_empty()
+        });
+        assert!(fenced);
+        stage.lives.insert("b", (2, "b2", 1));
+        stage.heard.insert("b");
+        let member = |stage: &Stage| stage.node.replicated().members["b"].clone();
+        stage.pass(Settings::default().acknowledged_silence_ms - 500);
+        assert_eq!(member(&stage).ended, 1, "its resources do not wait");
+        assert!(!member(&stage).is_active(), "{grade:?}");
+        stage.pass(1_000);
+        assert!(member(&stage).is_active_in(&life(2, "b2")), "{grade:?}");
+    }
+}
+
 /// 23: the device answers while another node leads for a moment, or for longer than the fencing may take.
 #[test]
 fn what_a_device_confirmed_is_not_done_again() {

@@ -66,6 +66,7 @@ impl Lead<'_> {
             return;
         }
         if self.local.state.intent_against(name).is_some()
+            || self.c.may_still_be_hit(self.local, name)
             || !self.is_ready(name)
             || self.local.is_leaving(name)
         {

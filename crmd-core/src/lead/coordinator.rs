@@ -52,6 +52,8 @@ pub(crate) struct Coordinator {
     pub(super) next_intent: u64,
     /// Failed attempts at fencing a node, and when to try again.
     pub(super) backoff: BTreeMap<NodeName, (u32, u64)>,
+    /// Until when a device may still carry out a command against a node that it has only accepted.
+    pub(super) queued_until_ms: BTreeMap<NodeName, u64>,
     /// No fencing before this time: several nodes were lost at once.
     pub(super) fence_hold_ms: u64,
     pub(super) recheck_at_s: Option<i64>,
@@ -150,6 +152,7 @@ impl Coordinator {
             fencing: BTreeMap::new(),
             next_intent: 1,
             backoff: BTreeMap::new(),
+            queued_until_ms: BTreeMap::new(),
             fence_hold_ms: 0,
             recheck_at_s: None,
             changing: None,
@@ -229,6 +232,7 @@ impl Coordinator {
             .backoff
             .values()
             .map(|(_, ms)| *ms)
+            .chain(self.queued_until_ms.values().copied())
             .chain([self.fence_hold_ms]);
         let future = |ms: &u64| *ms > now_ms;
         let patience_ms = local.settings.promotion_patience_ms;
@@ -272,9 +276,17 @@ impl Coordinator {
         local.membership.is_up(node) && known.is_some() && self.answered.get(node) == known
     }
 
+    /// Whether a device may still carry out a command that it has accepted. It would hit whatever life is running then.
+    pub(super) fn may_still_be_hit(&self, local: &Local, node: &NodeName) -> bool {
+        let until_ms = self.queued_until_ms.get(node);
+        until_ms.is_some_and(|until_ms| local.ms() < *until_ms)
+    }
+
     /// Whether a node is about to be admitted.
     fn somebody_comes(&self, local: &Local) -> bool {
-        self.back.keys().any(|node| {
+        let queued = self.queued_until_ms.keys();
+        let held = queued.filter(|node| self.may_still_be_hit(local, node));
+        self.back.keys().chain(held).any(|node| {
             let member = local.state.members.get(node);
             member.is_some_and(|m| !m.is_active())
                 && self.is_ready(local, node)

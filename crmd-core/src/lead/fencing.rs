@@ -451,6 +451,11 @@ impl Lead<'_> {
                 };
                 if let Some(f) = self.c.fencing.get_mut(intent) {
                     (f.phase, f.tried) = (claimed, tried);
+                    let queued = matches!(grade, Grade::Acknowledged | Grade::AcknowledgedTrusted);
+                    if queued && f.action != "on" {
+                        let until_ms = since_ms + self.local.settings.acknowledged_silence_ms;
+                        self.c.queued_until_ms.insert(f.target.clone(), until_ms);
+                    }
                 }
                 self.weigh_claim(intent);
             }

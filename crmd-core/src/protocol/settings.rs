@@ -20,7 +20,8 @@ pub struct Settings {
     /// How long a returning machine waits at most for the promotion that its loss made necessary; three times as long
     /// while that promotion is in progress.
     pub promotion_patience_ms: u64,
-    /// How long a node must have been silent if a trusted device only acknowledged the fencing command.
+    /// How long a node must have been silent if a trusted device only acknowledged the fencing command. A node
+    /// is not admitted for as long after any device has only acknowledged one.
     pub acknowledged_silence_ms: u64,
     /// How long a quorum lease lasts.
     pub lease_ms: u64,

@@ -72,7 +72,10 @@ impl Harness<'_> {
             if machine.on {
                 return;
             }
-            machine.off.clear();
+            // Outlets are left alone while one still has power: a fencing may be half done (safety.md, 23).
+            if !switches::supplied(&machine.off) {
+                machine.off.clear();
+            }
         }
         self.power_on(number);
     }
