@@ -33,7 +33,8 @@ pub(crate) use action::{Act, Link, OnFail, OpMeta, Task, ar};
 pub(crate) use node_set::NodeSet;
 pub(crate) use reuse::{AssignFrom, assign_from, assign_table};
 pub(crate) use state::{Due, Failed, Maintenance, Placing, Presence, Purpose, Traits};
-pub(crate) use table::{ActIx, NodeIx, RscIx, Table};
+pub(crate) use table::{ActIx, NodeIx, RscIx};
+pub use table::{NodeIndex, ResourceIndex, Table};
 
 /// The state of a resource on a node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]

@@ -21,7 +21,7 @@ use crate::{
     run::{self, Run, RunOptions, finish, read},
 };
 
-pub use crate::model::Role;
+pub use crate::model::{NodeIndex, ResourceIndex, Role, Table};
 
 /// Everything a status tool can show.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -29,11 +29,11 @@ pub struct View {
     /// The cluster as a whole.
     pub summary: Summary,
     /// Nodes, remote nodes and guest nodes, sorted by name (numbers count: `n2` before `n10`).
-    pub nodes: Vec<Node>,
+    pub nodes: Table<NodeIndex, Node>,
     /// Every resource and every instance of one; [`Resource::children`] are indices into this table.
-    pub resources: Vec<Resource>,
+    pub resources: Table<ResourceIndex, Resource>,
     /// The indices of resources without a parent, in configuration order.
-    pub top: Vec<usize>,
+    pub top: Vec<ResourceIndex>,
     /// The nodes from which location constraints ban resources, the newest constraint first.
     pub bans: Vec<Ban>,
     /// The scores of location constraints.
@@ -59,7 +59,7 @@ pub struct Summary {
     /// The version of the designated controller (`dc-version`), if configured.
     pub dc_version: Option<String>,
     /// The index of the designated controller.
-    pub dc: Option<usize>,
+    pub dc: Option<NodeIndex>,
     /// Whether the partition has quorum.
     pub quorate: bool,
     /// Whether online nodes have different feature sets.
@@ -166,9 +166,9 @@ pub struct Node {
     /// Whether it is the designated controller.
     pub is_dc: bool,
     /// The indices of the resources running there, in the order of the histories.
-    pub running: Vec<usize>,
+    pub running: Vec<ResourceIndex>,
     /// For a guest node: the index of the resource it runs in.
-    pub container: Option<usize>,
+    pub container: Option<ResourceIndex>,
     /// User-visible attributes, by name, without those the cluster uses internally.
     pub attributes: Vec<Attribute>,
 }
@@ -208,9 +208,9 @@ pub struct Resource {
     /// The kind.
     pub kind: Kind,
     /// The index of the resource that contains it.
-    pub parent: Option<usize>,
+    pub parent: Option<ResourceIndex>,
     /// The indices of its parts.
-    pub children: Vec<usize>,
+    pub children: Vec<ResourceIndex>,
     /// `class:provider:type` of a primitive; `class:type` if it has no provider.
     pub agent: String,
     /// Its role.
@@ -222,13 +222,13 @@ pub struct Resource {
     /// The cluster option that keeps it stopped.
     pub stopped_by: Option<cib::options::Setting>,
     /// The indices of the nodes on which it is active.
-    pub running_on: Vec<usize>,
+    pub running_on: Vec<NodeIndex>,
     /// The node that decisions treat as its current one.
-    pub current: Option<usize>,
+    pub current: Option<NodeIndex>,
     /// The node with a pending operation, such as a start.
-    pub pending_on: Option<usize>,
+    pub pending_on: Option<NodeIndex>,
     /// The node that it is locked to while that node is down.
-    pub locked_to: Option<usize>,
+    pub locked_to: Option<NodeIndex>,
     /// A pending operation that is not a change of role (`Monitoring`).
     pub pending: Option<String>,
     /// Whether an operation is pending.
@@ -256,9 +256,9 @@ pub struct Resource {
     /// For a clone: the number of instances.
     pub clone_max: usize,
     /// For a clone: the indices of the nodes where instances may run, sorted.
-    pub allowed: Vec<usize>,
+    pub allowed: Vec<NodeIndex>,
     /// Probes that found that the resource cannot run: the index of the node, and the exit code.
-    pub failed_probes: Vec<(usize, i64)>,
+    pub failed_probes: Vec<(NodeIndex, i64)>,
     /// The description for users.
     pub description: Option<String>,
     /// For a bundle: its replicas.
@@ -284,13 +284,13 @@ pub struct Replica {
     /// Its IP address, if it has its own.
     pub address: Option<String>,
     /// The resource that manages the address.
-    pub ip: Option<usize>,
+    pub ip: Option<ResourceIndex>,
     /// The resource inside the container.
-    pub child: Option<usize>,
+    pub child: Option<ResourceIndex>,
     /// The container.
-    pub container: usize,
+    pub container: ResourceIndex,
     /// The connection to the executor in the container.
-    pub remote: Option<usize>,
+    pub remote: Option<ResourceIndex>,
 }
 
 /// A node from which a constraint bans a resource.
@@ -299,9 +299,9 @@ pub struct Ban {
     /// The constraint.
     pub id: String,
     /// The index of the resource.
-    pub resource: usize,
+    pub resource: ResourceIndex,
     /// The index of the node.
-    pub node: usize,
+    pub node: NodeIndex,
     /// The score, which is negative.
     pub score: i32,
     /// Whether the ban applies only to the promoted role.
@@ -314,9 +314,9 @@ pub struct Location {
     /// The constraint.
     pub id: String,
     /// The index of the resource.
-    pub resource: usize,
+    pub resource: ResourceIndex,
     /// The index of the node.
-    pub node: usize,
+    pub node: NodeIndex,
     /// The score; 1000000 is infinity.
     pub score: i32,
 }
@@ -327,9 +327,9 @@ pub struct Colocation {
     /// The constraint.
     pub id: String,
     /// The index of the dependent resource.
-    pub dependent: usize,
+    pub dependent: ResourceIndex,
     /// The index of the resource it depends on.
-    pub primary: usize,
+    pub primary: ResourceIndex,
     /// The score; 1000000 is infinity.
     pub score: i32,
     /// The node attribute that must match; `None`: the node itself.
@@ -359,9 +359,9 @@ pub struct Ticket {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Failure {
     /// The index of the resource.
-    pub resource: usize,
+    pub resource: ResourceIndex,
     /// The index of the node.
-    pub node: usize,
+    pub node: NodeIndex,
     /// The operation key (`rsc_monitor_10000`), if the history has one.
     pub key: Option<String>,
     /// The id of the entry in the history.
@@ -390,7 +390,7 @@ pub struct Failure {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NodeHistory {
     /// The index of the node.
-    pub node: usize,
+    pub node: NodeIndex,
     /// The histories of its resources.
     pub resources: Vec<ResourceHistory>,
 }
@@ -399,7 +399,7 @@ pub struct NodeHistory {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ResourceHistory {
     /// The index of the resource.
-    pub resource: usize,
+    pub resource: ResourceIndex,
     /// The number of failures that bans it from the node.
     pub migration_threshold: i32,
     /// The fail count on the node; 1000000 is infinity.
@@ -519,7 +519,7 @@ impl View {
 
     /// Removes all pending operations.
     pub fn forget_pending(&mut self) {
-        for r in &mut self.resources {
+        for r in self.resources.iter_mut() {
             r.pending = None;
             r.is_pending = false;
             r.shown_role = resources::role_text(r.role, r.in_promotable).to_owned();
@@ -529,7 +529,7 @@ impl View {
     /// Whether any part of a resource is active or, with `all`, every part. A resource on an offline node counts only
     /// if the node is unclean or the resource is unmanaged.
     #[must_use]
-    pub fn is_active(&self, resource: usize, all: bool) -> bool {
+    pub fn is_active(&self, resource: ResourceIndex, all: bool) -> bool {
         let Some(r) = self.resources.get(resource) else {
             return false;
         };
@@ -550,7 +550,7 @@ impl View {
 
     /// Returns the indices of the direct parts of a resource, including the hidden parts of bundles.
     #[must_use]
-    pub fn parts(&self, resource: usize) -> Vec<usize> {
+    pub fn parts(&self, resource: ResourceIndex) -> Vec<ResourceIndex> {
         let Some(r) = self.resources.get(resource) else {
             return Vec::new();
         };
@@ -562,7 +562,7 @@ impl View {
 
     /// Returns the indices of all primitives in a resource, or of the resource itself if it is a primitive.
     #[must_use]
-    pub fn primitives(&self, resource: usize) -> Vec<usize> {
+    pub fn primitives(&self, resource: ResourceIndex) -> Vec<ResourceIndex> {
         match self.resources.get(resource) {
             None => Vec::new(),
             Some(r) if r.kind == Kind::Primitive => vec![resource],
@@ -576,7 +576,7 @@ impl View {
     /// Returns the indices of the nodes on which any part of a resource is active, in the order in which they are
     /// found.
     #[must_use]
-    pub fn locations(&self, resource: usize) -> Vec<usize> {
+    pub fn locations(&self, resource: ResourceIndex) -> Vec<NodeIndex> {
         let mut found = Vec::new();
         for primitive in self.primitives(resource) {
             for node in &self.resources[primitive].running_on {
@@ -590,7 +590,7 @@ impl View {
 
     /// Returns the highest role of any part of a resource.
     #[must_use]
-    pub fn role(&self, resource: usize) -> Role {
+    pub fn role(&self, resource: ResourceIndex) -> Role {
         let primitives = self.primitives(resource);
         let roles = primitives.iter().map(|p| self.resources[*p].role);
         roles.max().unwrap_or_default()
@@ -598,7 +598,7 @@ impl View {
 
     /// Returns the topmost parent of a resource.
     #[must_use]
-    pub fn top_of(&self, resource: usize) -> usize {
+    pub fn top_of(&self, resource: ResourceIndex) -> ResourceIndex {
         let mut at = resource;
         while let Some(parent) = self.resources.get(at).and_then(|r| r.parent) {
             at = parent;
@@ -608,9 +608,9 @@ impl View {
 
     /// Finds a resource by its id or, for an instance, by its name in the history.
     #[must_use]
-    pub fn find(&self, name: &str) -> Option<usize> {
-        let by_id = self.resources.iter().position(|r| r.id == name);
-        by_id.or_else(|| self.resources.iter().position(|r| r.name == name))
+    pub fn find(&self, name: &str) -> Option<ResourceIndex> {
+        let by_id = self.resources.find(|r| r.id == name);
+        by_id.or_else(|| self.resources.find(|r| r.name == name))
     }
 
     /// Returns the node on which a guest node's container is running.
@@ -623,7 +623,7 @@ impl View {
 
 impl Replica {
     /// Returns the indices of all its parts.
-    pub fn parts(&self) -> impl Iterator<Item = usize> + use<> {
+    pub fn parts(&self) -> impl Iterator<Item = ResourceIndex> + use<> {
         [self.ip, self.child, Some(self.container), self.remote]
             .into_iter()
             .flatten()

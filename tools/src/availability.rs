@@ -13,7 +13,7 @@ use recorder::{
     ledger::{self, Account, Reason},
     search::Query,
 };
-use scheduler::view::{Kind, View};
+use scheduler::view::{Kind, ResourceIndex, View};
 use serde::Deserialize;
 use std::{
     collections::BTreeMap,
@@ -182,7 +182,7 @@ struct Books<'a> {
 
 impl Books<'_> {
     /// The rows of a resource: itself, its promoted instance, the members of a group. A fence device is no service.
-    fn services(&self, at: usize) -> Vec<Service> {
+    fn services(&self, at: ResourceIndex) -> Vec<Service> {
         let resource = self.view.resources.get(at);
         let Some(resource) = resource.filter(|r| !r.agent.starts_with("stonith:")) else {
             return Vec::new();
@@ -204,7 +204,7 @@ impl Books<'_> {
         rows
     }
 
-    fn service(&self, at: usize, role: Role) -> Service {
+    fn service(&self, at: ResourceIndex, role: Role) -> Service {
         let parts = self
             .view
             .primitives(at)

@@ -35,7 +35,7 @@ pub(crate) use loss::proves_too_little;
 pub(crate) use network::is_cut;
 use network::{Cut, DownLink, Link};
 pub(crate) use problems::{Problem, can_fence, problem, starts_nothing};
-use scheduler::view::{Kind, Node, Resource, Role, View};
+use scheduler::view::{Kind, Node, NodeIndex, Resource, ResourceIndex, Role, View};
 use serde::Serialize;
 use services::Services;
 use settled_state::Limit;
@@ -670,7 +670,7 @@ fn resources(view: &View, now_s: i64) -> Vec<ResourceState> {
         .collect()
 }
 
-fn resource(view: &View, place: usize, now_s: i64) -> Option<ResourceState> {
+fn resource(view: &View, place: ResourceIndex, now_s: i64) -> Option<ResourceState> {
     let r = view.resources.get(place)?;
     let parts = view.primitives(place).into_iter();
     let parts: Vec<&Resource> = parts.filter_map(|at| view.resources.get(at)).collect();
@@ -696,7 +696,7 @@ fn resource(view: &View, place: usize, now_s: i64) -> Option<ResourceState> {
         _ if nodes.is_empty() => "Stopped".to_owned(),
         _ => "Started".to_owned(),
     };
-    let is_there = |at: &usize| view.nodes.get(*at).is_some_and(|n| n.online);
+    let is_there = |at: &NodeIndex| view.nodes.get(*at).is_some_and(|n| n.online);
     Some(ResourceState {
         unwatched: in_service::is_as_last_seen(view, place),
         removed: r.removed,

@@ -24,7 +24,7 @@ pub(crate) use outline::Outline;
 pub(crate) use sections::{Reader, Section, Sections};
 
 use cib::Element;
-use scheduler::view::{ClusterOptions, View};
+use scheduler::view::{ClusterOptions, ResourceIndex, View};
 
 /// How much to show.
 #[derive(Clone, Debug, Default)]
@@ -155,12 +155,12 @@ pub(crate) fn status_xml(scene: &Scene<'_>) -> Vec<Element> {
 }
 
 /// A resource with its state and all its parts, as text.
-pub(crate) fn resource_text(scene: &Scene<'_>, resource: usize) -> String {
+pub(crate) fn resource_text(scene: &Scene<'_>, resource: ResourceIndex) -> String {
     outline::text(&resources::resource(scene, resource), 0)
 }
 
 /// A resource with its state and all its parts, as XML.
-pub(crate) fn resource_xml(scene: &Scene<'_>, resource: usize) -> Option<Element> {
+pub(crate) fn resource_xml(scene: &Scene<'_>, resource: ResourceIndex) -> Option<Element> {
     xml_parts::resource(scene, resource)
 }
 
@@ -170,6 +170,6 @@ pub(crate) fn outline_text(part: &Outline) -> String {
 }
 
 /// A primitive with its state but without its node, in one line.
-pub(crate) fn resource_line(view: &View, resource: usize) -> String {
+pub(crate) fn resource_line(view: &View, resource: ResourceIndex) -> String {
     describe::primitive(view, resource, true)
 }

@@ -146,7 +146,7 @@ impl Local {
         }
         let limit_ms = self.acknowledgement_limit_ms();
         (self.waits_until_ms(departure) <= self.ms()).then(|| {
-            format!("migration not started: {target} has not acknowledged the migration within {limit_ms} ms")
+            format!("migration not started: {target} has not acknowledged it within {limit_ms} ms")
         })
     }
 }

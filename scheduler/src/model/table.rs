@@ -8,10 +8,10 @@ use std::{
 
 /// Defines the type of an index.
 macro_rules! index {
-    ($(#[$doc:meta])* $name:ident) => {
+    ($(#[$doc:meta])* $vis:vis $name:ident) => {
         $(#[$doc])*
         #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-        pub(crate) struct $name(usize);
+        $vis struct $name(usize);
 
         impl From<usize> for $name {
             fn from(at: usize) -> Self {
@@ -29,32 +29,47 @@ macro_rules! index {
 
 index!(
     /// A node: its index in the table of nodes.
-    NodeIx
+    pub(crate) NodeIx
 );
 index!(
     /// A resource: its index in the table of resources.
-    RscIx
+    pub(crate) RscIx
 );
 index!(
     /// An action: its index in the table of actions.
-    ActIx
+    pub(crate) ActIx
 );
 
+index!(
+    /// A node of a [`crate::view::View`], in which nodes are sorted by name.
+    pub NodeIndex
+);
+index!(
+    /// A resource of a [`crate::view::View`].
+    pub ResourceIndex
+);
+
+impl From<RscIx> for ResourceIndex {
+    fn from(index: RscIx) -> Self {
+        Self(index.0)
+    }
+}
+
 /// A vector that is indexed only by `I`. Everything else is as for any vector.
-#[derive(Clone, Debug)]
-pub(crate) struct Table<I, T> {
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Table<I, T> {
     entries: Vec<T>,
     index: PhantomData<I>,
 }
 
 impl<I: From<usize>, T> Table<I, T> {
     /// Returns all indices. The table may be changed meanwhile.
-    pub(crate) fn indices(&self) -> impl DoubleEndedIterator<Item = I> + use<I, T> {
+    pub fn indices(&self) -> impl DoubleEndedIterator<Item = I> + use<I, T> {
         (0..self.entries.len()).map(I::from)
     }
 
     /// Returns all entries with their indices.
-    pub(crate) fn indexed(&self) -> impl DoubleEndedIterator<Item = (I, &T)> {
+    pub fn indexed(&self) -> impl DoubleEndedIterator<Item = (I, &T)> {
         let entries = self.entries.iter().enumerate();
         entries.map(|(at, entry)| (I::from(at), entry))
     }
@@ -66,7 +81,7 @@ impl<I: From<usize>, T> Table<I, T> {
     }
 
     /// Returns the index of the first entry that fits.
-    pub(crate) fn find(&self, fits: impl FnMut(&T) -> bool) -> Option<I> {
+    pub fn find(&self, fits: impl FnMut(&T) -> bool) -> Option<I> {
         self.entries.iter().position(fits).map(I::from)
     }
 
@@ -78,7 +93,8 @@ impl<I: From<usize>, T> Table<I, T> {
 }
 
 impl<I: Into<usize>, T> Table<I, T> {
-    pub(crate) fn get(&self, index: I) -> Option<&T> {
+    /// Returns an entry, or `None` if the index belongs to a longer table.
+    pub fn get(&self, index: I) -> Option<&T> {
         self.entries.get(index.into())
     }
 
@@ -147,5 +163,14 @@ impl<I, T> From<Vec<T>> for Table<I, T> {
             entries,
             index: PhantomData,
         }
+    }
+}
+
+impl<'t, I, T> IntoIterator for &'t Table<I, T> {
+    type Item = &'t T;
+    type IntoIter = std::slice::Iter<'t, T>;
+
+    fn into_iter(self) -> Self::IntoIter {
+        self.entries.iter()
     }
 }

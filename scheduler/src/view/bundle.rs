@@ -1,5 +1,6 @@
 //! The details of bundles in a view.
 
+use super::ResourceIndex;
 use crate::{
     model::{self, Cluster, RscIx},
     view::{Bundle, Replica},
@@ -25,9 +26,9 @@ fn replica(number: usize, r: &model::Replica) -> Replica {
     Replica {
         number,
         address: r.address.clone(),
-        ip: r.ip.map(usize::from),
-        child: r.child.map(usize::from),
+        ip: r.ip.map(ResourceIndex::from),
+        child: r.child.map(ResourceIndex::from),
         container: r.container.into(),
-        remote: r.remote.map(usize::from),
+        remote: r.remote.map(ResourceIndex::from),
     }
 }

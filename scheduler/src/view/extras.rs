@@ -1,5 +1,6 @@
 //! The summary of a cluster, its bans and its tickets.
 
+use super::NodeIndex;
 use std::collections::BTreeSet;
 
 use cib::{options::resource, value};
@@ -90,7 +91,7 @@ pub(crate) fn bans(c: &Cluster) -> Vec<Ban> {
             continue;
         };
         let forbidden = location.nodes.iter().filter(|(_, score)| *score < 0);
-        let mut forbidden: Vec<(usize, i32)> = forbidden
+        let mut forbidden: Vec<(NodeIndex, i32)> = forbidden
             .map(|(node, score)| (places[*node], *score))
             .collect();
         forbidden.sort_unstable_by_key(|(node, _)| std::cmp::Reverse(*node));

@@ -1,5 +1,6 @@
 //! The operations and failures in a view.
 
+use super::NodeIndex;
 use cib::{Element, value};
 use indexmap::IndexMap;
 
@@ -26,7 +27,7 @@ pub(crate) fn failures(c: &Cluster) -> Vec<Failure> {
     found
 }
 
-fn failure(resource: RscIx, node: usize, op: &Element) -> Failure {
+fn failure(resource: RscIx, node: NodeIndex, op: &Element) -> Failure {
     let owned = |name: &str| op.attr(name).map(str::to_owned);
     Failure {
         resource: resource.into(),

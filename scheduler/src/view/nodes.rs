@@ -1,5 +1,6 @@
 //! The nodes in a view.
 
+use super::{NodeIndex, ResourceIndex};
 use crate::{
     model::{Cluster, NodeIx, RscIx, Table},
     place::assign,
@@ -10,16 +11,16 @@ use crate::{
 const HIDDEN: [&str; 3] = ["shutdown", "terminate", "standby"];
 
 /// Returns the position in which each node is shown, by its index in the cluster's table.
-pub(crate) fn places(c: &Cluster) -> Table<NodeIx, usize> {
-    let mut places = Table::from(vec![0; c.nodes.len()]);
+pub(crate) fn places(c: &Cluster) -> Table<NodeIx, NodeIndex> {
+    let mut places = Table::from(vec![NodeIndex::default(); c.nodes.len()]);
     for (at, node) in c.node_order.iter().enumerate() {
-        places[*node] = at;
+        places[*node] = at.into();
     }
     places
 }
 
 /// Returns all nodes, sorted by name.
-pub(crate) fn all(c: &Cluster) -> Vec<Node> {
+pub(crate) fn all(c: &Cluster) -> Table<NodeIndex, Node> {
     c.node_order.iter().map(|ix| node(c, *ix)).collect()
 }
 
@@ -53,7 +54,7 @@ fn node(c: &Cluster, ix: NodeIx) -> Node {
         expected_up: n.expected_up && !n.shutdown,
         is_dc: n.is_dc,
         running: resources::positions(&n.running),
-        container: container.map(usize::from),
+        container: container.map(ResourceIndex::from),
         attributes: attributes(c, ix),
     }
 }

@@ -1,5 +1,6 @@
 //! The resources in a view.
 
+use super::{NodeIndex, ResourceIndex};
 use cib::options::resource;
 
 use crate::{
@@ -11,7 +12,7 @@ use crate::{
 };
 
 /// Returns all resources, with the same indices as in the cluster's table.
-pub(crate) fn all(c: &Cluster) -> Vec<Resource> {
+pub(crate) fn all(c: &Cluster) -> Table<ResourceIndex, Resource> {
     let places = nodes::places(c);
     c.rscs
         .indices()
@@ -20,8 +21,8 @@ pub(crate) fn all(c: &Cluster) -> Vec<Resource> {
 }
 
 /// Returns the positions of resources in a view.
-pub(crate) fn positions(resources: &[RscIx]) -> Vec<usize> {
-    resources.iter().copied().map(usize::from).collect()
+pub(crate) fn positions(resources: &[RscIx]) -> Vec<ResourceIndex> {
+    resources.iter().copied().map(ResourceIndex::from).collect()
 }
 
 /// Whether a resource might run on a node. In a cluster with `symmetric-cluster=false` and no constraint for the
@@ -33,9 +34,9 @@ fn is_open(c: &Cluster, r: &Rsc, node: NodeIx) -> bool {
     }
 }
 
-fn resource(c: &Cluster, ix: RscIx, places: &Table<NodeIx, usize>) -> Resource {
+fn resource(c: &Cluster, ix: RscIx, places: &Table<NodeIx, NodeIndex>) -> Resource {
     let r = &c.rscs[ix];
-    let mut allowed: Vec<usize> = c
+    let mut allowed: Vec<NodeIndex> = c
         .node_order
         .iter()
         .filter(|n| is_open(c, r, **n))
@@ -55,7 +56,7 @@ fn resource(c: &Cluster, ix: RscIx, places: &Table<NodeIx, usize>) -> Resource {
             model::Kind::Clone => Kind::Clone,
             model::Kind::Bundle => Kind::Bundle,
         },
-        parent: r.parent.map(usize::from),
+        parent: r.parent.map(ResourceIndex::from),
         children: positions(&children(c, ix)),
         agent: agent(r),
         role: role(r, in_promotable),
@@ -165,7 +166,11 @@ fn tells_probes(c: &Cluster, ix: RscIx) -> bool {
     c.rscs[ix].parent == Some(clone) && !c.rscs[clone].traits.unique && !is_numbered
 }
 
-fn failed_probes(c: &Cluster, ix: RscIx, places: &Table<NodeIx, usize>) -> Vec<(usize, i64)> {
+fn failed_probes(
+    c: &Cluster,
+    ix: RscIx,
+    places: &Table<NodeIx, NodeIndex>,
+) -> Vec<(NodeIndex, i64)> {
     let of_it = c.failed_ops.iter().filter(|(rsc, _, _)| {
         let mut primitives = c.primitives(ix).into_iter();
         tells_probes(c, *rsc)

@@ -154,7 +154,7 @@ fn a_number_has_the_colour_of_its_score() {
             node_attributes: &attributes,
             ..Small::default()
         };
-        View::of_status(&small.cib(), NOW_S).nodes[0].health
+        View::of_status(&small.cib(), NOW_S).nodes[0.into()].health
     };
     assert_eq!((health("red"), health("yellow"), health("-20")), (-1, 0, 1));
     let health = |value: &str| {
@@ -172,7 +172,7 @@ fn a_number_has_the_colour_of_its_score() {
             node_attributes: &attributes,
             ..Small::default()
         };
-        View::of_status(&small.cib(), NOW_S).nodes[0].health
+        View::of_status(&small.cib(), NOW_S).nodes[0.into()].health
     };
     assert_eq!((health("-40"), health("-20"), health("-5")), (-1, 0, 1));
 }

@@ -12,7 +12,7 @@ use crate::{
 };
 use cib::Element;
 use ocf_runner::{Action, Agent, Runner};
-use scheduler::view::{Resource, Values, View};
+use scheduler::view::{NodeIndex, Resource, ResourceIndex, Values, View};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -121,10 +121,10 @@ struct Need {
 impl Need {
     fn all(document: &Element, node: &str) -> Vec<Self> {
         let view = View::of(document, time::now_s());
-        let here = |at: usize| view.nodes.get(at).is_some_and(|n| n.name == node);
+        let here = |at: NodeIndex| view.nodes.get(at).is_some_and(|n| n.name == node);
         let bans = view.bans.iter().filter(|ban| here(ban.node));
         let bans = bans.filter(|ban| ban.score <= -cib::value::INFINITY && !ban.promoted_only);
-        let banned: Vec<usize> = bans.map(|ban| view.top_of(ban.resource)).collect();
+        let banned: Vec<ResourceIndex> = bans.map(|ban| view.top_of(ban.resource)).collect();
         let tops = view.top.iter().filter(|top| !banned.contains(top));
         let primitives = tops.flat_map(|top| view.primitives(*top));
         let primitives = primitives.filter_map(|at| view.resources.get(at));

@@ -30,7 +30,7 @@ pub(super) fn read(
         .get_or_insert_with(|| crmd::DC_VERSION.to_owned());
     summary.quorate = state.quorate;
     if let Some(name) = &state.coordinator {
-        summary.dc = view.nodes.iter().position(|n| n.name.as_str() == &**name);
+        summary.dc = view.nodes.find(|n| n.name.as_str() == &**name);
     }
     features(document, view);
     let resting = pauses::resting(document, time::now_s());
@@ -51,7 +51,7 @@ pub(super) fn read(
 /// Takes each node's feature set from its status, where a live document has it.
 fn features(document: &Element, view: &mut View) {
     let status = document.child("status");
-    for node in &mut view.nodes {
+    for node in view.nodes.iter_mut() {
         let mut states = status
             .into_iter()
             .flat_map(|s| s.children_named("node_state"));

@@ -14,7 +14,7 @@ use crate::{
 };
 use cib::{Element, Node};
 use ocf_runner::{Action, Config, Outcome, Status};
-use scheduler::view::Kind;
+use scheduler::view::{Kind, ResourceIndex};
 use std::{collections::BTreeMap, path::Path, time::Duration};
 
 /// The standards of agents that this cluster supports.
@@ -382,7 +382,7 @@ fn chosen(arguments: &Arguments) -> (&'static str, &'static str) {
 /// Refuses to start here what the cluster runs elsewhere.
 fn refuse_second(
     state: &State,
-    primitive: usize,
+    primitive: ResourceIndex,
     own_node: &str,
     force: bool,
 ) -> Result<(), Failure> {

@@ -3,7 +3,7 @@
 use super::state::State;
 use crate::{common::output::Output, view::Outline};
 use cib::Element;
-use scheduler::view::{Colocation, Location};
+use scheduler::view::{Colocation, Location, ResourceIndex};
 
 /// The score that means always or, if negative, never.
 const INFINITY: i32 = 1_000_000;
@@ -21,12 +21,12 @@ struct Walk<'s> {
     state: &'s State,
     recursive: bool,
     /// The resources already visited, so that a loop ends.
-    seen: Vec<usize>,
+    seen: Vec<ResourceIndex>,
     elements: Vec<Element>,
 }
 
 /// Prints the constraints of a resource. `recursive`: also those of all resources it is colocated with.
-pub(super) fn tell(state: &State, resource: usize, recursive: bool, output: &mut Output) {
+pub(super) fn tell(state: &State, resource: ResourceIndex, recursive: bool, output: &mut Output) {
     let top = state.view.top_of(resource);
     let mut walk = Walk {
         state,
@@ -50,11 +50,11 @@ pub(super) fn tell(state: &State, resource: usize, recursive: bool, output: &mut
 }
 
 impl Walk<'_> {
-    fn name(&self, resource: usize) -> String {
+    fn name(&self, resource: ResourceIndex) -> String {
         self.state.constrained_id(resource)
     }
 
-    fn locations(&mut self, resource: usize) -> Option<Outline> {
+    fn locations(&mut self, resource: ResourceIndex) -> Option<Outline> {
         let all = self.state.view.locations.iter();
         let own: Vec<&Location> = all.filter(|l| l.resource == resource).collect();
         let mut items = Vec::new();
@@ -77,7 +77,7 @@ impl Walk<'_> {
         (!items.is_empty()).then(|| Outline::list("Locations", items))
     }
 
-    fn colocations(&mut self, resource: usize, way: Way) -> Option<Outline> {
+    fn colocations(&mut self, resource: ResourceIndex, way: Way) -> Option<Outline> {
         self.seen.push(resource);
         let mut items = Vec::new();
         for colocation in self.of(resource, way) {
@@ -114,7 +114,7 @@ impl Walk<'_> {
     }
 
     /// Returns the colocations of a resource in one direction, sorted by the other resource's name.
-    fn of(&self, resource: usize, way: Way) -> Vec<Colocation> {
+    fn of(&self, resource: ResourceIndex, way: Way) -> Vec<Colocation> {
         let all = self.state.view.colocations.iter();
         let mut found: Vec<Colocation> = all
             .filter(|c| match way {

@@ -20,7 +20,7 @@ use nix::sys::{
     signal::{SigSet, Signal},
     signalfd::{SfdFlags, SignalFd},
 };
-use scheduler::view::{Kind, Resource};
+use scheduler::view::{Kind, Resource, ResourceIndex};
 use std::time::{Duration, Instant};
 
 /// The default time limit of --restart.
@@ -227,7 +227,7 @@ fn active<'s>(
     node: Option<&str>,
 ) -> impl Iterator<Item = &'s Resource> {
     let view = &state.view;
-    let all = view.resources.iter().enumerate();
+    let all = view.resources.indexed();
     let meant = all.filter(move |(_, r)| r.id == resource || r.name == resource);
     let parts = meant.flat_map(|(place, _)| view.primitives(place));
     parts
@@ -239,7 +239,7 @@ fn active<'s>(
 }
 
 /// Returns the message for a resource that was stopped and did not start again.
-fn not_again(state: &State, place: usize, resource: &str) -> String {
+fn not_again(state: &State, place: ResourceIndex, resource: &str) -> String {
     let parts = state.view.primitives(place);
     let failures = state.view.failures.iter();
     let failures = failures.filter(|f| parts.contains(&f.resource));

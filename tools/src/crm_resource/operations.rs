@@ -3,6 +3,7 @@
 use super::state::State;
 use crate::common::{Failure, codes, nodes, output::Output};
 use cib::Element;
+use scheduler::view::ResourceIndex;
 
 /// Prints the operations of a resource, on a node, or all. `active`: only those of resources that are active there.
 ///
@@ -146,17 +147,17 @@ fn one(
 }
 
 /// Returns the resource that a history belongs to: the instance on that node, or any.
-fn instance(state: &State, id: &str, host: &str) -> Option<usize> {
+fn instance(state: &State, id: &str, host: &str) -> Option<ResourceIndex> {
     let any = state.find_any(id).ok()?;
     let name = state.constrained_id(any);
-    let all = 0..state.view.resources.len();
+    let all = state.view.resources.indices();
     let here = all
         .into_iter()
         .find(|at| state.constrained_id(*at) == name && is_active(state, *at, host));
     here.or(Some(any))
 }
 
-fn is_active(state: &State, place: usize, host: &str) -> bool {
+fn is_active(state: &State, place: ResourceIndex, host: &str) -> bool {
     let nodes = state.resource(place).map(|r| r.running_on.as_slice());
     let mut nodes = nodes.unwrap_or_default().iter();
     nodes.any(|n| state.view.nodes.get(*n).is_some_and(|n| n.name == host))

@@ -13,7 +13,7 @@ use cib::{
     Element,
     edit::{Action, Operation},
 };
-use scheduler::view::Kind;
+use scheduler::view::{Kind, ResourceIndex};
 
 /// A constraint to be created.
 struct Wish<'a> {
@@ -32,7 +32,7 @@ struct Wish<'a> {
 pub(super) fn move_it(
     source: &mut Source,
     state: &State,
-    resource: usize,
+    resource: ResourceIndex,
     arguments: &Arguments,
     output: &mut Output,
 ) -> Result<u8, Failure> {
@@ -97,7 +97,7 @@ fn role(arguments: &Arguments) -> &'static str {
 fn leave(
     source: &mut Source,
     state: &State,
-    resource: usize,
+    resource: ResourceIndex,
     arguments: &Arguments,
     output: &mut Output,
 ) -> Result<u8, Failure> {
@@ -139,7 +139,7 @@ fn leave(
 pub(super) fn ban(
     source: &mut Source,
     state: &State,
-    resource: usize,
+    resource: ResourceIndex,
     arguments: &Arguments,
     output: &mut Output,
 ) -> Result<u8, Failure> {

@@ -3,7 +3,7 @@
 use super::config::{self, Definition};
 use crate::common::{Failure, source::Source};
 use cib::Element;
-use scheduler::view::{Kind, Resource, Role, Values, View};
+use scheduler::view::{Kind, NodeIndex, Resource, ResourceIndex, Role, Values, View};
 
 /// The document at one time, and the view derived from it.
 pub(super) struct State {
@@ -36,7 +36,7 @@ impl State {
     }
 
     /// Returns a resource by its index; every index that [`Self::find`] returns is valid.
-    pub(super) fn resource(&self, place: usize) -> Option<&Resource> {
+    pub(super) fn resource(&self, place: ResourceIndex) -> Option<&Resource> {
         self.view.resources.get(place)
     }
 
@@ -44,9 +44,9 @@ impl State {
     ///
     /// # Errors
     /// There is no such resource.
-    pub(super) fn find(&self, name: &str) -> Result<usize, Failure> {
-        let by_id = self.view.resources.iter().position(|r| r.id == name);
-        let all = 0..self.view.resources.len();
+    pub(super) fn find(&self, name: &str) -> Result<ResourceIndex, Failure> {
+        let by_id = self.view.resources.find(|r| r.id == name);
+        let all = self.view.resources.indices();
         let by_name = || all.into_iter().find(|at| self.constrained_id(*at) == name);
         by_id
             .or_else(by_name)
@@ -57,17 +57,17 @@ impl State {
     ///
     /// # Errors
     /// There is no such resource.
-    pub(super) fn find_any(&self, name: &str) -> Result<usize, Failure> {
+    pub(super) fn find_any(&self, name: &str) -> Result<ResourceIndex, Failure> {
         let instance = || {
             let base = |r: &Resource| r.id.rsplit_once(':').is_some_and(|(b, _)| b == name);
-            self.view.resources.iter().position(base)
+            self.view.resources.find(base)
         };
         self.find(name).or_else(|failure| instance().ok_or(failure))
     }
 
     /// Returns the name that constraints use for a resource: that of its definition, unless its instances are
     /// distinguishable.
-    pub(super) fn constrained_id(&self, place: usize) -> String {
+    pub(super) fn constrained_id(&self, place: ResourceIndex) -> String {
         let Some(r) = self.resource(place) else {
             return String::new();
         };
@@ -81,13 +81,13 @@ impl State {
         base.map_or(r.id.as_str(), |(base, _)| base).to_owned()
     }
 
-    fn node_name(&self, node: usize) -> String {
+    fn node_name(&self, node: NodeIndex) -> String {
         let node = self.view.nodes.get(node);
         node.map(|n| n.name.clone()).unwrap_or_default()
     }
 
     /// Returns the node that a move starts from: the only one where the resource is active, or promoted.
-    pub(super) fn current(&self, place: usize, promoted_only: bool) -> Option<String> {
+    pub(super) fn current(&self, place: ResourceIndex, promoted_only: bool) -> Option<String> {
         let promoted = self.promoted_on(place);
         let active = self.view.locations(place);
         let in_promotable = self
@@ -105,7 +105,7 @@ impl State {
     }
 
     /// Returns the nodes on which a resource, or any of its instances, is promoted.
-    pub(super) fn promoted_on(&self, place: usize) -> Vec<usize> {
+    pub(super) fn promoted_on(&self, place: ResourceIndex) -> Vec<NodeIndex> {
         let mut nodes = Vec::new();
         for primitive in self.view.primitives(place) {
             let Some(r) = self.resource(primitive) else {
@@ -119,7 +119,7 @@ impl State {
     }
 
     /// Returns the nodes where it is active, and whether it is promoted there, for `--locate`.
-    pub(super) fn places(&self, place: usize, asked: &str) -> Vec<(String, bool)> {
+    pub(super) fn places(&self, place: ResourceIndex, asked: &str) -> Vec<(String, bool)> {
         let Some(r) = self.resource(place) else {
             return Vec::new();
         };
@@ -133,9 +133,9 @@ impl State {
             (Kind::Clone, _) => r.children.clone(),
             // The common name of the instances selects all of them.
             _ if r.id != asked || name != r.id => {
-                let all = 0..self.view.resources.len();
-                let same = |at: &usize| asked == name && self.constrained_id(*at) == name;
-                let mut found: Vec<usize> = all.filter(same).collect();
+                let all = self.view.resources.indices();
+                let same = |at: &ResourceIndex| asked == name && self.constrained_id(*at) == name;
+                let mut found: Vec<ResourceIndex> = all.filter(same).collect();
                 if found.is_empty() {
                     found.push(place);
                 }
@@ -161,14 +161,14 @@ impl State {
     }
 
     /// Returns the definition of a resource.
-    pub(super) fn definition(&self, place: usize) -> Option<Definition<'_>> {
+    pub(super) fn definition(&self, place: ResourceIndex) -> Option<Definition<'_>> {
         let r = self.resource(place)?;
         Definition::find(&self.document, &r.id)
             .or_else(|| Definition::find(&self.document, &r.name))
     }
 
     /// Returns parameters, meta-attributes and utilization of a resource, on the given node or where it runs.
-    pub(super) fn values(&self, place: usize, node: Option<&str>) -> Values {
+    pub(super) fn values(&self, place: ResourceIndex, node: Option<&str>) -> Values {
         let id = self.resource(place).map(|r| &*r.id);
         let values = id.and_then(|id| Values::of(&self.document, self.now_s, id, node));
         values.unwrap_or_default()

@@ -6,7 +6,7 @@ use crate::{
     view::in_service,
 };
 use cib::{Element, options::resource};
-use scheduler::view::{Kind, Resource, Role};
+use scheduler::view::{Kind, NodeIndex, Resource, ResourceIndex, Role};
 
 /// The settings that work against a resource.
 #[derive(Debug, Default)]
@@ -89,30 +89,30 @@ pub(super) fn why(
     Ok(())
 }
 
-fn node_place(state: &State, name: &str) -> Result<usize, Failure> {
+fn node_place(state: &State, name: &str) -> Result<NodeIndex, Failure> {
     let known = nodes::find_by_any(&state.document, name);
     let name = known.map_or_else(|| name.to_owned(), |n| n.name);
-    let place = state.view.nodes.iter().position(|n| n.name == name);
+    let place = state.view.nodes.find(|n| n.name == name);
     place.ok_or_else(|| Failure::no_such(nodes::not_found(&state.document, &name)))
 }
 
-fn node_name(state: &State, node: usize) -> String {
+fn node_name(state: &State, node: NodeIndex) -> String {
     let node = state.view.nodes.get(node);
     node.map(|n| n.name.clone()).unwrap_or_default()
 }
 
-fn id_of(state: &State, place: usize) -> String {
+fn id_of(state: &State, place: ResourceIndex) -> String {
     let resource = state.resource(place);
     resource.map(|r| r.id.clone()).unwrap_or_default()
 }
 
 /// Returns the primitives on a node, as its history names them.
-fn running_on(state: &State, node: usize) -> Vec<usize> {
+fn running_on(state: &State, node: NodeIndex) -> Vec<ResourceIndex> {
     let node = state.view.nodes.get(node);
     node.map(|n| n.running.clone()).unwrap_or_default()
 }
 
-fn tell_running(state: &State, place: usize, output: &mut Output) -> bool {
+fn tell_running(state: &State, place: ResourceIndex, output: &mut Output) -> bool {
     let running = in_service::serves(&state.view, place);
     let id = id_of(state, place);
     let lost = unknown_on(state, place);
@@ -129,7 +129,7 @@ fn tell_running(state: &State, place: usize, output: &mut Output) -> bool {
     running
 }
 
-fn serves_on(state: &State, place: usize, node: usize) -> bool {
+fn serves_on(state: &State, place: ResourceIndex, node: NodeIndex) -> bool {
     let name = node_name(state, node);
     let parts = state.view.primitives(place).into_iter();
     let mut parts = parts.filter_map(|part| state.resource(part));
@@ -137,8 +137,8 @@ fn serves_on(state: &State, place: usize, node: usize) -> bool {
 }
 
 /// Returns nodes that are offline but may still run the resource.
-fn unknown_on(state: &State, place: usize) -> Vec<usize> {
-    let is_gone = |at: &usize| state.view.nodes.get(*at).is_some_and(|n| !n.online);
+fn unknown_on(state: &State, place: ResourceIndex) -> Vec<NodeIndex> {
+    let is_gone = |at: &NodeIndex| state.view.nodes.get(*at).is_some_and(|n| !n.online);
     let places = state.view.locations(place).into_iter();
     places.filter(is_gone).collect()
 }
@@ -150,7 +150,7 @@ fn unknown(id: &str, host: &str) -> String {
 }
 
 /// Returns the settings that work against a resource or its parents; on one node, if given.
-fn check(state: &State, place: usize, node: Option<usize>) -> Check {
+fn check(state: &State, place: ResourceIndex, node: Option<NodeIndex>) -> Check {
     let named = state.view.top_of(place);
     let mut found = Check {
         id: state.constrained_id(named),

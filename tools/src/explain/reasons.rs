@@ -4,7 +4,7 @@
 use cib::{Element, options::resource, value};
 use scheduler::{
     explain::{self, Explanation, Place, Reason, Why},
-    view::{Failure, Node, Role, Values, View},
+    view::{Failure, Node, ResourceIndex, Role, Values, View},
 };
 
 use crate::view::{self, in_service};
@@ -22,7 +22,7 @@ pub(super) fn explained(cib: &Element, now_s: i64, resource: &str) -> Option<Exp
 /// whatever is planned.
 pub(super) fn idle(cib: &Element, now_s: i64, now: bool) -> Vec<Explanation> {
     let view = View::of(cib, now_s);
-    let is_down = |at: usize| now && !in_service::serves(&view, at);
+    let is_down = |at: ResourceIndex| now && !in_service::serves(&view, at);
     let is_gone = |n: &Node| !n.online && !n.running.is_empty();
     let mut all = explain::idle(cib, now_s);
     if view.nodes.iter().any(is_gone) || in_service::configured(&view).any(is_down) {

@@ -5,7 +5,7 @@ use crmd_core::{
     record::{History, Record, RecordKind},
     request::{Request, Response},
 };
-use scheduler::view::View;
+use scheduler::view::{ResourceIndex, View};
 
 /// A configuration change at most this long before a failure may be its cause.
 const SHORTLY_S: i64 = 300;
@@ -19,14 +19,22 @@ pub(crate) fn before_failures(daemon: &mut Daemon, view: &View) -> Vec<Record> {
 }
 
 /// The last revision that changed a resource shortly before it, or a part of it, failed.
-pub(crate) fn shortly_before(revisions: &[Record], view: &View, at: usize) -> Option<Record> {
+pub(crate) fn shortly_before(
+    revisions: &[Record],
+    view: &View,
+    at: ResourceIndex,
+) -> Option<Record> {
     last_change(revisions, view, at, |before_s| {
         (0..SHORTLY_S).contains(&before_s)
     })
 }
 
 /// The last revision that changed the resource since it failed. It may have fixed the cause.
-pub(crate) fn since_failure(revisions: &[Record], view: &View, at: usize) -> Option<Record> {
+pub(crate) fn since_failure(
+    revisions: &[Record],
+    view: &View,
+    at: ResourceIndex,
+) -> Option<Record> {
     last_change(revisions, view, at, |before_s| before_s < 0)
 }
 
@@ -34,7 +42,7 @@ pub(crate) fn since_failure(revisions: &[Record], view: &View, at: usize) -> Opt
 fn last_change(
     revisions: &[Record],
     view: &View,
-    at: usize,
+    at: ResourceIndex,
     when: impl Fn(i64) -> bool,
 ) -> Option<Record> {
     let parts = view.primitives(at);

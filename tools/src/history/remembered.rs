@@ -16,7 +16,7 @@ use recorder::{
     Event, What,
     event::{Failure, Fenced, Operation},
 };
-use scheduler::view::View;
+use scheduler::view::{NodeIndex, ResourceIndex, View};
 
 /// The events that are part of the replicated state, and who did what if this user may know.
 pub(super) fn by_cluster(daemon: &mut Daemon, may_know: bool) -> Vec<Event> {
@@ -95,7 +95,7 @@ pub(super) fn last_change(view: &View) -> Option<Event> {
 
 /// The last failure and the last change of each resource on each node.
 pub(super) fn operations(view: &View) -> Vec<Event> {
-    let of = |resource: usize, node: usize, name: &str, at_s: Option<i64>, failure| {
+    let of = |resource: ResourceIndex, node: NodeIndex, name: &str, at_s: Option<i64>, failure| {
         let operation = Operation {
             resource: view.resources.get(resource)?.name.clone(),
             name: name.to_owned(),

@@ -9,7 +9,7 @@ use crate::{
     daemon::{Daemon, DaemonError},
 };
 use cib::Element;
-use scheduler::view::{Kind, View};
+use scheduler::view::{Kind, ResourceIndex, View};
 use std::{fs, path::Path};
 use transport::local::LocalError;
 
@@ -66,12 +66,12 @@ pub(super) fn check(subject: &Subject, operation: &str, force: bool) -> Result<(
 /// Describes the harm that an operation on this node would do to a running cluster. `None` if there is none.
 fn harm(document: &Element, own: &str, resource: &str, operation: &str) -> Option<String> {
     let view = View::of(document, jiff::Timestamp::now().as_second());
-    let is_it = |at: &usize| {
+    let is_it = |at: &ResourceIndex| {
         let r = &view.resources[*at];
         (r.name == resource || r.id == resource) && r.kind == Kind::Primitive
     };
-    let all: Vec<usize> = (0..view.resources.len()).filter(is_it).collect();
-    let runs_once = |at: usize| {
+    let all: Vec<ResourceIndex> = view.resources.indices().filter(is_it).collect();
+    let runs_once = |at: ResourceIndex| {
         let top = &view.resources[view.top_of(at)];
         matches!(top.kind, Kind::Primitive | Kind::Group)
     };
@@ -83,7 +83,8 @@ fn harm(document: &Element, own: &str, resource: &str, operation: &str) -> Optio
             "{resource} is running on {other}: running it here as well may destroy its data"
         ));
     }
-    let managed = |at: &usize| view.resources[*at].managed && !view.resources[*at].maintenance;
+    let managed =
+        |at: &ResourceIndex| view.resources[*at].managed && !view.resources[*at].maintenance;
     all.iter().any(managed).then(|| {
         format!(
             "a cluster is running here and manages {resource}: it would treat this '{operation}' as a failure or undo it. First \

@@ -234,7 +234,7 @@ fn after(subject: &Subject, ordered: &Ordered, rc: i32) -> Element {
 
 /// Explains why the cluster would do nothing.
 fn nothing(on_fail: Option<&str>, view: &View, subject: &Subject) -> String {
-    let here = view.nodes.iter().position(|n| n.name == subject.node);
+    let here = view.nodes.find(|n| n.name == subject.node);
     let runs_here = |r: &&Resource| here.is_some_and(|here| r.running_on.contains(&here));
     let resource = instances(view, subject).find(runs_here);
     let resource = resource.or_else(|| instances(view, subject).next());

@@ -9,7 +9,7 @@ use crate::{
     view::in_service,
 };
 use cib::Element;
-use scheduler::view::{Resource, Role, View};
+use scheduler::view::{Resource, ResourceIndex, Role, View};
 use serde::Serialize;
 use serde_json::json;
 use std::collections::BTreeSet;
@@ -76,7 +76,7 @@ pub(super) fn failures(view: &View, ids: &[String]) -> String {
 }
 
 fn failed_operations(view: &View, ids: &[String]) -> Vec<String> {
-    let tops: Vec<usize> = places(view, ids).collect();
+    let tops: Vec<ResourceIndex> = places(view, ids).collect();
     let ours = view
         .failures
         .iter()
@@ -92,7 +92,7 @@ fn failed_operations(view: &View, ids: &[String]) -> Vec<String> {
     lines.collect()
 }
 
-fn places(view: &View, ids: &[String]) -> impl Iterator<Item = usize> {
+fn places(view: &View, ids: &[String]) -> impl Iterator<Item = ResourceIndex> {
     ids.iter().filter_map(|id| view.find(id))
 }
 
@@ -153,7 +153,7 @@ impl Service {
     }
 }
 
-fn serves(view: &View, top: usize) -> bool {
+fn serves(view: &View, top: ResourceIndex) -> bool {
     match view.resources.get(top).is_some_and(|r| r.promotable) {
         true => in_service::role(view, top) == Some(Role::Promoted),
         false => in_service::serves(view, top),

@@ -23,7 +23,7 @@ use crmd_core::{
     state::FenceRecord,
     view::{FenceLoop, NodeView, PauseView},
 };
-use scheduler::view::{Node, NodeKind, View};
+use scheduler::view::{Node, NodeIndex, NodeKind, ResourceIndex, View};
 use serde::Serialize;
 use std::time::Duration;
 
@@ -133,7 +133,7 @@ impl Fencing {
 
     /// Finds out which devices work once the cluster is idle. A device that answers works, whether its resource runs or not.
     pub(super) fn settle(&mut self, settled: &View) {
-        let is_there = |at: &usize| settled.nodes.get(*at).is_some_and(|n| n.online);
+        let is_there = |at: &NodeIndex| settled.nodes.get(*at).is_some_and(|n| n.online);
         let runs = |device: &str| {
             let mut resources = settled.resources.iter().filter(|r| r.name == device);
             resources.any(|r| r.running_on.iter().any(is_there))
@@ -441,12 +441,12 @@ fn fence_loops(live: &NodeView, waiting: bool) -> impl Iterator<Item = Problem> 
 
 /// Devices without a successful recurring monitor: it is unknown whether they work.
 fn unwatched(view: &View) -> Vec<String> {
-    let devices = view.resources.iter().enumerate();
+    let devices = view.resources.indexed();
     let devices = devices.filter(|(at, r)| problems::is_device(r) && !is_watched(view, *at));
     devices.map(|(_, r)| r.name.clone()).collect()
 }
 
-fn is_watched(view: &View, device: usize) -> bool {
+fn is_watched(view: &View, device: ResourceIndex) -> bool {
     let histories = view.histories.iter().flat_map(|node| &node.resources);
     let of_it = histories.filter(|h| h.resource == device);
     let mut operations = of_it.flat_map(|h| &h.operations);
@@ -456,7 +456,7 @@ fn is_watched(view: &View, device: usize) -> bool {
 /// Notes on devices that run without a recurring monitor. If such a device dies, nobody notices until a node has to be
 /// fenced.
 pub(super) fn notes(settled: &View) -> Vec<Problem> {
-    let devices = settled.resources.iter().enumerate().filter(|(_, r)| {
+    let devices = settled.resources.indexed().filter(|(_, r)| {
         problems::is_device(r) && r.managed && !r.maintenance && !r.running_on.is_empty()
     });
     let dark = devices.filter(|(at, _)| !is_watched(settled, *at));

@@ -7,7 +7,7 @@ use cib::{
     options::{self, cluster, node, resource},
 };
 use crmd_core::view::Alone;
-use scheduler::view::{Kind, Node, NodeKind, Resource, View};
+use scheduler::view::{Kind, Node, NodeIndex, NodeKind, Resource, ResourceIndex, View};
 use serde::Serialize;
 use std::fmt;
 
@@ -500,7 +500,7 @@ fn nodes(
         |node: &Node| is_own(node) || !cluster.hears_nobody && !cluster.missed.contains(&node.name);
     // No node can join without quorum.
     let waits = |node: &Node| node.pending && !cluster.quorum;
-    let all = view.nodes.iter().enumerate();
+    let all = view.nodes.indexed();
     let all = all.filter(|(_, n)| known(n) && !waits(n));
     let problems = all.filter_map(|(at, n)| {
         let running = view.resources.iter().filter(|r| r.running_on.contains(&at));
@@ -518,7 +518,7 @@ fn nodes(
 
 fn node(view: &View, cluster: &Cluster, node: &Node, running: &[&str]) -> Option<Problem> {
     let name = &node.name;
-    let is_here = |at: usize| view.nodes.get(at).is_some_and(|n| n.name == *name);
+    let is_here = |at: NodeIndex| view.nodes.get(at).is_some_and(|n| n.name == *name);
     let locked = view
         .resources
         .iter()
@@ -598,7 +598,7 @@ pub(super) fn capital(text: &str) -> String {
 
 /// Resources that run in two places. Nothing is worse for data.
 pub(super) fn doubles(view: &View) -> Vec<Problem> {
-    let is_double = |at: &usize| {
+    let is_double = |at: &ResourceIndex| {
         let nodes = view.resources.get(*at).map(|r| r.running_on.len());
         nodes.unwrap_or(0) > 1
     };
@@ -619,7 +619,7 @@ pub(super) fn unmanaged(view: &View) -> Vec<Problem> {
     if view.summary.options.maintenance {
         return Vec::new();
     }
-    let is_alone = |at: usize| {
+    let is_alone = |at: ResourceIndex| {
         view.resources
             .get(at)
             .is_some_and(|r| !r.managed && !r.blocked)
@@ -632,9 +632,9 @@ pub(super) fn unmanaged(view: &View) -> Vec<Problem> {
             _ => vec![*top],
         });
     // If its node is offline or in maintenance, the node's own problem says so.
-    let is_told = |at: usize| {
+    let is_told = |at: ResourceIndex| {
         let nodes = view.locations(at);
-        let is_told = |at: &usize| {
+        let is_told = |at: &NodeIndex| {
             view.nodes
                 .get(*at)
                 .is_some_and(|n| !n.online || n.maintenance)

@@ -10,7 +10,7 @@ use crate::{
     view::in_service::{self, Change},
 };
 use crmd_core::record::Record;
-use scheduler::view::{Failure, Resource, Role, View};
+use scheduler::view::{Failure, NodeIndex, Resource, ResourceIndex, Role, View};
 use std::collections::BTreeSet;
 
 /// The time in which the first monitor of a started resource should have finished.
@@ -59,14 +59,14 @@ pub(super) fn unwatched(settled: &View) -> Option<Problem> {
     let dark = in_service::configured(settled).filter_map(|at| {
         let resource = settled.resources.get(at)?;
         let parts = settled.primitives(at).into_iter();
-        let is_there = |node: &usize| settled.nodes.get(*node).is_some_and(|n| n.online);
-        let runs = |part: &usize| {
+        let is_there = |node: &NodeIndex| settled.nodes.get(*node).is_some_and(|n| n.online);
+        let runs = |part: &ResourceIndex| {
             let part = settled.resources.get(*part);
             part.is_some_and(|p| p.managed && !p.maintenance && p.running_on.iter().any(is_there))
         };
-        let mut parts: Vec<usize> = parts.filter(runs).collect();
+        let mut parts: Vec<ResourceIndex> = parts.filter(runs).collect();
         // Promoted instances have monitors of their own.
-        let role = |part: &usize| settled.resources.get(*part).map(|p| p.role);
+        let role = |part: &ResourceIndex| settled.resources.get(*part).map(|p| p.role);
         if parts.iter().any(|part| role(part) == Some(Role::Promoted)) {
             parts.retain(|part| role(part) == Some(Role::Promoted));
         }
@@ -135,7 +135,7 @@ pub(super) fn watch(name: &str) -> String {
 
 struct Service<'v> {
     view: &'v View,
-    at: usize,
+    at: ResourceIndex,
     resource: &'v Resource,
     failures: Option<Failures>,
 }
@@ -177,7 +177,7 @@ impl Service<'_> {
 
     fn is_on_lost_nodes(&self) -> bool {
         let nodes = self.view.locations(self.at);
-        let is_gone = |at: &usize| self.view.nodes.get(*at).is_some_and(|n| !n.online);
+        let is_gone = |at: &NodeIndex| self.view.nodes.get(*at).is_some_and(|n| !n.online);
         !nodes.is_empty() && nodes.iter().all(is_gone)
     }
 
@@ -272,7 +272,7 @@ struct Failures {
 }
 
 impl Failures {
-    fn of(view: &View, revisions: &[Record], at: usize) -> Option<Self> {
+    fn of(view: &View, revisions: &[Record], at: ResourceIndex) -> Option<Self> {
         let parts = view.primitives(at);
         let all = view.failures.iter().filter(|f| parts.contains(&f.resource));
         let mut kinds: Vec<Vec<&Failure>> = Vec::new();

@@ -1,7 +1,7 @@
 //! Finds an IP address on one node whose service runs on another because no constraint keeps them together.
 
 use crate::status::problems::{self, Problem, problem};
-use scheduler::view::{Kind, Resource, View};
+use scheduler::view::{Kind, Resource, ResourceIndex, View};
 
 /// Agents that manage only an IP address.
 const ADDRESSES: [&str; 6] = [
@@ -16,7 +16,7 @@ const ADDRESSES: [&str; 6] = [
 /// Addresses that are alone on their node while an equally unconstrained service runs elsewhere.
 pub(super) fn notes(view: &View) -> Vec<Problem> {
     let free = view.top.iter().copied().filter(|at| is_free(view, *at));
-    let (addresses, services): (Vec<usize>, Vec<usize>) =
+    let (addresses, services): (Vec<ResourceIndex>, Vec<ResourceIndex>) =
         free.partition(|at| view.resources.get(*at).is_some_and(is_address));
     let notes = addresses.into_iter().filter_map(|at| {
         let address = view.resources.get(at)?;
@@ -44,7 +44,7 @@ pub(super) fn notes(view: &View) -> Vec<Problem> {
 }
 
 /// Whether this is a single primitive without any colocation.
-fn is_free(view: &View, at: usize) -> bool {
+fn is_free(view: &View, at: ResourceIndex) -> bool {
     let is_bound = view
         .colocations
         .iter()

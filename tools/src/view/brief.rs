@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use scheduler::view::Kind;
+use scheduler::view::{Kind, NodeIndex, ResourceIndex};
 
 use super::{Outline, Scene};
 
@@ -18,9 +18,9 @@ pub(super) enum Where {
 }
 
 /// One line for each agent and node.
-pub(super) fn lines(scene: &Scene<'_>, resources: &[usize], form: Where) -> Vec<Outline> {
+pub(super) fn lines(scene: &Scene<'_>, resources: &[ResourceIndex], form: Where) -> Vec<Outline> {
     let mut all: BTreeMap<&str, usize> = BTreeMap::new();
-    let mut active: BTreeMap<(&str, usize), usize> = BTreeMap::new();
+    let mut active: BTreeMap<(&str, NodeIndex), usize> = BTreeMap::new();
     for place in resources {
         let Some(r) = scene.view.resources.get(*place) else {
             continue;
@@ -38,7 +38,7 @@ pub(super) fn lines(scene: &Scene<'_>, resources: &[usize], form: Where) -> Vec<
     }
     let mut items = Vec::new();
     for (agent, total) in all {
-        let here: Vec<(usize, usize)> = active
+        let here: Vec<(NodeIndex, usize)> = active
             .iter()
             .filter(|((of, _), _)| *of == agent)
             .map(|((_, node), number)| (*node, *number))

@@ -2,7 +2,7 @@
 
 use cib::options::resource;
 use nix::unistd::{Uid, User};
-use scheduler::view::{Kind, Node, NodeKind, Resource, Role, View};
+use scheduler::view::{Kind, Node, NodeIndex, NodeKind, Resource, ResourceIndex, Role, View};
 
 use crate::common::exit;
 
@@ -72,7 +72,7 @@ pub(super) fn is_disabled(r: &Resource) -> bool {
 }
 
 /// The target role of a clone: its own, or that of the resource inside.
-pub(super) fn target_of(view: &View, place: usize) -> Option<&str> {
+pub(super) fn target_of(view: &View, place: ResourceIndex) -> Option<&str> {
     let r = view.resources.get(place)?;
     let own = r.target_role.as_deref();
     let first = || view.resources.get(*r.children.first()?);
@@ -109,7 +109,7 @@ pub(super) fn collection_flags(r: &Resource) -> Vec<String> {
 }
 
 /// A primitive with its state. `bare`: without the node, which is clear from the context.
-pub(super) fn primitive(view: &View, place: usize, bare: bool) -> String {
+pub(super) fn primitive(view: &View, place: ResourceIndex, bare: bool) -> String {
     match view.resources.get(place) {
         Some(r) => primitive_as(view, place, &r.name, r.current, bare),
         None => String::new(),
@@ -119,9 +119,9 @@ pub(super) fn primitive(view: &View, place: usize, bare: bool) -> String {
 /// As [`primitive`], with another name and node.
 pub(super) fn primitive_as(
     view: &View,
-    place: usize,
+    place: ResourceIndex,
     name: &str,
-    node: Option<usize>,
+    node: Option<NodeIndex>,
     bare: bool,
 ) -> String {
     let Some(r) = view.resources.get(place) else {
@@ -164,7 +164,7 @@ fn state(r: &Resource) -> String {
 }
 
 /// The exit code of a failed probe on a node. Without a node, of any failed probe.
-pub(super) fn failed_probe(r: &Resource, node: Option<usize>) -> Option<i64> {
+pub(super) fn failed_probe(r: &Resource, node: Option<NodeIndex>) -> Option<i64> {
     let mut probes = r.failed_probes.iter();
     let found = probes.find(|(at, _)| node.is_none_or(|n| n == *at));
     found.map(|(_, rc)| *rc)

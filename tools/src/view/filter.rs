@@ -6,13 +6,13 @@
 
 use std::collections::BTreeSet;
 
-use scheduler::view::{Kind, View};
+use scheduler::view::{Kind, NodeIndex, ResourceIndex, View};
 
 /// The nodes and resources to show.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Filter {
     /// Indices of nodes. `None` selects all.
-    nodes: Option<BTreeSet<usize>>,
+    nodes: Option<BTreeSet<NodeIndex>>,
     /// Names of resources. `None` selects all.
     names: Option<Vec<String>>,
 }
@@ -35,7 +35,7 @@ impl Filter {
     }
 
     /// Whether a node is shown.
-    pub(crate) fn has_node(&self, node: usize) -> bool {
+    pub(crate) fn has_node(&self, node: NodeIndex) -> bool {
         self.nodes
             .as_ref()
             .is_none_or(|nodes| nodes.contains(&node))
@@ -54,7 +54,7 @@ impl Filter {
     }
 
     /// Whether a resource is selected by its own name.
-    pub(crate) fn names(&self, view: &View, resource: usize) -> bool {
+    pub(crate) fn names(&self, view: &View, resource: ResourceIndex) -> bool {
         let Some(r) = view.resources.get(resource) else {
             return false;
         };
@@ -62,7 +62,7 @@ impl Filter {
     }
 
     /// Whether a resource is selected: itself, a part of it, or (`upward`) a resource that contains it.
-    pub(crate) fn has(&self, view: &View, resource: usize, upward: bool) -> bool {
+    pub(crate) fn has(&self, view: &View, resource: ResourceIndex, upward: bool) -> bool {
         let Some(r) = view.resources.get(resource) else {
             return false;
         };
@@ -76,7 +76,7 @@ impl Filter {
         if r.kind == Kind::Group && upward && self.names(view, top) {
             return true;
         }
-        let of_parts = |place: usize| {
+        let of_parts = |place: ResourceIndex| {
             let part = &view.resources[place];
             let base = part.id.split(':').next().unwrap_or_default();
             self.has(view, place, false) || r.kind == Kind::Clone && self.has_name(base)
@@ -85,12 +85,12 @@ impl Filter {
     }
 
     /// Whether a resource runs only on nodes that are not shown.
-    pub(crate) fn is_elsewhere(&self, view: &View, resource: usize) -> bool {
+    pub(crate) fn is_elsewhere(&self, view: &View, resource: ResourceIndex) -> bool {
         view.is_active(resource, false) && !self.runs_here(view, resource)
     }
 
     /// Whether a resource runs on a node that is shown.
-    pub(crate) fn runs_here(&self, view: &View, resource: usize) -> bool {
+    pub(crate) fn runs_here(&self, view: &View, resource: ResourceIndex) -> bool {
         let nodes = view.locations(resource);
         self.nodes.is_none() || nodes.into_iter().any(|n| self.has_node(n))
     }
@@ -99,7 +99,7 @@ impl Filter {
     pub(crate) fn has_member(
         &self,
         view: &View,
-        member: usize,
+        member: ResourceIndex,
         whole: bool,
         inactive: bool,
     ) -> bool {
@@ -109,12 +109,8 @@ impl Filter {
     }
 }
 
-fn nodes(view: &View, name: &str) -> BTreeSet<usize> {
-    let is = |name: &str| {
-        view.nodes
-            .iter()
-            .position(|n| n.name == name || n.id == name)
-    };
+fn nodes(view: &View, name: &str) -> BTreeSet<NodeIndex> {
+    let is = |name: &str| view.nodes.find(|n| n.name == name || n.id == name);
     match is(name) {
         Some(node) => BTreeSet::from([node]),
         None => {

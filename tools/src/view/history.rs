@@ -1,6 +1,6 @@
 //! Outlines of operation histories, failures and fencing events.
 
-use scheduler::view::{Failure, Kind, Operation, ResourceHistory};
+use scheduler::view::{Failure, Kind, NodeIndex, Operation, ResourceHistory, ResourceIndex};
 
 use super::{Outline, Scene, Section, describe};
 
@@ -43,7 +43,7 @@ pub(super) fn has_histories(scene: &Scene<'_>) -> bool {
 }
 
 /// The selected histories, by node.
-pub(super) fn shown<'s>(scene: &'s Scene<'_>) -> Vec<(usize, Vec<&'s ResourceHistory>)> {
+pub(super) fn shown<'s>(scene: &'s Scene<'_>) -> Vec<(NodeIndex, Vec<&'s ResourceHistory>)> {
     let whole = scene.show.sections.has(Section::Operations);
     let is_worth = |h: &&ResourceHistory| {
         let counts = if whole {
@@ -57,12 +57,12 @@ pub(super) fn shown<'s>(scene: &'s Scene<'_>) -> Vec<(usize, Vec<&'s ResourceHis
     nodes
         .filter(|h| scene.filter.has_node(h.node))
         .map(|h| (h.node, h.resources.iter().filter(is_worth).collect()))
-        .filter(|(_, resources): &(usize, Vec<_>)| !resources.is_empty())
+        .filter(|(_, resources): &(NodeIndex, Vec<_>)| !resources.is_empty())
         .collect()
 }
 
 /// Whether a history is selected. If one member of a group is selected, the others are not.
-fn is_chosen(scene: &Scene<'_>, resource: usize) -> bool {
+fn is_chosen(scene: &Scene<'_>, resource: ResourceIndex) -> bool {
     let view = scene.view;
     let top = view.top_of(resource);
     if view.resources[top].kind == Kind::Group {

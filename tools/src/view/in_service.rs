@@ -3,14 +3,14 @@
 
 use std::fmt;
 
-use scheduler::view::{Kind, Node, Operation, Resource, Role, View};
+use scheduler::view::{Kind, Node, NodeIndex, Operation, Resource, ResourceIndex, Role, View};
 use serde::Serialize;
 
 /// The exit code in a history while an operation is in progress.
 const UNDER_WAY: i64 = 193;
 
 /// The indices of configured resources: members of groups one by one, clones and bundles as a whole.
-pub(crate) fn configured(view: &View) -> impl Iterator<Item = usize> {
+pub(crate) fn configured(view: &View) -> impl Iterator<Item = ResourceIndex> {
     view.top
         .iter()
         .flat_map(|top| match view.resources.get(*top) {
@@ -20,7 +20,7 @@ pub(crate) fn configured(view: &View) -> impl Iterator<Item = usize> {
 }
 
 /// Whether a resource is in service: every member of a group, any instance of a clone.
-pub(crate) fn serves(view: &View, place: usize) -> bool {
+pub(crate) fn serves(view: &View, place: ResourceIndex) -> bool {
     match view.resources.get(place) {
         Some(group) if group.kind == Kind::Group => {
             group.children.iter().all(|member| serves(view, *member))
@@ -30,7 +30,7 @@ pub(crate) fn serves(view: &View, place: usize) -> bool {
 }
 
 /// The highest role in which any part of a resource is in service. `None` if no part is.
-pub(crate) fn role(view: &View, place: usize) -> Option<Role> {
+pub(crate) fn role(view: &View, place: ResourceIndex) -> Option<Role> {
     let parts = view.primitives(place).into_iter();
     let parts = parts.filter_map(|part| view.resources.get(part));
     let serving = parts.filter(|part| serves_on(view, part).next().is_some());
@@ -58,7 +58,7 @@ pub(crate) fn has_failed(view: &View, part: &Resource) -> bool {
 
 /// Whether an unmanaged instance was last found not running. The cluster does not recover it, and once its failure has expired,
 /// only its last monitor shows it.
-fn was_left_failed(view: &View, part: &Resource, node: usize) -> bool {
+fn was_left_failed(view: &View, part: &Resource, node: NodeIndex) -> bool {
     if part.managed && !part.maintenance || part.failure_ignored {
         return false;
     }
@@ -100,7 +100,7 @@ impl fmt::Display for Change {
 }
 
 /// The operations in progress on the parts of a resource.
-pub(crate) fn changes(view: &View, place: usize, now_s: i64) -> Vec<Change> {
+pub(crate) fn changes(view: &View, place: ResourceIndex, now_s: i64) -> Vec<Change> {
     let parts = view.primitives(place).into_iter();
     let parts = parts.filter_map(|part| view.resources.get(part));
     parts.filter_map(|part| change(view, part, now_s)).collect()
@@ -132,30 +132,30 @@ pub(crate) fn change(view: &View, part: &Resource, now_s: i64) -> Option<Change>
 pub(crate) fn operations<'v>(
     view: &'v View,
     part: &'v Resource,
-    node: usize,
+    node: NodeIndex,
 ) -> impl Iterator<Item = &'v Operation> + use<'v> {
     let histories = view.histories.iter().filter(move |h| h.node == node);
     let of_resources = histories.flat_map(|h| &h.resources);
     // Instances of a clone share one history on each node.
-    let is_meant = |at: usize| view.resources.get(at).is_some_and(|r| r.name == part.name);
+    let is_meant = |at: ResourceIndex| view.resources.get(at).is_some_and(|r| r.name == part.name);
     let meant = of_resources.filter(move |of| is_meant(of.resource));
     meant.flat_map(|of| &of.operations)
 }
 
 /// Whether it is only known that a resource was running when last checked, because it is in maintenance without a recurring
 /// monitor.
-pub(crate) fn is_as_last_seen(view: &View, place: usize) -> bool {
+pub(crate) fn is_as_last_seen(view: &View, place: ResourceIndex) -> bool {
     let parts = view.primitives(place);
-    let runs = |at: &usize| view.resources.get(*at).filter(|r| !r.running_on.is_empty());
-    let running: Vec<usize> = parts.into_iter().filter(|at| runs(at).is_some()).collect();
-    let is_ours = |at: &usize| runs(at).is_some_and(|r| r.maintenance);
+    let runs = |at: &ResourceIndex| view.resources.get(*at).filter(|r| !r.running_on.is_empty());
+    let running: Vec<ResourceIndex> = parts.into_iter().filter(|at| runs(at).is_some()).collect();
+    let is_ours = |at: &ResourceIndex| runs(at).is_some_and(|r| r.maintenance);
     !running.is_empty()
         && running.iter().all(is_ours)
         && !running.iter().any(|part| is_watched(view, *part))
 }
 
 /// Whether a part has a recurring monitor.
-pub(crate) fn is_watched(view: &View, part: usize) -> bool {
+pub(crate) fn is_watched(view: &View, part: ResourceIndex) -> bool {
     let histories = view.histories.iter().flat_map(|node| &node.resources);
     let of_it = histories.filter(|h| h.resource == part);
     let mut operations = of_it.flat_map(|h| &h.operations);

@@ -1,6 +1,6 @@
 //! Outlines of nodes and their attributes.
 
-use scheduler::view::{Node, NodeKind};
+use scheduler::view::{Node, NodeIndex, NodeKind, ResourceIndex};
 
 use super::{Outline, Scene, Section, brief, describe, resources};
 
@@ -9,8 +9,9 @@ pub(super) fn outline(scene: &Scene<'_>) -> Option<Outline> {
     if !scene.show.sections.has(Section::Nodes) {
         return None;
     }
-    let nodes = scene.view.nodes.iter().enumerate();
-    let nodes: Vec<(usize, &Node)> = nodes.filter(|(at, _)| scene.filter.has_node(*at)).collect();
+    let nodes = scene.view.nodes.indexed();
+    let nodes: Vec<(NodeIndex, &Node)> =
+        nodes.filter(|(at, _)| scene.filter.has_node(*at)).collect();
     let mut items = Vec::new();
     let mut lists: [Vec<&str>; 5] = Default::default();
     let alone = scene.show.by_node || scene.show.detail;
@@ -68,7 +69,7 @@ fn line(scene: &Scene<'_>, node: &Node) -> Outline {
     if !scene.show.by_node {
         return Outline::Item(title);
     }
-    let running: Vec<usize> = node
+    let running: Vec<ResourceIndex> = node
         .running
         .iter()
         .copied()
@@ -95,7 +96,7 @@ pub(super) fn attributes(scene: &Scene<'_>) -> Option<Outline> {
         return None;
     }
     let mut items = Vec::new();
-    for (at, node) in scene.view.nodes.iter().enumerate() {
+    for (at, node) in scene.view.nodes.indexed() {
         if !node.online || node.attributes.is_empty() || !scene.filter.has_node(at) {
             continue;
         }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use scheduler::view::{Bundle, Kind, Replica, Resource, Role};
+use scheduler::view::{Bundle, Kind, NodeIndex, Replica, Resource, ResourceIndex, Role};
 
 use super::{
     Filter, Outline, Scene, Section,
@@ -18,7 +18,7 @@ pub(super) fn outline(scene: &Scene<'_>, told: bool) -> Option<Outline> {
     }
     let mut items = Vec::new();
     if show.brief && !show.by_node {
-        let chosen: Vec<usize> = scene
+        let chosen: Vec<ResourceIndex> = scene
             .view
             .top
             .iter()
@@ -32,7 +32,7 @@ pub(super) fn outline(scene: &Scene<'_>, told: bool) -> Option<Outline> {
         };
         items.extend(brief::lines(scene, &chosen, form));
     }
-    let internal = |place: &usize| show.detail || !scene.view.resources[*place].internal;
+    let internal = |place: &ResourceIndex| show.detail || !scene.view.resources[*place].internal;
     for place in worth_showing(scene).into_iter().filter(internal) {
         items.extend(resource(scene, place));
     }
@@ -48,9 +48,9 @@ pub(super) fn outline(scene: &Scene<'_>, told: bool) -> Option<Outline> {
 }
 
 /// The indices of the top-level resources that may be shown.
-pub(super) fn worth_showing(scene: &Scene<'_>) -> Vec<usize> {
+pub(super) fn worth_showing(scene: &Scene<'_>) -> Vec<ResourceIndex> {
     let (view, show) = (scene.view, scene.show);
-    let is_worth = |place: &usize| {
+    let is_worth = |place: &ResourceIndex| {
         let r = &view.resources[*place];
         let partly = view.is_active(*place, false);
         let whole = view.is_active(*place, true);
@@ -66,7 +66,7 @@ pub(super) fn worth_showing(scene: &Scene<'_>) -> Vec<usize> {
 }
 
 /// A resource. Empty if it is not selected.
-pub(super) fn resource(scene: &Scene<'_>, place: usize) -> Vec<Outline> {
+pub(super) fn resource(scene: &Scene<'_>, place: ResourceIndex) -> Vec<Outline> {
     let Some(r) = scene.view.resources.get(place) else {
         return Vec::new();
     };
@@ -86,18 +86,19 @@ pub(super) fn resource(scene: &Scene<'_>, place: usize) -> Vec<Outline> {
 }
 
 /// A primitive in the list of a node, without the node's name.
-pub(super) fn bare_line(scene: &Scene<'_>, place: usize) -> Outline {
+pub(super) fn bare_line(scene: &Scene<'_>, place: ResourceIndex) -> Outline {
     Outline::Item(describe::primitive(scene.view, place, true))
 }
 
-fn group(scene: &Scene<'_>, place: usize) -> Option<Outline> {
+fn group(scene: &Scene<'_>, place: ResourceIndex) -> Option<Outline> {
     let (view, show) = (scene.view, scene.show);
     let r = &view.resources[place];
     let whole = scene.filter.names(view, place) || scene.filter.names(view, view.top_of(place));
-    let shown = |member: &usize| scene.filter.has_member(view, *member, whole, show.inactive);
+    let shown =
+        |member: &ResourceIndex| scene.filter.has_member(view, *member, whole, show.inactive);
     let items: Vec<Outline> = if show.brief {
-        let chosen = |member: &usize| scene.filter.has(view, *member, false);
-        let members: Vec<usize> = r.children.iter().copied().filter(chosen).collect();
+        let chosen = |member: &ResourceIndex| scene.filter.has(view, *member, false);
+        let members: Vec<ResourceIndex> = r.children.iter().copied().filter(chosen).collect();
         brief::lines(scene, &members, Where::NodeOfAll)
     } else {
         let members = r.children.iter().filter(|m| shown(m));
@@ -120,14 +121,14 @@ fn group(scene: &Scene<'_>, place: usize) -> Option<Outline> {
 /// The instances of a clone that are listed by node instead of in lines of their own.
 #[derive(Default)]
 struct Gathered<'v> {
-    promoted: Vec<usize>,
-    started: Vec<usize>,
+    promoted: Vec<NodeIndex>,
+    started: Vec<NodeIndex>,
     /// The nodes for each state.
     stopped: BTreeMap<String, Vec<&'v str>>,
     active: usize,
 }
 
-fn clone(scene: &Scene<'_>, place: usize) -> Option<Outline> {
+fn clone(scene: &Scene<'_>, place: ResourceIndex) -> Option<Outline> {
     let (view, show) = (scene.view, scene.show);
     let r = &view.resources[place];
     let mut items = Vec::new();
@@ -160,7 +161,11 @@ fn clone(scene: &Scene<'_>, place: usize) -> Option<Outline> {
 }
 
 /// Whether an instance of a clone is selected.
-pub(super) fn has_instance(scene: &Scene<'_>, clone: usize, instance: usize) -> bool {
+pub(super) fn has_instance(
+    scene: &Scene<'_>,
+    clone: ResourceIndex,
+    instance: ResourceIndex,
+) -> bool {
     let filter: &Filter = scene.filter;
     if filter.names(scene.view, clone) || filter.has(scene.view, instance, false) {
         return true;
@@ -170,7 +175,7 @@ pub(super) fn has_instance(scene: &Scene<'_>, clone: usize, instance: usize) -> 
     filter.has_name(base)
 }
 
-fn instance(scene: &Scene<'_>, place: usize) -> Vec<Outline> {
+fn instance(scene: &Scene<'_>, place: ResourceIndex) -> Vec<Outline> {
     match scene.view.resources[place].kind {
         Kind::Group => {
             // An instance in lines of its own shows all its members.
@@ -188,7 +193,7 @@ fn instance(scene: &Scene<'_>, place: usize) -> Vec<Outline> {
 fn stands_alone(
     scene: &Scene<'_>,
     clone: &Resource,
-    place: usize,
+    place: ResourceIndex,
     gathered: &mut Gathered<'_>,
 ) -> bool {
     let view = scene.view;
@@ -234,11 +239,11 @@ fn stands_alone(
     false
 }
 
-fn lists<'v>(scene: &Scene<'v>, place: usize, mut gathered: Gathered<'v>) -> Vec<Outline> {
+fn lists<'v>(scene: &Scene<'v>, place: ResourceIndex, mut gathered: Gathered<'v>) -> Vec<Outline> {
     let view = scene.view;
     let r = &view.resources[place];
     let mut items = Vec::new();
-    let mut list = |title: &str, nodes: &mut Vec<usize>| {
+    let mut list = |title: &str, nodes: &mut Vec<NodeIndex>| {
         nodes.sort_unstable();
         nodes.retain(|n| scene.filter.has_node(*n));
         let names = nodes.iter().filter_map(|n| view.nodes.get(*n));
@@ -276,7 +281,7 @@ fn lists<'v>(scene: &Scene<'v>, place: usize, mut gathered: Gathered<'v>) -> Vec
     items
 }
 
-fn bundle(scene: &Scene<'_>, place: usize) -> Option<Outline> {
+fn bundle(scene: &Scene<'_>, place: ResourceIndex) -> Option<Outline> {
     let view = scene.view;
     let r = &view.resources[place];
     let bundle = r.bundle.as_ref()?;
@@ -298,14 +303,14 @@ fn bundle(scene: &Scene<'_>, place: usize) -> Option<Outline> {
 
 fn replica_lines(
     scene: &Scene<'_>,
-    place: usize,
+    place: ResourceIndex,
     bundle: &Bundle,
     replica: &Replica,
 ) -> Vec<Outline> {
     let view = scene.view;
     let whole = scene.filter.names(view, place);
-    let chosen = |part: &usize| whole || scene.filter.has(view, *part, false);
-    let parts: Vec<usize> = replica.parts().filter(chosen).collect();
+    let chosen = |part: &ResourceIndex| whole || scene.filter.has(view, *part, false);
+    let parts: Vec<ResourceIndex> = replica.parts().filter(chosen).collect();
     if parts.is_empty() {
         return Vec::new();
     }

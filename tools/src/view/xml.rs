@@ -129,7 +129,7 @@ pub(super) fn nodes(scene: &Scene<'_>) -> Option<Element> {
     if !scene.show.sections.has(Section::Nodes) {
         return None;
     }
-    let nodes = scene.view.nodes.iter().enumerate();
+    let nodes = scene.view.nodes.indexed();
     let nodes = nodes.filter(|(at, _)| scene.filter.has_node(*at));
     let elements = nodes.map(|(_, n)| node(scene, n));
     Some(elements.fold(Element::new("nodes"), Element::with_child))
@@ -199,7 +199,7 @@ pub(super) fn attributes(scene: &Scene<'_>) -> Option<Element> {
     if !scene.show.sections.has(Section::Attributes) {
         return None;
     }
-    let nodes = scene.view.nodes.iter().enumerate();
+    let nodes = scene.view.nodes.indexed();
     let nodes =
         nodes.filter(|(at, n)| n.online && !n.attributes.is_empty() && scene.filter.has_node(*at));
     let elements = nodes.map(|(_, n)| {

@@ -1,12 +1,12 @@
 //! Renders resources as XML.
 
 use cib::Element;
-use scheduler::view::Kind;
+use scheduler::view::{Kind, ResourceIndex};
 
 use super::{Scene, describe, resources, xml::flag};
 
 /// A resource with its selected parts. `None` if it is not selected.
-pub(super) fn resource(scene: &Scene<'_>, place: usize) -> Option<Element> {
+pub(super) fn resource(scene: &Scene<'_>, place: ResourceIndex) -> Option<Element> {
     let r = scene.view.resources.get(place)?;
     if !scene.filter.has(scene.view, place, true) {
         return None;
@@ -20,7 +20,7 @@ pub(super) fn resource(scene: &Scene<'_>, place: usize) -> Option<Element> {
 }
 
 /// A primitive and the nodes where it is active.
-pub(super) fn primitive(scene: &Scene<'_>, place: usize) -> Element {
+pub(super) fn primitive(scene: &Scene<'_>, place: ResourceIndex) -> Element {
     let view = scene.view;
     let r = &view.resources[place];
     let mut element = Element::new("resource")
@@ -61,12 +61,13 @@ pub(super) fn primitive(scene: &Scene<'_>, place: usize) -> Element {
     })
 }
 
-fn group(scene: &Scene<'_>, place: usize) -> Option<Element> {
+fn group(scene: &Scene<'_>, place: ResourceIndex) -> Option<Element> {
     let (view, filter) = (scene.view, scene.filter);
     let r = &view.resources[place];
     let whole = filter.names(view, place) || filter.names(view, view.top_of(place));
-    let shown = |member: &&usize| filter.has_member(view, **member, whole, scene.show.inactive);
-    let members: Vec<&usize> = r.children.iter().filter(shown).collect();
+    let shown =
+        |member: &&ResourceIndex| filter.has_member(view, **member, whole, scene.show.inactive);
+    let members: Vec<&ResourceIndex> = r.children.iter().filter(shown).collect();
     let element = Element::new("group")
         .with_attr("id", &r.id)
         .with_attr("number_resources", members.len().to_string());
@@ -83,7 +84,7 @@ fn group(scene: &Scene<'_>, place: usize) -> Option<Element> {
     any.then_some(full)
 }
 
-fn clone(scene: &Scene<'_>, place: usize) -> Option<Element> {
+fn clone(scene: &Scene<'_>, place: ResourceIndex) -> Option<Element> {
     let view = scene.view;
     let r = &view.resources[place];
     let mut element = Element::new("clone").with_attr("id", &r.id);
@@ -120,7 +121,7 @@ fn clone(scene: &Scene<'_>, place: usize) -> Option<Element> {
     (!element.is_empty()).then_some(element)
 }
 
-fn bundle(scene: &Scene<'_>, place: usize) -> Option<Element> {
+fn bundle(scene: &Scene<'_>, place: ResourceIndex) -> Option<Element> {
     let view = scene.view;
     let r = &view.resources[place];
     let bundle = r.bundle.as_ref()?;
@@ -144,7 +145,7 @@ fn bundle(scene: &Scene<'_>, place: usize) -> Option<Element> {
         if scene.filter.is_elsewhere(view, replica.container) {
             continue;
         }
-        let chosen = |part: &usize| whole || scene.filter.has(view, *part, false);
+        let chosen = |part: &ResourceIndex| whole || scene.filter.has(view, *part, false);
         let parts = replica.parts().filter(chosen);
         let inner = Element::new("replica").with_attr("id", replica.number.to_string());
         let full = parts.fold(inner, |e, part| e.with_child(primitive(scene, part)));
