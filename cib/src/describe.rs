@@ -26,13 +26,13 @@ const OWNERS: [&str; 7] = [
 pub fn changes(old: &Element, new: &Element, most: usize) -> Vec<String> {
     let patch = patch::diff(old, new, Style::UNVERSIONED);
     let changes = patch.iter().flat_map(|p| p.children_named("change"));
-    let told = changes
+    let descriptions = changes
         .enumerate()
         .flat_map(|(at, change)| match at < most {
             true => described(change, old, new),
             false => vec![change.attr("operation").unwrap_or_default().to_owned()],
         });
-    told.collect()
+    descriptions.collect()
 }
 
 /// Describes a new value, or a deletion: "port 80".
@@ -73,7 +73,7 @@ fn described(change: &Element, old: &Element, new: &Element) -> Vec<String> {
 fn tickets(change: &Element, steps: &[(String, Option<String>)]) -> Vec<String> {
     const STATE: &str = "ticket_state";
     let states = change.descendants().filter(|e| e.name() == STATE);
-    let told = states.map(|state| {
+    let descriptions = states.map(|state| {
         let (id, granted) = (
             state.id().unwrap_or_default(),
             state.attr("granted").unwrap_or("false"),
@@ -88,7 +88,7 @@ fn tickets(change: &Element, steps: &[(String, Option<String>)]) -> Vec<String> 
         Some((name, Some(id))) if name == STATE && change.is_empty() => {
             vec![format!("ticket {id}: state deleted")]
         }
-        _ => told.collect(),
+        _ => descriptions.collect(),
     }
 }
 
@@ -162,11 +162,11 @@ fn modified(change: &Element, steps: &[(String, Option<String>)], new: &Element)
     let about = id.as_ref().unwrap_or(name);
     let list = change.child("change-list").into_iter();
     let attributes = list.flat_map(|list| list.children_named("change-attr"));
-    let told = attributes.map(|attribute| {
+    let descriptions = attributes.map(|attribute| {
         let name = attribute.attr("name").unwrap_or_default();
         format!("{about}: {}", setting(name, attribute.attr("value")))
     });
-    told.collect()
+    descriptions.collect()
 }
 
 fn pair(element: &Element) -> String {
@@ -222,7 +222,7 @@ mod tests {
             document("", &with("DB_Password", "sesame")),
             document(delay, ""),
         ];
-        let told = documents
+        let descriptions = documents
             .windows(2)
             .map(|pair| changes(&pair[0], &pair[1], 10).join("; "));
         expect![[r#"
@@ -231,6 +231,6 @@ mod tests {
             site: target-role Started
             site: DB_Password (hidden)
             site deleted; web deleted; cluster-delay 30s"#]]
-        .assert_eq(&told.collect::<Vec<_>>().join("\n"));
+        .assert_eq(&descriptions.collect::<Vec<_>>().join("\n"));
     }
 }

@@ -121,7 +121,7 @@ impl Daemon {
     }
 
     /// The alerts since the last call: the relevant variables of each call.
-    fn told(&mut self) -> Vec<String> {
+    fn take_alerts(&mut self) -> Vec<String> {
         let calls = self.commands.drain(..).filter_map(|c| match c {
             Command::Alert(calls) => Some(calls),
             _ => None,
@@ -160,25 +160,25 @@ const NOTHING: [&str; 0] = [];
 fn members_that_come_go_and_boot_are_told_once() {
     let mut daemon = Daemon::new();
     daemon.wait(20_000);
-    assert_eq!(daemon.told(), NOTHING, "b was never there");
+    assert_eq!(daemon.take_alerts(), NOTHING, "b was never there");
     daemon.beat(1);
     daemon.beat(1);
-    assert_eq!(daemon.told(), ["1 node b member"]);
+    assert_eq!(daemon.take_alerts(), ["1 node b member"]);
     daemon.wait(20_000);
-    assert_eq!(daemon.told(), ["2 node b lost"]);
+    assert_eq!(daemon.take_alerts(), ["2 node b lost"]);
     daemon.beat(1);
-    assert_eq!(daemon.told(), ["3 node b member"]);
+    assert_eq!(daemon.take_alerts(), ["3 node b member"]);
     daemon.beat(2);
     assert_eq!(
-        daemon.told(),
+        daemon.take_alerts(),
         NOTHING,
         "its older life is still being heard"
     );
     // It has been silent before, so it gets the longest time.
     daemon.wait(6_100);
-    assert_eq!(daemon.told(), ["4 node b lost", "5 node b member"]);
+    assert_eq!(daemon.take_alerts(), ["4 node b lost", "5 node b member"]);
     daemon.apply(Entry::MemberRemoved { node: "b".into() });
-    assert_eq!(daemon.told(), ["6 node b lost"]);
+    assert_eq!(daemon.take_alerts(), ["6 node b lost"]);
 }
 
 fn fence(daemon: &mut Daemon, intent: &str, at_s: i64) {
@@ -209,10 +209,10 @@ fn fenced(daemon: &mut Daemon, intent: &str, at_s: i64) {
 fn fencing_is_told_once_and_not_when_it_was_before_this_daemon() {
     let mut daemon = Daemon::new();
     daemon.beat(1);
-    daemon.told();
+    daemon.take_alerts();
     fence(&mut daemon, "i1", BEGAN_S - 10);
     assert_eq!(
-        daemon.told(),
+        daemon.take_alerts(),
         ["2 node b lost"],
         "replayed entry: only the membership change is new"
     );
@@ -220,14 +220,14 @@ fn fencing_is_told_once_and_not_when_it_was_before_this_daemon() {
     fenced(&mut daemon, "i2", BEGAN_S + 2);
     let expected =
         "3 fencing b reboot reboot of b by a with pdu for the cluster: OK (verified off)";
-    assert_eq!(daemon.told(), [expected]);
+    assert_eq!(daemon.take_alerts(), [expected]);
 }
 
 #[test]
 fn attributes_are_told_when_they_change() {
     let mut daemon = Daemon::new();
     daemon.beat(1);
-    daemon.told();
+    daemon.take_alerts();
     let attributes = [("ping".to_owned(), "1".to_owned())].into();
     daemon.hear_b(Message::StatusFull(NodeStatus {
         stamp: stamp(1, 1),
@@ -235,7 +235,7 @@ fn attributes_are_told_when_they_change() {
         attributes,
         ..NodeStatus::default()
     }));
-    assert_eq!(daemon.told(), NOTHING, "the value has not changed");
+    assert_eq!(daemon.take_alerts(), NOTHING, "the value has not changed");
     let change = JournalRecord::Attribute {
         name: "ping".to_owned(),
         value: Some("2".to_owned()),
@@ -246,7 +246,11 @@ fn attributes_are_told_when_they_change() {
         changes: vec![change.clone()],
     };
     daemon.hear_b(delta(2, &change));
-    assert_eq!(daemon.told(), NOTHING, "only the coordinator reports it");
+    assert_eq!(
+        daemon.take_alerts(),
+        NOTHING,
+        "only the coordinator reports it"
+    );
     daemon.give(Input::LeaderReady { term: 1 });
     let change = JournalRecord::Attribute {
         name: "ping".to_owned(),
@@ -254,7 +258,7 @@ fn attributes_are_told_when_they_change() {
     };
     daemon.hear_b(delta(3, &change));
     daemon.hear_b(delta(3, &change));
-    assert_eq!(daemon.told(), ["2 attribute b ping 3"]);
+    assert_eq!(daemon.take_alerts(), ["2 attribute b ping 3"]);
 }
 
 fn run(daemon: &mut Daemon, number: u64, operation: &str, interval_ms: u64, target_rc: i32) {
@@ -302,16 +306,16 @@ fn end(daemon: &mut Daemon, rc: i32) -> Vec<String> {
         exec: begun.unwrap(),
         outcome,
     });
-    let mut told = daemon.told();
-    told.retain(|t| t.contains("resource"));
-    told
+    let mut alerts = daemon.take_alerts();
+    alerts.retain(|t| t.contains("resource"));
+    alerts
 }
 
 #[test]
 fn operations_are_told_where_they_ran_and_monitors_when_they_change() {
     let mut daemon = Daemon::new();
     daemon.beat(1);
-    daemon.told();
+    daemon.take_alerts();
     run(&mut daemon, 1, "monitor", 0, 7);
     assert_eq!(end(&mut daemon, 7), NOTHING, "an expected probe");
     run(&mut daemon, 2, "stop", 0, 0);

@@ -283,18 +283,18 @@ fn who_is_told_to_stay_refuses_those_who_wait_for_its_leaving() {
 fn a_planned_restart_is_announced_and_costs_nobody_anything_in_its_time() {
     let mut node = coordinator();
     node.handle(at(1_100), Input::Restarting);
-    let told = std::iter::from_fn(|| node.poll_command()).filter_map(|c| match c {
+    let sent = std::iter::from_fn(|| node.poll_command()).filter_map(|c| match c {
         Command::Send { to, message } => Some((to, message)),
         _ => None,
     });
-    let told: Vec<_> = told
+    let sent: Vec<_> = sent
         .filter(|(_, m)| matches!(m, Message::Restarting { .. }))
         .collect();
-    let to: Vec<&str> = told.iter().map(|(to, _)| &**to).collect();
+    let to: Vec<&str> = sent.iter().map(|(to, _)| &**to).collect();
     assert_eq!(to, ["b", "c"]);
 
     let from: NodeName = "b".into();
-    let (_, message) = told[0].clone();
+    let (_, message) = sent[0].clone();
     let grace_ms = Settings::default().daemon_grace_ms;
     give(&mut node, at(1_150), Input::Received { from, message });
     let state = |node: &Node, now_ms| {

@@ -82,11 +82,11 @@ fn the_half_that_runs_more_fires_at_once() {
     stage.pass(2_000);
     assert_eq!(stage.fenced, ["c", "d"]);
     assert_eq!(stage.took_over, [BTreeSet::from([3, 4])]);
-    let told = stage
+    let announcements = stage
         .said
         .iter()
         .filter(|(to, m)| &**to == "b" && matches!(m, Message::Down(_)));
-    assert!(told.count() >= 2, "b may have the longer log");
+    assert!(announcements.count() >= 2, "b may have the longer log");
 }
 
 #[test]

@@ -79,8 +79,8 @@ pub(crate) fn describe(request: &Request, is_privileged: bool) -> Option<String>
         | Request::DampenedAttribute {
             node, name, value, ..
         } if !is_privileged || CONTROLS.contains(&name.as_str()) => {
-            let told = cib::describe::setting(name, value.as_deref());
-            format!("{node}: {told} (until it restarts)")
+            let change = cib::describe::setting(name, value.as_deref());
+            format!("{node}: {change} (until it restarts)")
         }
         Request::Cleanup {
             resource,

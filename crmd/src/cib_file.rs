@@ -70,7 +70,7 @@ async fn write_all(
     mut changes: watch::Receiver<Option<Element>>,
 ) {
     let file = store.document_path();
-    let mut told = String::new();
+    let mut last_error = String::new();
     while changes.changed().await.is_ok() {
         tokio::time::sleep(GATHER).await;
         let Some(document) = changes.borrow_and_update().clone() else {
@@ -80,7 +80,7 @@ async fn write_all(
         let written = work.start(move || store.save(&without_status(document)));
         let failed = match written.await {
             Ok(Ok(())) => {
-                told.clear();
+                last_error.clear();
                 health.beside(&file, None);
                 continue;
             }
@@ -90,11 +90,11 @@ async fn write_all(
             }
             Err(error) => error.to_string(),
         };
-        if told != failed {
+        if last_error != failed {
             tracing::error!(
                 "cannot write the copy of the configuration; retrying; the cluster itself is not affected: {failed}"
             );
-            told = failed;
+            last_error = failed;
         }
         tokio::time::sleep(RETRY).await;
         changes.mark_changed();

@@ -74,16 +74,16 @@ impl FenceDevices {
 
     async fn act(&self, action: &AgentAction) -> Result<i32, String> {
         let file = self.watched.join(action.resource.replace('/', "_"));
-        let told = |e: io::Error| format!("{}: {e}", file.display());
+        let describe_error = |e: io::Error| format!("{}: {e}", file.display());
         match action.operation.as_str() {
             "start" => {
                 self.works(action).await?;
-                fs::create_dir_all(&self.watched).map_err(told)?;
-                fs::write(&file, b"").map_err(told)?;
+                fs::create_dir_all(&self.watched).map_err(describe_error)?;
+                fs::write(&file, b"").map_err(describe_error)?;
                 Ok(OK)
             }
             "stop" => match fs::remove_file(&file) {
-                Err(e) if e.kind() != io::ErrorKind::NotFound => Err(told(e)),
+                Err(e) if e.kind() != io::ErrorKind::NotFound => Err(describe_error(e)),
                 _ => Ok(OK),
             },
             "monitor" if !file.exists() => Ok(NOT_RUNNING),

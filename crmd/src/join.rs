@@ -85,7 +85,7 @@ pub(crate) fn members(state: &Replicated, is_current: bool) -> List {
         let member = &state_of.member;
         let addresses = member.addresses.iter().filter_map(|a| a.parse().ok());
         let keys = state.keys_of(name);
-        let told = members::Member {
+        let entry = members::Member {
             raft_id: member.raft_id,
             generation: keys.as_ref().map_or(0, |keys| keys.generation),
             other_key: keys.as_ref().and_then(|keys| keys.other.clone()),
@@ -94,7 +94,7 @@ pub(crate) fn members(state: &Replicated, is_current: bool) -> List {
             addresses: addresses.collect(),
             ports: from_core_ports(member.ports),
         };
-        (name.to_string(), told)
+        (name.to_string(), entry)
     });
     List {
         members: members.collect(),

@@ -86,12 +86,12 @@ fn is_allowed(settings: &Settings, address: IpAddr) -> bool {
 }
 
 async fn listen(settings: &Settings) -> TcpListener {
-    let mut told = false;
+    let mut has_warned = false;
     loop {
         match TcpListener::bind(settings.listen).await {
             Ok(listener) => return listener,
-            Err(error) if !told => {
-                told = true;
+            Err(error) if !has_warned => {
+                has_warned = true;
                 tracing::error!(
                     address = %settings.listen, %error,
                     "cannot serve metrics at the address in metrics.listen; everything else works; retrying every \

@@ -166,7 +166,7 @@ fn counted(last: &Path) -> u32 {
 }
 
 async fn write_all(work: Work, mut inputs: mpsc::Receiver<Input>) {
-    let mut told = String::new();
+    let mut last_error = String::new();
     while let Some(input) = inputs.recv().await {
         let directory = input.file.with_file_name("");
         let failed = match work.start(move || input.write()).await {
@@ -174,13 +174,13 @@ async fn write_all(work: Work, mut inputs: mpsc::Receiver<Input>) {
             Ok(Err(error)) => error.to_string(),
             Err(error) => error.to_string(),
         };
-        if told != failed && !failed.is_empty() {
+        if last_error != failed && !failed.is_empty() {
             tracing::warn!(
                 "cannot save scheduler inputs in {}; the cluster itself is not affected: {failed}",
                 directory.display()
             );
         }
-        told = failed;
+        last_error = failed;
     }
 }
 

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 /// Runs until the daemon stops. A write that takes longer than `stall` counts as trouble.
 pub(crate) async fn watch(health: Health, pace: Pace, stall: Duration, events: Events) {
-    let mut told = None;
+    let mut last_trouble = None;
     let mut steps_back = false;
     loop {
         if health.committed_was_cut() {
@@ -26,8 +26,8 @@ pub(crate) async fn watch(health: Health, pace: Pace, stall: Duration, events: E
         let trouble = health
             .trouble()
             .or_else(|| stalled.map(|_| slow_words(stall)));
-        if trouble != told {
-            told.clone_from(&trouble);
+        if trouble != last_trouble {
+            last_trouble.clone_from(&trouble);
             if events
                 .send(Event::Input(Input::Storage { trouble }))
                 .is_err()

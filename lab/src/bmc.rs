@@ -282,9 +282,10 @@ mod tests {
             let cib = Element::parse(&text).unwrap();
             let devices = cib.descendants();
             let devices = devices.filter(|e| e.attr("class") == Some("stonith"));
-            let told = devices.map(|d| format!("{} {}", d.id().unwrap(), d.attr("type").unwrap()));
-            let told: Vec<String> = told.collect();
-            (told.join(", "), text)
+            let descriptions =
+                devices.map(|d| format!("{} {}", d.id().unwrap(), d.attr("type").unwrap()));
+            let descriptions: Vec<String> = descriptions.collect();
+            (descriptions.join(", "), text)
         };
         assert_eq!(devices(Power::Lab).0, "fence-lab lab");
         let (ours, text) = devices(Power::Ipmi);

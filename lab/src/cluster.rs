@@ -57,14 +57,14 @@ impl<'a> Cluster<'a> {
         cluster.wait_leader(first)?;
         for node in lab.spec().members().skip(1) {
             progress(&format!("{node} joins"));
-            let told = cluster.tool(first, &["cluster", "token"])?;
-            let Some(join) = told
+            let printed = cluster.tool(first, &["cluster", "token"])?;
+            let Some(join) = printed
                 .lines()
                 .find_map(|l| l.trim().strip_prefix("systole cluster join "))
             else {
                 return said(format!(
                     "'systole cluster token' on {first} printed no join command: {}",
-                    told.trim()
+                    printed.trim()
                 ));
             };
             let words: Vec<&str> = ["cluster", "join"]
@@ -89,15 +89,15 @@ impl<'a> Cluster<'a> {
         let all: Vec<&str> = std::iter::once(program.as_str())
             .chain(words.iter().copied())
             .collect();
-        let told = self.lab.exec(node, &all, TOOL_LIMIT)?;
-        if told.code == 0 {
-            return Ok(told.text);
+        let ended = self.lab.exec(node, &all, TOOL_LIMIT)?;
+        if ended.code == 0 {
+            return Ok(ended.text);
         }
         let verb = words.iter().take(2).copied().collect::<Vec<_>>().join(" ");
         said(format!(
             "'systole {verb}' on {node} failed with exit code {}: {}",
-            told.code,
-            told.text.trim()
+            ended.code,
+            ended.text.trim()
         ))
     }
 

@@ -400,10 +400,10 @@ async fn bad_health_is_an_attribute_with_its_reason() {
     b.taken("attributes");
     b.expect(&[("reload-agent", 0, ""), ("monitor", 190, "of space used")])
         .await;
-    let told = b.taken("attributes");
-    assert_eq!(told.len(), 6, "{told:?}");
-    assert_eq!(told[0], "-n #health-load -D");
-    assert_eq!(told[5], "-n #health-disk -U yellow");
+    let updates = b.taken("attributes");
+    assert_eq!(updates.len(), 6, "{updates:?}");
+    assert_eq!(updates[0], "-n #health-load -D");
+    assert_eq!(updates[5], "-n #health-disk -U yellow");
     b.expect(&[("stop", 0, ""), ("probe", 7, "")]).await;
     assert_eq!(b.taken("attributes").len(), 6);
 }

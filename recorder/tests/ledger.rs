@@ -91,7 +91,7 @@ fn outages(transcript: &str, lost: &[&str]) -> Vec<String> {
     let all = ledger
         .iter()
         .flat_map(|(of, account)| account.outages.iter().map(move |o| (of, o)));
-    let told = all.map(|((resource, role), o)| {
+    let lines = all.map(|((resource, role), o)| {
         let promoted = if *role == Role::Promoted { "*" } else { "" };
         let end = o
             .end
@@ -102,7 +102,7 @@ fn outages(transcript: &str, lost: &[&str]) -> Vec<String> {
             o.earliest_ms, o.latest_ms, o.reason
         )
     });
-    told.collect()
+    lines.collect()
 }
 
 #[test]

@@ -117,7 +117,7 @@ impl Memory {
         self.histories = recall.histories;
         self.configuration = recall.configuration;
         if let Some(configuration) = &mut self.configuration {
-            configuration.learn(c, recall.operations_told);
+            configuration.learn(c, recall.operations_had_problems);
             for histories in self.histories.values_mut() {
                 histories.sort(&configuration.rscs);
             }
@@ -128,11 +128,11 @@ impl Memory {
 
 impl Configuration {
     /// Keeps what a run found out about the configuration.
-    fn learn(&mut self, c: &mut Cluster, operations_told: bool) {
+    fn learn(&mut self, c: &mut Cluster, operations_had_problems: bool) {
         for (kept, used) in self.rscs.iter_mut().zip(c.rscs.iter_mut()) {
             kept.params.assign_from(&used.params);
             // The default `on-fail` of a connection depends on more than the configuration.
-            let depends = operations_told || used.is_connection();
+            let depends = operations_had_problems || used.is_connection();
             if depends || Arc::ptr_eq(&kept.op_meta, &used.op_meta) {
                 continue;
             }

@@ -58,10 +58,10 @@ fn replicas_of_a_bundle() {
         r#"<bundle id="box"><podman image="image" replicas="{BEYOND_REASON}"/><network ip-range-start="192.0.2.100"/>
 <primitive id="inside" class="ocf" provider="pacemaker" type="Dummy"/></bundle>"#
     ));
-    let told = format!(
+    let expected = format!(
         "line 3: bundle 'box': replicas={BEYOND_REASON} is more than the nodes can run; using 100"
     );
-    assert_eq!(problems, [told]);
+    assert_eq!(problems, [expected]);
     // The address, container, connection and inner resource on each of three nodes. The remaining replicas are listed,
     // too, but blocked.
     assert_eq!(starts, 12);
@@ -73,10 +73,10 @@ fn instances_of_a_clone() {
         r#"<clone id="many"><meta_attributes id="many-meta"><nvpair id="max" name="clone-max" value="{BEYOND_REASON}"/>
 </meta_attributes><primitive id="one" class="ocf" provider="pacemaker" type="Dummy"/></clone>"#
     ));
-    let told = format!(
+    let expected = format!(
         "clone 'many': clone-max={BEYOND_REASON} is more than the nodes can run; using 100"
     );
-    assert_eq!(problems, [told]);
+    assert_eq!(problems, [expected]);
     assert_eq!(starts, 3);
 }
 
@@ -181,8 +181,8 @@ fn lattice_of_colocations() {
         }
     }
     let (problems, starts) = decided_with(&resources, &links);
-    let told = "resource 'r0-0': more than 10000 colocations are linked to it; ignoring further preferences";
-    assert_eq!(problems, [told]);
+    let expected = "resource 'r0-0': more than 10000 colocations are linked to it; ignoring further preferences";
+    assert_eq!(problems, [expected]);
     assert_eq!(starts, 60);
 }
 

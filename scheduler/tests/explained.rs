@@ -118,7 +118,7 @@ fn every_row_of_every_explanation_adds_up() {
     let (mut rows, mut roles) = (Share::default(), Share::default());
     for (path, cib, now_s) in cases() {
         for explanation in explain::everything(&cib, now_s) {
-            let told = |row: &NodeReasons| {
+            let describe = |row: &NodeReasons| {
                 let of = format!("{} of {}", row.instance, explanation.resource);
                 let parts = row.contributions.iter();
                 let parts: Vec<_> = parts
@@ -135,18 +135,18 @@ fn every_row_of_every_explanation_adds_up() {
                 let Some(score) = row.score else {
                     continue;
                 };
-                rows.count(sum(row) == score, || told(row));
+                rows.count(sum(row) == score, || describe(row));
                 // There must be a reason: something keeps the resource from the node, or from running at all.
                 let why = !row.blockers.is_empty() || !explanation.blockers.is_empty();
                 let said = row.is_chosen || row.is_wanted || why;
                 assert!(
                     said || explanation.decided.is_empty(),
                     "no reason: {}",
-                    told(row)
+                    describe(row)
                 );
             }
             for row in &explanation.promotion {
-                roles.count(row.score == Some(sum(row)), || told(row));
+                roles.count(row.score == Some(sum(row)), || describe(row));
             }
         }
     }

@@ -573,9 +573,9 @@ fn a_demotion_is_told_what_its_failure_calls_for() {
     );
     let status = [("node1", history("a", STATEFUL, "promote", 0, &digest()))];
     let small = promoted(&resources, "", &status);
-    let told = r#"CRM_meta_on_fail="stop""#;
-    assert!(small.graph("").contains(told), "{}", small.graph(""));
-    assert!(!small.graph("on-fail-as-it-stands").contains(told));
+    let on_fail = r#"CRM_meta_on_fail="stop""#;
+    assert!(small.graph("").contains(on_fail), "{}", small.graph(""));
+    assert!(!small.graph("on-fail-as-it-stands").contains(on_fail));
 }
 
 #[test]

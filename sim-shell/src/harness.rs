@@ -307,7 +307,7 @@ impl<'a> Harness<'a> {
                     device,
                     on,
                     after,
-                } => self.told_to_switch(machine, device, on, after),
+                } => self.schedule_switching(machine, device, on, after),
             }
         }
     }

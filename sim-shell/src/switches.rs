@@ -112,7 +112,7 @@ impl Switches {
         };
         let mut world = self.world.lock();
         if !on {
-            world.told_off(machine, device);
+            world.note_ordered_off(machine, device);
         }
         world.orders.push_back(Order::Switch {
             machine,
@@ -132,7 +132,7 @@ impl Switches {
                 BMC => !machine.on,
                 outlet => machine.off.contains(outlet),
             };
-            let lies = world.switches_lie && machine.told_off.contains(device);
+            let lies = world.switches_lie && machine.ordered_off.contains(device);
             let proof = (!machine.on).then(|| machine.place());
             let power = if off || lies { Power::Off } else { Power::On };
             (power, proof.filter(|_| power == Power::Off))

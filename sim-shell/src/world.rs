@@ -116,7 +116,7 @@ pub struct Machine {
     /// Switches that have cut its power.
     pub off: BTreeSet<String>,
     /// Switches that were ordered to do so since it was last switched on.
-    pub told_off: BTreeSet<String>,
+    pub ordered_off: BTreeSet<String>,
     /// The time until which each switch is busy.
     pub switch_busy: BTreeMap<String, Duration>,
     /// Whether it cannot reach any switch.
@@ -234,9 +234,9 @@ impl Inner {
     }
 
     /// Records that a switch was ordered to cut a machine's power.
-    pub fn told_off(&mut self, machine: MachineId, device: &str) {
+    pub fn note_ordered_off(&mut self, machine: MachineId, device: &str) {
         if let Some(machine) = self.machines.get_mut(machine) {
-            machine.told_off.insert(device.to_owned());
+            machine.ordered_off.insert(device.to_owned());
         }
     }
 }
@@ -254,7 +254,7 @@ impl Machine {
             crmd_starts: None,
             stonithd_starts: None,
             off: BTreeSet::new(),
-            told_off: BTreeSet::new(),
+            ordered_off: BTreeSet::new(),
             switch_busy: BTreeMap::new(),
             devices_cut: false,
             sockets: Sockets::default(),

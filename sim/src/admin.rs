@@ -158,13 +158,13 @@ impl World<'_> {
             true => self.universe.device != Device::Sure,
             false => self.universe.no_quorum_policy != "stop",
         };
-        let Some(told) = self.waiting_for_him() else {
+        let Some(awaited) = self.waiting_for_him() else {
             return;
         };
         self.repairs_due = false;
         for node in 0..self.universe.nodes {
             let is_lost = self.hosts[node].lost.is_some();
-            if is_lost && (unsure || told.contains(&self.hosts[node].name)) {
+            if is_lost && (unsure || awaited.contains(&self.hosts[node].name)) {
                 self.steps.push_back(Step::Do(Deed::TakeAway(node)));
                 self.confirm_down(node);
             }
@@ -220,9 +220,9 @@ impl World<'_> {
         let mut waiting = views
             .flat_map(|v| v.members)
             .filter_map(|m| Some((m.node, m.waits?)));
-        waiting.try_fold(Vec::new(), |mut told, (node, waits)| {
-            told.push(node);
-            (waits == Waits::ForPerson).then_some(told)
+        waiting.try_fold(Vec::new(), |mut nodes, (node, waits)| {
+            nodes.push(node);
+            (waits == Waits::ForPerson).then_some(nodes)
         })
     }
 }

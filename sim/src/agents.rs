@@ -310,11 +310,12 @@ impl World<'_> {
                 self.tell_promoted(node, &service, false);
             }
             "migrate_from" | "monitor" if well => {
-                let told = self::service(action);
-                if probes && service != told && self.hosts[node].active.contains_key(&service) {
+                let requested = self::service(action);
+                if probes && service != requested && self.hosts[node].active.contains_key(&service)
+                {
                     // Probing with another address means that the administrator has given the running service that address by
                     // hand.
-                    self.reload(node, told.clone());
+                    self.reload(node, requested.clone());
                 }
                 let service = self.meant(node, action);
                 self.copy(node, &service);

@@ -249,9 +249,9 @@ impl World<'_> {
             return;
         };
         let voters = &daemon.raft.store().config().1.voters;
-        if *voters != daemon.told_voters {
+        if *voters != daemon.reported_voters {
             let voters = voters.clone();
-            daemon.told_voters.clone_from(&voters);
+            daemon.reported_voters.clone_from(&voters);
             daemon.inbox.push_back(Input::VotersInLog { voters });
         }
     }

@@ -120,7 +120,7 @@ pub(crate) struct Daemon {
     /// The term in which the core was told that it leads.
     pub leads_in: Term,
     /// The voters according to its log, as last told to the core.
-    pub told_voters: Vec<BTreeSet<RaftId>>,
+    pub reported_voters: Vec<BTreeSet<RaftId>>,
     /// Inputs that the core has not received yet, in order.
     pub inbox: VecDeque<Input>,
     /// Planned wake-up of the core, in the universe's time.

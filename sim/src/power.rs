@@ -114,7 +114,7 @@ impl World<'_> {
             core,
             raft: Raft::new(now, host.member.raft_id, store, rng),
             leads_in: 0,
-            told_voters: Vec::new(),
+            reported_voters: Vec::new(),
             inbox: VecDeque::new(),
             wake_core_ms: None,
             wake_raft_ms: None,

@@ -21,8 +21,8 @@ const CALLS: u32 = 3;
 /// Returns the id that the firmware gives this machine; empty if there is none.
 pub(crate) fn machine(run_dir: &Path) -> String {
     let supplied = std::fs::read_to_string(run_dir.join(SUPPLIED));
-    let told = supplied.or_else(|_| std::fs::read_to_string(FIRMWARE));
-    told.map(|id| id.trim().to_lowercase()).unwrap_or_default()
+    let uuid = supplied.or_else(|_| std::fs::read_to_string(FIRMWARE));
+    uuid.map(|id| id.trim().to_lowercase()).unwrap_or_default()
 }
 
 /// Returns the time-out for a node that checks one target after the other.
@@ -156,16 +156,16 @@ mod tests {
         let mut fencer = Fencer::new("n1", Settings::default());
         fencer.handle(Now::default(), Input::Configuration(cib));
         let switch = Switch::default();
-        let mut told = Vec::new();
+        let mut lines = Vec::new();
         for target in ["n1", "n2", "n3"] {
             let looked = look(&switch, "n1", fencer.fencing_paths(target, 1_000)).await;
-            told.extend(
+            lines.extend(
                 looked
                     .iter()
                     .map(|w| format!("{} {} {} {}", w.target, w.level, w.device, w.answer)),
             );
         }
-        assert_eq!(told, ["n2 1 a on", "n2 2 b failed", "n2 1 gone unused"]);
+        assert_eq!(lines, ["n2 1 a on", "n2 2 b failed", "n2 1 gone unused"]);
         let looked = look(&switch, "n9", fencer.fencing_paths("n1", 1_000)).await;
         let mute = looked.iter().find(|w| w.device == "c").unwrap();
         assert_eq!((&*mute.answer, &*mute.proves), ("mute", "acknowledged"));

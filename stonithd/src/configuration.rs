@@ -94,11 +94,11 @@ pub(crate) fn from_files(config: &Config, latest: &Latest, events: &Events) {
 /// Returns the members that crmd last reported, or those of the configuration file if it never did.
 pub(crate) fn last_members(config: &Config) -> Members {
     let members = Members::new(List::configured(config));
-    let told = List::saved(config);
-    if let Err(reason) = &told {
+    let last_list = List::saved(config);
+    if let Err(reason) = &last_list {
         tracing::warn!("{reason}; using the members of the configuration file until crmd answers");
     }
-    members.learn(told.unwrap_or_default());
+    members.learn(last_list.unwrap_or_default());
     members
 }
 
@@ -126,10 +126,13 @@ async fn watch_members(
 ) -> Result<(), String> {
     let channel = crmd.connect().await.map_err(|e| e.to_string())?;
     let mut client = LocalClient::new(channel).max_decoding_message_size(MAX_MESSAGE_BYTES);
-    let told = |status: tonic::Status| status.message().to_owned();
-    let lists = client.members(MembersRequest {}).await.map_err(told)?;
+    let message_of = |status: tonic::Status| status.message().to_owned();
+    let lists = client
+        .members(MembersRequest {})
+        .await
+        .map_err(message_of)?;
     let mut lists = lists.into_inner();
-    while let Some(reply) = lists.message().await.map_err(told)? {
+    while let Some(reply) = lists.message().await.map_err(message_of)? {
         let list: List = serde_json::from_slice(&reply.list).map_err(|e| e.to_string())?;
         members.learn(list.clone());
         // What is on disk is never current. That also keeps the disk out of a failover.
@@ -170,7 +173,7 @@ pub(crate) async fn follow(config: Config, crmd: LocalConnector, latest: Latest,
 #[derive(Debug, Default)]
 struct Away {
     since: Option<Instant>,
-    told: bool,
+    has_warned: bool,
 }
 
 impl Away {
@@ -182,11 +185,11 @@ impl Away {
     /// Logs it once, and not while both daemons may still be starting.
     fn tell(&mut self, reason: &str) {
         let since = *self.since.get_or_insert_with(Instant::now);
-        if !self.told && since.elapsed() > QUIET {
+        if !self.has_warned && since.elapsed() > QUIET {
             tracing::warn!(
                 "no configuration from crmd: {reason}; fencing continues with the last known devices; retrying"
             );
-            self.told = true;
+            self.has_warned = true;
         }
     }
 }

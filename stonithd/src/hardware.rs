@@ -21,8 +21,8 @@ const INSTALLER: &str = "installimage.conf";
 /// Describes the machine. `root` is `/`, except in tests.
 pub(crate) async fn look(node: &str, root: &Path, run_dir: &Path) -> Machine {
     let node = node.to_owned();
-    if let Ok(told) = fs::read_to_string(run_dir.join(SUPPLIED)) {
-        return supplied(node, &told);
+    if let Ok(contents) = fs::read_to_string(run_dir.join(SUPPLIED)) {
+        return supplied(node, &contents);
     }
     let read = |path: &str| {
         let text = fs::read_to_string(root.join(path)).unwrap_or_default();
@@ -49,9 +49,9 @@ pub(crate) async fn look(node: &str, root: &Path, run_dir: &Path) -> Machine {
     }
 }
 
-fn supplied(node: String, told: &str) -> Machine {
+fn supplied(node: String, contents: &str) -> Machine {
     let value = |wanted: &str| {
-        let mut pairs = told.lines().filter_map(|line| line.split_once('='));
+        let mut pairs = contents.lines().filter_map(|line| line.split_once('='));
         let found = pairs.find(|(name, _)| *name == wanted);
         found.map(|(_, value)| value.to_owned()).unwrap_or_default()
     };

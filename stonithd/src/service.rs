@@ -601,15 +601,15 @@ impl Fencing for Service {
             let asked = asked.clone();
             async move { client.keep(asked).await }
         };
-        let told = self.peers.each(others, NEIGHBOUR_LIMIT, ask).await;
-        let told = told.into_iter().map(|(node, answer)| {
+        let answers = self.peers.each(others, NEIGHBOUR_LIMIT, ask).await;
+        let answers = answers.into_iter().map(|(node, answer)| {
             let own = answer.and_then(|reply: KeepReply| {
                 let kept = reply.nodes.into_iter().next();
                 kept.ok_or_else(|| "its answer was empty".to_owned())
             });
             own.unwrap_or_else(|problem| kept(&node, Err(problem)))
         });
-        let nodes = std::iter::once(kept(&self.node, here)).chain(told);
+        let nodes = std::iter::once(kept(&self.node, here)).chain(answers);
         Ok(Response::new(KeepReply {
             nodes: nodes.collect(),
         }))
@@ -634,8 +634,8 @@ impl Fencing for Service {
         let ask = |mut client: FencingClient<Channel>| async move {
             client.survey(SurveyRequest::default()).await
         };
-        let (here, told) = tokio::join!(here, self.peers.each(others, NEIGHBOUR_LIMIT, ask));
-        let told = told.into_iter().map(|(node, answer)| {
+        let (here, answers) = tokio::join!(here, self.peers.each(others, NEIGHBOUR_LIMIT, ask));
+        let answers = answers.into_iter().map(|(node, answer)| {
             let own = answer.and_then(|reply: SurveyReply| {
                 let machine = reply.nodes.into_iter().next();
                 machine.ok_or_else(|| "its answer was empty".to_owned())
@@ -646,7 +646,7 @@ impl Fencing for Service {
                 ..Machine::default()
             })
         });
-        let nodes = std::iter::once(here).chain(told);
+        let nodes = std::iter::once(here).chain(answers);
         Ok(Response::new(SurveyReply {
             nodes: nodes.collect(),
         }))

@@ -44,7 +44,7 @@ use transport::{
 /// A power switch that records its orders.
 #[derive(Clone, Default)]
 struct Switch {
-    told: Arc<Mutex<Vec<String>>>,
+    orders: Arc<Mutex<Vec<String>>>,
     /// The order that it never answers.
     hangs_at: Arc<Mutex<&'static str>>,
 }
@@ -63,7 +63,7 @@ impl Switch {
                 let question: serde_json::Value = serde_json::from_str(&line).unwrap();
                 let op = question["op"].as_str().unwrap().to_owned();
                 let node = question["node"].as_str().unwrap().to_owned();
-                server.told.lock().unwrap().push(format!("{op} {node}"));
+                server.orders.lock().unwrap().push(format!("{op} {node}"));
                 if op == *server.hangs_at.lock().unwrap() {
                     unanswered.push(stream);
                     continue;
@@ -86,8 +86,8 @@ impl Switch {
         switch
     }
 
-    fn told(&self) -> Vec<String> {
-        self.told.lock().unwrap().clone()
+    fn orders(&self) -> Vec<String> {
+        self.orders.lock().unwrap().clone()
     }
 }
 
@@ -221,7 +221,7 @@ async fn off_is_verified_and_then_the_node_is_switched_on() {
     let _daemon = Daemon::start(&config).await.unwrap();
     let mut client = client(&config).await;
     listed(&mut client).await;
-    assert_eq!(switch.told(), ["list "]);
+    assert_eq!(switch.orders(), ["list "]);
 
     let reply = execute(&mut client, order("i1", "n2", "reboot")).await;
     assert!(reply.done, "{reply:?}");
@@ -233,7 +233,7 @@ async fn off_is_verified_and_then_the_node_is_switched_on() {
         ),
         ("verified-off", "power", "n1")
     );
-    eventually(|| switch.told() == ["list ", "off n2", "status n2", "on n2"]).await;
+    eventually(|| switch.orders() == ["list ", "off n2", "status n2", "on n2"]).await;
 
     let devices = client
         .devices(DevicesRequest {})
@@ -282,7 +282,7 @@ async fn a_fencer_that_is_killed_claims_nothing_and_leaves_nobody_off() {
         *switch.hangs_at.lock().unwrap() = step;
         let asked = tokio::spawn(async move { asking.execute(order("i1", "n2", "reboot")).await });
         let last = format!("{step} n2");
-        eventually(|| switch.told().last() == Some(&last)).await;
+        eventually(|| switch.orders().last() == Some(&last)).await;
         if step == "on" {
             assert!(asked.await.unwrap().unwrap().into_inner().done);
             drop(daemon);
@@ -291,18 +291,18 @@ async fn a_fencer_that_is_killed_claims_nothing_and_leaves_nobody_off() {
             assert!(asked.await.unwrap().is_err(), "nothing was seen at {step}");
         }
         *switch.hangs_at.lock().unwrap() = "";
-        let before = switch.told().len();
+        let before = switch.orders().len();
         let _again = restarted(&config).await;
         if step != "on" {
             let mut client = client(&config).await;
             let reply = execute(&mut client, order("i1", "n2", "reboot")).await;
             assert_eq!(reply.grade, "verified-off");
-            let told = switch.told().split_off(before);
-            assert!(told.contains(&"status n2".to_owned()), "{told:?}");
+            let later = switch.orders().split_off(before);
+            assert!(later.contains(&"status n2".to_owned()), "{later:?}");
         }
         eventually(|| {
             switch
-                .told()
+                .orders()
                 .split_off(before)
                 .contains(&"on n2".to_owned())
         })
@@ -351,7 +351,7 @@ async fn a_node_that_cannot_hands_it_to_one_that_can() {
     let (first, second) = (cluster.config("n1", &bans), cluster.config("n2", &bans));
     let _first = Daemon::start(&first).await.unwrap();
     let second = Daemon::start(&second).await.unwrap();
-    eventually(|| switch.told() == ["list "]).await;
+    eventually(|| switch.orders() == ["list "]).await;
 
     let mut client = client(&first).await;
     let reply = execute(&mut client, order("i1", "n3", "off")).await;
@@ -360,7 +360,7 @@ async fn a_node_that_cannot_hands_it_to_one_that_can() {
         (reply.by_node.as_str(), reply.device.as_str()),
         ("n2", "power")
     );
-    assert_eq!(switch.told(), ["list ", "off n3", "status n3"]);
+    assert_eq!(switch.orders(), ["list ", "off n3", "status n3"]);
 
     drop(second);
     let reply = execute(&mut client, order("i2", "n3", "off")).await;
@@ -387,7 +387,7 @@ async fn a_failure_and_an_older_term_are_said() {
     );
     let reply = execute(&mut client, order("i2", "n2", "off")).await;
     assert!(!reply.done && reply.reason.contains("term 7"), "{reply:?}");
-    assert!(switch.told().iter().all(|t| t.starts_with("list")));
+    assert!(switch.orders().iter().all(|t| t.starts_with("list")));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -492,7 +492,7 @@ async fn a_removed_node_commands_nothing() {
     let mut open = as_peer(&config, &removed).await;
     let reply = execute(&mut open, order("i1", "n3", "off")).await;
     assert!(reply.done, "it is a member: {reply:?}");
-    let told = switch.told();
+    let before = switch.orders();
 
     list.members.remove("n2");
     lists.send_replace(list);
@@ -500,7 +500,7 @@ async fn a_removed_node_commands_nothing() {
     eventually(|| fs::read_to_string(&file).is_ok_and(|t| !t.contains("n2"))).await;
     refused(&mut open, "i2").await;
     refused(&mut as_peer(&config, &removed).await, "i3").await;
-    assert_eq!(switch.told(), told);
+    assert_eq!(switch.orders(), before);
 
     // The list is kept when crmd and this daemon stop.
     crmd.abort();

@@ -107,8 +107,8 @@ impl Cluster {
             let field = |name: &str| event[name].as_str().unwrap_or_default().to_owned();
             (field("event"), field("resource"), field("node"))
         });
-        let told = all.filter(|(event, ..)| event == "start" || event == "stop");
-        told.skip(since).collect()
+        let events = all.filter(|(event, ..)| event == "start" || event == "stop");
+        events.skip(since).collect()
     }
 }
 

@@ -188,8 +188,8 @@ impl Hosts {
 
     /// Returns whether this node sees every node as a member that is not leaving.
     pub fn sees_all(&self, node: &str) -> bool {
-        let told = self.sh(node, "crm_mon -1").text;
-        told.contains("Online: [ alpha beta gamma ]")
+        let status = self.sh(node, "crm_mon -1").text;
+        status.contains("Online: [ alpha beta gamma ]")
     }
 
     /// Runs a shell command on a host.
@@ -220,11 +220,11 @@ impl Hosts {
     pub fn wait_up(&self, node: &str) {
         let until = Instant::now() + Duration::from_secs(60);
         loop {
-            let told = self.sh(node, "systemctl is-system-running --wait").text;
-            if ["running", "degraded"].contains(&told.trim()) {
+            let state = self.sh(node, "systemctl is-system-running --wait").text;
+            if ["running", "degraded"].contains(&state.trim()) {
                 return;
             }
-            assert!(Instant::now() < until, "{node} does not boot: {told}");
+            assert!(Instant::now() < until, "{node} does not boot: {state}");
             sleep(Duration::from_millis(100));
         }
     }

@@ -21,7 +21,7 @@ const WEB: &str = r#"<primitive id="web" class="ocf" provider="systole" type="Au
 const TELLS: &str = "line=$(env | grep '^CRM_alert_\\|^mood=' | sort | tr '\\n' '|')\necho \"$line\" >> /run/lab/agents/told.$(hostname)";
 
 /// The variables of an event as an agent received them.
-type Told = BTreeMap<String, String>;
+type Alert = BTreeMap<String, String>;
 
 struct Alerted {
     cluster: Cluster,
@@ -67,7 +67,7 @@ impl Alerted {
     }
 
     /// Returns the events that the agents of a node received.
-    fn told(&self, node: &str) -> Vec<Told> {
+    fn received(&self, node: &str) -> Vec<Alert> {
         let text = fs::read_to_string(self.shared(&format!("told.{node}"))).unwrap_or_default();
         let lines = text.lines().filter(|l| !l.is_empty());
         let variable = |v: &str| {
@@ -81,24 +81,24 @@ impl Alerted {
     }
 
     /// Returns the events with these values, each as `name=value`.
-    fn about(&self, node: &str, wanted: &[(&str, &str)]) -> Vec<Told> {
-        let fits = |t: &Told| {
+    fn about(&self, node: &str, wanted: &[(&str, &str)]) -> Vec<Alert> {
+        let fits = |t: &Alert| {
             let has = |(name, value): &(&str, &str)| t.get(*name).is_some_and(|v| v == value);
             wanted.iter().all(has)
         };
-        let mut told = self.told(node);
-        told.retain(fits);
-        told
+        let mut alerts = self.received(node);
+        alerts.retain(fits);
+        alerts
     }
 
     /// Waits until a node has received this event exactly once, and returns it.
-    fn once(&self, node: &str, wanted: &[(&str, &str)]) -> Told {
+    fn once(&self, node: &str, wanted: &[(&str, &str)]) -> Alert {
         eventually(&format!("{node} is told {wanted:?}"), || {
             !self.about(node, wanted).is_empty()
         });
-        let told = self.about(node, wanted);
-        assert_eq!(told.len(), 1, "{told:?}");
-        told.into_iter().next().unwrap()
+        let alerts = self.about(node, wanted);
+        assert_eq!(alerts.len(), 1, "{alerts:?}");
+        alerts.into_iter().next().unwrap()
     }
 
     fn coordinator(&self) -> &'static str {
@@ -139,7 +139,7 @@ fn every_node_is_told_what_concerns_it_and_once() {
     alerted.on("alpha", "attrd_updater -n ping -U 42 -N beta");
     alerted.on("alpha", "attrd_updater -n silence -U 42 -N beta");
     let coordinator = alerted.coordinator();
-    let told = alerted.once(coordinator, &[("kind", "attribute")]);
+    let alert = alerted.once(coordinator, &[("kind", "attribute")]);
     let expected = [
         ("attribute_name", "ping"),
         ("attribute_value", "42"),
@@ -148,7 +148,7 @@ fn every_node_is_told_what_concerns_it_and_once() {
         ("mood", "calm"),
     ];
     for (name, value) in expected {
-        assert_eq!(told[name], value, "{told:?}");
+        assert_eq!(alert[name], value, "{alert:?}");
     }
     for node in alerted.others(coordinator) {
         assert!(alerted.about(node, &[("kind", "attribute")]).is_empty());
@@ -158,46 +158,50 @@ fn every_node_is_told_what_concerns_it_and_once() {
     let ended = alerted.cluster.lab.agent(&home, "web", "stop");
     assert_eq!(ended.code, Some(0), "{}", ended.text);
     let failed = [("kind", "resource"), ("task", "monitor"), ("rc", "7")];
-    let told = alerted.once(&home, &failed);
-    assert_eq!(told["rsc"], "web");
-    assert_eq!(told["interval"], "1000");
-    assert_eq!(told["target_rc"], "0");
-    assert_eq!(told["status"], "0");
-    assert_eq!(told["desc"], "not running");
-    assert_eq!(told["node"], home);
-    let epoch: u64 = told["timestamp_epoch"].parse().unwrap();
-    assert!(epoch > 1_700_000_000, "{told:?}");
-    assert_eq!(told["timestamp_usec"].len(), 6);
-    assert_eq!(told["timestamp"].len(), "12:34:56.123456".len(), "{told:?}");
+    let alert = alerted.once(&home, &failed);
+    assert_eq!(alert["rsc"], "web");
+    assert_eq!(alert["interval"], "1000");
+    assert_eq!(alert["target_rc"], "0");
+    assert_eq!(alert["status"], "0");
+    assert_eq!(alert["desc"], "not running");
+    assert_eq!(alert["node"], home);
+    let epoch: u64 = alert["timestamp_epoch"].parse().unwrap();
+    assert!(epoch > 1_700_000_000, "{alert:?}");
+    assert_eq!(alert["timestamp_usec"].len(), 6);
+    assert_eq!(
+        alert["timestamp"].len(),
+        "12:34:56.123456".len(),
+        "{alert:?}"
+    );
     alerted.once(&home, &[("kind", "resource"), ("task", "stop")]);
     alerted.once(&home, &[("kind", "resource"), ("task", "start")]);
     alerted.cluster.rest();
     for node in others {
-        let told = alerted.about(node, &[("kind", "resource")]);
-        assert!(told.is_empty(), "{node} ran nothing: {told:?}");
+        let alerts = alerted.about(node, &[("kind", "resource")]);
+        assert!(alerts.is_empty(), "{node} ran nothing: {alerts:?}");
     }
 
     let killed = alerted.cluster.lab.lab("kill", &[&home]);
     assert_eq!(killed.code, Some(0), "{}", killed.text);
     for node in others {
-        let told = alerted.once(node, &[("kind", "fencing")]);
-        assert_eq!(told["node"], home);
-        assert_eq!(told["task"], "reboot");
-        assert_eq!(told["rc"], "0");
+        let alert = alerted.once(node, &[("kind", "fencing")]);
+        assert_eq!(alert["node"], home);
+        assert_eq!(alert["task"], "reboot");
+        assert_eq!(alert["rc"], "0");
         assert!(
-            told["desc"].contains(&format!("reboot of {home}")),
-            "{told:?}"
+            alert["desc"].contains(&format!("reboot of {home}")),
+            "{alert:?}"
         );
         let lost = [("kind", "node"), ("node", home.as_str()), ("desc", "lost")];
         alerted.once(node, &lost);
     }
     eventually("the service runs elsewhere", || {
-        let told = |node: &&str| {
+        let saw_start = |node: &&str| {
             !alerted
                 .about(node, &[("task", "start"), ("rsc", "web")])
                 .is_empty()
         };
-        others.iter().any(told)
+        others.iter().any(saw_start)
     });
     for node in others {
         let back = [
@@ -210,8 +214,8 @@ fn every_node_is_told_what_concerns_it_and_once() {
     alerted.cluster.rest();
     for node in others {
         assert_eq!(alerted.about(node, &[("kind", "fencing")]).len(), 1);
-        let told = alerted.told(node);
-        let numbers: Vec<u64> = told
+        let alerts = alerted.received(node);
+        let numbers: Vec<u64> = alerts
             .iter()
             .map(|t| t["node_sequence"].parse().unwrap())
             .collect();
@@ -221,7 +225,7 @@ fn every_node_is_told_what_concerns_it_and_once() {
         assert_eq!(
             sorted.len(),
             numbers.len(),
-            "each event has its own number: {told:?}"
+            "each event has its own number: {alerts:?}"
         );
     }
     let fenced = alerted.about(&home, &[("kind", "fencing")]);
@@ -311,12 +315,12 @@ fn more_events_than_an_agent_can_take_are_dropped_and_said() {
     let killed = alerted.cluster.lab.lab("kill", &[&home]);
     assert_eq!(killed.code, Some(0), "{}", killed.text);
     eventually("the service runs elsewhere and that is told", || {
-        let told = |node: &&str| {
+        let saw_start = |node: &&str| {
             !alerted
                 .about(node, &[("task", "start"), ("rsc", "web")])
                 .is_empty()
         };
-        others.iter().any(told)
+        others.iter().any(saw_start)
     });
     let took = before.elapsed();
     assert!(took < Duration::from_secs(8), "{took:?}");

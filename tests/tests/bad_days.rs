@@ -57,10 +57,10 @@ fn set_option(cluster: &Cluster, node: &str, value: &str) -> Ended {
 fn digests_agree(cluster: &Cluster) {
     eventually("the same configuration everywhere", || {
         let digest = |node: &&str| {
-            let told = cluster
+            let ended = cluster
                 .lab
                 .sh(node, "cibadmin --query --scope configuration");
-            (told.code == Some(0)).then_some(told.text)
+            (ended.code == Some(0)).then_some(ended.text)
         };
         let all: Vec<_> = NODES.iter().map(digest).collect();
         all.iter().all(|d| d.is_some() && *d == all[0])

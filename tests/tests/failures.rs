@@ -46,8 +46,8 @@ fn all_at(cluster: &Cluster, fits: impl Fn(&str) -> bool) -> bool {
 }
 
 fn fail_count(cluster: &Cluster, node: &str) -> String {
-    let told = cluster.on("alpha", &format!("crm_failcount --query -r web -N {node}"));
-    let value = told.split("value=").nth(1).unwrap_or_default();
+    let output = cluster.on("alpha", &format!("crm_failcount --query -r web -N {node}"));
+    let value = output.split("value=").nth(1).unwrap_or_default();
     value.trim().to_owned()
 }
 

@@ -58,17 +58,17 @@ fn every_way_is_looked_at_and_none_is_taken() {
         "{}",
         ill.text
     );
-    let told = check("gamma").text;
-    assert!(told.contains("NOTHING can fence gamma"), "{told}");
-    assert!(told.contains("there is no node 'delta'"), "{told}");
+    let output = check("gamma").text;
+    assert!(output.contains("NOTHING can fence gamma"), "{output}");
+    assert!(output.contains("there is no node 'delta'"), "{output}");
 
     let both = device("alpha:alpha;beta:gamma;gamma:gamma");
     cluster.configure(&format!("{both}{WEB}"), "");
     cluster.rest();
-    let told = check("alpha").text;
+    let output = check("alpha").text;
     assert!(
-        told.contains("one outlet for both beta and gamma"),
-        "{told}"
+        output.contains("one outlet for both beta and gamma"),
+        "{output}"
     );
     assert_eq!(cluster.fenced(), 0, "nothing was switched");
 }
@@ -213,14 +213,14 @@ fn a_second_level_takes_over_from_a_disabled_plugin_and_from_a_dead_controller()
 
     let target = cluster.place("web");
     assert_eq!(cluster.lab.lab("break-device", &[&target]).code, Some(0));
-    let told = cluster.on(other(&target), &format!("stonith_admin --reboot {target}"));
+    let output = cluster.on(other(&target), &format!("stonith_admin --reboot {target}"));
     assert!(
-        told.contains("power") && told.contains("verified-off"),
-        "{told}"
+        output.contains("power") && output.contains("verified-off"),
+        "{output}"
     );
     assert!(
-        told.contains("fence-lab") && told.contains("does not answer"),
-        "what was tried before: {told}"
+        output.contains("fence-lab") && output.contains("does not answer"),
+        "what was tried before: {output}"
     );
     eventually("web runs elsewhere", || {
         cluster.places().get("web").is_some_and(|p| *p != target)
@@ -259,11 +259,11 @@ fn a_check_finds_a_broken_device_a_wrong_password_and_a_silent_controller() {
     let problems = |devices: String| {
         cluster.configure(&devices, "");
         cluster.rest();
-        let told = cluster
+        let output = cluster
             .lab
             .sh("alpha", "systole fence check --json --timeout 5s")
             .text;
-        let report: serde_json::Value = serde_json::from_str(&told).unwrap();
+        let report: serde_json::Value = serde_json::from_str(&output).unwrap();
         let problems = report["problems"].as_array().unwrap().iter();
         problems
             .map(|p| p["what"].as_str().unwrap().to_owned())

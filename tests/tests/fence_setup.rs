@@ -16,10 +16,10 @@ const PASSWORD: &str = "open-sesame";
 fn read(reader: &Reader, steps: &[String], seen: &[&[&str]]) {
     assert_eq!(steps.len(), seen.len(), "{steps:?}");
     for (commands, seen) in steps.iter().zip(seen) {
-        let told = reader.types(commands);
-        println!("{commands}\n{told}");
+        let output = reader.types(commands);
+        println!("{commands}\n{output}");
         for words in *seen {
-            assert!(told.contains(words), "'{words}' is not in:\n{told}");
+            assert!(output.contains(words), "'{words}' is not in:\n{output}");
         }
         if commands.contains("lab down") {
             return;
@@ -84,10 +84,10 @@ fn two_with_controllers_are_made_safe() {
     let slip = "systole lab exec alpha systole fence setup ipmi --map 'alpha:1;bta:2' </dev/null";
     assert!(reader.types(slip).contains("no node 'bta'"));
     let test = "systole lab exec alpha systole fence test beta --yes-really";
-    let told = reader.types(test);
+    let output = reader.types(test);
     assert!(
-        told.contains("switched it off and confirmed that"),
-        "{told}"
+        output.contains("switched it off and confirmed that"),
+        "{output}"
     );
     let mut found = Vec::new();
     leaks(&reader.lab(), &mut found);

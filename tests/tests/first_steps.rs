@@ -42,10 +42,10 @@ fn a_reader_gets_to_a_web_server_and_through_its_failover() {
     let steps = steps("docs/first-steps.md");
     assert_eq!(steps.len(), SEEN.len());
     for (commands, seen) in steps.iter().zip(SEEN) {
-        let told = reader.types(commands);
-        println!("{commands}\n{told}");
+        let output = reader.types(commands);
+        println!("{commands}\n{output}");
         for words in seen {
-            assert!(told.contains(words), "'{words}' is not in:\n{told}");
+            assert!(output.contains(words), "'{words}' is not in:\n{output}");
         }
         // A reader is slower than a node that boots.
         eventually("all is well before the next step", || {

@@ -115,9 +115,9 @@ impl Bmc {
     }
 
     /// Returns the power commands that its machine has received.
-    fn told(&self) -> Vec<String> {
-        let told = fs::read_to_string(self.path("told")).unwrap();
-        told.lines().map(str::to_owned).collect()
+    fn power_commands(&self) -> Vec<String> {
+        let text = fs::read_to_string(self.path("told")).unwrap();
+        text.lines().map(str::to_owned).collect()
     }
 
     /// Returns a fence device for it.
@@ -213,7 +213,7 @@ async fn off_is_hard_and_seen() {
     assert_eq!(device.ask(Verb::Reboot).await, CallResult::Done);
     assert_eq!(device.ask(Verb::Status).await, ON);
     let hard = ["power 0", "power 0", "power 1", "power 0", "power 1"];
-    assert_eq!(bmc.told(), hard);
+    assert_eq!(bmc.power_commands(), hard);
 
     fs::write(bmc.path("stuck"), "").unwrap();
     let device = bmc.device(&[("power_timeout", "1s")]);
@@ -241,7 +241,7 @@ async fn who_may_not_is_told_why() {
         .fails(Verb::Monitor)
         .await;
     assert!(slip.contains("did you mean 'password'"), "{slip}");
-    assert_eq!(bmc.told(), Vec::<String>::new());
+    assert_eq!(bmc.power_commands(), Vec::<String>::new());
 }
 
 #[tokio::test]
@@ -256,7 +256,7 @@ async fn a_bmc_switches_one_machine() {
     device.known.clear();
     let said = device.fails(Verb::Status).await;
     assert!(said.contains("pcmk_host_list"), "{said}");
-    assert_eq!(bmc.told(), Vec::<String>::new());
+    assert_eq!(bmc.power_commands(), Vec::<String>::new());
 
     // The map may give the BMC of each node.
     device.parameters.remove("ip");
@@ -332,7 +332,10 @@ async fn a_session_that_breaks_is_begun_anew() {
     let device = bmc.device(&[("ipport", &port), ("login_timeout", "16s")]);
     assert_eq!(device.ask(Verb::Off).await, CallResult::Done);
     assert!(count.load(Ordering::Relaxed) > 10);
-    assert_eq!(bmc.told().first().map(String::as_str), Some("power 0"));
+    assert_eq!(
+        bmc.power_commands().first().map(String::as_str),
+        Some("power 0")
+    );
 
     // This reply in place of the last answer of the login makes the crate panic.
     let (port, _) = wire(&bmc, |at, answer| {
@@ -357,7 +360,10 @@ async fn a_late_answer_is_one() {
     });
     let device = bmc.device(&[("ipport", &port), ("login_timeout", "16s")]);
     assert_eq!(device.ask(Verb::Off).await, CallResult::Done);
-    assert_eq!(bmc.told().first().map(String::as_str), Some("power 0"));
+    assert_eq!(
+        bmc.power_commands().first().map(String::as_str),
+        Some("power 0")
+    );
 }
 
 /// The simulator allows 63 sessions, real BMCs only four.
@@ -422,7 +428,7 @@ async fn ipmitool_knows_the_other_ways() {
     ]);
     let said = wrong.fails(Verb::Off).await;
     assert!(said.contains("ipmitool"), "{said}");
-    assert_eq!(bmc.told(), ["power 0"]);
+    assert_eq!(bmc.power_commands(), ["power 0"]);
 }
 
 /// Prints how long each takes, compared with `fence_ipmilan` when called as by a cluster.

@@ -38,15 +38,16 @@ fn nodes_are_apart_and_reach_one_another() {
     let Some(lab) = bare("nodes are apart", &["--links", "2"]) else {
         return;
     };
-    let told = lab.sh(
+    let ended = lab.sh(
         "beta",
         "hostname; ls /tmp | wc -l; cat /proc/1/cmdline | tr '\\0' ' '; ls /run",
     );
     assert!(
-        told.text
+        ended
+            .text
             .starts_with("beta\n0\n/run/lab/bin/systole lab init"),
         "{}",
-        told.text
+        ended.text
     );
     assert_eq!(reaches(&lab, "alpha", "192.0.2.2"), REFUSED);
     assert_eq!(reaches(&lab, "alpha", "198.51.100.3"), REFUSED);
@@ -246,8 +247,8 @@ fn root_logs_in_from_node_to_node_and_from_outside() {
         return;
     };
     let ssh = "ssh -o BatchMode=yes -o ConnectionAttempts=10";
-    let told = lab.sh("alpha", &format!("{ssh} beta 'hostname; which crm_mon'"));
-    assert_eq!(told.text, "beta\n/run/lab/bin/crm_mon\n");
+    let ended = lab.sh("alpha", &format!("{ssh} beta 'hostname; which crm_mon'"));
+    assert_eq!(ended.text, "beta\n/run/lab/bin/crm_mon\n");
     let config = lab.dir().join("ssh_config");
     let mut outside = Command::new("ssh");
     outside.arg("-F").arg(config).args(["beta", "hostname"]);

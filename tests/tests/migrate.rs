@@ -37,9 +37,9 @@ fn taken_over(cluster: &Cluster, place: &str, document: &str) -> BTreeMap<String
     fs::create_dir_all(file.parent().unwrap()).unwrap();
     fs::write(&file, document).unwrap();
     let migrate = "systole migrate --from /run/lab/old --write /run/lab/new.xml";
-    let told = cluster.on("alpha", migrate);
+    let output = cluster.on("alpha", migrate);
     let load = "cibadmin --replace --scope configuration --xml-file /run/lab/new.xml";
-    assert!(told.contains("systole cluster init"), "{told}");
+    assert!(output.contains("systole cluster init"), "{output}");
     cluster.on("alpha", load);
     cluster.rest();
     assert_eq!(cluster.places(), BTreeMap::new(), "nothing is touched yet");

@@ -90,14 +90,14 @@ impl Days {
         let until = Instant::now() + LIMIT;
         while !look() {
             if Instant::now() > until {
-                panic!("never: {what}\n{}", self.told());
+                panic!("never: {what}\n{}", self.diagnostics());
             }
             sleep(Duration::from_millis(50));
         }
     }
 
     /// Returns the logs of the hosts for troubleshooting.
-    fn told(&self) -> String {
+    fn diagnostics(&self) -> String {
         let log = "journalctl -u systole -u clock --no-pager -o short-precise -n 150; crm_mon -1r";
         let logs = NODES.map(|node| format!("== {node}\n{}", self.hosts.sh(node, log).text));
         format!("{:#?}\n{}", self.calls(), logs.concat())
@@ -126,7 +126,13 @@ impl Days {
     fn rest(&self) {
         self.all_online();
         let waited = self.hosts.sh(NODES[0], "crm_resource --wait --timeout=60s");
-        assert_eq!(waited.code, Some(0), "{}\n{}", waited.text, self.told());
+        assert_eq!(
+            waited.code,
+            Some(0),
+            "{}\n{}",
+            waited.text,
+            self.diagnostics()
+        );
     }
 
     /// Returns where the service is running.
@@ -140,8 +146,13 @@ impl Days {
     fn check(&self, since: usize, expected: &[&str]) -> Vec<Call> {
         let calls: Vec<Call> = self.calls().split_off(since);
         let what: Vec<&str> = calls.iter().map(|c| &*c.what).collect();
-        assert_eq!(what, expected, "{}", self.told());
-        assert_eq!(self.hosts.fenced(), Vec::<String>::new(), "{}", self.told());
+        assert_eq!(what, expected, "{}", self.diagnostics());
+        assert_eq!(
+            self.hosts.fenced(),
+            Vec::<String>::new(),
+            "{}",
+            self.diagnostics()
+        );
         calls
     }
 
@@ -174,7 +185,7 @@ impl Days {
         let stop_ms = now_ms() - begin_ms;
         let mut times = self.check_moved(&node, since, begin_ms);
         let state = self.hosts.sh(&node, "systemctl is-active systole").text;
-        assert_eq!(state.trim(), "inactive", "{}", self.told());
+        assert_eq!(state.trim(), "inactive", "{}", self.diagnostics());
         let again_ms = now_ms();
         self.hosts.on(&node, "systemctl start systole");
         self.all_online();
@@ -203,7 +214,12 @@ impl Days {
         times.insert("off_ms", now_ms() - begin_ms);
         // Long enough for the others to consider it lost if they had not been told.
         sleep(Duration::from_secs(3));
-        assert_eq!(self.hosts.fenced(), Vec::<String>::new(), "{}", self.told());
+        assert_eq!(
+            self.hosts.fenced(),
+            Vec::<String>::new(),
+            "{}",
+            self.diagnostics()
+        );
         let again_ms = now_ms();
         self.hosts.switch_on(&node);
         self.hosts.wait_up(&node);
@@ -229,9 +245,19 @@ impl Days {
         for node in nodes {
             let old = "for d in supervise crmd stonithd; do readlink /proc/$(cat /run/systole/$d.lock)/exe; done";
             let programs = self.hosts.on(node, old);
-            assert_eq!(programs, "/usr/sbin/systole\n".repeat(3), "{}", self.told());
+            assert_eq!(
+                programs,
+                "/usr/sbin/systole\n".repeat(3),
+                "{}",
+                self.diagnostics()
+            );
             let unit = "systemctl is-active systole; systemctl show -P NRestarts systole";
-            assert_eq!(self.hosts.on(node, unit), "active\n0\n", "{}", self.told());
+            assert_eq!(
+                self.hosts.on(node, unit),
+                "active\n0\n",
+                "{}",
+                self.diagnostics()
+            );
         }
         // Long enough for a node that is considered lost to be fenced.
         sleep(Duration::from_secs(3));
@@ -258,10 +284,15 @@ impl Days {
         });
         let served_ms = now_ms() - again_ms;
         self.all_online();
-        assert_eq!(self.hosts.fenced(), Vec::<String>::new(), "{}", self.told());
+        assert_eq!(
+            self.hosts.fenced(),
+            Vec::<String>::new(),
+            "{}",
+            self.diagnostics()
+        );
         let calls = self.calls().split_off(since);
         let bad = |c: &&Call| c.what.contains("double") || c.what.contains("lost");
-        assert!(calls.iter().find(bad).is_none(), "{}", self.told());
+        assert!(calls.iter().find(bad).is_none(), "{}", self.diagnostics());
         Times::from([("all_off_ms", off_ms), ("on_to_served_ms", served_ms)])
     }
 }

@@ -89,12 +89,12 @@ fn wait_log(lab: &CommandLab, node: &str, part: &str) -> String {
 
 /// Returns the arguments of `join` that a token command prints.
 fn token(lab: &CommandLab, more: &str) -> String {
-    let told = lab.sh("alpha", &format!("systole cluster token {more}"));
-    let line = told
+    let ended = lab.sh("alpha", &format!("systole cluster token {more}"));
+    let line = ended
         .text
         .lines()
         .find_map(|l| l.trim().strip_prefix("systole cluster join "));
-    line.unwrap_or_else(|| panic!("no token: {}", told.text))
+    line.unwrap_or_else(|| panic!("no token: {}", ended.text))
         .to_owned()
 }
 
@@ -157,14 +157,14 @@ fn another_protocol_is_refused_and_both_versions_are_named() {
     };
     let words = token(&lab, "");
     assert_eq!(join(&lab, "beta", "192.0.2.2", &words).code, Some(0));
-    let told = crafted(&lab, "beta", "lab", 99);
+    let output = crafted(&lab, "beta", "lab", 99);
     assert!(
-        told.contains("speaks protocol 99 (version 99.0.0)"),
-        "{told}"
+        output.contains("speaks protocol 99 (version 99.0.0)"),
+        "{output}"
     );
     assert!(
-        told.contains(&format!("speaks protocol {}", proto::PROTOCOL_VERSION)),
-        "{told}"
+        output.contains(&format!("speaks protocol {}", proto::PROTOCOL_VERSION)),
+        "{output}"
     );
     let here = wait_log(&lab, "alpha", "protocol 99");
     assert!(here.contains("version 99.0.0"), "{here}");
@@ -177,10 +177,10 @@ fn another_name_of_the_cluster_is_refused_and_both_are_named() {
     };
     let words = token(&lab, "");
     assert_eq!(join(&lab, "beta", "192.0.2.2", &words).code, Some(0));
-    let told = crafted(&lab, "beta", "elsewhere", proto::PROTOCOL_VERSION);
+    let output = crafted(&lab, "beta", "elsewhere", proto::PROTOCOL_VERSION);
     assert!(
-        told.contains("calls the cluster 'elsewhere', here it is called 'lab'"),
-        "{told}"
+        output.contains("calls the cluster 'elsewhere', here it is called 'lab'"),
+        "{output}"
     );
     let here = wait_log(&lab, "alpha", "'elsewhere'");
     assert!(here.contains("'lab'"), "{here}");
@@ -198,37 +198,37 @@ fn a_removed_node_is_a_stranger_and_a_reinstalled_one_is_not() {
     let kept = "/run/node/root/kept";
     let copied = lab.sh("beta", &format!("cp -a {IDENTITY} {kept}"));
     assert_eq!(copied.code, Some(0), "{}", copied.text);
-    let told = greet(IDENTITY);
+    let output = greet(IDENTITY);
     assert!(
-        told.contains("greeted") && told.contains("stonithd answers"),
-        "{told}"
+        output.contains("greeted") && output.contains("stonithd answers"),
+        "{output}"
     );
 
     let removed = lab.sh("alpha", "systole cluster leave --node beta");
     assert_eq!(removed.code, Some(0), "{}", removed.text);
-    let told = greet(kept);
+    let output = greet(kept);
     assert!(
-        told.contains("refused: 'beta' is not among the members"),
-        "{told}"
+        output.contains("refused: 'beta' is not among the members"),
+        "{output}"
     );
-    assert!(told.contains("stonithd refuses"), "{told}");
+    assert!(output.contains("stonithd refuses"), "{output}");
     let replayed = join(&lab, "beta", "192.0.2.2", &format!("{words} --force"));
     assert!(replayed.text.contains("used already"), "{}", replayed.text);
 
     let words = token(&lab, "");
     let again = join(&lab, "beta", "192.0.2.2", &format!("{words} --force"));
     assert_eq!(again.code, Some(0), "{}", again.text);
-    let told = greet(IDENTITY);
+    let output = greet(IDENTITY);
     assert!(
-        told.contains("greeted") && told.contains("stonithd answers"),
-        "{told}"
+        output.contains("greeted") && output.contains("stonithd answers"),
+        "{output}"
     );
-    let told = greet(kept);
+    let output = greet(kept);
     assert!(
-        told.contains("refused: 'beta' shows the certificate of an earlier"),
-        "{told}"
+        output.contains("refused: 'beta' shows the certificate of an earlier"),
+        "{output}"
     );
-    assert!(told.contains("stonithd refuses"), "{told}");
+    assert!(output.contains("stonithd refuses"), "{output}");
 }
 
 /// Runs [`crafted_greeting`] inside a node, with that node's own identity.
@@ -250,19 +250,19 @@ fn shown(lab: &CommandLab, node: &str, identity: &str, cluster: &str, protocol: 
     let words = format!(
         "{CRAFTED}={id},{cluster},{protocol},{identity} /run/lab/bin/crafted --exact crafted_greeting --nocapture"
     );
-    let told = lab.sh(node, &words).text;
-    println!("{told}");
-    told
+    let output = lab.sh(node, &words).text;
+    println!("{output}");
+    output
 }
 
 /// Not a test of its own: the stranger. It runs inside a node with an identity.
 #[test]
 fn crafted_greeting() {
-    let Ok(told) = std::env::var(CRAFTED) else {
+    let Ok(settings) = std::env::var(CRAFTED) else {
         return;
     };
     let [cluster_id, cluster_name, protocol, identity] =
-        told.split(',').collect::<Vec<_>>().try_into().unwrap();
+        settings.split(',').collect::<Vec<_>>().try_into().unwrap();
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()

@@ -41,10 +41,10 @@ impl Example {
         }
         let reader = Reader::new(&program);
         let step = |commands: &str, seen: &[&str]| {
-            let told = reader.types(commands);
-            println!("{commands}\n{told}");
+            let output = reader.types(commands);
+            println!("{commands}\n{output}");
             for words in seen {
-                assert!(told.contains(words), "'{words}' is not in:\n{told}");
+                assert!(output.contains(words), "'{words}' is not in:\n{output}");
             }
         };
         let ask = |command: &str| reader.types(&format!("systole lab exec alpha {command}"));

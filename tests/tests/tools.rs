@@ -281,12 +281,12 @@ fn a_move_with_a_lifetime_is_gone_when_it_has_ended() {
     };
     let home = cluster.place("mail");
     let target = other_than(&home);
-    let told = cluster.run(&format!(
+    let output = cluster.run(&format!(
         "crm_resource --move -r mail -N {target} --lifetime=PT5S"
     ));
     assert!(
-        told.contains("Migration will take effect until: "),
-        "{told}"
+        output.contains("Migration will take effect until: "),
+        "{output}"
     );
     assert!(
         cluster

@@ -59,8 +59,8 @@ fn either_of_two_nodes_survives_the_other() {
     let serves = cluster.place("web");
     lab(&cluster, "cut", &["alpha", "beta"]);
     eventually("the idle one is fenced", || {
-        let told = cluster.lab.sh(&serves, "stonith_admin --history '*'").text;
-        told.contains(&format!("reboot of {}", other(&serves)))
+        let history = cluster.lab.sh(&serves, "stonith_admin --history '*'").text;
+        history.contains(&format!("reboot of {}", other(&serves)))
     });
     lab(&cluster, "heal", &[]);
     ends(&cluster, "the active node continued", &serves);
@@ -90,8 +90,8 @@ fn after_a_blackout_one_node_waits_for_the_other_or_for_a_person() {
     }
     lab(&cluster, "on", &["beta"]);
     eventually("it says for whom it waits", || {
-        let told = cluster.lab.sh("beta", "systole status").text;
-        told.contains("alpha may have continued without it")
+        let status = cluster.lab.sh("beta", "systole status").text;
+        status.contains("alpha may have continued without it")
     });
     assert_eq!(cluster.places().len(), 0, "nothing starts");
     let refused = cluster

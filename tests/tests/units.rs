@@ -56,8 +56,8 @@ impl Units {
         let until = Instant::now() + Duration::from_secs(30);
         while self.calls(0).len() < calls {
             let log = "crm_mon -1r; journalctl -u systole -u slow --no-pager -n 40";
-            let told = || NODES.map(|node| self.0.sh(node, log).text).concat();
-            assert!(Instant::now() < until, "{:?}\n{}", self.calls(0), told());
+            let logs = || NODES.map(|node| self.0.sh(node, log).text).concat();
+            assert!(Instant::now() < until, "{:?}\n{}", self.calls(0), logs());
             sleep(Duration::from_millis(50));
         }
     }

@@ -169,14 +169,14 @@ fn summary_lines(found: &Found, written: &Path) -> Vec<String> {
     let files: Vec<String> = files.collect();
     let mut lines = vec![format!("Read {}.", files.join(", "))];
     let report = &found.report;
-    for (title, told) in [
+    for (title, entries) in [
         ("Taken over", &report.taken),
         ("Changed", &report.changed),
         ("Without an equivalent", &report.open),
     ] {
-        if !told.is_empty() {
+        if !entries.is_empty() {
             lines.extend([String::new(), format!("{title}:")]);
-            lines.extend(told.iter().map(|line| format!("  - {line}")));
+            lines.extend(entries.iter().map(|line| format!("  - {line}")));
         }
     }
     lines.extend(steps(found, written));

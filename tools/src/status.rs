@@ -504,7 +504,7 @@ impl Answer {
         lines.extend(pauses.map(|pause| format!("           {}", pauses::line(pause))));
         let online = self.nodes.iter().filter(|n| n.state == "online").count();
         lines.extend(self.loss.as_ref().map(|loss| loss.line(online)));
-        lines.extend(self.at_once.iter().map(|told| format!("           {told}")));
+        lines.extend(self.at_once.iter().map(|text| format!("           {text}")));
         lines
     }
 

@@ -45,8 +45,12 @@ impl Host {
     /// Runs a command that must succeed; returns its output.
     fn does(&self, args: &[&str]) -> String {
         let output = self.run(args);
-        let told = String::from_utf8_lossy(&output.stderr).into_owned();
-        assert!(output.status.success(), "{args:?}: {told}\n{}", self.log());
+        let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
+        assert!(
+            output.status.success(),
+            "{args:?}: {stderr}\n{}",
+            self.log()
+        );
         String::from_utf8(output.stdout).unwrap()
     }
 

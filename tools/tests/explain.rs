@@ -259,8 +259,8 @@ fn run(tool: &str, args: &[&str], cib: &Path) -> (Option<i32>, String) {
         .stdin(Stdio::null())
         .output()
         .unwrap();
-    let told = String::from_utf8(output.stdout).unwrap();
-    (output.status.code(), told)
+    let stdout = String::from_utf8(output.stdout).unwrap();
+    (output.status.code(), stdout)
 }
 
 impl Case {
@@ -274,9 +274,9 @@ impl Case {
     fn ask(&self, cib: &Path) -> Value {
         let mut args = self.question();
         args.push("--json");
-        let (code, told) = run("explain", &args, cib);
-        assert_eq!(code, Some(0), "{}: {told}", self.name);
-        serde_json::from_str(&told).unwrap()
+        let (code, output) = run("explain", &args, cib);
+        assert_eq!(code, Some(0), "{}: {output}", self.name);
+        serde_json::from_str(&output).unwrap()
     }
 }
 
@@ -289,9 +289,9 @@ fn texts(value: &Value, key: &str) -> Vec<String> {
 #[test]
 fn answers_for_people() {
     for case in CASES {
-        let (code, told) = run("explain", &case.question(), &document(case.name));
+        let (code, output) = run("explain", &case.question(), &document(case.name));
         assert_eq!(code, Some(0), "{}", case.name);
-        expect_file![folder().join(format!("{}.txt", case.name))].assert_eq(&told);
+        expect_file![folder().join(format!("{}.txt", case.name))].assert_eq(&output);
     }
 }
 
@@ -339,8 +339,8 @@ fn carry_out(remedy: &Value, cib: &Path) -> bool {
                 .iter()
                 .map(|word| word.as_str().unwrap())
                 .collect();
-            let (code, told) = run(words[0], &words[1..], cib);
-            assert_eq!(code, Some(0), "{words:?}: {told}");
+            let (code, output) = run(words[0], &words[1..], cib);
+            assert_eq!(code, Some(0), "{words:?}: {output}");
         }
     } else {
         let mut args: Vec<String> = Vec::new();
@@ -350,8 +350,8 @@ fn carry_out(remedy: &Value, cib: &Path) -> bool {
         let file = cib.display().to_string();
         args.extend(["--save-input".to_owned(), file.clone()]);
         let args: Vec<&str> = args.iter().map(String::as_str).collect();
-        let (code, told) = run("explain", &args, cib);
-        assert_eq!(code, Some(0), "{told}");
+        let (code, output) = run("explain", &args, cib);
+        assert_eq!(code, Some(0), "{output}");
     }
     on_file
 }
@@ -359,9 +359,9 @@ fn carry_out(remedy: &Value, cib: &Path) -> bool {
 /// Returns the state of a resource after the transition, according to `crm_simulate`.
 fn simulated(cib: &Path, resource: &str) -> String {
     let file = cib.display().to_string();
-    let (code, told) = run("crm_simulate", &["-x", &file, "-S"], cib);
-    assert_eq!(code, Some(0), "{told}");
-    let (_, revised) = told.split_once("Revised Cluster Status:").unwrap();
+    let (code, output) = run("crm_simulate", &["-x", &file, "-S"], cib);
+    assert_eq!(code, Some(0), "{output}");
+    let (_, revised) = output.split_once("Revised Cluster Status:").unwrap();
     let name = resource.trim_end_matches("-clone");
     let mut lines = revised.lines().skip_while(|line| !line.contains(name));
     let own = lines.next().unwrap_or_default();
@@ -453,9 +453,9 @@ fn suppositions() {
         ),
     ];
     for (name, golden, args) in asked {
-        let (code, told) = run("explain", args, &document(name));
-        assert_eq!(code, Some(0), "{name}: {told}");
-        expect_file![folder().join(format!("{golden}.txt"))].assert_eq(&told);
+        let (code, output) = run("explain", args, &document(name));
+        assert_eq!(code, Some(0), "{name}: {output}");
+        expect_file![folder().join(format!("{golden}.txt"))].assert_eq(&output);
     }
     // `--if` only changes a copy.
     let text = std::fs::read_to_string(document("stickiness")).unwrap();
@@ -469,10 +469,10 @@ fn what_a_lost_node_ran_is_not_said_to_run() {
         "lost-without-device",
         "lost-without-fencing",
     ] {
-        let (_, told) = run("explain", &["web"], &document(name));
-        expect_file![folder().join(format!("{name}.txt"))].assert_eq(&told);
+        let (_, output) = run("explain", &["web"], &document(name));
+        expect_file![folder().join(format!("{name}.txt"))].assert_eq(&output);
         let (_, all) = run("explain", &[], &document(name));
-        let line = told.lines().next().unwrap();
+        let line = output.lines().next().unwrap();
         assert!(all.contains(line), "{name}: {all}");
         assert!(!all.contains("Every resource runs"), "{name}: {all}");
     }
@@ -480,9 +480,9 @@ fn what_a_lost_node_ran_is_not_said_to_run() {
 
 #[test]
 fn what_runs_needs_no_change() {
-    let (_, told) = run("explain", &["server"], &document("group-member"));
-    assert!(told.contains("site-likes-alpha"), "{told}");
-    assert!(!told.contains("No single change"), "{told}");
+    let (_, output) = run("explain", &["server"], &document("group-member"));
+    assert!(output.contains("site-likes-alpha"), "{output}");
+    assert!(!output.contains("No single change"), "{output}");
 }
 
 #[test]
@@ -497,16 +497,16 @@ fn what_is_asked_wrongly_is_told() {
         (&["--on", "alpha"], 64),
         (&["web", "-t", "yesterday-ish"], 64),
     ] {
-        let (got, told) = run("explain", args, &cib);
-        assert_eq!(got, Some(code), "{args:?}: {told}");
+        let (got, output) = run("explain", args, &cib);
+        assert_eq!(got, Some(code), "{args:?}: {output}");
     }
 }
 
 #[test]
 fn for_programs_and_in_the_field_s_tool() {
     let cib = document("standby");
-    let (_, told) = run("explain", &["web", "--output-as=xml"], &cib);
-    let result = cib::Element::parse(&told).unwrap();
+    let (_, output) = run("explain", &["web", "--output-as=xml"], &cib);
+    let result = cib::Element::parse(&output).unwrap();
     let explanation = result.child("explanation").unwrap();
     assert_eq!(explanation.attr("resource"), Some("web"));
     let row = explanation.children_named("node").next().unwrap();
@@ -525,7 +525,7 @@ fn for_programs_and_in_the_field_s_tool() {
         .unwrap()
         .ask(&document("promotable"));
     let rows = answer["promotion"].as_array().unwrap();
-    let told = |row: &Value| {
+    let describe = |row: &Value| {
         let parts = row["contributions"].as_array().unwrap().iter();
         let parts = parts.map(|p| {
             let id = p["id"].as_str().unwrap_or_default();
@@ -535,9 +535,9 @@ fn for_programs_and_in_the_field_s_tool() {
         let parts = parts.collect::<Vec<_>>().join(", ");
         format!("{}: {score} = {parts}", row["node"].as_str().unwrap())
     };
-    let told: Vec<String> = rows.iter().map(told).collect();
-    assert_eq!(told[0], "alpha: 20 = 20 master-db");
-    assert_eq!(told[1], "beta: 15 = 10 master-db, 5 db-promoted-on-beta");
+    let lines: Vec<String> = rows.iter().map(describe).collect();
+    assert_eq!(lines[0], "alpha: 20 = 20 master-db");
+    assert_eq!(lines[1], "beta: 15 = 10 master-db, 5 db-promoted-on-beta");
 
     let (_, plain) = run("crm_resource", &["--why", "-r", "web"], &cib);
     assert_eq!(plain, "Resource web is not running\n");

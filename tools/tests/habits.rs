@@ -100,9 +100,9 @@ fn clear_is_about_one_resource() {
     let place = Place::new();
     let all = ["prefer-db", "ban-db-on-alpha", "ban-spare-on-alpha"];
     for line in ["crm_resource --clear", "crm_resource --clear --node alpha"] {
-        let (code, _, told) = place.run(line);
+        let (code, _, stderr) = place.run(line);
         assert_eq!(code, Some(64), "{line}");
-        assert!(told.contains("-r"), "{told}");
+        assert!(stderr.contains("-r"), "{stderr}");
         assert_eq!(place.left(), all, "{line}");
     }
     assert_eq!(place.run("crm_resource --clear --expired").0, Some(0));
@@ -120,9 +120,9 @@ fn another_cluster_is_not_mistaken_for_this_one() {
     for variable in ["CIB_server", "CIB_port", "CIB_user"] {
         let mut command = place.command("crm_attribute -n other -v yes");
         command.env_remove("CIB_file").env(variable, "1234");
-        let (code, _, told) = answer(&mut command);
-        assert_eq!(code, Some(64), "{told}");
-        assert!(told.contains(variable), "{told}");
+        let (code, _, stderr) = answer(&mut command);
+        assert_eq!(code, Some(64), "{stderr}");
+        assert!(stderr.contains(variable), "{stderr}");
     }
     let mut on_a_file = place.command("crm_attribute -n other -v yes");
     assert_eq!(answer(on_a_file.env("CIB_port", "1234")).0, Some(0));
@@ -149,9 +149,9 @@ fn what_is_not_there_cannot_be_cleaned_up() {
         "crm_resource --cleanup -r nix",
         "crm_failcount --delete -r nix -N alpha",
     ] {
-        let (code, _, told) = place.run(line);
-        assert_eq!(code, Some(105), "{line}: {told}");
-        assert!(told.contains("'nix' not found"), "{line}: {told}");
+        let (code, _, stderr) = place.run(line);
+        assert_eq!(code, Some(105), "{line}: {stderr}");
+        assert!(stderr.contains("'nix' not found"), "{line}: {stderr}");
     }
     assert_eq!(place.run("crm_failcount -D -r db -N alpha").0, Some(0));
 }
@@ -232,18 +232,18 @@ fn a_level_says_how_thoroughly() {
     place.write("systole.toml", &node);
     let line = "crm_resource -V --validate=10 --class ocf --provider test --agent Told";
     let mut command = place.command(line);
-    let (_, told, _) = answer(command.env("SYSTOLE_CONFIG", place.file("systole.toml")));
-    assert!(told.contains("level 10\n"), "{told}");
+    let (_, stdout, _) = answer(command.env("SYSTOLE_CONFIG", place.file("systole.toml")));
+    assert!(stdout.contains("level 10\n"), "{stdout}");
 }
 
 #[test]
 fn a_ticket_says_when_it_was_granted() {
     let place = Place::new();
-    let (code, told, _) = place.run("crm_ticket --details -Q");
+    let (code, stdout, _) = place.run("crm_ticket --details -Q");
     assert_eq!(code, Some(0));
     assert!(
-        told.contains("last-granted='Fri Nov  6 21:20:00 2026'"),
-        "{told}"
+        stdout.contains("last-granted='Fri Nov  6 21:20:00 2026'"),
+        "{stdout}"
     );
 }
 
@@ -289,14 +289,14 @@ fn packed_documents_are_read() {
     ];
     for (name, bytes) in packed {
         fs::write(place.file(name), &bytes).unwrap();
-        let (code, _, told) = place.run(&format!("crm_verify -x {name}"));
-        assert_eq!(code, Some(0), "{name}: {told}");
+        let (code, _, stderr) = place.run(&format!("crm_verify -x {name}"));
+        assert_eq!(code, Some(0), "{name}: {stderr}");
         let (code, shown, _) = place.run(&format!("crm_simulate -x {name}"));
         assert!(code == Some(0) && shown.contains("Online: [ alpha beta ]"));
         // A truncated file must be rejected.
         fs::write(place.file(name), &bytes[..bytes.len() / 2]).unwrap();
-        let (code, _, told) = place.run(&format!("crm_verify -x {name}"));
-        assert!(code != Some(0) && told.contains(name), "{told}");
+        let (code, _, stderr) = place.run(&format!("crm_verify -x {name}"));
+        assert!(code != Some(0) && stderr.contains(name), "{stderr}");
     }
 }
 
@@ -315,15 +315,15 @@ fn the_state_is_written_in_the_background() {
     place.program("tell", "#!/bin/sh\nenv | grep ^CRM_notify_ | sort >>told\n");
     // This is how ocf:pacemaker:ClusterMon calls it.
     let line = "crm_mon -p my.pid -d -i 1 -E ./tell -e ops --output-as=html --output-to=page.html";
-    let (code, _, told) = place.run(line);
-    assert_eq!(code, Some(0), "{told}");
+    let (code, _, stderr) = place.run(line);
+    assert_eq!(code, Some(0), "{stderr}");
     let pid = place.read("my.pid").trim().to_owned();
     let _ended = InBackground(pid.clone());
     let command = fs::read_to_string(format!("/proc/{pid}/cmdline")).unwrap();
     assert!(command.starts_with("crm_mon\0-p\0my.pid\0"), "{command}");
-    let (code, _, told) = place.run(line);
-    assert_eq!(code, Some(108), "{told}");
-    assert!(told.contains(&pid), "{told}");
+    let (code, _, stderr) = place.run(line);
+    assert_eq!(code, Some(108), "{stderr}");
+    assert!(stderr.contains(&pid), "{stderr}");
 
     eventually("the page is written", || {
         place.read("page.html").ends_with("</html>\n")
@@ -338,7 +338,7 @@ fn the_state_is_written_in_the_background() {
     eventually("the program is told", || {
         place.read("told").contains("_task=")
     });
-    let told = place.read("told");
+    let notified = place.read("told");
     for said in [
         "node=alpha",
         "rsc=db",
@@ -346,8 +346,11 @@ fn the_state_is_written_in_the_background() {
         "rc=7",
         "recipient=ops",
     ] {
-        assert!(told.contains(&format!("CRM_notify_{said}\n")), "{told}");
+        assert!(
+            notified.contains(&format!("CRM_notify_{said}\n")),
+            "{notified}"
+        );
     }
-    assert_eq!(told.matches("_task=").count(), 1, "{told}");
+    assert_eq!(notified.matches("_task=").count(), 1, "{notified}");
     assert_eq!(place.run("crm_mon -d").0, Some(64));
 }

@@ -409,7 +409,7 @@ fn slipped(right: &str, wrong: &str) -> String {
 }
 
 /// Runs a command with this configuration and returns its output.
-fn told(cib: &str, command: &str) -> String {
+fn output_of(cib: &str, command: &str) -> String {
     let place = tempfile::tempdir().unwrap();
     let tests = Path::new(env!("CARGO_MANIFEST_DIR"));
     let file = |name: &str| place.path().join(name);
@@ -449,7 +449,7 @@ fn words(command: &str) -> Vec<&str> {
 
 #[test]
 fn nothing_is_said_of_what_is_sound() {
-    assert_eq!(told(SOUND, VERIFY), "");
+    assert_eq!(output_of(SOUND, VERIFY), "");
 }
 
 #[test]
@@ -463,9 +463,9 @@ fn who_slips_is_told_where_and_what_would_be_right() {
     let mut poor = String::new();
     for mistake in MISTAKES {
         let (right, wrong) = mistake.slip;
-        let told = told(&slipped(right, wrong), mistake.command);
-        if mistake.names.iter().any(|name| !told.contains(name)) {
-            writeln!(poor, "{}: {:?}\n{told}", mistake.what, mistake.names).unwrap();
+        let output = output_of(&slipped(right, wrong), mistake.command);
+        if mistake.names.iter().any(|name| !output.contains(name)) {
+            writeln!(poor, "{}: {:?}\n{output}", mistake.what, mistake.names).unwrap();
         }
         let cell = |text: &str| {
             text.trim()
@@ -483,7 +483,7 @@ fn who_slips_is_told_where_and_what_would_be_right() {
             "| {} | {written} | `{}` | {} |",
             mistake.what,
             mistake.command,
-            cell(&told)
+            cell(&output)
         )
         .unwrap();
     }

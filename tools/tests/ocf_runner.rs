@@ -149,12 +149,12 @@ fn what_a_cluster_would_do_is_told() {
         &agents,
     ]);
     assert_eq!(answer.code, 1, "{}", answer.err);
-    let told: serde_json::Value = serde_json::from_str(&answer.out).unwrap();
-    assert_eq!(told["stdout"], "words\n");
-    assert_eq!(told["expected"], 0);
+    let report: serde_json::Value = serde_json::from_str(&answer.out).unwrap();
+    assert_eq!(report["stdout"], "words\n");
+    assert_eq!(report["expected"], 0);
     // The resource is configured to be stopped.
     let stopped = serde_json::json!(["stop it on alpha and leave it stopped"]);
-    assert_eq!(told["cluster_would"], stopped);
+    assert_eq!(report["cluster_would"], stopped);
 }
 
 #[test]
@@ -162,9 +162,9 @@ fn of_an_agent_alone_it_is_told_too() {
     let agents = agents().display().to_string();
     for (action, would) in [("monitor", "restart it on"), ("probe", "continue")] {
         let answer = run(&[action, "ocf:systole:Dummy", "--json", "--agents", &agents]);
-        let told: serde_json::Value = serde_json::from_str(&answer.out).unwrap();
-        assert_eq!(told["exit_code"], 7, "{}", answer.err);
-        let first = told["cluster_would"][0].as_str().unwrap();
+        let report: serde_json::Value = serde_json::from_str(&answer.out).unwrap();
+        assert_eq!(report["exit_code"], 7, "{}", answer.err);
+        let first = report["cluster_would"][0].as_str().unwrap();
         assert!(first.starts_with(would), "{action}: {first}");
     }
 }
@@ -182,12 +182,14 @@ fn machines_are_compared_by_their_lists() {
     let compare = || run(&[&["compare", &file][..], &place].concat());
     assert_eq!(compare().code, 0, "{}", compare().out);
     write_agent(dir.path(), "x/Same", "#!/bin/sh\nexit 1\n");
-    let told = compare();
-    assert_eq!(told.code, 1);
+    let comparison = compare();
+    assert_eq!(comparison.code, 1);
     assert!(
-        told.out.contains("ocf:x:Same: the script is not the same"),
+        comparison
+            .out
+            .contains("ocf:x:Same: the script is not the same"),
         "{}",
-        told.out
+        comparison.out
     );
 }
 
@@ -253,8 +255,8 @@ fn a_failure_leads_to_what_is_configured() {
         let code = format!("code={code}");
         let place = ["--node", "alpha", "--cib", &cib, "--agents", &agents];
         let answer = run(&[&[action, "web", "--json", "-p", &code][..], &place].concat());
-        let told: serde_json::Value = serde_json::from_str(&answer.out).unwrap();
-        let first = told["cluster_would"][0].as_str().unwrap();
+        let report: serde_json::Value = serde_json::from_str(&answer.out).unwrap();
+        let first = report["cluster_would"][0].as_str().unwrap();
         assert!(
             first.starts_with(would),
             "{action} {code} {on_fail}: {first}"
@@ -269,13 +271,13 @@ fn what_runs_or_may_run_is_not_called_stopped() {
     write_agent(dir.path(), "x/Fail", "#!/bin/sh\nexit $OCF_RESKEY_code\n");
     let agents = dir.path().display().to_string();
     let file = dir.path().join("cib.xml");
-    let told = |text: &str, words: &[&str]| {
+    let cluster_would = |text: &str, words: &[&str]| {
         fs::write(&file, text).unwrap();
         let cib = file.display().to_string();
         let place = ["--node", "alpha", "--cib", &cib, "--agents", &agents];
         let answer = run(&[words, &["web", "--json"], &place].concat());
-        let told: serde_json::Value = serde_json::from_str(&answer.out).unwrap();
-        told["cluster_would"][0].as_str().unwrap().to_owned()
+        let report: serde_json::Value = serde_json::from_str(&answer.out).unwrap();
+        report["cluster_would"][0].as_str().unwrap().to_owned()
     };
     let plain = FAILING.replace("ON_FAIL", "");
     let no_device = plain.replace(
@@ -283,7 +285,7 @@ fn what_runs_or_may_run_is_not_called_stopped() {
         "",
     );
     let no_device = no_device.replace("FENCING", "true");
-    let said = told(&no_device, &["stop", "-p", "code=1"]);
+    let said = cluster_would(&no_device, &["stop", "-p", "code=1"]);
     assert!(
         said.starts_with("wait: it may still run on alpha"),
         "{said}"
@@ -298,7 +300,7 @@ fn what_runs_or_may_run_is_not_called_stopped() {
         "</operations></primitive>",
         "</operations></primitive></clone>",
     );
-    let said = told(&promotable, &["monitor", "-p", "code=0"]);
+    let said = cluster_would(&promotable, &["monitor", "-p", "code=0"]);
     assert_eq!(said, "restart it on alpha, and promote it again");
 }
 
@@ -363,9 +365,9 @@ fn test(dir: &Path, agent: &str) -> (i32, Vec<String>) {
     let state = format!("state={}", dir.join("state").display());
     let dir = dir.display().to_string();
     let answer = run(&["test", agent, "--json", "--agents", &dir, "-p", &state]);
-    let told: serde_json::Value = serde_json::from_str(&answer.out)
+    let report: serde_json::Value = serde_json::from_str(&answer.out)
         .unwrap_or_else(|e| panic!("{e}: {}{}", answer.out, answer.err));
-    let failed = told["findings"].as_array().unwrap().iter();
+    let failed = report["findings"].as_array().unwrap().iter();
     let failed = failed.filter(|f| f["verdict"] == "failed");
     (
         answer.code,
@@ -413,12 +415,12 @@ fn agents_see_their_cluster() {
 fn misspelt_words_are_named() {
     let agents = agents().display().to_string();
     let dummy = "ocf:systole:Dummy";
-    let told = |words: &[&str]| run(&[words, &["--agents", &agents]].concat());
-    let answer = told(&["strat", dummy]);
+    let run_with = |words: &[&str]| run(&[words, &["--agents", &agents]].concat());
+    let answer = run_with(&["strat", dummy]);
     assert!(answer.code == 64 && answer.err.contains("did you mean 'start'?"));
-    let answer = told(&[dummy, "start"]);
+    let answer = run_with(&[dummy, "start"]);
     assert!(answer.code == 64 && answer.err.contains("ocf-runner start ocf:"));
-    let answer = told(&["monitor", dummy, "-p", "stat=/tmp/x"]);
+    let answer = run_with(&["monitor", dummy, "-p", "stat=/tmp/x"]);
     assert!(
         answer.err.contains("did you mean 'state'?"),
         "{}",

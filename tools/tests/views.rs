@@ -55,14 +55,14 @@ impl Place {
     /// Returns the exit code and the output.
     fn run(&self, tool: &str, args: &[&str]) -> (Option<i32>, String) {
         let output = self.command(tool, args).output().unwrap();
-        let told = String::from_utf8(output.stdout).unwrap();
-        (output.status.code(), told)
+        let stdout = String::from_utf8(output.stdout).unwrap();
+        (output.status.code(), stdout)
     }
 
     fn shows(&self, tool: &str, args: &[&str], expected: &Expect) {
-        let (code, told) = self.run(tool, args);
+        let (code, output) = self.run(tool, args);
         assert_eq!(code, Some(0), "{tool} {args:?}");
-        expected.assert_eq(&told);
+        expected.assert_eq(&output);
     }
 }
 
@@ -84,13 +84,13 @@ fn nobody_says_that_what_a_lost_node_ran_still_runs() {
         &["--why", "-r", "web"][..],
         &["--why", "-r", "web", "-N", "beta"],
     ] {
-        let (code, told) = place.run("crm_resource", args);
-        assert_eq!(code, Some(0), "{told}");
-        assert!(told.contains("it may still be running there"), "{told}");
-        assert!(!told.contains("is running"), "{told}");
+        let (code, output) = place.run("crm_resource", args);
+        assert_eq!(code, Some(0), "{output}");
+        assert!(output.contains("it may still be running there"), "{output}");
+        assert!(!output.contains("is running"), "{output}");
     }
-    let (_, told) = place.run("crm_resource", &["--why", "-r", "web", "-N", "alpha"]);
-    assert!(told.contains("is not running on host alpha"), "{told}");
+    let (_, output) = place.run("crm_resource", &["--why", "-r", "web", "-N", "alpha"]);
+    assert!(output.contains("is not running on host alpha"), "{output}");
 }
 
 /// Scripts rely on these codes: 78 means that a cluster would reject the document, or that the scheduler ignores part of it.
@@ -417,8 +417,8 @@ fn for_browsers() {
         "--output-to=page.html",
         "--html-title=A & B",
     ];
-    let (code, told) = place.run("crm_mon", &to);
-    assert_eq!((code, told.as_str()), (Some(0), ""));
+    let (code, output) = place.run("crm_mon", &to);
+    assert_eq!((code, output.as_str()), (Some(0), ""));
     let page = fs::read_to_string(place.dir.path().join("page.html")).unwrap();
     assert!(page.contains("<title>A &amp; B</title>"), "{page}");
     assert!(
@@ -542,9 +542,9 @@ fn what_would_be_done_and_how_it_would_look() {
 
         "#]],
     );
-    let (code, told) = place.run("crm_simulate", &["-L", "-R", "--output-as=xml"]);
+    let (code, output) = place.run("crm_simulate", &["-L", "-R", "--output-as=xml"]);
     assert_eq!(code, Some(0));
-    assert!(told.contains("<actions"), "{told}");
+    assert!(output.contains("<actions"), "{output}");
 }
 
 #[test]
@@ -560,12 +560,12 @@ fn a_failure_that_is_asked_for_stops_the_simulation() {
         "-O",
         "after.xml",
     ];
-    let (code, told) = place.run("crm_simulate", &fail);
+    let (code, output) = place.run("crm_simulate", &fail);
     assert_eq!(code, Some(0));
-    let (_, after) = told.split_once("failed with rc=1\n").expect("it failed");
+    let (_, after) = output.split_once("failed with rc=1\n").expect("it failed");
     assert!(
         after.trim_start().starts_with("Revised Cluster Status:"),
-        "{told}"
+        "{output}"
     );
     let saved = fs::read_to_string(place.dir.path().join("after.xml")).unwrap();
     assert!(
@@ -580,12 +580,12 @@ fn a_result_can_be_put_back() {
     let place = Place::plain();
     let (code, _) = place.run("crm_simulate", &["-x", "cib.xml", "-X", "-u", "gamma"]);
     assert_eq!(code, Some(0));
-    let (_, told) = place.run("crm_mon", &["-1", "--include=none,nodes"]);
+    let (_, output) = place.run("crm_mon", &["-1", "--include=none,nodes"]);
     expect![[r#"
         Node List:
           * Online: [ alpha beta gamma ]
     "#]]
-    .assert_eq(&told);
+    .assert_eq(&output);
 }
 
 #[test]
@@ -616,9 +616,9 @@ fn an_argument_without_its_option_is_no_argument() {
         ),
     ] {
         let output = place.command("crm_resource", args).output().unwrap();
-        let told = String::from_utf8(output.stderr).unwrap();
-        assert_eq!(output.status.code(), Some(64), "{args:?}: {told}");
-        assert!(told.contains(meant), "{args:?}: {told}");
+        let stderr = String::from_utf8(output.stderr).unwrap();
+        assert_eq!(output.status.code(), Some(64), "{args:?}: {stderr}");
+        assert!(stderr.contains(meant), "{args:?}: {stderr}");
     }
     assert_eq!(fs::read_to_string(place.file()).unwrap(), before);
 }

@@ -354,9 +354,9 @@ impl Members {
 
     fn judge(&self, now: &List, named: &Named) -> Result<(), NotAMember> {
         // Certificates of the first versions do not contain the Raft id; the configuration file may have it.
-        let told = self.before.members.get(&named.node);
-        let told = told.filter(|m| m.shows(named)).map(|m| m.raft_id);
-        let joined = named.raft_id.or(told);
+        let configured = self.before.members.get(&named.node);
+        let configured = configured.filter(|m| m.shows(named)).map(|m| m.raft_id);
+        let joined = named.raft_id.or(configured);
         for list in [now, &*self.before] {
             if list.shows(named) {
                 return Ok(());

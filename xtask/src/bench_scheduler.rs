@@ -360,13 +360,13 @@ impl Bench {
         const TIMES: u32 = 21;
         let mut command = Command::new(&self.again);
         command.arg(file).arg(TIMES.to_string());
-        let told = run::run(
+        let ended = run::run(
             &mut command,
             Show::OnlyFailure,
             Duration::from_secs(LIMIT_S),
         );
         let figure = |name: &str| {
-            let figures = told.output.split_whitespace();
+            let figures = ended.output.split_whitespace();
             let mut found = figures.filter_map(|f| f.strip_prefix(name)?.strip_prefix('='));
             found.next()?.parse::<f64>().ok()
         };

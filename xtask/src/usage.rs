@@ -37,28 +37,28 @@ pub(crate) struct Usage {
 
 /// Runs a program until it ends or `limit_s` seconds have passed.
 pub(crate) fn of(program: &Path, args: &[OsString], limit_s: u64) -> Option<Usage> {
-    let told = Command::new(std::env::current_exe().ok()?)
+    let output = Command::new(std::env::current_exe().ok()?)
         .args(["measure", "--limit-s", &limit_s.to_string(), "--"])
         .arg(program)
         .args(args)
         .stderr(Stdio::inherit())
         .output()
         .ok()?;
-    let told: Value = serde_json::from_slice(&told.stdout).ok()?;
-    let number = |name: &str| told.get(name).and_then(Value::as_f64);
+    let report: Value = serde_json::from_slice(&output.stdout).ok()?;
+    let number = |name: &str| report.get(name).and_then(Value::as_f64);
     Some(Usage {
         cpu_s: number("cpu_s")?,
         wall_s: number("wall_s")?,
         peak_mib: number("peak_mib")?,
-        ended: told.get("ended")?.as_bool()?,
+        ended: report.get("ended")?.as_bool()?,
     })
 }
 
 /// Runs the program as the only child of this process, and prints its usage.
 pub(crate) fn measure(limit_s: u64, words: &[OsString]) -> ExitCode {
     match measured(limit_s, words) {
-        Ok(told) => {
-            println!("{told}");
+        Ok(report) => {
+            println!("{report}");
             ExitCode::SUCCESS
         }
         Err(error) => {

@@ -333,18 +333,18 @@ impl Lead<'_> {
 
     fn note_cuts(&mut self) {
         let ms = self.local.ms();
-        let told = std::mem::take(&mut self.c.reported_cuts);
+        let reported = std::mem::take(&mut self.c.reported_cuts);
         let cut = self.local.membership.broken_paths(ms);
         self.c.cut_since_ms.retain(|ends, _| cut.contains(ends));
         for ends in cut {
             self.c.cut_since_ms.entry(ends).or_insert(ms);
         }
         let lasting: BTreeSet<[NodeName; 2]> = self.lasting_cuts().cloned().collect();
-        for [one, other] in lasting.difference(&told) {
+        for [one, other] in lasting.difference(&reported) {
             let text = format!("{one} and {other} do not hear each other");
             self.local.log(Severity::Warning, text);
         }
-        for [one, other] in told.difference(&lasting) {
+        for [one, other] in reported.difference(&lasting) {
             let text = format!("{one} and {other} hear each other again, or one is gone");
             self.local.log(Severity::Info, text);
         }

@@ -272,8 +272,8 @@ impl Lead<'_> {
         };
         let outcome = transition.outcome(&|action| self.may_begin(action));
         self.c.transition = Some(transition);
-        let told = outcome.map(Command::Transition);
-        self.local.out.extend(told);
+        let command = outcome.map(Command::Transition);
+        self.local.out.extend(command);
     }
 
     /// Logs once if a lost node cannot be fenced: its resources then wait for an operator.

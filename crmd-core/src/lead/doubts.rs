@@ -107,16 +107,16 @@ impl Local {
             let of_node = resources.iter();
             of_node.map(move |resource| format!("{node}/{resource}"))
         });
-        let told = places.collect::<Vec<_>>().join(" ");
-        let told = Some(told).filter(|told| !told.is_empty());
-        self.own.set_attribute(DOUBTS, told, &mut self.out);
+        let joined = places.collect::<Vec<_>>().join(" ");
+        let joined = Some(joined).filter(|joined| !joined.is_empty());
+        self.own.set_attribute(DOUBTS, joined, &mut self.out);
     }
 
     /// The doubts of coordinators, as the members told them. This node always knows what runs on itself.
     pub(crate) fn reported_doubts(&self) -> Doubts {
         let members = self.state.members.keys();
-        let told = members.filter_map(|n| self.status_of(n)?.attributes.get(DOUBTS));
-        let mut doubts = read(told.map(String::as_str));
+        let values = members.filter_map(|n| self.status_of(n)?.attributes.get(DOUBTS));
+        let mut doubts = read(values.map(String::as_str));
         doubts.remove(self.me());
         doubts
     }
@@ -146,10 +146,10 @@ impl Local {
     }
 
     fn doubts_of_coordinator(&self) -> Doubts {
-        let told = self
+        let value = self
             .coordinator()
             .and_then(|n| self.status_of(n)?.attributes.get(DOUBTS));
-        read(told.map(String::as_str).into_iter())
+        read(value.map(String::as_str).into_iter())
     }
 
     /// The resources that the current coordinator has doubts about.
@@ -194,9 +194,9 @@ impl Local {
     }
 }
 
-fn read<'a>(told: impl Iterator<Item = &'a str>) -> Doubts {
+fn read<'a>(values: impl Iterator<Item = &'a str>) -> Doubts {
     let mut doubts = Doubts::new();
-    let places = told.flat_map(|told| told.split(' '));
+    let places = values.flat_map(|value| value.split(' '));
     for (node, resource) in places.filter_map(|place| place.split_once('/')) {
         let of_node = doubts.entry(node.into()).or_default();
         of_node.insert(resource.to_owned());

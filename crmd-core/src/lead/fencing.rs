@@ -699,11 +699,11 @@ impl Lead<'_> {
         let of_step =
             |(id, action): &(u64, u32)| transition.filter(|t| t.id == *id)?.action(*action);
         let action = fencing.steps.iter().find_map(of_step);
-        let told = |name: &str| action.and_then(|a| a.attributes.get(name).cloned());
+        let attribute = |name: &str| action.and_then(|a| a.attributes.get(name).cloned());
         let marks = [
             ("#node-unfenced", Some(self.local.now.wall_s.to_string())),
-            ("#digests-all", told("CRM_meta_digests_all")),
-            ("#digests-secure", told("CRM_meta_digests_secure")),
+            ("#digests-all", attribute("CRM_meta_digests_all")),
+            ("#digests-secure", attribute("CRM_meta_digests_secure")),
         ];
         for (name, value) in marks.into_iter().filter(|(_, value)| value.is_some()) {
             let name = name.to_owned();

@@ -11,7 +11,7 @@ use crate::{
 use std::collections::BTreeSet;
 
 /// How often the remaining time is committed. Restarting all nodes extends a pause by no more than this.
-const TOLD_EVERY_MS: u64 = 10_000;
+const COMMIT_EVERY_MS: u64 = 10_000;
 
 /// Longest allowed pause: a week.
 const LONGEST_MS: u64 = 7 * 24 * 3_600_000;
@@ -172,7 +172,7 @@ impl Lead<'_> {
                 if self.once(&id, "the end of a pause") {
                     self.end_pause(&id, std::slice::from_ref(&id), "the pause expired", None);
                 }
-            } else if self.every(&id, "what remains of a pause", TOLD_EVERY_MS) {
+            } else if self.every(&id, "what remains of a pause", COMMIT_EVERY_MS) {
                 let remaining = self.remaining(end_ms - ms);
                 self.propose_pause(&id, PauseChange::Remains(remaining), None);
             }

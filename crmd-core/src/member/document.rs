@@ -231,9 +231,9 @@ fn transient(id: &str, status: &HeldStatus, standing: Standing) -> Element {
     // A node that fails while leaving has not left (safety.md, 14). A scheduler assumes that an absent node with
     // `shutdown` set had stopped everything first, and would not fence it.
     let fell = matches!(standing, Standing::Unclean | Standing::Held);
-    let told = status.attributes.iter();
-    let told = told.filter(|(name, _)| !name.starts_with(PRIVATE));
-    for (name, value) in told.filter(|(name, _)| !(fell && *name == "shutdown")) {
+    let reported = status.attributes.iter();
+    let reported = reported.filter(|(name, _)| !name.starts_with(PRIVATE));
+    for (name, value) in reported.filter(|(name, _)| !(fell && *name == "shutdown")) {
         attributes.push(
             Element::new("nvpair")
                 .with_attr("id", format!("{set}-{}", name.replace(['#', ':'], "-")))
@@ -301,7 +301,7 @@ mod tests {
         let configuration = cib.child_or_insert("configuration");
         configuration.retain_children(|c| c.name() != "resources");
         configuration.push(Element::parse(resources).unwrap());
-        let told_on_lost = |operation: &str, rc: &str, lost: Standing| {
+        let resources_on_lost = |operation: &str, rc: &str, lost: Standing| {
             let known = |operation: &str, rc: &str| {
                 let history = |id: &str| {
                     let entry = format!(
@@ -329,15 +329,16 @@ mod tests {
             let document = assemble(&cib, &nodes, Some("1"), true);
             let mut states = document.child("status").unwrap().children();
             let lost = states.find(|s| s.attr("uname") == Some("b")).unwrap();
-            let told = lost.descendants().filter(|e| e.name() == "lrm_resource");
-            told.filter_map(|h| h.id().map(str::to_owned))
+            let histories = lost.descendants().filter(|e| e.name() == "lrm_resource");
+            histories
+                .filter_map(|h| h.id().map(str::to_owned))
                 .collect::<Vec<_>>()
         };
         for lost in [Standing::Unclean, Standing::Held] {
-            assert_eq!(told_on_lost("start", "0", lost), ["net"]);
-            let after_a_refresh = told_on_lost("monitor", "0", lost);
+            assert_eq!(resources_on_lost("start", "0", lost), ["net"]);
+            let after_a_refresh = resources_on_lost("monitor", "0", lost);
             assert_eq!(after_a_refresh, ["net"]);
-            assert_eq!(told_on_lost("monitor", "7", lost), ["db", "net"]);
+            assert_eq!(resources_on_lost("monitor", "7", lost), ["db", "net"]);
         }
     }
 

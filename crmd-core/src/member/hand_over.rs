@@ -79,8 +79,8 @@ mod tests {
         for at_ms in [10_000, 11_000, 15_000, 20_000] {
             node.now = moment(at_ms);
             node.hand_over(&all, "test");
-            let told = node.out.drain(..);
-            asked.extend(told.filter_map(|c| match c {
+            let commands = node.out.drain(..);
+            asked.extend(commands.filter_map(|c| match c {
                 Command::TransferLeadership { to } => Some(to),
                 _ => None,
             }));

@@ -286,10 +286,10 @@ impl Membership {
             let over = has_booted && peer.is_silent() && !peer.is_copy(life);
             let over = over || broken::is(Breakage::NewerLifeIsBelieved);
             if life.number > known.life.number && !over {
-                let told = peer.rival.replace(beat.clone()).is_some();
+                let had_rival = peer.rival.replace(beat.clone()).is_some();
                 let since = peer.rival_since.take().filter(|(id, _)| *id == life.id);
                 peer.rival_since = since.or_else(|| Some((life.id.clone(), now_ms)));
-                if !told {
+                if !had_rival {
                     let text = newer_life_beside_older(from, life, &known.life);
                     out.push(Command::Log {
                         severity: Severity::Warning,

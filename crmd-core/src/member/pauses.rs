@@ -94,10 +94,10 @@ impl Local {
         let (ms, wall_s, term) = (self.ms(), self.now.wall_s, self.raft.term);
         match self.state.pauses.current.get(id) {
             Some(pause) => {
-                let told_ms = ms + pause.remaining.left_ms(term, wall_s);
+                let committed_end_ms = ms + pause.remaining.left_ms(term, wall_s);
                 // Wall clocks differ between machines. They must not shorten what this node has been counting down.
                 let counted_ms = self.pause_ends.get(id).copied().unwrap_or(0);
-                let end_ms = counted_ms.clamp(told_ms, ms + pause.remaining.ms);
+                let end_ms = counted_ms.clamp(committed_end_ms, ms + pause.remaining.ms);
                 self.pause_ends.insert(id.to_owned(), end_ms);
             }
             None => {

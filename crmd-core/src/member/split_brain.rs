@@ -25,7 +25,7 @@ pub(crate) struct SplitBrain {
     distrusts_log: bool,
     /// A member that no longer accepts this node as one.
     disowned_by: Option<NodeName>,
-    told: BTreeSet<NodeName>,
+    warned_of: BTreeSet<NodeName>,
 }
 
 impl SplitBrain {
@@ -63,7 +63,7 @@ impl Local {
                  resources running here may also be running there"
             );
             self.give_way(&text);
-        } else if self.may_coordinate() && self.split_brain.told.insert(from.clone()) {
+        } else if self.may_coordinate() && self.split_brain.warned_of.insert(from.clone()) {
             let text = format!(
                 "{from} was declared down but is up: it leads a separate cluster, and the resources running here may \
                  also be running there until it gives way to {me}"

@@ -11,7 +11,7 @@ fn who_is_not_admitted_yet_waits_to_be_let_go() {
     stage.ask(Request::Leave);
     stage.pass(5_000);
     assert!(!stage.has_left);
-    stage.hear("b", told(1, OrderKind::Leave));
+    stage.hear("b", order_from_b(1, OrderKind::Leave));
     assert!(stage.has_left);
 
     let mut alone = Stage::new();
@@ -23,7 +23,7 @@ fn who_is_not_admitted_yet_waits_to_be_let_go() {
 }
 
 /// An order from b to a.
-fn told(number: u64, kind: OrderKind) -> Message {
+fn order_from_b(number: u64, kind: OrderKind) -> Message {
     let Message::Order { term, life, order } = order(number, "r") else {
         panic!("no order");
     };
@@ -117,7 +117,7 @@ fn start_and_forget(stage: &mut Stage) {
     stage.tell(Input::Leader { term: 3, leader });
     stage.hear("b", order(11, "r"));
     let resource = "r".to_owned();
-    stage.hear("b", told(12, OrderKind::Forget { resource }));
+    stage.hear("b", order_from_b(12, OrderKind::Forget { resource }));
 }
 
 /// a is cut off right after a clean-up: no history shows that r runs there.

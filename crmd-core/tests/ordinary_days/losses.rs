@@ -128,7 +128,7 @@ fn a_node_lost_long_ago_is_no_reason_not_to_start_something() {
 #[test]
 fn a_doubt_outlives_the_term_until_there_is_another_coordinator() {
     let mut stage = Stage::coordinating();
-    let told = |stage: &Stage| {
+    let journaled_doubts = |stage: &Stage| {
         let records = stage.journal.iter().rev();
         let mut doubts = records.filter_map(|record| match record {
             JournalRecord::Attribute { name, value } if name.ends_with("systole-doubts") => {
@@ -147,14 +147,14 @@ fn a_doubt_outlives_the_term_until_there_is_another_coordinator() {
     stage.tell(Input::LinkClosed { peer: "b".into() });
     stage.lead(stage.term + 1);
     stage.pass(500);
-    assert_eq!(told(&stage).as_deref(), Some("b/svc"));
+    assert_eq!(journaled_doubts(&stage).as_deref(), Some("b/svc"));
     let term = stage.term + 1;
     stage.tell(Input::Leader { term, leader: None });
     stage.pass(200);
-    assert_eq!(told(&stage).as_deref(), Some("b/svc"));
+    assert_eq!(journaled_doubts(&stage).as_deref(), Some("b/svc"));
     let next_order = 1;
     stage.hear("c", Message::Ask { term, next_order });
-    assert_eq!(told(&stage), None);
+    assert_eq!(journaled_doubts(&stage), None);
 }
 
 /// An order may have started svc on b, which was lost then. The next coordinator does not know that order.
@@ -173,11 +173,11 @@ fn the_next_coordinator_has_the_doubts_of_the_last() {
     stage.ask(another("Started"));
     stage.pass(60_000);
     assert_eq!(starts(&stage), 0);
-    let told = stage.journal.iter().rev().find_map(|record| match record {
+    let journaled = stage.journal.iter().rev().find_map(|record| match record {
         JournalRecord::Attribute { name, value } if *name == doubts => Some(value.clone()),
         _ => None,
     });
-    assert_eq!(told.flatten().as_deref(), Some("b/svc"));
+    assert_eq!(journaled.flatten().as_deref(), Some("b/svc"));
 }
 
 /// The last coordinator had lost this node for a moment, just after it had ordered a start here.

@@ -634,7 +634,7 @@ fn an_attribute_waits_for_a_node_that_comes_back() {
 #[test]
 fn what_flaps_within_its_delay_has_not_changed() {
     let mut stage = Stage::serving();
-    let told = |value: &str| Request::DampenedAttribute {
+    let set_to = |value: &str| Request::DampenedAttribute {
         node: "B".into(),
         name: "pingd".to_owned(),
         value: Some(value.to_owned()),
@@ -645,9 +645,9 @@ fn what_flaps_within_its_delay_has_not_changed() {
         let values = orders.filter(|m| m.contains("SetAttribute") && m.contains("pingd"));
         values.collect::<Vec<_>>()
     };
-    stage.ask(told("0"));
+    stage.ask(set_to("0"));
     stage.pass(1_500);
-    stage.ask(told("1"));
+    stage.ask(set_to("1"));
     stage.pass(4_000);
     assert_eq!(said(&stage), [""; 0]);
     stage.pass(2_000);
@@ -665,17 +665,17 @@ fn what_flaps_within_its_delay_has_not_changed() {
 #[test]
 fn what_is_said_again_and_again_counts_after_its_delay() {
     let mut stage = Stage::serving();
-    let told = || Request::DampenedAttribute {
+    let request = || Request::DampenedAttribute {
         node: "b".into(),
         name: "pingd".to_owned(),
         value: Some("0".to_owned()),
         delay_ms: 5_000,
     };
     for _ in 0..7 {
-        stage.ask(told());
+        stage.ask(request());
         stage.pass(1_000);
     }
     let orders = stage.said.iter().map(|(_, m)| format!("{m:?}"));
-    let told = orders.filter(|m| m.contains("SetAttribute") && m.contains("pingd"));
-    assert!(told.count() > 0);
+    let updates = orders.filter(|m| m.contains("SetAttribute") && m.contains("pingd"));
+    assert!(updates.count() > 0);
 }

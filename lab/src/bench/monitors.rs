@@ -262,11 +262,15 @@ fn shell(runner: &Runner, action: &Action, words: &[&str]) -> Command {
 fn cpu_ms(runner: &Runner, action: &Action) -> Result<f64, LabError> {
     let script =
         format!("i=0; while [ $i -lt {BARE_RUNS} ]; do i=$((i+1)); sh \"$@\" >&2; done; times");
-    let told = shell(runner, action, &["-c", &script, "sh"]).output();
-    let told = told.during(|| format!("run {DEBIANS}"))?.stdout;
+    let printed = shell(runner, action, &["-c", &script, "sh"]).output();
+    let printed = printed.during(|| format!("run {DEBIANS}"))?.stdout;
     // The second line has the times of child processes: 0m0.28s 0m0.12s
-    let told = String::from_utf8_lossy(&told).into_owned();
-    let times = told.lines().nth(1).unwrap_or_default().split_whitespace();
+    let printed = String::from_utf8_lossy(&printed).into_owned();
+    let times = printed
+        .lines()
+        .nth(1)
+        .unwrap_or_default()
+        .split_whitespace();
     let seconds = times.filter_map(|t| {
         let (minutes, seconds) = t.strip_suffix('s')?.split_once('m')?;
         Some(minutes.parse::<f64>().ok()? * 60.0 + seconds.parse::<f64>().ok()?)

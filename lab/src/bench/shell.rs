@@ -35,12 +35,12 @@ pub(super) fn measure(cluster: &Cluster<'_>, options: &Options) -> Result<Figure
         options.changes
     );
     let began = Instant::now();
-    let told = cluster
+    let ended = cluster
         .lab
         .exec(&node, &["sh", "-c", &script], LIMIT * options.changes)?;
     let seconds = began.elapsed().as_secs_f64();
-    if told.code != 0 {
-        return said(format!("cibadmin failed on {node}: {}", told.text.trim()));
+    if ended.code != 0 {
+        return said(format!("cibadmin failed on {node}: {}", ended.text.trim()));
     }
     remove(cluster, SET)?;
     let mut figures = Figures::default();

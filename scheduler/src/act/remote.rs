@@ -297,9 +297,9 @@ pub(crate) fn router(c: &Cluster, act: ActIx, node: NodeIx) -> Option<NodeIx> {
     }
     let mut task = c.acts[act].task;
     if task == Task::Notify {
-        let told = c.acts[act].extra.iter();
-        let mut told = told.filter(|(name, _)| *name == "notify_operation");
-        task = told.next().map_or(task, |(_, op)| Task::parse(op));
+        let extras = c.acts[act].extra.iter();
+        let mut extras = extras.filter(|(name, _)| *name == "notify_operation");
+        task = extras.next().map_or(task, |(_, op)| Task::parse(op));
     }
     // While the connection moves, actions that stop something use the old member. If a migration is half done, all
     // actions wait for its end and use the new one.
@@ -320,9 +320,9 @@ pub(crate) fn guest_meta(c: &Cluster, act: ActIx, out: &mut BTreeMap<String, Str
     let Some(container) = c.nodes[node].connection.and_then(|r| c.rscs[r].container) else {
         return;
     };
-    let mut told = a.extra.iter().filter(|_| a.task == Task::Notify);
-    let told = told.find(|(name, _)| *name == "notify_operation");
-    let task = told.map_or(a.task, |(_, op)| Task::parse(op));
+    let mut extras = a.extra.iter().filter(|_| a.task == Task::Notify);
+    let notified = extras.find(|(name, _)| *name == "notify_operation");
+    let task = notified.map_or(a.task, |(_, op)| Task::parse(op));
     let host = match task {
         Task::Stop | Task::Demote => c.current_node(container),
         Task::Start | Task::Monitor | Task::Promote => c.rscs[container].assigned,

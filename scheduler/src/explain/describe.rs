@@ -461,13 +461,13 @@ pub(super) fn failure(c: &Cluster, rsc: RscIx, node: NodeIx) -> Option<String> {
 pub(crate) fn of_op(c: &Cluster, rsc: RscIx, node: NodeIx, op: &Element) -> String {
     let what = op.attr("operation").unwrap_or("an operation");
     let rc = op.attr("rc-code").unwrap_or("?");
-    let told = match op.attr("exit-reason") {
+    let exit_reason = match op.attr("exit-reason") {
         Some(reason) if !reason.is_empty() => format!(": {reason}"),
         _ => String::new(),
     };
     let node = &c.nodes[node].name;
     format!(
-        "{what} of {} failed on {node} (rc {rc}{told})",
+        "{what} of {} failed on {node} (rc {rc}{exit_reason})",
         plain(c, rsc)
     )
 }

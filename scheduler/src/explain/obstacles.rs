@@ -65,9 +65,9 @@ pub(crate) fn of_resource(c: &mut Cluster, rsc: RscIx) -> Vec<Reason> {
 fn unwanted(c: &Cluster, rsc: RscIx) -> Option<Reason> {
     let configured = c.rscs[rsc].meta.get(resource::TARGET_ROLE.name);
     let stopped = configured.is_some_and(|role| role.eq_ignore_ascii_case("stopped"));
-    let told = |m: &causes::Moved| matches!(&m.cause, causes::Cause::Named(why) if &**why == resource::TARGET_ROLE.name);
+    let is_by_target_role = |m: &causes::Moved| matches!(&m.cause, causes::Cause::Named(why) if &**why == resource::TARGET_ROLE.name);
     let recorder = c.explain.as_ref()?;
-    (stopped || recorder.of(rsc).any(told)).then(|| describe::stopped(c, rsc))
+    (stopped || recorder.of(rsc).any(is_by_target_role)).then(|| describe::stopped(c, rsc))
 }
 
 fn missing_ticket(c: &mut Cluster, rsc: RscIx) -> Option<Reason> {
@@ -169,8 +169,8 @@ pub(crate) fn cannot(c: &Cluster, rsc: RscIx, task: Task) -> Option<Reason> {
 
 /// Explains why an action cannot run.
 fn unrunnable(c: &Cluster, rsc: RscIx, act: ActIx) -> Option<Reason> {
-    let told = c.acts[act].reason.as_deref().unwrap_or_default();
-    if let Some(other) = told.strip_prefix("colocation with ") {
+    let cause = c.acts[act].reason.as_deref().unwrap_or_default();
+    if let Some(other) = cause.strip_prefix("colocation with ") {
         let text = format!("it must be with {other}, which cannot run");
         let reason = Reason::new(Why::Colocation, text).about(other);
         return Some(match colocation_id(c, rsc, other) {
@@ -181,7 +181,7 @@ fn unrunnable(c: &Cluster, rsc: RscIx, act: ActIx) -> Option<Reason> {
     if let Some(found) = blocking(c, rsc, act) {
         return Some(found);
     }
-    (!c.acts[act].runnable).then(|| Reason::new(Why::Other, told))
+    (!c.acts[act].runnable).then(|| Reason::new(Why::Other, cause))
 }
 
 fn colocation_id(c: &Cluster, rsc: RscIx, other: &str) -> Option<String> {
@@ -333,8 +333,8 @@ pub(crate) fn of_node(
     ];
     let bans = row.contributions.iter().filter(|part| {
         let why = part.reason.why;
-        let told = why == Why::Offline && !out.is_empty();
-        part.amount <= -INFINITY && !general.contains(&why) && !told
+        let is_explained = why == Why::Offline && !out.is_empty();
+        part.amount <= -INFINITY && !general.contains(&why) && !is_explained
     });
     let bans: Vec<Reason> = bans.map(|part| part.reason.clone()).collect();
     for ban in bans {

@@ -326,7 +326,7 @@ pub(crate) fn read_op_meta(
     name: &str,
     interval_ms: u32,
 ) -> OpMeta {
-    let told = c.problems.len();
+    let problems_before = c.problems.len();
     let ops = c.rscs[rsc].ops.clone();
     let op = found.and_then(|at| ops.get(at));
     let mut meta = raw_meta(c, rsc, op, name, interval_ms);
@@ -354,8 +354,12 @@ pub(crate) fn read_op_meta(
         .get("priority")
         .and_then(|v| value::score(v))
         .unwrap_or(0);
-    if let Some(recall) = c.recall.as_mut().filter(|_| c.problems.len() > told) {
-        recall.operations_told = true;
+    if let Some(recall) = c
+        .recall
+        .as_mut()
+        .filter(|_| c.problems.len() > problems_before)
+    {
+        recall.operations_had_problems = true;
     }
     OpMeta {
         meta,

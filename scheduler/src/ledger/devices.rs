@@ -38,9 +38,9 @@ pub(crate) fn digests(c: &mut Cluster, node: NodeIx) -> Digests {
             !(is_secret || old && digest::is_for_cluster(name))
         });
         let r = &c.rscs[rsc];
-        let told = |digest: String| format!("{}:{}:{digest}", r.id, r.agent);
-        let all = told(digest::of_parameters(params.iter().copied()));
-        let secure = told(digest::of_parameters(public));
+        let labelled = |digest: String| format!("{}:{}:{digest}", r.id, r.agent);
+        let all = labelled(digest::of_parameters(params.iter().copied()));
+        let secure = labelled(digest::of_parameters(public));
         let same =
             |known: &Option<String>, now: &str| known.as_ref().is_some_and(|k| k.contains(now));
         // Without a recorded digest there is nothing to compare with.

@@ -112,13 +112,13 @@ pub(crate) fn fence_op(
         }
     }
     if c.options.priority_fencing_delay_ms > 0 {
-        let told = &mut c.acts[ix].extra;
-        let known = told
+        let extras = &mut c.acts[ix].extra;
+        let known = extras
             .iter()
             .position(|(name, _)| *name == "priority_fencing_delay");
         if known.is_some() || lost_contact {
             if let Some(at) = known {
-                told.remove(at);
+                extras.remove(at);
             }
             let delay_s = priority_delay_s(c, node).to_string();
             c.acts[ix].extra.push(("priority_fencing_delay", delay_s));

@@ -92,8 +92,8 @@ impl Action {
     /// Returns what a fencing action does to its node: `reboot`, `off` or `on`.
     #[must_use]
     pub fn fencing(&self) -> &str {
-        let told = self.attributes.get("CRM_meta_stonith_action");
-        told.map_or("reboot", String::as_str)
+        let action = self.attributes.get("CRM_meta_stonith_action");
+        action.map_or("reboot", String::as_str)
     }
 }
 

@@ -33,7 +33,7 @@ pub(crate) struct Recall {
     /// What is skipped in this run, if that is known.
     pub(crate) skipped: Option<Skipped>,
     /// Reading operation settings reported a problem, which must be reported again in each run.
-    pub(crate) operations_told: bool,
+    pub(crate) operations_had_problems: bool,
 }
 
 /// Nodes and resources as read from a configuration.

@@ -118,9 +118,12 @@ fn health_score(c: &Cluster, node: NodeIx) -> i32 {
 
 /// Returns the worst health of a node according to its attributes: -1 red, 0 yellow, 1 green.
 pub(crate) fn worst_health(c: &Cluster, node: NodeIx) -> i32 {
-    let told = c.nodes[node].attrs.iter();
-    let told = told.filter(|(name, _)| name.starts_with("#health"));
-    told.map(|(_, value)| colour(c, value)).min().unwrap_or(1)
+    let attributes = c.nodes[node].attrs.iter();
+    let attributes = attributes.filter(|(name, _)| name.starts_with("#health"));
+    attributes
+        .map(|(_, value)| colour(c, value))
+        .min()
+        .unwrap_or(1)
 }
 
 /// Returns the colour of a health value. A number has the colour whose score it reaches; if yellow scores the same as

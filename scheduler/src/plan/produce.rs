@@ -432,13 +432,13 @@ fn history_key(c: &Cluster, ix: ActIx, key: String) -> (String, Option<String>) 
     let Some(history_id) = r.history_id.as_ref().filter(|h| **h != r.id) else {
         return (key, None);
     };
-    let told = |name: &str| {
+    let extra_value = |name: &str| {
         let mut extra = a.extra.iter();
         extra
             .find(|(n, _)| *n == name)
             .map_or("", |(_, v)| v.as_str())
     };
-    let (kind, operation) = (told("notify_type"), told("notify_operation"));
+    let (kind, operation) = (extra_value("notify_type"), extra_value("notify_operation"));
     match a.task {
         Task::Notify => {
             return (

@@ -101,8 +101,8 @@ pub(crate) fn part_task(c: &Cluster, rsc: RscIx, act: ActIx) -> Task {
     if !matches!(a.task, Task::Notify | Task::Notified) {
         return a.task;
     }
-    let mut told = a.extra.iter();
-    let named = told.find(|(name, _)| *name == "notify_key_operation");
+    let mut extras = a.extra.iter();
+    let named = extras.find(|(name, _)| *name == "notify_key_operation");
     named.map_or(a.task, |(_, op)| Task::parse(op))
 }
 

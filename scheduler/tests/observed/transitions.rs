@@ -90,9 +90,9 @@ fn an_earlier_rule_holds_for_failures_on_record() {
         status: &[("node1", history("a", DUMMY, "stop", 1, ""))],
         ..Small::default()
     };
-    let told = r#"CRM_meta_on_fail="standby""#;
-    assert!(!small.graph("").contains(told));
-    assert!(small.graph("on-fail-as-it-stands").contains(told));
+    let on_fail = r#"CRM_meta_on_fail="standby""#;
+    assert!(!small.graph("").contains(on_fail));
+    assert!(small.graph("on-fail-as-it-stands").contains(on_fail));
 }
 
 #[test]

@@ -454,15 +454,15 @@ fn modes_of_nodes(seen: &mut Seen) {
 }
 
 fn health(seen: &mut Seen) {
-    let told = |node: &'static str, colour: &str| {
+    let health_of = |node: &'static str, colour: &str| {
         let pair = format!(r##"<nvpair id="h" name="#health-disk" value="{colour}"/>|"##);
         [(node, pair)]
     };
     let strategy = |name: &'static str| [CALM[0], CALM[1], ("node-health-strategy", name)];
     let (red, yellow, green) = (
-        told("alpha", "red"),
-        told("alpha", "yellow"),
-        told("beta", "green"),
+        health_of("alpha", "red"),
+        health_of("alpha", "yellow"),
+        health_of("beta", "green"),
     );
     let custom = strategy("custom");
     let custom = Small {

@@ -161,11 +161,11 @@ pub(super) fn failed() -> [(&'static str, String); 1] {
     let pair = |name: &str, value: &str| {
         format!(r#"<nvpair id="{name}" name="{name}-web#monitor_10000" value="{value}"/>"#)
     };
-    let told = pair("fail-count", "1") + &pair("last-failure", "1789997001");
+    let attributes = pair("fail-count", "1") + &pair("last-failure", "1789997001");
     let last = watched(1);
     let failure = last.replacen("web_monitor_10000", "web_last_failure_0", 1);
     let history = runs("web").replace(END, &(last + &failure + END));
-    [("alpha", format!("{told}|{history}"))]
+    [("alpha", format!("{attributes}|{history}"))]
 }
 
 pub(super) fn failures(seen: &mut Seen) {

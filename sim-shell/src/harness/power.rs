@@ -16,7 +16,7 @@ const FOUND_AFTER: Duration = Duration::from_secs(25);
 
 impl Harness<'_> {
     /// Schedules an order for a power switch. Each switch carries out one order at a time.
-    pub(super) fn told_to_switch(
+    pub(super) fn schedule_switching(
         &mut self,
         machine: MachineId,
         device: String,
@@ -106,7 +106,7 @@ impl Harness<'_> {
             machine.on = true;
             machine.alive = true;
             machine.booted_at = now;
-            machine.told_off.clear();
+            machine.ordered_off.clear();
             machine.crmd_starts = Some(crmd_starts);
             machine.stonithd_starts = Some(stonithd_starts);
         }

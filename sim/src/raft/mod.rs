@@ -153,7 +153,7 @@ pub(crate) struct Raft {
     election_ms: u64,
     applied: Index,
     committed: Index,
-    told: Option<(Term, Option<RaftId>)>,
+    reported_leader: Option<(Term, Option<RaftId>)>,
     rng: Rng,
     out: Vec<Output>,
 }
@@ -170,7 +170,7 @@ impl Raft {
             leader: None,
             heard_ms: None,
             election_ms: 0,
-            told: None,
+            reported_leader: None,
             rng,
             out: Vec::new(),
         };
@@ -381,8 +381,8 @@ impl Raft {
 
     fn tell(&mut self) {
         let now = (self.store.term, self.leader);
-        if self.told != Some(now) {
-            self.told = Some(now);
+        if self.reported_leader != Some(now) {
+            self.reported_leader = Some(now);
             self.out.push(Output::Leader(now.0, now.1));
         }
     }

@@ -171,8 +171,8 @@ impl Declaration {
     pub fn metadata(&self) -> String {
         let long = format!("{}\n\nWhat it proves: {}", self.text, self.proves);
         let mut parameters = Element::new("parameters");
-        let told = |p: &&Parameter| !matches!(p.kind, Kind::Unused | Kind::Never);
-        for parameter in self.parameters.iter().filter(told) {
+        let is_listed = |p: &&Parameter| !matches!(p.kind, Kind::Unused | Kind::Never);
+        for parameter in self.parameters.iter().filter(is_listed) {
             parameters.push(parameter.metadata());
         }
         let mut actions = Element::new("actions");

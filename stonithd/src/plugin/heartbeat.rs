@@ -158,23 +158,23 @@ fn find(dir: &Path, kind: &str) -> Result<PathBuf, String> {
 /// Returns the `<parameters>` of a plugin.
 async fn parameters(kind: &str, path: &Path, limit: Duration) -> Result<Element, String> {
     let text = said(kind, path, "getinfo-xml", limit).await?;
-    if let Ok(told) = Element::parse(&text)
-        && told.name() == "parameters"
+    if let Ok(parsed) = Element::parse(&text)
+        && parsed.name() == "parameters"
     {
-        return Ok(told);
+        return Ok(parsed);
     }
     let names = said(kind, path, "getconfignames", limit).await?;
-    let told = names.split_whitespace();
-    let told = told.map(|name| Element::new("parameter").with_attr("name", name));
-    Ok(told.fold(Element::new("parameters"), Element::with_child))
+    let words = names.split_whitespace();
+    let elements = words.map(|name| Element::new("parameter").with_attr("name", name));
+    Ok(elements.fold(Element::new("parameters"), Element::with_child))
 }
 
 fn names(parameters: &Element) -> Names {
-    let told = parameters.children_named("parameter").filter_map(|p| {
+    let found = parameters.children_named("parameter").filter_map(|p| {
         let needed = p.attr("required").and_then(boolean);
         Some((p.attr("name")?.to_owned(), needed == Some(true)))
     });
-    told.collect()
+    found.collect()
 }
 
 async fn said(kind: &str, path: &Path, what: &str, limit: Duration) -> Result<String, String> {
@@ -276,10 +276,10 @@ impl Heartbeat {
         if let Some(names) = self.known.lock().await.get(kind) {
             return Ok(Arc::clone(names));
         }
-        let told = Arc::new(names(&parameters(kind, path, until.left()).await?));
+        let parameter_names = Arc::new(names(&parameters(kind, path, until.left()).await?));
         let mut known = self.known.lock().await;
-        known.insert(kind.to_owned(), Arc::clone(&told));
-        Ok(told)
+        known.insert(kind.to_owned(), Arc::clone(&parameter_names));
+        Ok(parameter_names)
     }
 }
 
@@ -357,8 +357,8 @@ esac
         }
 
         async fn ask(&self, verb: Verb, more: &[(&str, &str)]) -> CallResult {
-            let told = self.file("told");
-            let usual = [("hostlist", "n1 n2"), ("told", told.as_str())];
+            let record_file = self.file("told");
+            let usual = [("hostlist", "n1 n2"), ("told", record_file.as_str())];
             let pairs = usual.iter().chain(more);
             let call = Call {
                 device: "d".into(),

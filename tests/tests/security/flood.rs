@@ -82,7 +82,7 @@ fn drills_hold_during_a_flood() {
 impl Site {
     /// Does something while the guest causes a load.
     pub(crate) fn under<T>(&self, load: &str, work: impl FnOnce() -> T) -> T {
-        let (file, told) = (
+        let (file, output_file) = (
             self.lab.dir().join("shared/goes-on"),
             self.lab.dir().join("shared/told"),
         );
@@ -95,10 +95,10 @@ impl Site {
         // After a panic, the load ends with the lab.
         let done = work();
         fs::remove_file(file).unwrap();
-        let told = || fs::read_to_string(&told).unwrap();
-        tests::cluster::eventually("the load has ended", || told().contains("test result"));
-        assert_has(&told(), "1 passed");
-        println!("{load}: {}", told());
+        let output = || fs::read_to_string(&output_file).unwrap();
+        tests::cluster::eventually("the load has ended", || output().contains("test result"));
+        assert_has(&output(), "1 passed");
+        println!("{load}: {}", output());
         done
     }
 }

@@ -105,8 +105,8 @@ fn all_keys_are_renewed_under_load_without_a_failed_call() {
         "gamma",
         &format!("cat {IDENTITY}/ca.crt >> /run/lab/old/ca.crt"),
     );
-    let told = site.stranger("gamma", "calls gamma /run/lab/old");
-    assert!(!told.contains("5560 accepts"), "{told}");
+    let output = site.stranger("gamma", "calls gamma /run/lab/old");
+    assert!(!output.contains("5560 accepts"), "{output}");
     eventually("alpha has refused the old CA", || {
         let log = site.log("alpha");
         log.contains("connection from 192.0.2.3 refused: ")

@@ -83,9 +83,9 @@ impl Site {
     }
 
     fn stranger(&self, machine: &str, words: &str) -> String {
-        let told = self.on(machine, &self.stranger_command(words));
-        println!("{words}: {told}");
-        told
+        let output = self.on(machine, &self.stranger_command(words));
+        println!("{words}: {output}");
+        output
     }
 
     /// Returns the command with which one machine can join at this node.

@@ -22,13 +22,13 @@ impl Site {
 
     /// Each daemon learns by itself who the members are, so this waits for all of them.
     fn refuses_everywhere(&self, machine: &str, words: &str, reason: &str) {
-        let mut told = String::new();
+        let mut output = String::new();
         eventually("every port refuses", || {
-            told = self.stranger(machine, words);
-            let refuses = |port| told.contains(&format!("{port} refuses: {reason}"));
-            [5560, 5561, 5562].into_iter().all(refuses) && !told.contains("accepts")
+            output = self.stranger(machine, words);
+            let refuses = |port| output.contains(&format!("{port} refuses: {reason}"));
+            [5560, 5561, 5562].into_iter().all(refuses) && !output.contains("accepts")
         });
-        assert_has(&told, "9664 refuses: this address is neither a member's");
+        assert_has(&output, "9664 refuses: this address is neither a member's");
     }
 }
 
@@ -69,16 +69,16 @@ fn a_member_neither_fences_by_itself_nor_ends_all_fencing() {
     let Some(site) = Site::up("a member's orders") else {
         return;
     };
-    let told = site.stranger("gamma", &format!("calls gamma {IDENTITY}"));
+    let output = site.stranger("gamma", &format!("calls gamma {IDENTITY}"));
     assert_has(
-        &told,
+        &output,
         "5561 refuses: the cluster has not decided to fence beta",
     );
     assert_has(
         &site.lab.lab("status", &[]).text,
         "beta     running  life 1",
     );
-    assert_has(&told, "5561 accepts: on");
+    assert_has(&output, "5561 accepts: on");
     // Only alpha can do this, and it has seen the highest term that there is.
     site.on(
         "alpha",

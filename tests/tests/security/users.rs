@@ -265,13 +265,13 @@ fn the_history_names_user_tool_and_change_and_cannot_be_forged() {
         ("sys", "crm_attribute -t rsc_defaults -n priority -v 1", "priority 1"),
         ("bin", r#"cibadmin --delete -X '<primitive id="new"/>'"#, "new deleted"),
     ];
-    for (user, command, told) in changes {
+    for (user, command, description) in changes {
         let ended = site.by(user, command);
         assert_eq!(ended.code, Some(0), "{command}: {}", ended.text);
         let tool = command.split(' ').next().unwrap();
         let (who, how) = (format!("  {user} "), format!(" with {tool} on beta: "));
         for node in ["alpha", "gamma"] {
-            site.remembers(node, &[&who, &how, told]);
+            site.remembers(node, &[&who, &how, description]);
         }
     }
     assert_has(
@@ -307,8 +307,8 @@ fn the_history_names_user_tool_and_change_and_cannot_be_forged() {
     site.rest();
     let before = events();
     let file = site.share("requests", &requests.map(|r| r.to_string()).join("\n"));
-    let told = site.by("games", &site.stranger_command(&format!("requests {file}")));
-    assert_has(&told.text, "denied: only root");
+    let refused = site.by("games", &site.stranger_command(&format!("requests {file}")));
+    assert_has(&refused.text, "denied: only root");
     site.remembers("alpha", &["games with root/crm on beta: acknowledgement"]);
     let is_new = |event: &&Value| !before.iter().any(|old| old["text"] == event["text"]);
     // What the cluster does in consequence has a cause instead of an author.

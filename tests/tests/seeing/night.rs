@@ -61,7 +61,7 @@ fn every_node_tells_the_whole_night() {
         return;
     };
     let lost = play(&lab);
-    let told = |node: &str| {
+    let events_on = |node: &str| {
         lab.json(node, "systole history --json")["events"]
             .as_array()
             .unwrap()
@@ -79,7 +79,10 @@ fn every_node_tells_the_whole_night() {
         })
     };
     eventually("all nodes tell the same", || {
-        moved(&told("alpha")) && NODES.iter().all(|node| told(node) == told("alpha"))
+        moved(&events_on("alpha"))
+            && NODES
+                .iter()
+                .all(|node| events_on(node) == events_on("alpha"))
     });
     println!(
         "{}",
@@ -92,7 +95,7 @@ fn every_node_tells_the_whole_night() {
     let machines: Value = serde_json::from_str(&lab.lab.lab("status", &["--json"]).text).unwrap();
     assert_eq!(machines["nodes"][0]["state"], "running");
 
-    let events = told(&lost);
+    let events = events_on(&lost);
     find(&events, "web: monitor FAILED");
     let fenced = find(
         &events,

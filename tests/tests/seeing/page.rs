@@ -229,6 +229,6 @@ fn every_view_in_a_browser() {
         browser.join().unwrap()
     });
     println!("{}", ended.text);
-    let told = || lab.on(node, "systole history; systole availability site");
-    assert_eq!(ended.code, Some(0), "{}", told());
+    let history = || lab.on(node, "systole history; systole availability site");
+    assert_eq!(ended.code, Some(0), "{}", history());
 }

@@ -177,12 +177,14 @@ impl<'a> Watch<'a> {
             .until
             .saturating_duration_since(Instant::now())
             .as_secs();
-        let told: Vec<String> = waited.iter().map(|w| w.describe(now_s)).collect();
-        let told = match told.is_empty() {
-            false => told.join(", "),
+        let awaited: Vec<String> = waited.iter().map(|w| w.describe(now_s)).collect();
+        let awaited = match awaited.is_empty() {
+            false => awaited.join(", "),
             true => otherwise,
         };
-        tell(&format!("Waiting for {told}; at most {left_s} s in total."));
+        tell(&format!(
+            "Waiting for {awaited}; at most {left_s} s in total."
+        ));
         self.said = Some((what, Instant::now()));
     }
 }

@@ -38,10 +38,10 @@ pub(super) struct MakeToken {
 }
 
 fn valid(text: &str) -> Result<Duration, String> {
-    let told: SignedDuration = text
+    let signed: SignedDuration = text
         .parse()
         .map_err(|e| format!("{e}; use for example 30m, 1h or 2d"))?;
-    match Duration::try_from(told) {
+    match Duration::try_from(signed) {
         Ok(time) if time >= Duration::from_secs(1) => Ok(time),
         _ => Err("must be at least 1 s".to_owned()),
     }

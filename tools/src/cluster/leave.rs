@@ -119,12 +119,12 @@ async fn struck_off(
     let limit_ms = timing.failure_timeout_ms + timing.daemon_grace_ms + timing.join_timeout_ms;
     let until = Instant::now() + Duration::from_millis(limit_ms);
     loop {
-        let Err(told) = struck_off_once(config, identity, others).await else {
+        let Err(reasons) = struck_off_once(config, identity, others).await else {
             return Ok(());
         };
         if Instant::now() >= until {
             return Err(format!(
-                "this node has stopped but is still listed as a member ({told}); try again, or run \
+                "this node has stopped but is still listed as a member ({reasons}); try again, or run \
                  `systole cluster leave --node {}` on another member",
                 config.node.name
             )
@@ -140,15 +140,15 @@ async fn struck_off_once(
     identity: &Identity,
     others: &[(String, SocketAddr)],
 ) -> Result<(), String> {
-    let mut told = Vec::new();
+    let mut errors = Vec::new();
     for (node, address) in others {
         match join::leave(*address, node, identity, &config.timing).await {
             Ok(()) => return Ok(()),
-            Err(error) => told.push(format!("'{node}': {error}")),
+            Err(error) => errors.push(format!("'{node}': {error}")),
         }
     }
-    if told.is_empty() {
+    if errors.is_empty() {
         return Ok(());
     }
-    Err(told.join("; "))
+    Err(errors.join("; "))
 }

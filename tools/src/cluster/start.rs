@@ -107,13 +107,13 @@ impl Started {
             Self::Unit => format!("`journalctl -u {UNIT}`"),
             Self::Background(log) => log.display().to_string(),
         };
-        let told = match self {
+        let cause = match self {
             Self::Background(log) => last_error(log),
             _ => None,
         };
-        let told = told.unwrap_or_else(|| error.to_string());
+        let cause = cause.unwrap_or_else(|| error.to_string());
         format!(
-            "crmd does not answer yet: {told}\n(details in {place}; the supervisor keeps retrying)"
+            "crmd does not answer yet: {cause}\n(details in {place}; the supervisor keeps retrying)"
         )
         .into()
     }
@@ -175,7 +175,8 @@ fn last_error(log: &Path) -> Option<String> {
     let tail = String::from_utf8_lossy(&tail);
     let of_daemon = |line: &&str| line.contains(" ERROR ") && !line.contains("supervise");
     let line = tail.lines().rev().find(of_daemon)?;
-    line.split_once(" ERROR ").map(|(_, told)| told.to_owned())
+    line.split_once(" ERROR ")
+        .map(|(_, message)| message.to_owned())
 }
 
 fn unit_installed() -> bool {

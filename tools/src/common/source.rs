@@ -269,7 +269,7 @@ impl Source {
     pub(crate) fn own_node(&self) -> String {
         match self {
             Self::Live(daemon) => daemon.config().node.name.clone(),
-            Self::File(_) => env::var(TOLD_NODE).unwrap_or_else(|_| host_name()),
+            Self::File(_) => env::var(NODE_VARIABLE).unwrap_or_else(|_| host_name()),
         }
     }
 
@@ -298,7 +298,7 @@ impl Source {
 }
 
 /// The variable that tells an agent the name of its node.
-const TOLD_NODE: &str = "OCF_RESKEY_CRM_meta_on_node";
+const NODE_VARIABLE: &str = "OCF_RESKEY_CRM_meta_on_node";
 
 /// Returns the name of this machine.
 pub(crate) fn host_name() -> String {

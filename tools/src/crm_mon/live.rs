@@ -56,9 +56,9 @@ fn features(document: &Element, view: &mut View) {
             .into_iter()
             .flat_map(|s| s.children_named("node_state"));
         let state = states.find(|s| s.id() == Some(node.id.as_str()));
-        let told = state.and_then(|s| s.attr("crm_feature_set"));
-        if node.kind == NodeKind::Member && node.feature_set.is_some() && told.is_some() {
-            node.feature_set = told.map(str::to_owned);
+        let reported = state.and_then(|s| s.attr("crm_feature_set"));
+        if node.kind == NodeKind::Member && node.feature_set.is_some() && reported.is_some() {
+            node.feature_set = reported.map(str::to_owned);
         }
     }
 }
@@ -69,8 +69,8 @@ fn fencing(daemon: &mut Daemon, wanted: &Wanted) -> Result<Vec<Fencing>, DaemonE
         Section::FencingPending,
         Section::FencingSucceeded,
     ];
-    let is_told = wanted.agent.as_ref().is_some_and(|agent| agent.fencing);
-    if !is_told && !sections.iter().any(|s| wanted.show.sections.has(*s)) {
+    let agent_wants_fencing = wanted.agent.as_ref().is_some_and(|agent| agent.fencing);
+    if !agent_wants_fencing && !sections.iter().any(|s| wanted.show.sections.has(*s)) {
         return Ok(Vec::new());
     }
     match daemon.call(&Request::FenceHistory { target: None }, None)? {

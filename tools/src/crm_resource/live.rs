@@ -243,16 +243,16 @@ fn not_again(state: &State, place: ResourceIndex, resource: &str) -> String {
     let parts = state.view.primitives(place);
     let failures = state.view.failures.iter();
     let failures = failures.filter(|f| parts.contains(&f.resource));
-    let mut told: Vec<String> = Vec::new();
+    let mut lines: Vec<String> = Vec::new();
     for failure in failures {
         let node = state.view.nodes.get(failure.node);
         let node = node.map_or("", |n| n.name.as_str());
         let why = view::outcome(failure.rc, failure.reason.as_deref());
-        told.push(format!("\n  {} failed on {node}: {why}", failure.task));
+        lines.push(format!("\n  {} failed on {node}: {why}", failure.task));
     }
     format!(
         "{resource} was stopped and DID NOT START AGAIN{}\nTo see why: systole explain {resource}",
-        told.concat()
+        lines.concat()
     )
 }
 

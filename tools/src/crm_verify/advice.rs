@@ -26,12 +26,12 @@ pub(crate) fn find(document: &Element) -> Vec<Problem> {
     constraints::find(configuration, &mut found);
     resources::find(configuration, &mut found);
     // The agent's message about a name is less helpful than one already found.
-    let is_told = |p: &Problem| {
+    let is_already_found = |p: &Problem| {
         let mut pairs = found.iter().filter(|f| f.element == "nvpair");
         pairs.any(|f| (f.line, &f.id) == (p.line, &p.id))
     };
     let of_agents = agents::find(document).into_iter();
-    let of_agents: Vec<Problem> = of_agents.filter(|p| !is_told(p)).collect();
+    let of_agents: Vec<Problem> = of_agents.filter(|p| !is_already_found(p)).collect();
     found.extend(of_agents);
     found.extend(fencing::find(document));
     found.sort_by_key(|p| p.line);
@@ -337,9 +337,12 @@ mod tests {
             let both = set("stonith-enabled", "true") + &set("fencing-enabled", new);
             advice(&both, "", "")
         };
-        let told = said("false");
-        assert!(told.contains("'stonith-enabled' has no effect"), "{told}");
-        assert!(told.contains("-n fencing-enabled"), "{told}");
+        let output = said("false");
+        assert!(
+            output.contains("'stonith-enabled' has no effect"),
+            "{output}"
+        );
+        assert!(output.contains("-n fencing-enabled"), "{output}");
         assert!(!said("true").contains("no effect"));
     }
 
@@ -387,10 +390,10 @@ mod tests {
             for option in of.1.iter().copied().flatten() {
                 let mut values = ["7", "false", "true", "panic"].into_iter();
                 let value = values.find(|v| option.kind.accepts(v) && *v != option.default);
-                let told = on_option(of, option.name, value.unwrap_or("7"));
-                let told = told.map(|(_, expected)| expected);
+                let advice = on_option(of, option.name, value.unwrap_or("7"));
+                let advice = advice.map(|(_, expected)| expected);
                 if option.ignored_because.is_some() {
-                    assert_eq!(told.as_deref(), option.ignored_because, "{}", option.name);
+                    assert_eq!(advice.as_deref(), option.ignored_because, "{}", option.name);
                 }
             }
         }

@@ -71,8 +71,8 @@ pub(super) fn unpromoted(cib: &Element, now_s: i64, now: bool) -> Vec<String> {
 /// nowhere else. `None` for resources that will not run at all, as other reasons matter there.
 pub(super) fn not_serving(explanation: &Explanation) -> Option<&Reason> {
     let own = || explanation.waits.iter().filter(|r| is_current_state(r));
-    let is_told = |place: &Place| own().any(|r| r.about.as_ref() == Some(&place.node));
-    let is_meant = !explanation.decided.is_empty() && explanation.current.iter().all(is_told);
+    let is_explained = |place: &Place| own().any(|r| r.about.as_ref() == Some(&place.node));
+    let is_meant = !explanation.decided.is_empty() && explanation.current.iter().all(is_explained);
     own().next().filter(|_| is_meant)
 }
 
@@ -320,8 +320,9 @@ mod tests {
             ..Explanation::default()
         };
         put_into_words(&mut explanation);
-        let told = "the planned action is 'Stop address ( alpha ) due to unrunnable server stop'";
-        assert_eq!(explanation.blockers[0].text, told);
+        let expected =
+            "the planned action is 'Stop address ( alpha ) due to unrunnable server stop'";
+        assert_eq!(explanation.blockers[0].text, expected);
     }
 
     #[test]

@@ -24,7 +24,7 @@ use crate::{
 /// The most proposals that are tried; each runs the scheduler.
 const MAX_TRIES: usize = 40;
 /// The most remedies that are returned.
-const MAX_TOLD: usize = 3;
+const MAX_REMEDIES: usize = 3;
 /// How far chains of resources that wait for each other are followed.
 const MAX_DEPTH: usize = 3;
 /// The most rounds of changes that are combined.
@@ -118,7 +118,7 @@ pub(super) fn find(case: &Case, explanation: &Explanation, goal: &Goal) -> Searc
     let mut out = Vec::new();
     let mut cut_short = false;
     for edits in proposals(case, explanation, goal, 0) {
-        if tried.len() >= MAX_TRIES || out.len() >= MAX_TOLD {
+        if tried.len() >= MAX_TRIES || out.len() >= MAX_REMEDIES {
             break;
         }
         if case.is_late() {

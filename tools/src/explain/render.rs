@@ -216,13 +216,13 @@ fn for_each_node(e: &Explanation) -> Vec<String> {
             None => groups.push((there, vec![&row.node], reason)),
         }
     }
-    let told = groups
+    let lines = groups
         .iter()
         .map(|(there, nodes, reason)| match nodes.as_slice() {
             [node] => format!("{node}: {reason}"),
             nodes => format!("{}: {there}", nodes.join(", ")),
         });
-    told.collect()
+    lines.collect()
 }
 
 fn is_same_error(one: &Reason, other: &Reason) -> bool {
@@ -477,7 +477,7 @@ fn remedy(remedy: &Remedy, now_s: i64, cib: &Element, output: &mut Output) {
         // Forgetting a failure is useless while its cause persists.
         if let Edit::CleanUp(resource, node) | Edit::ForgetFailures(resource, node) = edit {
             let cause = reasons::failure(cib, now_s, resource, node);
-            let cause = cause.map_or_else(String::new, |told| format!(": {told}"));
+            let cause = cause.map_or_else(String::new, |text| format!(": {text}"));
             output.line(&format!("  first fix the cause{cause}; then"));
         }
         output.line(&format!("  {}", instruction(edit, cib, now_s)));

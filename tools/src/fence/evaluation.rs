@@ -235,8 +235,9 @@ impl Seen<'_> {
                         works.insert((device, &target.node));
                     } else if matches!(answer.answer.as_str(), "failed" | "wrong") {
                         let is_wrong = answer.answer == "wrong";
-                        let told = said.entry((device.clone(), answer.reason.clone(), is_wrong));
-                        let [froms, nodes] = told.or_default();
+                        let complaint =
+                            said.entry((device.clone(), answer.reason.clone(), is_wrong));
+                        let [froms, nodes] = complaint.or_default();
                         froms.insert(from.clone());
                         nodes.insert(target.node.clone());
                     }
@@ -423,7 +424,7 @@ mod tests {
     }
 
     /// The report on three online nodes.
-    fn told(looks: &[Lookout]) -> String {
+    fn report_text(looks: &[Lookout]) -> String {
         let names = ["alpha", "beta", "gamma"];
         let here = |node: &str| MemberView {
             node: node.into(),
@@ -453,7 +454,7 @@ mod tests {
 
     #[test]
     fn a_device_that_hits_another_machine_does_not_pass() {
-        assert_eq!(told(&well()), "true; alpha beta gamma\n");
+        assert_eq!(report_text(&well()), "true; alpha beta gamma\n");
 
         let mut looks = well();
         for look in &mut looks {
@@ -463,7 +464,7 @@ mod tests {
         expect![[r#"
             false; alpha gamma
             NOTHING can fence beta: if it is lost, its resources wait until it has rebooted or you confirm that it is off.
-            bmc cannot fence beta, checked from alpha, gamma: it reports beta as off, but beta is online: it controls another machine, or none."#]].assert_eq(&told(&looks));
+            bmc cannot fence beta, checked from alpha, gamma: it reports beta as off, but beta is online: it controls another machine, or none."#]].assert_eq(&report_text(&looks));
 
         // The addresses of two BMCs are swapped. Each writes the id of its machine in its own way.
         let mut looks = well();
@@ -484,7 +485,7 @@ mod tests {
                 other.for_each(|w| w.machine.clone_from(&number));
             }
         }
-        let said = told(&looks);
+        let said = report_text(&looks);
         assert!(said.starts_with("false; gamma\n"), "{said}");
         assert!(
             said.contains("it would switch off beta instead of alpha"),
@@ -504,7 +505,7 @@ mod tests {
             NOTHING can fence beta: if it is lost, its resources wait until it has rebooted or you confirm that it is off.
             bmc cannot fence beta, checked from gamma: the BMC at 192.0.2.12 does not answer.
             alpha did not check its fence devices: no answer within 20 s."#]]
-        .assert_eq(&told(&looks));
+        .assert_eq(&report_text(&looks));
     }
 
     /// stonithd runs there, so its restart would mend nothing.
@@ -523,13 +524,13 @@ mod tests {
             members: vec![here("alpha", "gamma"), here("beta", "")],
             ..NodeView::default()
         };
-        let mut told = |unheard: &str| {
+        let mut first_problem = |unheard: &str| {
             live.members[0].unheard = vec![unheard.to_owned()];
             let report = evaluate(&looks, &live, &["gamma".to_owned()]);
             report.problems[0].what.clone()
         };
-        assert!(told("gamma").contains("did not check"));
-        assert!(told("beta").contains("is broken"));
+        assert!(first_problem("gamma").contains("did not check"));
+        assert!(first_problem("beta").contains("is broken"));
     }
 
     /// `systole status` reports the same about the same devices.
@@ -548,6 +549,6 @@ mod tests {
         expect![[r#"
             false; alpha
             beta can only be asked to shut down, which proves nothing: if it is lost, its resources wait until it has rebooted or you confirm that it is off.
-            If gamma is lost, its resources wait until it has rebooted or you confirm that it is off: its fence device accepts commands but cannot prove that they worked."#]].assert_eq(&told(&looks));
+            If gamma is lost, its resources wait until it has rebooted or you confirm that it is off: its fence device accepts commands but cannot prove that they worked."#]].assert_eq(&report_text(&looks));
     }
 }

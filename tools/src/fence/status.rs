@@ -17,12 +17,12 @@ pub(super) struct Status {
 
 impl Status {
     pub(super) fn run(&self, output: &mut Output) -> Result<u8, Failure> {
-        let told = status::Fenceable::ask(&mut Source::from_environment()?)?;
+        let fenceable = status::Fenceable::ask(&mut Source::from_environment()?)?;
         match self.json {
-            true => output.line(&json(&told)?),
-            false => told.lines().iter().for_each(|line| output.line(line)),
+            true => output.line(&json(&fenceable)?),
+            false => fenceable.lines().iter().for_each(|line| output.line(line)),
         }
-        Ok(match told.is_well() {
+        Ok(match fenceable.is_well() {
             true => exit::OK,
             false => exit::ERROR,
         })

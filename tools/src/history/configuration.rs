@@ -132,30 +132,36 @@ mod tests {
                 &[what.to_owned()],
             )
         };
-        let told = |revisions: &[Record]| {
+        let suspects = |revisions: &[Record]| {
             let before = shortly_before(revisions, &view, web);
             let since = since_failure(revisions, &view, web);
             [before, since].map(|r| r.map(|r| r.to_string()))
         };
         let cause =
             Some("root changed the configuration with crm on beta: web: port 81".to_owned());
-        assert_eq!(told(&[changed(200, "web: port 81")]), [cause.clone(), None]);
         assert_eq!(
-            told(&[changed(400, "web: port 81")]),
+            suspects(&[changed(200, "web: port 81")]),
+            [cause.clone(), None]
+        );
+        assert_eq!(
+            suspects(&[changed(400, "web: port 81")]),
             [None, None],
             "too long before"
         );
         assert_eq!(
-            told(&[changed(20, "db: port 81")]),
+            suspects(&[changed(20, "db: port 81")]),
             [None, None],
             "another resource"
         );
-        assert_eq!(told(&[changed(-20, "web: port 81")]), [None, cause.clone()]);
+        assert_eq!(
+            suspects(&[changed(-20, "web: port 81")]),
+            [None, cause.clone()]
+        );
         let several = [
             changed(250, "web: port 80"),
             changed(100, "web: port 81"),
             changed(50, "db: port 82"),
         ];
-        assert_eq!(told(&several), [cause, None], "the last one");
+        assert_eq!(suspects(&several), [cause, None], "the last one");
     }
 }

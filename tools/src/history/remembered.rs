@@ -164,13 +164,13 @@ mod tests {
                 </lrm_resource></lrm_resources></lrm></node_state></status></cib>"#
             );
             let view = View::of(&Element::parse(&text).unwrap(), 1_000_100);
-            let told = operations(&view);
-            let told: Vec<_> = told
+            let recorded = operations(&view);
+            let recorded: Vec<_> = recorded
                 .iter()
                 .map(|e| (e.at_ms, line::of(&e.what, &e.by).unwrap().text))
                 .collect();
             assert_eq!(
-                told,
+                recorded,
                 [(
                     1_000_020_000,
                     "web reloaded its parameters on alpha".to_owned()

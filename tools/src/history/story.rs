@@ -377,7 +377,7 @@ impl Story {
                 "down"
             };
             for outage in &account.outages {
-                let told = |(end_ms, at)| {
+                let suffix = |(end_ms, at)| {
                     (
                         at,
                         format!(
@@ -386,7 +386,7 @@ impl Story {
                         ),
                     )
                 };
-                all.extend(outage.end.map(told));
+                all.extend(outage.end.map(suffix));
             }
         }
         all

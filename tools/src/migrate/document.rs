@@ -119,7 +119,7 @@ fn begin_in_maintenance(configuration: &mut Element, report: &mut Report) {
 
 /// Reports options that Systole ignores, and resources that it cannot run.
 fn without_equal(configuration: &Element, report: &mut Report) {
-    let mut told = BTreeSet::new();
+    let mut findings = BTreeSet::new();
     for pair in configuration.descendants().filter(|e| e.name() == "nvpair") {
         let (name, value) = (pair.attr("name"), pair.attr("value"));
         let (Some(name), Some(value)) = (name, value) else {
@@ -130,7 +130,7 @@ fn without_equal(configuration: &Element, report: &mut Report) {
             .filter(|o| o.default != value)
             .and_then(|o| o.ignored_because);
         if let Some(instead) = instead {
-            told.insert(format!("{name}={value}: {instead}"));
+            findings.insert(format!("{name}={value}: {instead}"));
         }
     }
     let watchdog = configuration.descendants().find_map(|pair| {
@@ -143,15 +143,15 @@ fn without_equal(configuration: &Element, report: &mut Report) {
             .is_called(name)
             .then_some(text)
     });
-    told.extend(watchdog);
+    findings.extend(watchdog);
     let primitives = configuration
         .descendants()
         .filter(|e| e.name() == "primitive");
-    told.extend(primitives.filter_map(|primitive| {
+    findings.extend(primitives.filter_map(|primitive| {
         let id = primitive.id().unwrap_or_default();
         Some(format!("{id}: {}", why_not(primitive)?))
     }));
-    told.into_iter().for_each(|text| report.open(text));
+    findings.into_iter().for_each(|text| report.open(text));
 }
 
 /// Why a resource cannot run here.

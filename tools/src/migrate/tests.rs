@@ -78,7 +78,7 @@ fn migrated(files: &[(&str, &str)]) -> (Element, String) {
 #[test]
 fn a_cluster_of_pacemaker() {
     let files = [(corosync::FILE, COROSYNC), (document::PLACES[0], PACEMAKER)];
-    let (document, told) = migrated(&files);
+    let (document, summary) = migrated(&files);
     assert!(cib::schema::is_valid(&document), "{}", document.to_xml());
     let option = |name: &str| {
         let mut all = document.descendants();
@@ -103,14 +103,14 @@ fn a_cluster_of_pacemaker() {
         "--node beta --address 192.0.2.2,198.51.100.2",
         "systemctl stop pacemaker corosync",
     ] {
-        assert!(told.contains(said), "{said}:\n{told}");
+        assert!(summary.contains(said), "{said}:\n{summary}");
     }
 }
 
 #[test]
 fn a_pair_of_heartbeat_1() {
     let files = [(heartbeat::FILE, HA_CF), (haresources::FILE, HARESOURCES)];
-    let (document, told) = migrated(&files);
+    let (document, summary) = migrated(&files);
     assert!(cib::schema::is_valid(&document), "{}", document.to_xml());
     let group = document.find_id("group-1").unwrap();
     let kinds: Vec<_> = group.children().filter_map(|r| r.attr("type")).collect();
@@ -125,7 +125,7 @@ fn a_pair_of_heartbeat_1() {
         "ping 192.0.2.254",
         "service heartbeat stop",
     ] {
-        assert!(told.contains(said), "{said}:\n{told}");
+        assert!(summary.contains(said), "{said}:\n{summary}");
     }
 }
 

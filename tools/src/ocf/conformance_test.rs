@@ -261,16 +261,18 @@ fn junit(agent: &str, findings: &[Finding]) -> Element {
         let case = Element::new("testcase")
             .with_attr("classname", agent)
             .with_attr("name", &f.check);
-        let told = format!("{}\nIn a cluster: {}", f.seen, f.harm);
+        let message = format!("{}\nIn a cluster: {}", f.seen, f.harm);
         suite.with_child(match f.verdict {
             Verdict::Passed => case,
             Verdict::Skipped => {
                 case.with_child(Element::new("skipped").with_attr("message", &f.seen))
             }
-            Verdict::Failed => case.with_child(Element::new("failure").with_attr("message", told)),
+            Verdict::Failed => {
+                case.with_child(Element::new("failure").with_attr("message", message))
+            }
             Verdict::Warning => {
                 let mut output = Element::new("system-out");
-                output.push_node(cib::Node::Text(told.as_str().into()));
+                output.push_node(cib::Node::Text(message.as_str().into()));
                 case.with_child(output)
             }
         })

@@ -123,8 +123,8 @@ fn ordered(subject: &Subject, arguments: &RunArguments) -> Result<Ordered, Failu
         .extend(arguments.subject.parameters.iter().cloned());
     if let Some(timeout_ms) = arguments.timeout {
         action.timeout_ms = timeout_ms;
-        let told = ("CRM_meta_timeout".to_owned(), timeout_ms.to_string());
-        action.parameters.extend([told]);
+        let timeout = ("CRM_meta_timeout".to_owned(), timeout_ms.to_string());
+        action.parameters.extend([timeout]);
     }
     Ok(ordered)
 }

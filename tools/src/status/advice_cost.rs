@@ -168,14 +168,14 @@ mod tests {
 
     #[test]
     fn advice_says_what_it_costs_and_a_way_around_it() {
-        let told = advised(TAKEN_OVER, true);
+        let advice = advised(TAKEN_OVER, true);
         assert!(
-            told.contains(
+            advice.contains(
                 "first, once you have seen that beta is off: stonith_admin --confirm beta"
             ),
-            "{told}"
+            "{advice}"
         );
-        assert!(told.contains("interrupt web"), "{told}");
+        assert!(advice.contains("interrupt web"), "{advice}");
         let (before, after) = TAKEN_OVER.split_once(r#"<node_state id="2""#).unwrap();
         let (_, end) = after.split_once("</node_state>").unwrap();
         let beta = r#"<node_state id="2" uname="beta" in_ccm="true" crmd="online" join="member" expected="member"/>"#;

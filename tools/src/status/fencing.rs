@@ -107,11 +107,11 @@ impl Fencing {
         let members = view.nodes.iter().filter(is_other);
         let members: Vec<&str> = members.map(|n| n.name.as_str()).collect();
         if self.enabled && !self.devices.is_empty() {
-            let told = stonith_admin::unfenceable(&members);
-            self.silent = told.is_err();
-            let told = told.unwrap_or_default();
-            (self.out_of_reach, self.unproven) = (told.out_of_reach, told.unproven);
-            self.only_trusted = told.only_trusted;
+            let reach = stonith_admin::unfenceable(&members);
+            self.silent = reach.is_err();
+            let reach = reach.unwrap_or_default();
+            (self.out_of_reach, self.unproven) = (reach.out_of_reach, reach.unproven);
+            self.only_trusted = reach.only_trusted;
             if let Ok(daemon) = source.live() {
                 self.checked = devices::ask(daemon.config(), &unwatched(view));
             }
@@ -499,12 +499,12 @@ mod tests {
             }),
         };
         let view = View::default();
-        let told: Vec<String> = fencing
+        let messages: Vec<String> = fencing
             .problems(&view, &[])
             .iter()
             .map(ToString::to_string)
             .collect();
-        let text = format!("{}\n{}", fencing.line(), told.join("\n"));
+        let text = format!("{}\n{}", fencing.line(), messages.join("\n"));
         expect![[r#"
             Fencing    on, using ipmi-alpha; last: reboot of beta, FAILED, 2026-12-21 00:26:34Z
             No fence device covers beta: if it is lost, its resources wait until it has rebooted or you confirm that it is off.
@@ -533,14 +533,14 @@ mod tests {
             ..Fencing::default()
         };
         let mut view = View::default();
-        let told: Vec<String> = fencing(&shot)
+        let messages: Vec<String> = fencing(&shot)
             .problems(&view, &[])
             .iter()
             .map(ToString::to_string)
             .collect();
         expect![[r#"
             The last attempt to power on gamma failed: no answer
-               -> test each device (stonith_admin --query DEVICE); to try again: stonith_admin --on gamma"#]].assert_eq(&told.join("\n"));
+               -> test each device (stonith_admin --query DEVICE); to try again: stonith_admin --on gamma"#]].assert_eq(&messages.join("\n"));
         view.nodes.push(Node {
             name: "gamma".to_owned(),
             online: true,

@@ -136,7 +136,7 @@ fn idle(view: &View, running: &BTreeMap<String, Role>) -> Vec<String> {
 impl Loss {
     /// The line on the screen.
     pub(super) fn line(&self, online: usize) -> String {
-        let told = match self {
+        let text = match self {
             Self {
                 without_quorum: true,
                 ..
@@ -167,7 +167,7 @@ impl Loss {
             }
             _ => "any one node can be lost, everything would keep running".to_owned(),
         };
-        format!("Spare      {told}")
+        format!("Spare      {text}")
     }
 
     /// What the loss of this node would cost: quorum, or the resources that would not run anywhere.
@@ -208,8 +208,9 @@ impl Loss {
                 false => too_few(&self.asked, &self.away, policy),
             }];
         }
-        let (told, waiting): (Vec<_>, Vec<_>) = self.victims.iter().partition(|v| v.can_be_fenced);
-        let mut notes: Vec<Problem> = told.into_iter().map(Victims::note).collect();
+        let (fenceable, waiting): (Vec<_>, Vec<_>) =
+            self.victims.iter().partition(|v| v.can_be_fenced);
+        let mut notes: Vec<Problem> = fenceable.into_iter().map(Victims::note).collect();
         if paused {
             return notes;
         }
@@ -349,8 +350,8 @@ fn too_few(there: &[String], away: &[String], policy: &str) -> Problem {
 fn listed(names: &[String]) -> String {
     match names.get(NAMES..) {
         Some(rest) if !rest.is_empty() => {
-            let told = names.iter().take(NAMES).cloned().collect::<Vec<_>>();
-            format!("{} and {} more", told.join(", "), rest.len())
+            let first = names.iter().take(NAMES).cloned().collect::<Vec<_>>();
+            format!("{} and {} more", first.join(", "), rest.len())
         }
         _ => names.join(", "),
     }

@@ -70,7 +70,7 @@ pub(super) fn ask(live: &NodeView) -> Vec<Link> {
             .map(|(link, sockets)| (link, sockets.map(|at| scope.spawn(move || answers(at)))));
         // All addresses are tried at once.
         let asking: Vec<_> = asking.collect();
-        let told = asking.into_iter().map(|(link, asked)| {
+        let checked = asking.into_iter().map(|(link, asked)| {
             let [answers, fences] = asked.map(|answer| answer.join().unwrap_or(true));
             Link {
                 answers,
@@ -78,7 +78,7 @@ pub(super) fn ask(live: &NodeView) -> Vec<Link> {
                 ..link
             }
         });
-        told.collect()
+        checked.collect()
     })
 }
 
@@ -142,10 +142,10 @@ pub(super) fn reported_down_links(source: &mut Source) -> Vec<DownLink> {
     let Some(Response::PrivateAttributes(all)) = answer else {
         return Vec::new();
     };
-    let told = all
+    let attributes = all
         .iter()
         .filter(|(_, name, _)| name == links_down::ATTRIBUTE);
-    let links = told.flat_map(|(node, _, value)| {
+    let links = attributes.flat_map(|(node, _, value)| {
         links_down::read(value).map(|(other, number)| DownLink {
             number,
             node: node.to_string(),
@@ -156,16 +156,16 @@ pub(super) fn reported_down_links(source: &mut Source) -> Vec<DownLink> {
 }
 
 /// Keeps the reported links between two other nodes, once for each pair.
-pub(super) fn elsewhere(own: &str, mut told: Vec<DownLink>) -> Vec<DownLink> {
-    told.retain(|l| l.node != own && l.other != own);
-    for link in &mut told {
+pub(super) fn elsewhere(own: &str, mut links: Vec<DownLink>) -> Vec<DownLink> {
+    links.retain(|l| l.node != own && l.other != own);
+    for link in &mut links {
         if link.other < link.node {
             std::mem::swap(&mut link.node, &mut link.other);
         }
     }
-    told.sort();
-    told.dedup();
-    told
+    links.sort();
+    links.dedup();
+    links
 }
 
 impl DownLink {
@@ -355,7 +355,7 @@ pub(super) fn problems(own: &str, links: &[Link]) -> Vec<Problem> {
     for link in links.iter().filter(|l| l.online && !l.answers) {
         silent.entry(link.number).or_default().push(link);
     }
-    let told = silent.into_iter().map(|(number, there)| {
+    let found = silent.into_iter().map(|(number, there)| {
         let names: Vec<String> = there
             .iter()
             .map(|l| format!("{} ({})", l.node, l.address))
@@ -373,7 +373,7 @@ pub(super) fn problems(own: &str, links: &[Link]) -> Vec<Problem> {
             format!("check its cables, switch and firewall; {effect}"),
         )
     });
-    told.collect()
+    found.collect()
 }
 
 #[cfg(test)]
@@ -415,9 +415,13 @@ mod tests {
             link(0, "gamma", true),
             link(1, "gamma", false),
         ];
-        let told = problems("alpha", &links);
-        let told: Vec<String> = told.iter().map(ToString::to_string).collect();
-        let text = format!("{}\n{}", line(&links, &[], &[]).unwrap(), told.join("\n"));
+        let messages = problems("alpha", &links);
+        let messages: Vec<String> = messages.iter().map(ToString::to_string).collect();
+        let text = format!(
+            "{}\n{}",
+            line(&links, &[], &[]).unwrap(),
+            messages.join("\n")
+        );
         expect![[r#"
             Network    2 links, NO ANSWER from beta on link 1, gamma on link 1
             Link 1 is down from alpha to beta (198.51.1.4), gamma (198.51.1.5): nothing answers there.
@@ -436,12 +440,12 @@ mod tests {
             node: node.to_owned(),
             other: other.to_owned(),
         };
-        let told = vec![
+        let reported = vec![
             down("beta", "alpha"),
             down("alpha", "beta"),
             down("beta", "gamma"),
         ];
-        let seen = elsewhere("gamma", told);
+        let seen = elsewhere("gamma", reported);
         assert_eq!(seen, [down("alpha", "beta")]);
         expect!["Network    1 link, all other nodes answer; link 1 is DOWN between alpha and beta"]
             .assert_eq(&line(&[link(0, "beta", true)], &[], &seen).unwrap());

@@ -92,8 +92,8 @@ mod tests {
 
     #[test]
     fn times_as_people_say_them() {
-        let told = [1, 119_000, 120_000, 7_199_000, 7_200_000, 6_720_000].map(lasting);
-        assert_eq!(told, ["1 s", "119 s", "2 min", "2 h", "2 h", "1 h 52 min"]);
+        let texts = [1, 119_000, 120_000, 7_199_000, 7_200_000, 6_720_000].map(lasting);
+        assert_eq!(texts, ["1 s", "119 s", "2 min", "2 h", "2 h", "1 h 52 min"]);
     }
 
     #[test]
@@ -107,12 +107,12 @@ mod tests {
         };
         let pauses = [pause];
         assert!(covers(&pauses, "beta") && !covers(&pauses, "alpha"));
-        let told = problems(&pauses).next().unwrap().to_string();
+        let message = problems(&pauses).next().unwrap().to_string();
         assert!(
-            told.starts_with(
+            message.starts_with(
                 "Fencing of beta is OUT OF SERVICE for another 60 s: new BMC (root@alpha)."
             ),
-            "{told}"
+            "{message}"
         );
     }
 }

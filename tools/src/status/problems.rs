@@ -80,11 +80,11 @@ pub(super) fn whole(cib: &Element, view: &View, cluster: &Cluster) -> Vec<Proble
     found.extend(witnesses(cluster));
     let options = &view.summary.options;
     if options.maintenance {
-        let told = problem(
+        let finding = problem(
             "The whole cluster is in maintenance mode: failures are neither detected nor recovered.",
             "when the work is done: crm_attribute -n maintenance-mode -D",
         );
-        found.push(told.by(option(cluster::MAINTENANCE_MODE.name, "false")));
+        found.push(finding.by(option(cluster::MAINTENANCE_MODE.name, "false")));
     }
     found.extend(stopped_by_options(view));
     if !options.fencing {
@@ -93,11 +93,11 @@ pub(super) fn whole(cib: &Element, view: &View, cluster: &Cluster) -> Vec<Proble
             false => "configure a fence device, then: ",
         };
         let name = name_in_use(cib, &cluster::FENCING_ENABLED);
-        let told = problem(
+        let finding = problem(
             "Fencing is disabled: nothing proves that a lost node is down, so its resources have to wait or may run twice.",
             format!("{device}crm_attribute -n {name} -v true"),
         );
-        found.push(told.by(option(name, "true")));
+        found.push(finding.by(option(name, "true")));
     }
     if starts_nothing(view) && !view.resources.is_empty() {
         let effect = match cluster.is_last {
@@ -129,7 +129,7 @@ fn for_each(option: &str, nodes: &[&str]) -> String {
 }
 
 /// The problem of a node that hears no other voter.
-fn alone_told(view: &View, cluster: &Cluster, own: &str, alone: Alone) -> Problem {
+fn problem_when_alone(view: &View, cluster: &Cluster, own: &str, alone: Alone) -> Problem {
     let members = view.nodes.iter().filter(|n| n.kind == NodeKind::Member);
     let mut names: Vec<&str> = members.map(|n| &*n.name).filter(|n| *n != own).collect();
     if matches!(alone, Alone::FencesIn(_) | Alone::ForPerson) && !cluster.unaccounted.is_empty() {
@@ -179,7 +179,7 @@ fn alone_told(view: &View, cluster: &Cluster, own: &str, alone: Alone) -> Proble
 }
 
 /// The problem of a node whose half of the voters has lost the other.
-fn half_told(view: &View, cluster: &Cluster, own: &str, alone: Alone) -> Option<Problem> {
+fn problem_of_half(view: &View, cluster: &Cluster, own: &str, alone: Alone) -> Option<Problem> {
     let lost = view
         .nodes
         .iter()
@@ -254,13 +254,13 @@ fn quorum(view: &View, cluster: &Cluster) -> Option<Problem> {
         ));
     }
     if let (Some(alone), true) = (cluster.alone, cluster.hears_nobody) {
-        return Some(alone_told(view, cluster, own, alone));
+        return Some(problem_when_alone(view, cluster, own, alone));
     }
-    if let Some(told) = cluster
+    if let Some(finding) = cluster
         .alone
-        .and_then(|alone| half_told(view, cluster, own, alone))
+        .and_then(|alone| problem_of_half(view, cluster, own, alone))
     {
-        return Some(told);
+        return Some(finding);
     }
     if cluster.hears_nobody && !cluster.stopped.is_empty() {
         let stopped = cluster.stopped.join(", ");
@@ -632,16 +632,16 @@ pub(super) fn unmanaged(view: &View) -> Vec<Problem> {
             _ => vec![*top],
         });
     // If its node is offline or in maintenance, the node's own problem says so.
-    let is_told = |at: ResourceIndex| {
+    let is_explained = |at: ResourceIndex| {
         let nodes = view.locations(at);
-        let is_told = |at: &NodeIndex| {
+        let is_node_away = |at: &NodeIndex| {
             view.nodes
                 .get(*at)
                 .is_some_and(|n| !n.online || n.maintenance)
         };
-        !nodes.is_empty() && nodes.iter().all(is_told)
+        !nodes.is_empty() && nodes.iter().all(is_node_away)
     };
-    let alone = all.filter(|at| is_alone(*at) && !is_told(*at));
+    let alone = all.filter(|at| is_alone(*at) && !is_explained(*at));
     let alone = alone.filter_map(|at| view.resources.get(at));
     alone.map(left_alone).collect()
 }

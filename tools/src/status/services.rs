@@ -161,7 +161,7 @@ impl Service<'_> {
             return Some(self.changing(&changes, effect));
         }
         if let Some(failures) = &self.failures {
-            let all = &failures.told;
+            let all = &failures.description;
             return Some(problem(
                 format!("{name} is down: {all}.{}", self.blocked()),
                 self.clean_up(),
@@ -200,8 +200,10 @@ impl Service<'_> {
 
     fn changing(&self, changes: &[Change], effect: &str) -> Problem {
         let changes: Vec<String> = changes.iter().map(ToString::to_string).collect();
-        let before = self.failures.as_ref().map(|f| &f.told);
-        let before = before.map_or_else(String::new, |told| format!(" Before that: {told}."));
+        let before = self.failures.as_ref().map(|f| &f.description);
+        let before = before.map_or_else(String::new, |description| {
+            format!(" Before that: {description}.")
+        });
         problem(
             format!(
                 "{} is {}: {effect}.{before}",
@@ -226,7 +228,7 @@ impl Service<'_> {
             None => self.blocked().to_owned(),
         };
         Some(problem(
-            format!("{}: {}.{now}", self.resource.name, failures.told),
+            format!("{}: {}.{now}", self.resource.name, failures.description),
             self.clean_up(),
         ))
     }
@@ -264,7 +266,7 @@ impl Service<'_> {
 /// All failures of a resource that still count.
 struct Failures {
     /// The failures as text. The same failure on several nodes appears once.
-    told: String,
+    description: String,
     /// When the last of them happened.
     last_s: Option<i64>,
     /// The last change of its configuration since then.
@@ -283,7 +285,7 @@ impl Failures {
                 None => kinds.push(vec![failure]),
             }
         }
-        let told: Vec<String> = kinds
+        let description: Vec<String> = kinds
             .iter()
             .filter_map(|same| failure_text(view, same))
             .collect();
@@ -291,7 +293,7 @@ impl Failures {
         let cause = history::shortly_before(revisions, view, at);
         let cause = cause.map(|c| format!(", shortly after {c}"));
         Some(Self {
-            told: told.join("; ") + &cause.unwrap_or_default(),
+            description: description.join("; ") + &cause.unwrap_or_default(),
             last_s,
             changed: history::since_failure(revisions, view, at),
         })

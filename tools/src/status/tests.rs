@@ -63,7 +63,7 @@ fn a_wait_that_ends_by_itself_is_told() {
         live: Some(live),
         ..Asked::default()
     };
-    let told = Answer::of(&cib, &view, asked, 0).lines().join("\n");
+    let output = Answer::of(&cib, &view, asked, 0).lines().join("\n");
     expect![[r#"
         Cluster    quorum, coordinator alpha, busy, version 1
         Nodes      2 of 3 online: alpha, beta UNCLEAN, gamma
@@ -80,7 +80,7 @@ fn a_wait_that_ends_by_itself_is_told() {
 
         Good to know:
         1. Only alpha and gamma are online: if one is lost, the other has no quorum (no-quorum-policy=stop).
-           -> bring back the missing nodes, or add one: systole cluster token"#]].assert_eq(&told);
+           -> bring back the missing nodes, or add one: systole cluster token"#]].assert_eq(&output);
 }
 
 /// The output on alpha without quorum. It last heard beta and gamma `silent_ms` ago; nodes heard 100 ms ago answer.
@@ -141,10 +141,13 @@ fn who_was_stopped_in_order_is_missed() {
         state: "left".to_owned(),
         ..member("beta", 90_000)
     };
-    let told = shown_beside(&text, [beta, member("gamma", 90_000)]);
-    assert!(told.contains("Shut down before: beta."), "{told}");
-    assert!(told.contains("on beta: systole cluster start"), "{told}");
-    assert!(!told.contains("Nothing monitors"), "{told}");
+    let output = shown_beside(&text, [beta, member("gamma", 90_000)]);
+    assert!(output.contains("Shut down before: beta."), "{output}");
+    assert!(
+        output.contains("on beta: systole cluster start"),
+        "{output}"
+    );
+    assert!(!output.contains("Nothing monitors"), "{output}");
 }
 
 #[test]
@@ -211,12 +214,12 @@ fn what_was_found_dead_in_maintenance_does_not_run() {
     let text = three(&web, "", &[("web", "Dummy", "alpha")]);
     let text = text.replace(history, &format!("{history}{failed}"));
     for now_s in [60, 1_000] {
-        let told = shown_at(&text, now_s);
+        let output = shown_at(&text, now_s);
         assert!(
-            told.contains("web    Started on alpha, FAILED"),
-            "at {now_s}: {told}"
+            output.contains("web    Started on alpha, FAILED"),
+            "at {now_s}: {output}"
         );
-        assert!(told.contains("1 of 2 running"), "at {now_s}: {told}");
+        assert!(output.contains("1 of 2 running"), "at {now_s}: {output}");
     }
 }
 
@@ -459,7 +462,7 @@ fn what_would_not_survive_the_loss_of_a_node() {
 }
 
 /// The output from the line "Spare" on.
-fn told(text: &str) -> String {
+fn spare_section(text: &str) -> String {
     let shown = shown(text);
     let from = shown.find("Spare").unwrap_or_default();
     shown[from..].to_owned()
@@ -501,7 +504,7 @@ fn everything_survives() {
           web    Started on alpha
 
         Nothing is wrong."#]]
-    .assert_eq(&told(&web_on_alpha()));
+    .assert_eq(&spare_section(&web_on_alpha()));
 }
 
 #[test]
@@ -521,7 +524,7 @@ fn in_maintenance_nothing_is_started_elsewhere() {
            -> see why: systole explain web --if 'node-fail alpha'
         2. If beta is lost, fence will not run anywhere.
            -> see why: systole explain fence --if 'node-fail beta'"#]]
-    .assert_eq(&told(&text));
+    .assert_eq(&spare_section(&text));
 }
 
 #[test]
@@ -539,7 +542,7 @@ fn without_a_fence_device_everything_waits() {
 
         Good to know:
         1. If alpha is lost, its resources wait: no working fence device covers it.
-           -> make sure that a running fence device covers each node: stonith_admin --list-registered -V"#]].assert_eq(&told(&text));
+           -> make sure that a running fence device covers each node: stonith_admin --list-registered -V"#]].assert_eq(&spare_section(&text));
 }
 
 #[test]
@@ -553,10 +556,10 @@ fn without_fencing_only_a_policy_of_freeze_waits() {
 
         1. Fencing is disabled: nothing proves that a lost node is down, so its resources have to wait or may run twice.
            -> crm_attribute -n fencing-enabled -v true"#]]
-    .assert_eq(&told(&text));
+    .assert_eq(&spare_section(&text));
     let freeze =
         r#"<nvpair id="o2" name="no-quorum-policy" value="freeze"/></cluster_property_set>"#;
-    let frozen = told(&text.replace("</cluster_property_set>", freeze));
+    let frozen = spare_section(&text.replace("</cluster_property_set>", freeze));
     let waits = "NOT everything survives the loss of alpha, beta";
     assert!(frozen.contains(waits), "{frozen}");
 }
@@ -578,7 +581,7 @@ fn with_a_dead_fence_device_everything_waits() {
 
         Good to know:
         1. If alpha is lost, its resources wait: no working fence device covers it.
-           -> make sure that a running fence device covers each node: stonith_admin --list-registered -V"#]].assert_eq(&told(&text));
+           -> make sure that a running fence device covers each node: stonith_admin --list-registered -V"#]].assert_eq(&spare_section(&text));
 }
 
 #[test]
@@ -594,7 +597,7 @@ fn what_does_not_run_now_does_not_survive() {
           server  Stopped
 
         1. server is down: start failed on alpha, beta, gamma (exit code 1).
-           -> fix the cause, then: crm_resource --cleanup -r server"#]].assert_eq(&told(&never_starts(&text, "server", kind)));
+           -> fix the cause, then: crm_resource --cleanup -r server"#]].assert_eq(&spare_section(&never_starts(&text, "server", kind)));
 }
 
 #[test]
@@ -624,17 +627,17 @@ fn nobody_is_promoted_in_its_place() {
         Good to know:
         1. If alpha is lost, dbs will not be promoted anywhere.
            -> see why: systole explain dbs --if 'node-fail alpha'"#]]
-    .assert_eq(&told(&text));
+    .assert_eq(&spare_section(&text));
     let monitor = r#"type="Stateful"><operations><op id="o" name="monitor" interval="10s" role="Unpromoted"/></operations>
         </primitive>"#;
-    let others = told(&text.replacen(r#"type="Stateful"/>"#, monitor, 1));
+    let others = spare_section(&text.replacen(r#"type="Stateful"/>"#, monitor, 1));
     assert!(others.contains("Nothing monitors dbs"), "{others}");
     let role = r#"<nvpair id="m2" name="target-role" value="Unpromoted"/></meta_attributes><primitive id="db""#;
     let kept = text.replace("</meta_attributes><primitive id=\"db\"", role);
     assert!(
-        told(&kept).contains("dbs is configured not to be promoted"),
+        spare_section(&kept).contains("dbs is configured not to be promoted"),
         "{}",
-        told(&kept)
+        spare_section(&kept)
     );
 }
 
@@ -654,7 +657,7 @@ fn a_fence_device_that_nobody_watches() {
         Good to know:
         1. Fence device fence has no recurring monitor: nobody would notice if it failed.
            -> add a monitor operation: cibadmin --modify --xml-text '<primitive id="fence"><operations><op id="fence-monitor" name="monitor" interval="10s" enabled="true"/></operations></primitive>'"#]]
-    .assert_eq(&told(&text));
+    .assert_eq(&spare_section(&text));
 }
 
 #[test]
@@ -669,7 +672,7 @@ fn what_was_left_stopped() {
 
         1. site is configured to stay stopped (target-role=Stopped): the cluster does not start it.
            -> to start it again: crm_resource -r site -m -p target-role -v Started"#]]
-    .assert_eq(&told(&three(site, "", &[])));
+    .assert_eq(&spare_section(&three(site, "", &[])));
 }
 
 #[test]
@@ -767,9 +770,9 @@ fn only_nodes_that_may_be_up_are_to_be_confirmed() {
         live: Some(live),
         ..Asked::default()
     };
-    let told = Answer::of(&cib, &view, asked, 0).problems.remove(0).next;
+    let next_step = Answer::of(&cib, &view, asked, 0).problems.remove(0).next;
     assert!(
-        told.ends_with("off: stonith_admin --confirm gamma"),
-        "{told}"
+        next_step.ends_with("off: stonith_admin --confirm gamma"),
+        "{next_step}"
     );
 }

@@ -233,8 +233,8 @@ fn among(cuts: &[Cut], here: &BTreeSet<String>) -> String {
     let between = cuts
         .iter()
         .filter(|c| here.contains(&c.deaf) && here.contains(&c.unheard));
-    let told: Vec<String> = between.map(ToString::to_string).collect();
-    told.join(", ")
+    let names: Vec<String> = between.map(ToString::to_string).collect();
+    names.join(", ")
 }
 
 #[cfg(test)]
@@ -251,7 +251,7 @@ mod tests {
     }
 
     /// Each step is a node name after `-` (it fails) or `<` (it leaves cleanly).
-    fn told(mut votes: Votes, steps: &[&str]) -> String {
+    fn outcome_of(mut votes: Votes, steps: &[&str]) -> String {
         for step in steps {
             match step.split_at(1) {
                 ("-", node) => votes.fails(node),
@@ -263,20 +263,20 @@ mod tests {
 
     #[test]
     fn two_of_three_nodes_are_too_many() {
-        assert_eq!(told(three(), &["-beta"]), "");
+        assert_eq!(outcome_of(three(), &["-beta"]), "");
         expect![
             "QUORUM WOULD BE LOST: only 1 of 3 voting nodes would be left (alpha), which is no majority."
         ]
-        .assert_eq(&told(three(), &["-beta", "-gamma"]));
+        .assert_eq(&outcome_of(three(), &["-beta", "-gamma"]));
         // Not if they leave cleanly. Then the next loss is one too many.
-        assert_eq!(told(three(), &["<beta", "<gamma"]), "");
+        assert_eq!(outcome_of(three(), &["<beta", "<gamma"]), "");
         assert_eq!(
-            told(three(), &["<beta", "-gamma"]),
+            outcome_of(three(), &["<beta", "-gamma"]),
             "",
             "alpha can fence it"
         );
         expect!["QUORUM WOULD BE LOST: none of 2 nodes would be left."]
-            .assert_eq(&told(three(), &["<beta", "-gamma", "-alpha"]));
+            .assert_eq(&outcome_of(three(), &["<beta", "-gamma", "-alpha"]));
         let without_fencing = Votes {
             can_fence: false,
             ..three()
@@ -284,7 +284,7 @@ mod tests {
         expect![
             "QUORUM WOULD BE LOST: only 1 of 3 voting nodes would be left (alpha), which is no majority."
         ]
-        .assert_eq(&told(without_fencing, &["<beta", "-gamma"]));
+        .assert_eq(&outcome_of(without_fencing, &["<beta", "-gamma"]));
     }
 
     #[test]
@@ -336,9 +336,9 @@ mod tests {
         let needed = ["alpha", "beta", "delta", "gamma"].map(|n| !votes.can_lose(n));
         assert_eq!(needed, [false, false, false, true]);
         expect!["QUORUM WOULD BE LOST: only beta, delta would be left, and beta and delta do not hear each other."]
-            .assert_eq(&told(votes.clone(), &["-gamma"]));
+            .assert_eq(&outcome_of(votes.clone(), &["-gamma"]));
         assert_eq!(
-            told(votes.clone(), &["<gamma"]),
+            outcome_of(votes.clone(), &["<gamma"]),
             "",
             "alpha votes in its place"
         );

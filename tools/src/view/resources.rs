@@ -10,8 +10,8 @@ use super::{
     describe,
 };
 
-/// The list of resources. `told`: if it is empty, say so.
-pub(super) fn outline(scene: &Scene<'_>, told: bool) -> Option<Outline> {
+/// The list of resources. `say_if_empty`: if it is empty, say so.
+pub(super) fn outline(scene: &Scene<'_>, say_if_empty: bool) -> Option<Outline> {
     let show = scene.show;
     if !show.sections.has(Section::Resources) || show.by_node && !show.inactive {
         return None;
@@ -41,7 +41,7 @@ pub(super) fn outline(scene: &Scene<'_>, told: bool) -> Option<Outline> {
         (false, true) => ("Full List of Resources", "No resources"),
         (false, false) => ("Active Resources", "No active resources"),
     };
-    if items.is_empty() && told {
+    if items.is_empty() && say_if_empty {
         items.push(Outline::item(nothing));
     }
     (!items.is_empty()).then(|| Outline::list(title, items))

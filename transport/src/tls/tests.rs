@@ -522,8 +522,8 @@ fn async_stream_of(
     info: tokio::sync::mpsc::Sender<PeerInfo>,
 ) -> impl Stream<Item = std::io::Result<PeerStream>> {
     use tonic::transport::server::Connected;
-    struct Told<F>(F);
-    impl<F> Stream for Told<F>
+    struct PollFn<F>(F);
+    impl<F> Stream for PollFn<F>
     where
         F: FnMut(
                 &mut std::task::Context<'_>,
@@ -538,7 +538,7 @@ fn async_stream_of(
             (self.0)(cx)
         }
     }
-    Told(Box::new(move |cx: &mut std::task::Context<'_>| {
+    PollFn(Box::new(move |cx: &mut std::task::Context<'_>| {
         let polled = next(cx);
         if let std::task::Poll::Ready(Some(Ok(stream))) = &polled {
             info.try_send(stream.connect_info()).unwrap();

@@ -115,8 +115,14 @@ impl Found<'_> {
         for place in places {
             let calls = |all: &BTreeMap<_, Vec<_>>| all.get(place).cloned().unwrap_or_default();
             let (theirs, mine) = (calls(&theirs), calls(&mine));
-            if told(&theirs) != told(&mine) {
-                self.add(Part::Calls, place, line, &told(&theirs), &told(&mine));
+            if describe_calls(&theirs) != describe_calls(&mine) {
+                self.add(
+                    Part::Calls,
+                    place,
+                    line,
+                    &describe_calls(&theirs),
+                    &describe_calls(&mine),
+                );
             }
             pairs.extend(same(&theirs, &mine));
         }
@@ -227,7 +233,7 @@ fn by_place(calls: &[Call]) -> BTreeMap<String, Vec<&Call>> {
 }
 
 /// Describes the calls in order. Recurring monitors may come in any order.
-fn told(calls: &[&Call]) -> String {
+fn describe_calls(calls: &[&Call]) -> String {
     let text = |c: &&Call| match c.answer.as_str() {
         "0" => c.action.clone(),
         answer => format!("{} ({answer})", c.action),

@@ -81,7 +81,7 @@ pub(crate) fn play(side: &Side, sequence: &Sequence) -> Result<Vec<Played>, Stri
         ..Played::default()
     });
     sleep(GOES_ON);
-    let all = calls::read(&side.told().join("calls"))?;
+    let all = calls::read(&side.exchange_dir().join("calls"))?;
     let end = begun.last().copied().unwrap_or_default();
     let (before, going_on): (Vec<_>, Vec<_>) = all.into_iter().partition(|c| c.counts_us() < end);
     let going_on = going_on.into_iter().filter(|c| c.interval_ms <= OFTEN_MS);
@@ -114,10 +114,10 @@ fn act(side: &Side, deed: &Deed) -> Result<i32, String> {
             return side.cibadmin(&format!("--delete --scope {}", item.section), &xml);
         }
         Deed::Tell { file, answer } => {
-            let file = side.told().join("tell").join(file);
+            let file = side.exchange_dir().join("tell").join(file);
             fs::write(&file, answer).map_err(|e| format!("{}: {e}", file.display()))?;
         }
-        Deed::Told => {
+        Deed::AwaitCall => {
             if !wait(EVENT_LIMIT, || !anything_to_tell(side)) {
                 return Err("the agent was not called".into());
             }
@@ -153,16 +153,16 @@ fn come_back(side: &Side) -> Result<(), String> {
 }
 
 fn anything_to_tell(side: &Side) -> bool {
-    let files = fs::read_dir(side.told().join("tell"));
+    let files = fs::read_dir(side.exchange_dir().join("tell"));
     let mut texts = files.into_iter().flatten().flatten();
     texts.any(|f| fs::read_to_string(f.path()).is_ok_and(|t| t.contains("once")))
 }
 
 /// Removes the configuration and its resources, clears the history, and waits until every node is a member.
 fn clear(side: &Side) -> Result<(), String> {
-    let told = side.told();
-    empty(&told.join("tell")).map_err(|e| e.to_string())?;
-    let calm = told.join("calm");
+    let folder = side.exchange_dir();
+    empty(&folder.join("tell")).map_err(|e| e.to_string())?;
+    let calm = folder.join("calm");
     fs::write(&calm, "").map_err(|e| e.to_string())?;
     // This also ends standby, so that such nodes count as members again. If no node answers, that is noticed below.
     let _ = side.load(&[]);
@@ -193,7 +193,7 @@ fn clear(side: &Side) -> Result<(), String> {
         let _ = fs::remove_dir_all(side.run_of(node).join("told"));
     }
     fs::remove_file(calm).map_err(|e| e.to_string())?;
-    empty(&told.join("calls")).map_err(|e| e.to_string())
+    empty(&folder.join("calls")).map_err(|e| e.to_string())
 }
 
 /// Deletes attributes set by agents and by failures.

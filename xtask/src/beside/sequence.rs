@@ -78,7 +78,7 @@ pub(crate) enum Deed {
         file: String,
         answer: String,
     },
-    Told,
+    AwaitCall,
     Pause(Duration),
     Stop(String),
     Start(String),
@@ -182,7 +182,7 @@ impl Sequence {
                     .ok_or_else(|| format!("there is no '{id}' to remove"))?,
             ),
             ["tell", resource, action, code, ref rest @ ..] => tell(resource, action, code, rest)?,
-            ["told"] => Deed::Told,
+            ["told"] => Deed::AwaitCall,
             ["pause", seconds] => Deed::Pause(
                 seconds
                     .parse()
@@ -270,11 +270,11 @@ mod tests {
             _ => None,
         });
         assert_eq!(known.collect::<Vec<_>>(), [true, false]);
-        let told = Deed::Tell {
+        let expected = Deed::Tell {
             file: "a.monitor.beta".into(),
             answer: "7 2 once\n".into(),
         };
-        assert_eq!(two.steps[0].deed, told);
+        assert_eq!(two.steps[0].deed, expected);
     }
 
     #[test]

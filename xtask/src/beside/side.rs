@@ -130,7 +130,7 @@ impl Side {
     }
 
     /// The folder that both see at `/run/lab/told`.
-    pub(crate) fn told(&self) -> PathBuf {
+    pub(crate) fn exchange_dir(&self) -> PathBuf {
         self.dir.join("shared/told")
     }
 
@@ -147,7 +147,7 @@ impl Side {
     fn install(&self) -> io::Result<()> {
         let shared = self.dir.join("shared");
         for folder in ["calls", "tell"] {
-            fs::create_dir_all(self.told().join(folder))?;
+            fs::create_dir_all(self.exchange_dir().join(folder))?;
         }
         let agents = match self.kind {
             Kind::Ours => shared.join("agents/beside"),
@@ -155,7 +155,7 @@ impl Side {
         };
         for (name, data) in AGENTS {
             program(&agents.join(name), AGENT)?;
-            fs::write(self.told().join(format!("{name}.xml")), data)?;
+            fs::write(self.exchange_dir().join(format!("{name}.xml")), data)?;
         }
         if self.kind == Kind::Ours {
             return Ok(());
@@ -292,7 +292,7 @@ impl Side {
 
     /// Changes the configuration and returns the exit code.
     pub(crate) fn cibadmin(&self, what: &str, xml: &str) -> Result<i32, String> {
-        let file = self.told().join("new.xml");
+        let file = self.exchange_dir().join("new.xml");
         fs::write(&file, xml).map_err(|e| format!("{}: {e}", file.display()))?;
         let line = format!("cibadmin {what} --xml-file /run/lab/told/new.xml");
         Ok(self.run(self.living(), &line).code)

@@ -258,11 +258,11 @@ fn only_what_was_chosen_is_told() {
         ),
     ];
     for (inside, expected) in cases {
-        let told = events
+        let alerted = events
             .iter()
             .filter(|(_, e)| !called(&plain(inside), e).is_empty());
-        let told: Vec<&str> = told.map(|(name, _)| *name).collect();
-        assert_eq!(told.join(" "), expected, "{inside}");
+        let alerted: Vec<&str> = alerted.map(|(name, _)| *name).collect();
+        assert_eq!(alerted.join(" "), expected, "{inside}");
     }
 }
 

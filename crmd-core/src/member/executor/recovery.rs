@@ -156,10 +156,10 @@ impl Executor {
     /// to migrate here, and those that were started here but whose history was erased (clean-up).
     pub(crate) fn unseen(&self, own: &Own) -> Vec<AgentAction> {
         // Both iterators are in the same order.
-        let mut told = own.status().resources.keys().peekable();
+        let mut reported = own.status().resources.keys().peekable();
         let forgotten = self.started.all().filter(|a| {
-            while told.next_if(|name| **name < a.resource).is_some() {}
-            told.peek() != Some(&&a.resource) && !self.arrivals.contains(&a.resource)
+            while reported.next_if(|name| **name < a.resource).is_some() {}
+            reported.peek() != Some(&&a.resource) && !self.arrivals.contains(&a.resource)
         });
         let probes = forgotten.map(|with| AgentAction {
             operation: "monitor".to_owned(),

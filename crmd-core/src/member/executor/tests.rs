@@ -121,8 +121,8 @@ impl Bench {
 
     /// The numbers of the orders reported since the last call as having no result.
     fn refused(&mut self) -> Vec<u64> {
-        let told = self.executor.take_messages().into_iter();
-        let numbers = told.filter_map(|(_, m)| match m {
+        let messages = self.executor.take_messages().into_iter();
+        let numbers = messages.filter_map(|(_, m)| match m {
             Message::OrderRefused { number, .. } => Some(number),
             _ => None,
         });
@@ -385,9 +385,10 @@ fn whoever_ordered_a_monitor_sees_its_first_result() {
     assert_eq!(again.len(), 1);
     b.out.clear();
     b.done(1_011, again[0], 0);
-    let told = |c: &Command| matches!(c, Command::Journal(JournalRecord::Resource { .. }));
+    let is_resource_record =
+        |c: &Command| matches!(c, Command::Journal(JournalRecord::Resource { .. }));
     assert!(
-        !b.out.iter().any(told),
+        !b.out.iter().any(is_resource_record),
         "an unchanged result is not recorded"
     );
 }

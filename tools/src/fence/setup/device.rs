@@ -76,9 +76,9 @@ impl Form {
     /// # Errors
     /// The type is not installed on this node, or its metadata is invalid.
     pub(super) fn of(kind: &str) -> Result<Self, Failure> {
-        let told = agents::runtime()?.block_on(installed::metadata(kind, METADATA_LIMIT));
-        let told = told.map_err(Failure::no_such)?;
-        let metadata = Element::parse(told.trim_start())
+        let text = agents::runtime()?.block_on(installed::metadata(kind, METADATA_LIMIT));
+        let text = text.map_err(Failure::no_such)?;
+        let metadata = Element::parse(text.trim_start())
             .map_err(|e| Failure::new(exit::DATA, format!("invalid metadata of {kind}: {e}")))?;
         let parameters = metadata.child("parameters").into_iter();
         let parameters = parameters.flat_map(|p| p.children_named("parameter"));

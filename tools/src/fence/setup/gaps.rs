@@ -121,13 +121,13 @@ fn alone(report: &Report, document: &Element) -> Vec<Problem> {
             nodes.entry(known).or_default().push(&target.node);
         }
     }
-    let told = nodes.into_iter().map(|((device, reason), nodes)| {
+    let problems = nodes.into_iter().map(|((device, reason), nodes)| {
         problem(
             format!("Only {device} can fence {}, and {reason}.", nodes.join(", ")),
             "add a second device that does not fail for the same reason: docs/fencing.md, \"A second level\"",
         )
     });
-    told.collect()
+    problems.collect()
 }
 
 /// Nodes that were never fenced: a device that answers may still have the wrong cable.

@@ -28,8 +28,8 @@ struct Advice {
 }
 
 fn advice(machine: &Machine) -> Advice {
-    let told = format!("{} {}", machine.vendor, machine.product);
-    let provider = PROVIDERS.iter().find(|(word, ..)| told.contains(word));
+    let model = format!("{} {}", machine.vendor, machine.product);
+    let provider = PROVIDERS.iter().find(|(word, ..)| model.contains(word));
     let (what, next) = match provider {
         _ if machine.has_controller => (
             "a machine with a management controller (BMC), which can prove that the machine is off",
