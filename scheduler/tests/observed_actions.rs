@@ -195,7 +195,7 @@ fn what_was_told_of_a_stop_that_fencing_implies_stays() {
             .graph("")
             .contains(r#"notify_stop_resource="a:0 a:1""#)
     );
-    let graph = small.graph("told-of-first");
+    let graph = small.graph("first-stop-notified");
     assert_eq!(graph.matches(r#"notify_stop_resource="a:0""#).count(), 2);
     assert!(graph.contains(r#"notify_active_resource="a:0 a:1""#));
 }

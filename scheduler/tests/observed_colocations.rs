@@ -326,7 +326,7 @@ fn where_a_promoted_instance_is_that_something_was_never_to_be_near_no_score_is_
     };
     assert_eq!(small.scores("a", &[]), ["-INFINITY"]);
     let both = ["-INFINITY", "-INFINITY"];
-    assert_eq!(small.scores("a", &["told-beside-promoted"]), both);
+    assert_eq!(small.scores("a", &["score-beside-promoted"]), both);
 }
 
 #[test]

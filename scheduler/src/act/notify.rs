@@ -457,7 +457,7 @@ pub(crate) fn order_fencing(c: &mut Cluster, rsc: RscIx, stop: ActIx, fence: Act
         return add_keys(c, stop, &own_stop);
     }
     // A clone with notifications passes these values later.
-    let later = c.rscs[whole].traits.notify && !c.old_rules.told_of_first;
+    let later = c.rscs[whole].traits.notify && !c.old_rules.first_stop_notified;
     let keys: &[_] = if later && c.rscs[whole].kind == Kind::Clone {
         &[]
     } else {

@@ -644,7 +644,7 @@ fn promotable_to_scores(c: &mut Cluster, dependent: RscIx, clone: RscIx, ix: usi
         }
     }
     c.rscs[dependent].allowed = table;
-    if c.old_rules.told_beside_promoted {
+    if c.old_rules.score_beside_promoted {
         show_banned_nodes(c, dependent, &chosen);
     }
 }

@@ -78,8 +78,8 @@ old_rules! {
     /// Colocations of a cloned group that name a role do not affect which of its instances are promoted.
     groups_unranked = "groups-unranked",
     /// The score is also shown for the node of a promoted instance on which its dependent was never allowed.
-    told_beside_promoted = "told-beside-promoted",
+    score_beside_promoted = "score-beside-promoted",
     /// If several instances of a clone stop because their nodes are fenced, the others are notified only of the first
     /// stop.
-    told_of_first = "told-of-first",
+    first_stop_notified = "first-stop-notified",
 }

@@ -13,6 +13,8 @@ use transport::life;
 
 /// The time after which someone notices a machine that a switch has cut off.
 const FOUND_AFTER: Duration = Duration::from_secs(25);
+/// The longest that a fencing takes in these clusters.
+const FENCING: Duration = Duration::from_secs(10);
 
 impl Harness<'_> {
     /// Schedules an order for a power switch. Each switch carries out one order at a time.
@@ -64,20 +66,28 @@ impl Harness<'_> {
         }
     }
 
-    /// Restores the power of a machine that someone has found switched off, and switches it on.
+    /// Restores the power of a machine that someone has found switched off, and switches it on. They wait while a
+    /// fencing may still be using its switches, as safety.md (23) assumes.
     pub(super) fn found(&mut self, number: MachineId) {
-        {
+        let now = self.now();
+        let wait = {
             let mut world = self.world.lock();
             let machine = &mut world.machines[number];
             if machine.on {
                 return;
             }
-            // Outlets are left alone while one still has power: a fencing may be half done (safety.md, 23).
-            if !switches::supplied(&machine.off) {
+            let last_order = machine.switch_busy.values().max();
+            let free_at = last_order.filter(|_| !machine.off.is_empty());
+            let wait = free_at.map_or(Duration::ZERO, |at| (*at + FENCING).saturating_sub(now));
+            if wait.is_zero() {
                 machine.off.clear();
             }
+            wait
+        };
+        match wait.is_zero() {
+            true => self.power_on(number),
+            false => self.plan(wait, Event::SwitchedOnByHand(number)),
         }
-        self.power_on(number);
     }
 
     pub(super) fn power_on(&mut self, number: MachineId) {

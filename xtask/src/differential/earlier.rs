@@ -55,7 +55,7 @@ pub(super) const RULES: &[Rule] = &[
         change: "preferences that pass through a group count once, even before placement of the group begins",
     },
     Rule {
-        name: "told-of-first",
+        name: "first-stop-notified",
         change: "if fencing implies several stops, notifications mention all of them, not just the first",
     },
     Rule {
@@ -99,7 +99,7 @@ pub(super) const RULES: &[Rule] = &[
         change: "colocations of a group's instances that name a role affect which are promoted",
     },
     Rule {
-        name: "told-beside-promoted",
+        name: "score-beside-promoted",
         change: "no score is shown for the node of a promoted instance if its dependent was never allowed there",
     },
 ];

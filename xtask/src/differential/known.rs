@@ -81,7 +81,9 @@ pub(crate) fn explain(document: &str, ours: &mut Said, peer: &mut Said) -> Vec<&
 fn lost_but_available(ours: &mut [String], peer: &[String], met: &mut Vec<&'static str>) {
     let fencings = peer.iter().filter(|line| {
         let action = line.split(" AFTER ").next();
-        action.is_some_and(|action| action.contains("operation=stonith"))
+        action.is_some_and(|action| {
+            action.contains("operation=stonith") && !action.contains("_action=on")
+        })
     });
     let words = fencings.flat_map(|line| line.split(' ').take_while(|word| *word != "AFTER"));
     let fenced: Vec<&str> = words.filter_map(|w| w.strip_prefix("on_node=")).collect();
