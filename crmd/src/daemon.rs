@@ -407,6 +407,10 @@ impl Start<'_> {
         control.connect(raft.clone(), self.config.node.name.as_str().into());
         let stall = Duration::from_millis(self.config.timing.storage_stall_ms);
         let health = store.health().clone();
+        tokio::spawn(storage_watch::report_cuts(
+            health.clone(),
+            self.events.clone(),
+        ));
         tokio::spawn(storage_watch::watch(
             health,
             control.pace().clone(),

@@ -474,9 +474,9 @@ mod tests {
             store.truncate_after(Some(entry(7).log_id)).await.unwrap();
             store.purge(entry(2).log_id).await.unwrap();
             store.save_committed(Some(entry(5).log_id)).await.unwrap();
-            assert!(!store.health().committed_was_cut());
+            assert!(!reports_cut(&store).await);
             store.truncate_after(Some(entry(5).log_id)).await.unwrap();
-            assert!(!store.health().committed_was_cut());
+            assert!(!reports_cut(&store).await);
             append(&mut store, (6..8).map(entry)).await;
         }
         let mut store = reopen(&path);
@@ -490,6 +490,14 @@ mod tests {
         assert_eq!(kept, (3..8).map(entry).collect::<Vec<_>>());
     }
 
+    /// Whether a cut is reported without any delay.
+    async fn reports_cut(store: &LogStore) -> bool {
+        let cut = store.health().committed_was_cut();
+        tokio::time::timeout(std::time::Duration::ZERO, cut)
+            .await
+            .is_ok()
+    }
+
     #[tokio::test]
     async fn it_tells_when_committed_entries_are_cut_off() {
         let dir = tempfile::tempdir().unwrap();
@@ -497,8 +505,8 @@ mod tests {
         append(&mut store, (0..10).map(entry)).await;
         store.save_committed(Some(entry(5).log_id)).await.unwrap();
         store.truncate_after(Some(entry(4).log_id)).await.unwrap();
-        assert!(store.health().committed_was_cut());
-        assert!(!store.health().committed_was_cut(), "told once");
+        assert!(reports_cut(&store).await);
+        assert!(!reports_cut(&store).await, "told once");
     }
 
     /// The previous store's writer may need a moment to release the file.

@@ -14,10 +14,6 @@ pub(crate) async fn watch(health: Health, pace: Pace, stall: Duration, events: E
     let mut last_trouble = None;
     let mut steps_back = false;
     loop {
-        if health.committed_was_cut() {
-            // A closed queue means that the daemon is stopping.
-            let _ = events.send(Event::Input(Input::CommittedWasCut));
-        }
         let stalled = health.writing_for().filter(|taken| *taken >= stall);
         if stalled.is_some() != steps_back {
             steps_back = stalled.is_some();
@@ -39,6 +35,17 @@ pub(crate) async fn watch(health: Health, pace: Pace, stall: Duration, events: E
             health.stirs().await;
         }
         tokio::time::sleep(stall / 4).await;
+    }
+}
+
+/// Tells the core at once when a leader replaces committed entries. The core must know before it reads in that leader's
+/// entries that its life is over: it would exit still trusting its log, and need a second reboot (safety.md, 18).
+pub(crate) async fn report_cuts(health: Health, events: Events) {
+    loop {
+        health.committed_was_cut().await;
+        if events.send(Event::Input(Input::CommittedWasCut)).is_err() {
+            return;
+        }
     }
 }
 

@@ -409,9 +409,14 @@ fn a_scrape_shows_a_failure() {
             let text = scrape(&alerted, node).unwrap_or_default();
             let sample = "systole_fencing_total{action=\"reboot\",result=\"confirmed\"}";
             figure(&text, sample) == Some(1.0)
-                && figure(&text, "systole_member_losses_total") >= Some(1.0)
         });
     }
+    // A node that reads of the fencing before it has noticed the loss itself counts none.
+    let noticed = others.iter().any(|node| {
+        let text = scrape(&alerted, node).unwrap_or_default();
+        value(&text, "systole_member_losses_total") >= 1.0
+    });
+    assert!(noticed, "the coordinator has noticed the loss");
     let committed = others.iter().any(|node| {
         let text = scrape(&alerted, node).unwrap_or_default();
         value(&text, "systole_commit_duration_seconds_count") >= 2.0

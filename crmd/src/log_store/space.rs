@@ -16,7 +16,15 @@ const BYTES: usize = 8 * 1024 * 1024;
 
 /// The state of the disk; clones share it.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Health(Arc<(Mutex<State>, Notify)>);
+pub(crate) struct Health(Arc<Shared>);
+
+#[derive(Debug, Default)]
+struct Shared {
+    state: Mutex<State>,
+    stirred: Notify,
+    /// Committed entries were cut off.
+    cut: Notify,
+}
 
 #[derive(Debug, Default)]
 struct State {
@@ -24,8 +32,6 @@ struct State {
     /// The copy of the configuration next to the log cannot be written for lack of space, though the log still can.
     copy_trouble: Option<String>,
     writing_since: Option<Instant>,
-    /// Committed entries were cut off.
-    committed_was_cut: bool,
 }
 
 impl Health {
@@ -48,13 +54,12 @@ impl Health {
 
     /// Notes that a leader replaced entries that were committed here (safety.md, 18).
     pub(super) fn committed_is_cut(&self) {
-        self.state().committed_was_cut = true;
-        self.stir();
+        self.0.cut.notify_one();
     }
 
-    /// Returns whether that has happened since the last call.
-    pub(crate) fn committed_was_cut(&self) -> bool {
-        std::mem::take(&mut self.state().committed_was_cut)
+    /// Waits until that has happened since the last call.
+    pub(crate) async fn committed_was_cut(&self) {
+        self.0.cut.notified().await;
     }
 
     /// Returns how long the current write has taken so far.
@@ -64,16 +69,16 @@ impl Health {
 
     /// Waits until a write begins, or trouble appears or ends.
     pub(crate) async fn stirs(&self) {
-        self.0.1.notified().await;
+        self.0.stirred.notified().await;
     }
 
     fn stir(&self) {
-        self.0.1.notify_one();
+        self.0.stirred.notify_one();
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
         // Each change is a single assignment, so a panic cannot leave it half changed.
-        self.0.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
