@@ -380,6 +380,7 @@ impl Start<'_> {
         let _ = self.events.send(Event::Recovered);
         control.pace().distrust(distrusted);
         if distrusted {
+            store.rejoin();
             let _ = self.events.send(Event::Input(Input::LogIsDistrusted));
         }
         let named = self.identity.named().clone();
@@ -404,7 +405,11 @@ impl Start<'_> {
         if new_cluster.is_some() {
             self.found(&raft).await?;
         }
-        control.connect(raft.clone(), self.config.node.name.as_str().into());
+        control.connect(
+            raft.clone(),
+            store.clone(),
+            self.config.node.name.as_str().into(),
+        );
         let stall = Duration::from_millis(self.config.timing.storage_stall_ms);
         let health = store.health().clone();
         tokio::spawn(storage_watch::report_cuts(

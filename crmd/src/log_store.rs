@@ -21,6 +21,7 @@ pub use disk::{Disk, SimulatedDisk};
 use openraft::{
     LogState, OptionalSend, RaftLogReader,
     entry::RaftEntry,
+    raft::AppendEntriesRequest,
     storage::{IOFlushed, RaftLogStorage},
 };
 use redb::{Database, ReadableDatabase, ReadableTable, TableDefinition};
@@ -127,6 +128,8 @@ struct Memory {
     purged: Option<LogId>,
     entries: BTreeMap<u64, LogEntry>,
     snapshot: Option<Snapshot>,
+    /// The log is known to have diverged, and has not reached a leader's history again.
+    rejoins: bool,
 }
 
 impl LogStore {
@@ -161,6 +164,27 @@ impl LogStore {
             wake,
             health,
         })
+    }
+
+    /// Notes that this log is already known to have diverged, so that [`Self::compare`] does not report it again.
+    pub(crate) fn rejoin(&self) {
+        self.memory().rejoins = true;
+    }
+
+    /// Reports a cut if a current leader has a later entry in the place of one that is committed here (safety.md, 18).
+    /// openraft takes every committed index for a match, so it would append the rest of the other history unnoticed.
+    pub(crate) fn compare(&self, sent: &AppendEntriesRequest<TypeConfig>) {
+        let mut memory = self.memory();
+        let is_current = memory.vote.is_some_and(|own| sent.vote >= own);
+        let Some(committed) = memory.committed.filter(|_| is_current) else {
+            return;
+        };
+        memory.rejoins &= sent.prev_log_id != Some(committed);
+        let entries = sent.entries.iter().map(|entry| entry.log_id);
+        let mut ids = sent.prev_log_id.into_iter().chain(entries);
+        if !memory.rejoins && ids.any(|id| id.index <= committed.index && id > committed) {
+            self.health.committed_is_cut();
+        }
     }
 
     /// Returns the state of the disk.
@@ -496,6 +520,32 @@ mod tests {
         tokio::time::timeout(std::time::Duration::ZERO, cut)
             .await
             .is_ok()
+    }
+
+    #[tokio::test]
+    async fn it_tells_when_a_leader_has_other_entries_than_the_committed_ones() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut store = LogStore::open(&dir.path().join("raft.redb"), &Disk::Files).unwrap();
+        let id = LogId::new_term_index;
+        store.save_vote(&Vote::new_committed(5, 1)).await.unwrap();
+        store.save_committed(Some(id(1, 8))).await.unwrap();
+        let reports = async |term, prev| {
+            store.compare(&AppendEntriesRequest {
+                vote: Vote::new_committed(term, 2),
+                prev_log_id: Some(prev),
+                entries: Vec::new(),
+                leader_commit: None,
+            });
+            reports_cut(&store).await
+        };
+        assert!(!reports(9, id(1, 7)).await, "the same history");
+        assert!(!reports(9, id(9, 9)).await, "it is only ahead");
+        assert!(!reports(3, id(3, 7)).await, "a former leader");
+        assert!(reports(9, id(9, 7)).await);
+        store.rejoin();
+        assert!(!reports(9, id(9, 7)).await, "known already");
+        assert!(!reports(9, id(1, 8)).await, "the histories have joined");
+        assert!(reports(9, id(9, 7)).await);
     }
 
     #[tokio::test]

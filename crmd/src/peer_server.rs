@@ -282,6 +282,9 @@ impl RaftCalls {
     /// Processes the leader's entries or heartbeat, from a caller whose greeting was accepted.
     async fn append(&self, message: &RaftMessage) -> Result<RaftMessage, Status> {
         let (raft, rpc) = self.read(message)?;
+        if let Some(store) = self.raft.store() {
+            store.compare(&rpc);
+        }
         let result = self.answered(raft.append_entries(rpc)).await?;
         if !matches!(&result, Err(_) | Ok(AppendEntriesResponse::HigherVote(_))) {
             self.raft.pace().heard();

@@ -3,6 +3,7 @@
 use crate::{
     events::{Ending, Event, Events},
     histogram::Histogram,
+    log_store::LogStore,
     raft_net::RaftNets,
     raft_timers::{Pace, Rhythm},
     raft_types::{Fact, TypeConfig},
@@ -38,6 +39,7 @@ use tokio_util::sync::CancellationToken;
 #[derive(Clone, Debug)]
 pub(crate) struct RaftControl {
     raft: Arc<OnceLock<Raft>>,
+    store: Arc<OnceLock<LogStore>>,
     closed: Arc<AtomicBool>,
     ending: CancellationToken,
     events: Events,
@@ -80,6 +82,7 @@ impl RaftControl {
         tokio::spawn(propose_all(raft.clone(), events.clone(), queue, observer));
         Self {
             raft,
+            store: Arc::default(),
             closed: Arc::default(),
             ending: CancellationToken::new(),
             events,
@@ -91,11 +94,17 @@ impl RaftControl {
     }
 
     /// Connects the handle once Raft has started; from now on changes in Raft's state become events.
-    pub(crate) fn connect(&self, raft: Raft, me: NodeName) {
+    pub(crate) fn connect(&self, raft: Raft, store: LogStore, me: NodeName) {
         tokio::spawn(watch(raft.clone(), me, self.events.clone()));
         self.spawn(self.pace.clone().keep(raft.clone()));
         // Called once, by the daemon's start.
+        let _ = self.store.set(store);
         let _ = self.raft.set(raft);
+    }
+
+    /// Returns the log, once connected.
+    pub(crate) fn store(&self) -> Option<&LogStore> {
+        self.store.get()
     }
 
     /// Returns the Raft instance, once connected and until this daemon stops.
