@@ -171,7 +171,7 @@ impl LogStore {
         self.memory().rejoins = true;
     }
 
-    /// Reports a cut if a current leader has a later entry in the place of one that is committed here (safety.md, 18).
+    /// Reports a cut if a current leader has another entry in the place of one that is committed here (safety.md, 18).
     /// openraft takes every committed index for a match, so it would append the rest of the other history unnoticed.
     pub(crate) fn compare(&self, sent: &AppendEntriesRequest<TypeConfig>) {
         let mut memory = self.memory();
@@ -182,7 +182,11 @@ impl LogStore {
         memory.rejoins &= sent.prev_log_id != Some(committed);
         let entries = sent.entries.iter().map(|entry| entry.log_id);
         let mut ids = sent.prev_log_id.into_iter().chain(entries);
-        if !memory.rejoins && ids.any(|id| id.index <= committed.index && id > committed) {
+        let contradicts = |id: LogId| match id.index == committed.index {
+            true => id != committed,
+            false => id.index < committed.index && id > committed,
+        };
+        if !memory.rejoins && ids.any(contradicts) {
             self.health.committed_is_cut();
         }
     }
@@ -542,6 +546,7 @@ mod tests {
         assert!(!reports(9, id(9, 9)).await, "it is only ahead");
         assert!(!reports(3, id(3, 7)).await, "a former leader");
         assert!(reports(9, id(9, 7)).await);
+        assert!(reports(9, id(0, 8)).await, "an older entry in its place");
         store.rejoin();
         assert!(!reports(9, id(9, 7)).await, "known already");
         assert!(!reports(9, id(1, 8)).await, "the histories have joined");
