@@ -37,7 +37,6 @@ pub use value::{
     digest,
     names::base_name,
     options::{NoQuorum, Options},
-    pacemaker_2_1_5::OldRules,
 };
 pub use view::Reading;
 

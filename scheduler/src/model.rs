@@ -24,7 +24,6 @@ use crate::value::{
     names::base_name,
     nvpairs::Ids,
     options::Options,
-    pacemaker_2_1_5,
     rules::Recheck,
     score::{self, INFINITY},
 };
@@ -517,8 +516,6 @@ pub(crate) struct Cluster<'a> {
     pub(crate) links_left: u32,
     /// The warning that some colocations were not followed has been issued.
     pub(crate) wishes_left_out: bool,
-    /// Rules of an earlier Pacemaker version that apply.
-    pub(crate) old_rules: pacemaker_2_1_5::OldRules,
     /// What is known from earlier runs.
     pub(crate) recall: Option<Box<recall::Recall>>,
     pub(crate) have_fence_device: bool,

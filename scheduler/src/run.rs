@@ -2,14 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cib::{ByNode, Element, options::cluster};
+use cib::{ByNode, Element};
 use indexmap::IndexMap;
 
 use crate::{
     act::{changes, create, fencing, notify, probes, remote},
     ledger::{fences, reasons},
     memory::{self, Memory},
-    model::{Cluster, Kind, Maintenance, NodeKind, Table, graph::Graph, recall::Recall},
+    model::{Cluster, Kind, NodeKind, Table, graph::Graph, recall::Recall},
     place::assign,
     plan::{
         produce,
@@ -21,7 +21,6 @@ use crate::{
         names,
         nvpairs::Ids,
         options::{NoQuorum, Options},
-        pacemaker_2_1_5::OldRules,
         rules::Recheck,
         score,
     },
@@ -70,8 +69,6 @@ pub struct RunOptions {
     pub secrets_masked: bool,
     /// Only the planned changes are needed: the graph contains no actions.
     pub no_actions: bool,
-    /// Rules of an earlier version, for comparison with it.
-    pub old_rules: OldRules,
 }
 
 /// Runs the scheduler for a given time; `trace`: with score lines.
@@ -101,16 +98,6 @@ pub(crate) fn run_again(cib: &Element, now_s: i64, memory: &mut Memory) -> Run {
 
 pub(crate) fn finish(mut c: Cluster, asked: RunOptions) -> (Run, Cluster) {
     c.secrets_masked = asked.secrets_masked;
-    c.old_rules = asked.old_rules;
-    if c.old_rules.fence_in_turn && cluster::CONCURRENT_FENCING.text(&c.options.raw).is_none() {
-        c.options.concurrent_fencing = false;
-    }
-    if c.old_rules.held_where_active {
-        let all = c.rscs.iter_mut();
-        for r in all.filter(|r| r.maintenance == Maintenance::ByNode) {
-            r.maintenance = Maintenance::Off;
-        }
-    }
     c.trace = asked.scores.then(Vec::new);
     c.utilization_trace = asked.utilization.then(Vec::new);
     decide(&mut c);
@@ -186,7 +173,6 @@ pub(crate) fn read_for(
         c.options.no_quorum = NoQuorum::Stop;
     }
     c.recall = recall;
-    c.old_rules = asked.old_rules;
     if !memory::restore(&mut c) {
         nodes::unpack(&mut c);
         nodes::unpack_remote(&mut c);
@@ -288,7 +274,6 @@ impl<'a> Cluster<'a> {
             secrets_masked: false,
             links_left: 0,
             wishes_left_out: false,
-            old_rules: OldRules::default(),
             recall: None,
             have_fence_device: false,
             unfencing: false,

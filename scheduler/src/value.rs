@@ -6,7 +6,6 @@ pub(crate) mod merge_sort;
 pub(crate) mod names;
 pub(crate) mod nvpairs;
 pub(crate) mod options;
-pub(crate) mod pacemaker_2_1_5;
 pub(crate) mod pattern;
 pub(crate) mod recursion;
 pub(crate) mod rules;

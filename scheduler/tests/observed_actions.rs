@@ -100,7 +100,7 @@ fn a_cloned_group_is_probed_with_the_instance_that_is_known_there() {
         status: &[("node1", history("b", DUMMY, "monitor", 7, &digest()))],
         ..Small::default()
     };
-    let graph = small.graph("");
+    let graph = small.graph();
     for node in ["node1", "node2"] {
         let probe = format!(r#"operation_key="a:0_monitor_0" on_node="{node}""#);
         assert!(graph.contains(&probe), "{graph}");
@@ -115,14 +115,18 @@ fn a_start_that_was_asked_for_before_learns_its_place() {
         nodes: &["node1", "node2"],
         resources: &clone(
             "c",
-            &[("promotable", "true"), ("globally-unique", "true")],
+            &[
+                ("promotable", "true"),
+                ("globally-unique", "true"),
+                ("clone-node-max", "2"),
+            ],
             &format!(r#"<primitive id="a" {STATEFUL}/>"#),
         ),
-        constraints: r#"<rsc_location id="l" rsc="c" node="node1" score="1000"/>"#,
+        constraints: r#"<rsc_location id="l" rsc="c" node="node2" score="-INFINITY"/>"#,
         status: &[("node2", history("a:1", STATEFUL, "promote", 0, ""))],
         ..Small::default()
     };
-    let graph = small.graph("one-try");
+    let graph = small.graph();
     assert!(
         graph.contains(r#"operation="start" operation_key="a:1_start_0" on_node="node1""#),
         "{graph}"
@@ -161,7 +165,7 @@ fn too_few_block_what_is_merely_ordered_after_them() {
 }
 
 #[test]
-fn a_group_that_cannot_start_blocked_nobody() {
+fn a_group_that_cannot_start_blocks_what_must_be_with_it() {
     let small = Small {
         options: &NO_FENCING,
         nodes: &["node1"],
@@ -172,12 +176,11 @@ fn a_group_that_cannot_start_blocked_nobody() {
         constraints: r#"<rsc_order id="o" first="x" then="g"/><rsc_colocation id="k" rsc="b" with-rsc="g" score="INFINITY"/>"#,
         ..Small::default()
     };
-    assert!(!small.graph("").contains("b_start_0"));
-    assert!(small.graph("lenient-groups").contains("b_start_0"));
+    assert!(!small.graph().contains("b_start_0"));
 }
 
 #[test]
-fn what_was_told_of_a_stop_that_fencing_implies_stays() {
+fn notifications_list_all_stops_that_fencing_implies() {
     let failed = history("old", DUMMY, "stop", 1, &digest());
     let small = Small {
         options: &[("have-watchdog", "true")],
@@ -190,14 +193,7 @@ fn what_was_told_of_a_stop_that_fencing_implies_stays() {
         status: &[("node1", started("a") + &failed), ("node2", started("a"))],
         ..Small::default()
     };
-    assert!(
-        small
-            .graph("")
-            .contains(r#"notify_stop_resource="a:0 a:1""#)
-    );
-    let graph = small.graph("first-stop-notified");
-    assert_eq!(graph.matches(r#"notify_stop_resource="a:0""#).count(), 2);
-    assert!(graph.contains(r#"notify_active_resource="a:0 a:1""#));
+    assert!(small.graph().contains(r#"notify_stop_resource="a:0 a:1""#));
 }
 
 #[test]
@@ -273,13 +269,8 @@ fn what_is_active_on_several_nodes_does_not_migrate() {
         status: &[("node1", started("a")), ("node2", started("a"))],
         ..Small::default()
     };
-    assert!(
-        !small.graph("").contains("migrate"),
-        "{:?}",
-        small.planned()
-    );
-    assert!(small.graph("").contains("a_stop_0"));
-    assert!(small.graph("migrating-copies").contains("a_migrate_to_0"));
+    assert!(!small.graph().contains("migrate"), "{:?}", small.planned());
+    assert!(small.graph().contains("a_stop_0"));
 }
 
 /// Returns a history entry like that of [`history`].
@@ -313,7 +304,7 @@ fn what_is_older_than_a_promotion_under_way_is_not_cancelled() {
             )],
             ..Small::default()
         };
-        small.graph("").contains(r#"operation="cancel""#)
+        small.graph().contains(r#"operation="cancel""#)
     };
     assert!(cancels(10, 0));
     assert!(!cancels(12, 0));
@@ -337,7 +328,7 @@ fn a_promoted_member_of_a_group_that_is_not_promoted_is_unpromoted() {
             status: &[("node1", promoted)],
             ..Small::default()
         };
-        small.graph("").contains("a_monitor_10000")
+        small.graph().contains("a_monitor_10000")
     };
     assert!(monitors(""));
     assert!(!monitors(&format!(r#"<primitive id="b" {STATEFUL}/>"#)));
@@ -361,7 +352,7 @@ fn the_ticket_of_a_promoted_role_makes_all_nodes_known() {
             ..Small::default()
         };
         small
-            .graph("")
+            .graph()
             .contains(r#"notify_available_uname="node1 node2""#)
     };
     assert!(!available(""));
@@ -405,7 +396,7 @@ fn where_it_is_and_cannot_be_stopped_nothing_watches_for_it_to_be_stopped() {
         status: &[("node1", started("a")), ("node2", started("a"))],
         ..Small::default()
     };
-    let graph = small.graph("");
+    let graph = small.graph();
     let watched_on = |node: &str| {
         graph.contains(&format!(
             r#"operation_key="a_monitor_12000" on_node="{node}""#
@@ -481,7 +472,7 @@ fn without_probes_a_migration_goes_on_where_it_was_interrupted() {
             status: &[("node1", history("vm", DUMMY, "migrate_to", rc, &halfway))],
             ..Small::default()
         };
-        small.graph("")
+        small.graph()
     };
     assert!(graph(0).contains("vm_migrate_from_0"), "{}", graph(0));
     assert!(!graph(0).contains("vm_migrate_to_0"), "{}", graph(0));
@@ -574,8 +565,7 @@ fn a_demotion_is_told_what_its_failure_calls_for() {
     let status = [("node1", history("a", STATEFUL, "promote", 0, &digest()))];
     let small = promoted(&resources, "", &status);
     let on_fail = r#"CRM_meta_on_fail="stop""#;
-    assert!(small.graph("").contains(on_fail), "{}", small.graph(""));
-    assert!(!small.graph("on-fail-as-it-stands").contains(on_fail));
+    assert!(small.graph().contains(on_fail), "{}", small.graph());
 }
 
 #[test]
@@ -594,8 +584,7 @@ fn a_member_promoted_beside_something_is_as_important_as_that() {
     )];
     let small = promoted(&resources, beside, &status);
     let important = r#"priority="2000""#;
-    assert!(small.graph("").contains(important), "{}", small.graph(""));
-    assert!(!small.graph("groups-unranked").contains(important));
+    assert!(small.graph().contains(important), "{}", small.graph());
 }
 
 #[test]
@@ -614,7 +603,7 @@ fn what_runs_elsewhere_is_not_kept_for_a_node_that_left() {
             status: &[("node1", elsewhere), ("node2", kept.clone())],
             ..Small::default()
         };
-        small.graph("").contains("a_lrm_delete_0")
+        small.graph().contains("a_lrm_delete_0")
     };
     assert!(erases(started("a")));
     assert!(!erases(String::new()));

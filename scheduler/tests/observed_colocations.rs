@@ -1,17 +1,15 @@
 //! Colocations in small clusters whose outcome was observed from Pacemaker's `crm_simulate` (2.1.5): one for each rule
-//! found by the differential over random configurations, including rules that were different in 2.1.5.
+//! found by the differential over random configurations. Where 3.0.2 has changed a rule, its outcome is expected.
 
 mod small;
 
-use small::{DUMMY, STATEFUL, Small, digest, history, in_both};
+use small::{DUMMY, STATEFUL, Small, digest, history, scores_on_two};
 
 #[test]
 fn a_place_is_left_to_whom_has_no_other() {
     let resources = format!(r#"<primitive id="a" {DUMMY}/><primitive id="b" {DUMMY}/>"#);
     let constraints = r#"<rsc_location id="l" rsc="a" node="node2" score="-INFINITY"/><rsc_colocation id="c" rsc="a" with-rsc="b" score="-20"/>"#;
-    let (now, before) = in_both(&resources, constraints, "b", &["unyielding"]);
-    assert_eq!(now, ["0", "20"]);
-    assert_eq!(before, ["0", "0"]);
+    assert_eq!(scores_on_two(&resources, constraints, "b"), ["0", "20"]);
 }
 
 #[test]
@@ -20,13 +18,9 @@ fn what_a_clone_would_like_counts_for_its_instances() {
         format!(r#"<primitive id="b" {DUMMY}/><clone id="ca"><primitive id="a" {DUMMY}/></clone>"#);
     let constraint =
         |score: &str| format!(r#"<rsc_colocation id="c" rsc="ca" with-rsc="b" score="{score}"/>"#);
-    let both = |score| in_both(&resources, &constraint(score), "a:0", &["instances-alone"]);
-    let (now, before) = both("100");
-    assert_eq!((now[0].as_str(), before[0].as_str()), ("100", "0"));
-    // Anti-colocations already applied to instances in 2.1.5.
-    let (now, before) = both("-100");
-    assert_eq!(now[0], "-100");
-    assert_eq!(now, before);
+    let scores = |score| scores_on_two(&resources, &constraint(score), "a:0");
+    assert_eq!(scores("100")[0], "100");
+    assert_eq!(scores("-100")[0], "-100");
 }
 
 #[test]
@@ -37,12 +31,9 @@ fn what_is_apart_in_one_role_may_be_together_in_another() {
             r#"<rsc_colocation id="c" rsc="a" with-rsc="b" with-rsc-role="Promoted" score="{score}"/>"#
         )
     };
-    let both = |score| in_both(&resources, &constraint(score), "a", &["apart-in-any-role"]);
-    let (now, before) = both("-20");
-    assert_eq!((now[0].as_str(), before[0].as_str()), ("0", "-20"));
-    let (now, before) = both("20");
-    assert_eq!(now, ["0", "0"]);
-    assert_eq!(now, before);
+    let scores = |score| scores_on_two(&resources, &constraint(score), "a");
+    assert_eq!(scores("-20")[0], "0");
+    assert_eq!(scores("20"), ["0", "0"]);
 }
 
 /// Returns primitives with these names.
@@ -66,11 +57,9 @@ fn on_node2(rsc: &str, score: &str) -> String {
 
 #[test]
 fn each_link_of_a_chain_weighs_a_wish() {
-    let chain = |score: &str| with(&[("b", "a", "500"), ("c", "b", "500")]) + &on_node2("c", score);
-    let both = |score| in_both(&primitives("abc"), &chain(score), "a", &["last-link"]);
-    assert_eq!(both("100000").0[1], "1");
-    assert_eq!(both("100000").1[1], "50");
-    assert_eq!(both("-100000").1[1], "-50");
+    let chain = with(&[("b", "a", "500"), ("c", "b", "500")]) + &on_node2("c", "100000");
+    let scores = scores_on_two(&primitives("abc"), &chain, "a");
+    assert_eq!(scores[1], "1");
 }
 
 #[test]
@@ -85,7 +74,7 @@ fn a_listed_set_is_a_chain_the_other_way_round() {
             members.concat(),
             nowhere.concat()
         );
-        in_both(&primitives("abc"), &constraints, "c", &[]).0
+        scores_on_two(&primitives("abc"), &constraints, "c")
     };
     // The others must run with the first one, which cannot run anywhere.
     assert_eq!(scores(""), ["-INFINITY", "-INFINITY"]);
@@ -98,7 +87,7 @@ fn primaries_are_placed_in_the_order_of_their_names() {
     let pairs = with(&[("d", "b", "100"), ("d", "a", "100")]);
     let constraints = pairs + &on_node2("a", "50");
     // `a` is placed first and attracts the dependent, and with it `b`.
-    let (b, _) = in_both(&primitives("dba"), &constraints, "b", &[]);
+    let b = scores_on_two(&primitives("dba"), &constraints, "b");
     assert_eq!(b, ["0", "1"]);
 }
 
@@ -108,7 +97,7 @@ fn what_may_be_promoted_where_is_no_wish_of_the_clone() {
         r#"<primitive id="a" {DUMMY}/><clone id="c"><meta_attributes id="m"><nvpair id="p" name="promotable" value="true"/></meta_attributes><primitive id="s" {STATEFUL}/></clone>"#
     );
     let constraints = r##"<rsc_location id="l" rsc="c"><rule id="r" role="Promoted" score="-INFINITY"><expression id="e" attribute="\#uname" operation="eq" value="node1"/></rule></rsc_location><rsc_colocation id="k" rsc="c" rsc-role="Promoted" with-rsc="a" score="INFINITY"/>"##;
-    let (a, _) = in_both(&resources, constraints, "a", &[]);
+    let a = scores_on_two(&resources, constraints, "a");
     assert_eq!(a, ["0", "0"]);
 }
 
@@ -119,13 +108,11 @@ fn wishes_that_come_through_a_group_count_once() {
         primitives("xy")
     );
     let constraints = with(&[("g", "x", "INFINITY"), ("y", "g", "INFINITY")]) + &on_node2("y", "9");
-    let (now, before) = in_both(&resources, &constraints, "x", &["groups-twice"]);
-    assert_eq!((now[1].as_str(), before[1].as_str()), ("9", "18"));
-    // 2.1.5 considered them only after it had started to place the group.
+    assert_eq!(scores_on_two(&resources, &constraints, "x")[1], "9");
+    // They also count if the group is placed later.
     let group = format!(r#"<group id="g"><primitive id="a" {DUMMY}/></group>"#);
     let resources = primitives("x") + &group + &primitives("y");
-    let (now, before) = in_both(&resources, &constraints, "x", &["groups-twice"]);
-    assert_eq!((now[1].as_str(), before[1].as_str()), ("9", "0"));
+    assert_eq!(scores_on_two(&resources, &constraints, "x")[1], "9");
 }
 
 #[test]
@@ -144,9 +131,8 @@ fn an_instance_is_tried_again_where_it_is_as_if_nothing_had_been_tried() {
         status: &[("node1", history("a", DUMMY, "start", 0, ""))],
         ..Small::default()
     };
-    // Counted twice in 2.1.5, because it was tried twice: there it moved, and now it stays.
-    assert_eq!(small.scores("a:0", &[]), ["-19", "0", "1", "-INFINITY"]);
-    assert_eq!(small.scores("a:0", &["one-try"]), ["-19", "0", "-19", "0"]);
+    // The colocation counts once, although the instance is tried twice, so it stays.
+    assert_eq!(small.scores("a:0"), ["-19", "0", "1", "-INFINITY"]);
 }
 
 #[test]
@@ -159,7 +145,7 @@ fn of_two_between_the_same_the_newest_comes_first_and_for_members_of_a_group_the
             constraints: &with(&[(of, "x", "20"), (of, "x", "-20")]),
             ..Small::default()
         };
-        small.scores(rsc, &[])
+        small.scores(rsc)
     };
     // A colocation that would leave no node is undone; applied after the other one, it does leave a node.
     assert_eq!(scores(&primitives("a"), "a", "a"), ["20"]);
@@ -178,15 +164,9 @@ fn what_is_to_be_promoted_beside_something_is_not_without_it() {
         constraints: r#"<rsc_location id="l" rsc="a" node="node1" score="-INFINITY"/><rsc_colocation id="k" rsc="c" rsc-role="Promoted" with-rsc="a" score="INFINITY"/>"#,
         ..Small::default()
     };
-    let promotion = |earlier: &[&str]| {
-        let shown = small.all_scores(earlier);
-        shown
-            .into_iter()
-            .find(|l| l.starts_with("s:0 promotion score"))
-    };
-    let score = |of: &str| Some(format!("s:0 promotion score on node1: {of}"));
-    assert_eq!(promotion(&[]), score("-INFINITY"));
-    assert_eq!(promotion(&["promoted-without"]), score("-1"));
+    let scores = small.all_scores();
+    let promotion = "s:0 promotion score on node1: -INFINITY".to_owned();
+    assert!(scores.contains(&promotion), "{scores:?}");
 }
 
 #[test]
@@ -201,8 +181,8 @@ fn what_nobody_placed_brings_no_score_to_what_goes_with_it() {
         status: &[("node1", history("s", STATEFUL, "promote", 0, &digest()))],
         ..Small::default()
     };
-    assert_eq!(small.scores("s:0", &[]), ["INFINITY"]);
-    assert_eq!(small.scores("a", &[]), ["0"]);
+    assert_eq!(small.scores("s:0"), ["INFINITY"]);
+    assert_eq!(small.scores("a"), ["0"]);
 }
 
 #[test]
@@ -216,15 +196,9 @@ fn what_promoted_groups_are_to_be_with_counts_for_which_are_promoted() {
         constraints: r#"<rsc_colocation id="k" rsc="c" rsc-role="Promoted" with-rsc="a" score="-100"/>"#,
         ..Small::default()
     };
-    let promotion = |earlier: &[&str]| {
-        let shown = small.all_scores(earlier);
-        shown
-            .into_iter()
-            .find(|l| l.starts_with("g:0 promotion score"))
-    };
-    let score = |of: &str| Some(format!("g:0 promotion score on node1: {of}"));
-    assert_eq!(promotion(&[]), score("-101"));
-    assert_eq!(promotion(&["groups-unranked"]), score("-1"));
+    let scores = small.all_scores();
+    let promotion = "g:0 promotion score on node1: -101".to_owned();
+    assert!(scores.contains(&promotion), "{scores:?}");
 }
 
 fn needing(id: &str, cpu: u8) -> String {
@@ -285,7 +259,7 @@ fn what_of_a_group_counts_for_the_order_is_what_its_last_member_thinks() {
         constraints: &(ban("a", "node2") + &ban("b", "node1") + &ban("g", "node2")),
         ..Small::default()
     };
-    let scores = small.all_scores(&[]);
+    let scores = small.all_scores();
     assert!(
         scores
             .first()
@@ -305,8 +279,7 @@ fn only_what_is_apart_in_a_role_minds_it() {
         status: &[("node1", history("r", STATEFUL, "promote", 1, &digest()))],
         ..Small::default()
     };
-    assert_eq!(small.scores("q", &[]), ["-20", "0"]);
-    assert_eq!(small.scores("q", &["apart-in-any-role"]), ["0", "0"]);
+    assert_eq!(small.scores("q"), ["-20", "0"]);
 }
 
 #[test]
@@ -324,9 +297,7 @@ fn where_a_promoted_instance_is_that_something_was_never_to_be_near_no_score_is_
         )],
         ..Small::default()
     };
-    assert_eq!(small.scores("a", &[]), ["-INFINITY"]);
-    let both = ["-INFINITY", "-INFINITY"];
-    assert_eq!(small.scores("a", &["score-beside-promoted"]), both);
+    assert_eq!(small.scores("a"), ["-INFINITY"]);
 }
 
 #[test]

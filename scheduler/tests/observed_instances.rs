@@ -28,7 +28,7 @@ fn an_agent_without_instances_leaves_the_newest_their_numbers() {
         r#"<clone id="c">{}<group id="g"><primitive id="a" {DUMMY}/><primitive id="b" {LSB}/><primitive id="d" {DUMMY}/></group></clone>"#,
         unique("c", "true")
     );
-    let graph = cluster(&resources, &[]).graph("");
+    let graph = cluster(&resources, &[]).graph();
     for numbered in ["a:1", "d:1"] {
         assert!(
             graph.contains(&format!(r#"<primitive id="{numbered}""#)),

@@ -64,14 +64,11 @@ fn work(options: &Options, output: &mut Output) -> Result<u8, Failure> {
         no_actions: !options.simulates()
             && options.save_graph.is_none()
             && options.save_dotfile.is_none(),
-        old_rules: options.earlier,
     };
     if !options.decides() {
         return Ok(exit::OK);
     }
-    // The rules of an earlier version also apply to histories.
-    let reads_anew = changed || asked.old_rules != scheduler::OldRules::default();
-    let run = ManuallyDrop::new(if reads_anew {
+    let run = ManuallyDrop::new(if changed {
         scheduler::run_with(&input, now_s, asked)
     } else {
         reading.decide(asked)

@@ -51,6 +51,7 @@ const PEERS: &[&str] = &[
     "pcs",
     "prometheus-hacluster-exporter",
     "xmlstarlet",
+    "patch",
 ];
 
 /// Checks format, lints, crate boundaries and unit tests. Changes nothing.

@@ -1,13 +1,14 @@
 //! Compares the decisions of our `crm_simulate` and Debian's for random configurations.
 //!
 //! A configuration with a difference is reduced as far as possible, so that the difference can be understood. Differences caused
-//! by known changes between the two versions are recognised by precise patterns ([`known`]), each with a name. Nothing may count
-//! as equal that was not compared.
+//! by known changes between the two versions are recognised by precise patterns ([`known`]) or recomputed ([`old_rules`]),
+//! each with a name. Nothing may count as equal that was not compared.
 
 mod compare;
-mod earlier;
 mod known;
 mod memory;
+mod old_rules;
+mod recomputed;
 mod reduce;
 mod signature;
 
@@ -17,6 +18,7 @@ pub(crate) mod generator;
 use crate::{checks::executable, conformance::called, run, tally::Tally};
 use clap::Args;
 use compare::{Part, Programs};
+use recomputed::Recomputed;
 use std::{
     collections::BTreeMap,
     fs, io,
@@ -70,6 +72,9 @@ pub(crate) struct DifferentialArgs {
     /// Cache the answers of Debian's program, and use them if a document has not changed.
     #[arg(long)]
     pub(crate) remember: bool,
+    /// Recompute every known change, and write the results to recomputed.txt for later runs.
+    #[arg(long)]
+    pub(crate) record: bool,
     /// Compare these documents instead of generated ones.
     #[arg(long, value_name = "FILE", conflicts_with = "remember")]
     pub(crate) document: Vec<PathBuf>,
@@ -90,6 +95,7 @@ impl Default for DifferentialArgs {
             ours: None,
             keep: None,
             remember: false,
+            record: false,
             document: Vec::new(),
             jobs: 2,
         }
@@ -133,6 +139,10 @@ pub(crate) fn seeds(args: &DifferentialArgs, tally: &mut Tally) {
         }
         Err(e) => return tally.check(&format!("differential: {e}"), false),
     };
+    tally.check(
+        "differential: old_rules.patch applies (old_rules.rs tells how to update it)",
+        old_rules::patch_applies(),
+    );
     let began = Instant::now();
     let documents = match documents(&args.document) {
         Ok(documents) => documents,
@@ -161,6 +171,20 @@ pub(crate) fn seeds(args: &DifferentialArgs, tally: &mut Tally) {
             });
         }
     });
+    if let Some(e) = programs.patched.failure() {
+        return tally.check(
+            &format!("differential: cannot build with the rules of 2.1.5: {e}"),
+            false,
+        );
+    }
+    if args.record
+        && let Err(e) = programs.recomputed.write()
+    {
+        tally.check(
+            &format!("differential: cannot write the record: {e}"),
+            false,
+        );
+    }
     let sum = sum.into_inner().unwrap_or_default();
     print(&sum, count, args.list);
     let good = sum.agreed + sum.explained;
@@ -186,7 +210,7 @@ fn documents(files: &[PathBuf]) -> io::Result<Vec<String>> {
     files.iter().map(|file| read(file).map(spelt)).collect()
 }
 
-/// Returns both programs, or `None` if Debian's is not the version for which the known changes were written.
+/// Returns the programs, or `None` if Debian's is not the version for which the known changes were written.
 fn programs(args: &DifferentialArgs) -> io::Result<Option<Programs>> {
     let version = std::process::Command::new(PEER).arg("--version").output();
     let known = version.is_ok_and(|o| String::from_utf8_lossy(&o.stdout).contains(PEER_VERSION));
@@ -207,8 +231,14 @@ fn programs(args: &DifferentialArgs) -> io::Result<Option<Programs>> {
         fs::create_dir_all(&folder)?;
     }
     let remembered = args.remember.then_some(memory::Memory { folder });
+    let recomputed = match args.record {
+        true => Recomputed::default(),
+        false => Recomputed::read()?,
+    };
     Ok(Some(Programs {
         ours,
+        patched: old_rules::Patched::new(work.clone()),
+        recomputed,
         peer: PathBuf::from(PEER),
         work,
         remembered,

@@ -5,7 +5,7 @@ use crate::{
     act::{bundle, capacity, migration, notify, recurring, remote, unfencing},
     ledger::{
         actions,
-        ordering::{self, first_action, order_actions, order_tasks},
+        ordering::{self, order_tasks},
     },
     model::{
         self, ActIx, Cluster, Failed, Kind, MultiplyActive, NodeIx, Role, RscIx, Task, ar, replicas,
@@ -167,7 +167,7 @@ fn order_members(c: &mut Cluster, previous: RscIx, member: RscIx, promotable: bo
     let restart = ar::ORDERED | ar::INTERMEDIATE_STOP;
     order_tasks(c, member, Task::Stop, previous, Task::Stop, restart);
     let gap = !c.rscs[member].running_on.is_empty() && c.rscs[previous].running_on.is_empty();
-    if gap && !c.old_rules.group_gaps {
+    if gap {
         // A later member is running without the one before it: stop it first.
         let flags = ar::THEN_IMPLIES_FIRST | ar::UNRUNNABLE_FIRST_BLOCKS;
         order_tasks(c, member, Task::Stop, previous, Task::Start, flags);
@@ -225,12 +225,7 @@ fn internal_clone(c: &mut Cluster, rsc: RscIx) {
             continue;
         }
         // Only some instances may start or stop, so each one waits for all earlier ones.
-        let count = if c.old_rules.next_instance {
-            1
-        } else {
-            children.len()
-        };
-        for later in children[at + 1..].iter().copied().take(count) {
+        for later in children[at + 1..].iter().copied() {
             order_tasks(c, child, Task::Start, later, Task::Start, ar::ORDERED);
             order_tasks(c, later, Task::Stop, child, Task::Stop, ar::ORDERED);
         }
@@ -245,25 +240,6 @@ fn by_number(c: &Cluster, clone: RscIx) -> Vec<RscIx> {
     let mut children = c.rscs[clone].children.clone();
     children.sort_by_key(|child| instances::number(c, *child));
     children
-}
-
-/// Orders only neighbouring instances of an ordered clone, among those that must start or stop (as 2.1.5 did).
-fn chain_instances(c: &mut Cluster, clone: RscIx) {
-    let (mut started, mut stopped) = (None, None);
-    for instance in by_number(c, clone) {
-        let due = |task| first_action(c, instance, task, None).filter(|ix| !c.acts[*ix].optional);
-        let (stop, start) = (due(Task::Stop), due(Task::Start));
-        if let Some(stop) = stop
-            && let Some(earlier) = stopped.replace(stop)
-        {
-            order_actions(c, stop, earlier, ar::ORDERED);
-        }
-        if let Some(start) = start
-            && let Some(earlier) = started.replace(start)
-        {
-            order_actions(c, earlier, start, ar::ORDERED);
-        }
-    }
 }
 
 /// Orders the phases of a promotable clone: demote, stop, start, promote.
@@ -435,9 +411,6 @@ pub(crate) fn collective(c: &mut Cluster, rsc: RscIx) {
         notify::create_pair(c, rsc, Task::Start, start, started);
         notify::create_pair(c, rsc, Task::Stop, stop, stopped);
         notify::chain(c, rsc, Task::Stop, Task::Start);
-    }
-    if c.old_rules.next_instance && c.rscs[rsc].clone.ordered && c.rscs[rsc].kind == Kind::Clone {
-        chain_instances(c, rsc);
     }
 }
 
@@ -702,7 +675,7 @@ fn expected_there(c: &Cluster, rsc: RscIx, node: Option<NodeIx>) -> bool {
     let r = &c.rscs[rsc];
     r.due.stop_unexpected
         && r.running_on.len() > 1
-        && (c.old_rules.expected_anywhere || node.is_some_and(|n| r.running_on.contains(&n)))
+        && node.is_some_and(|n| r.running_on.contains(&n))
         && r.next_role > Role::Stopped
 }
 

@@ -16,7 +16,7 @@ pub(crate) fn possible(c: &Cluster, rsc: RscIx, current: Option<NodeIx>) -> bool
         && !r.due.start_pending
         && current != target
         && r.next_role > Role::Stopped
-        && (r.running_on.len() <= 1 || r.partial_target.is_some() || c.old_rules.migrating_copies)
+        && (r.running_on.len() <= 1 || r.partial_target.is_some())
         && !c.nodes[current].unclean
         && c.nodes[current].online
         && migratable_here(c, rsc)

@@ -457,12 +457,8 @@ pub(crate) fn order_fencing(c: &mut Cluster, rsc: RscIx, stop: ActIx, fence: Act
         return add_keys(c, stop, &own_stop);
     }
     // A clone with notifications passes these values later.
-    let later = c.rscs[whole].traits.notify && !c.old_rules.first_stop_notified;
-    let keys: &[_] = if later && c.rscs[whole].kind == Kind::Clone {
-        &[]
-    } else {
-        &own_stop
-    };
+    let later = c.rscs[whole].traits.notify && c.rscs[whole].kind == Kind::Clone;
+    let keys: &[_] = if later { &[] } else { &own_stop };
     let mut lists = Lists::default();
     let stopping = (shown_id(c, rsc), place);
     lists.lists.insert("stop", vec![stopping]);

@@ -14,14 +14,13 @@ pub(crate) fn create(c: &mut Cluster, rsc: RscIx) {
         return;
     }
     let node = c.rscs[rsc].assigned;
-    let held = node.is_some_and(|n| c.nodes[n].maintenance);
-    if held && !c.old_rules.held_where_active {
+    if node.is_some_and(|n| c.nodes[n].maintenance) {
         return;
     }
     let starts = c.rscs[rsc].next_role != Role::Stopped || !c.rscs[rsc].managed;
     // Needed even without monitors: it sets the node of a start that was created earlier.
     let start = node
-        .filter(|_| starts && !held)
+        .filter(|_| starts)
         .map(|node| actions::start(c, rsc, Some(node), true));
     let ops = c.rscs[rsc].ops.clone();
     for op in ops.iter() {

@@ -512,12 +512,10 @@ fn on_failure(
         };
         c.problem_of(rsc, &text);
     }
-    if (is_invalid || name == "demote" && asked.as_deref() == Some("demote"))
-        && !c.old_rules.on_fail_as_it_stands
-    {
+    if is_invalid || name == "demote" && asked.as_deref() == Some("demote") {
         meta.remove(operation::ON_FAIL.name);
     }
-    if let Some(inherited) = inherited.filter(|_| !c.old_rules.on_fail_as_it_stands) {
+    if let Some(inherited) = inherited {
         // The executor receives the `on-fail` that applies, even if it is configured on the monitor.
         let name = operation::ON_FAIL.name.to_owned();
         meta.entry(name).or_insert(inherited);

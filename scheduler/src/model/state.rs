@@ -85,8 +85,6 @@ pub(crate) struct Placing {
     pub(crate) promotion_added: bool,
     /// Roles are being assigned to the instances of this clone.
     pub(crate) choosing_roles: bool,
-    /// An instance for which no node was found; only with the rule `one-try` of Pacemaker 2.1.5.
-    pub(crate) tried: bool,
 }
 
 /// What a resource needs in addition to a change of its role or node.

@@ -33,14 +33,9 @@ pub(crate) fn apply_all(c: &mut Cluster, rsc: RscIx) {
     let this_with = this_with(c, rsc);
     let with_this = with_this(c, rsc);
     // Mandatory colocations come first, so that as many of them as possible are satisfied.
-    let passes: &[Option<bool>] = match c.old_rules.in_order {
-        true => &[None],
-        false => &[Some(true), Some(false)],
-    };
-    for mandatory in passes {
-        let now = |c: &Cluster, ix: &usize| {
-            mandatory.is_none_or(|m| m == (c.colocations[*ix].score.abs() >= INFINITY))
-        };
+    for mandatory in [true, false] {
+        let now =
+            |c: &Cluster, ix: &usize| mandatory == (c.colocations[*ix].score.abs() >= INFINITY);
         for ix in this_with.iter().copied() {
             if now(c, &ix) {
                 apply_this_with(c, ix, rsc);
@@ -132,27 +127,11 @@ fn collect_this_with(c: &Cluster, rsc: RscIx, origin: RscIx, out: &mut Vec<usize
             }
             return;
         }
-        Kind::Clone => {
-            let alone = c.old_rules.instances_alone && rsc != origin;
-            let wish = |ix: usize| (0..INFINITY).contains(&c.colocations[ix].score);
-            let counts = |ix: &&usize| !alone || !wish(**ix);
-            for _ in 0..times(c, rsc, origin) {
-                out.extend(r.this_with.iter().filter(counts));
-            }
-        }
+        Kind::Clone => out.extend(&r.this_with),
     }
     if let Some(parent) = r.parent.filter(|_| rsc == origin || r.kind == Kind::Clone) {
         collect_this_with(c, parent, origin, out);
     }
-}
-
-/// Returns how often a clone's colocations apply to a resource inside it: 2.1.5 added them again for each attempt.
-fn times(c: &Cluster, clone: RscIx, inside: RscIx) -> usize {
-    let mut instance = inside;
-    while let Some(parent) = c.rscs[instance].parent.filter(|p| *p != clone) {
-        instance = parent;
-    }
-    1 + usize::from(instance != clone && c.rscs[instance].placing.tried)
 }
 
 /// Adds all colocations for the resource itself; for what contains it, only the configured ones.
@@ -216,13 +195,7 @@ fn collect_with_this(c: &Cluster, rsc: RscIx, origin: RscIx, out: &mut Vec<usize
             }
             return;
         }
-        Kind::Clone => {
-            let alone = c.old_rules.instances_alone && rsc != origin;
-            let counts = |ix: &&usize| !alone || c.colocations[**ix].score < 0;
-            for _ in 0..times(c, rsc, origin) {
-                out.extend(r.with_this.iter().filter(counts));
-            }
-        }
+        Kind::Clone => out.extend(&r.with_this),
     }
     if let Some(parent) = r.parent.filter(|_| rsc == origin || r.kind == Kind::Clone) {
         collect_with_this(c, parent, origin, out);
@@ -300,7 +273,7 @@ fn group_as_dependent(c: &mut Cluster, group: RscIx, primary: RscIx, ix: usize) 
     if c.is_group_colocated(group) {
         if let Some(first) = members.first() {
             let delta = member_as_dependent(c, *first, primary, ix);
-            if delta != 0 && !c.old_rules.groups_unranked {
+            if delta != 0 {
                 let r = &mut c.rscs[group];
                 r.promotion_priority = score::add(r.promotion_priority, delta);
             }
@@ -327,9 +300,7 @@ fn member_as_dependent(c: &mut Cluster, member: RscIx, primary: RscIx, ix: usize
     apply(c, member, primary, ix, true);
     let r = &mut c.rscs[member];
     let delta = r.promotion_priority.saturating_sub(before);
-    if !c.old_rules.groups_unranked {
-        r.priority = score::add(r.priority, delta);
-    }
+    r.priority = score::add(r.priority, delta);
     delta
 }
 
@@ -394,15 +365,6 @@ pub(crate) fn affects(
     }
     if !preview && !c.rscs[dependent].placing.unassigned {
         return Affects::Nothing;
-    }
-    if c.old_rules.apart_in_any_role && col.score < 0 {
-        // In 2.1.5, it had no effect in exactly the role that it names.
-        let is = |role: Role, rsc| role != Role::Unknown && role == c.state(role_of(c, rsc), false);
-        let named = is(col.dependent_role, dependent) || is(col.primary_role, primary);
-        return match named {
-            true => Affects::Nothing,
-            false => Affects::Location,
-        };
     }
     if col.dependent_role != Role::Unknown && col.dependent_role != c.state(role_rsc, false) {
         return Affects::Nothing;
@@ -473,7 +435,7 @@ fn to_priority(c: &mut Cluster, dependent: RscIx, primary: RscIx, ix: usize) {
         return;
     };
     let Some(b) = c.rscs[primary].assigned else {
-        if must && !c.old_rules.promoted_without {
+        if must {
             c.rscs[dependent].promotion_priority = -INFINITY;
         }
         return;
@@ -545,10 +507,7 @@ pub(crate) fn keep_to(
     ix: usize,
     nodes: &[NodeIx],
 ) {
-    let mut name = c.colocations[ix].attribute.clone();
-    if c.old_rules.same_node_as_clone {
-        name = None;
-    }
+    let name = c.colocations[ix].attribute.clone();
     let value = |node: NodeIx, rsc: RscIx| attribute(c, node, &name, rsc).map(str::to_owned);
     let values: Vec<Option<String>> = nodes.iter().map(|n| value(*n, primary)).collect();
     let mine: Vec<NodeIx> = c.rscs[dependent].allowed.nodes().collect();
@@ -644,9 +603,6 @@ fn promotable_to_scores(c: &mut Cluster, dependent: RscIx, clone: RscIx, ix: usi
         }
     }
     c.rscs[dependent].allowed = table;
-    if c.old_rules.score_beside_promoted {
-        show_banned_nodes(c, dependent, &chosen);
-    }
 }
 
 /// Returns the score of an instance for its node. If it is unmanaged, its own scores do not count.

@@ -114,21 +114,9 @@ fn assign_early(
     left: u32,
 ) -> bool {
     if c.rscs[instance].allowed.get(here).is_none() || !available(c, instance, here, true, false) {
-        // 2.1.5 counted this as an attempt.
-        c.rscs[instance].placing.tried = c.old_rules.one_try;
         return false;
     }
     let (saved, mark) = (tables(c, instance), reasons::mark(c));
-    if c.old_rules.one_try {
-        let chosen = assign_one(c, owner, instance, Some(here), per_node);
-        // A group stays where it was placed, even next to another instance.
-        if c.rscs[instance].kind != Kind::Group && chosen.is_some_and(|node| node != here) {
-            unassign(c, instance);
-            restore(c, &saved);
-            c.rscs[instance].placing.tried = true;
-        }
-        return chosen == Some(here);
-    }
     let mut reserved = Vec::new();
     let mut done = false;
     while (reserved.len() as u32) < left {
@@ -189,7 +177,7 @@ fn assign_one(
     }
     ban_unusable(c, owner, instance, per_node);
     // The attempt to keep it on its current node can be undone.
-    let for_good = prefer.is_none() || c.old_rules.one_try;
+    let for_good = prefer.is_none();
     let chosen = assign::assign(c, instance, prefer, for_good);
     let chosen = chosen.or_else(|| colocation::location(c, instance));
     if let Some(chosen) = chosen {

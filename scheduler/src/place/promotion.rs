@@ -49,11 +49,7 @@ fn promotion_score(c: &Cluster, rsc: RscIx, node: NodeIx) -> Option<i32> {
         let mut sum = None;
         for member in &c.rscs[rsc].children {
             if let Some(score) = promotion_score(c, *member, node) {
-                let before = sum.unwrap_or(0);
-                sum = Some(match c.old_rules.plain_sums {
-                    true => i32::saturating_add(before, score),
-                    false => score::add(before, score),
-                });
+                sum = Some(score::add(sum.unwrap_or(0), score));
             }
         }
         return sum;
@@ -153,8 +149,7 @@ pub(crate) fn set_roles(c: &mut Cluster, clone: RscIx) {
         }
         let chosen = colocation::location(c, instance);
         let Some(node) = chosen else {
-            let in_between = c.old_rules.inactive_in_between;
-            c.rscs[instance].sort_index = if in_between { 0 } else { -INFINITY };
+            c.rscs[instance].sort_index = -INFINITY;
             continue;
         };
         let next = c.state(instance, false);
@@ -184,7 +179,7 @@ pub(crate) fn set_roles(c: &mut Cluster, clone: RscIx) {
             reasons::priority_moved(c, instance, was, Cause::With(ix));
         }
         c.rscs[instance].sort_index = c.rscs[instance].promotion_priority;
-        if colocation::location(c, instance).is_none() && !c.old_rules.inactive_in_between {
+        if colocation::location(c, instance).is_none() {
             // The resource that it must be colocated with has no node for it.
             c.rscs[instance].sort_index = -INFINITY;
         } else if next == Role::Promoted {
@@ -248,9 +243,6 @@ fn sort(c: &mut Cluster, clone: RscIx) -> Vec<RscIx> {
         }
     }
     // The resources that the clone depends on already counted for the priorities of the instances.
-    if c.old_rules.primaries_twice {
-        add_primaries(c, clone);
-    }
     for ix in colocation::with_this(c, clone) {
         let col = &c.colocations[ix];
         if col.primary_role != Role::Promoted || !colocation::has_influence(c, ix, None) {
@@ -288,23 +280,6 @@ fn sort(c: &mut Cluster, clone: RscIx) -> Vec<RscIx> {
         }
     }
     order
-}
-
-/// Adds the preferences of resources that promoted instances must be colocated with (as 2.1.5 did).
-fn add_primaries(c: &mut Cluster, clone: RscIx) {
-    for ix in colocation::this_with(c, clone) {
-        let col = &c.colocations[ix];
-        if col.dependent_role != Role::Promoted {
-            continue;
-        }
-        let (primary, factor) = (col.primary, col.score as f32 / INFINITY as f32);
-        let select = Select {
-            this_with: true,
-            nonnegative: false,
-            active: col.score < INFINITY,
-        };
-        add_wishes(c, clone, primary, ix, factor, select);
-    }
 }
 
 /// Adds another resource's preferences to a clone's scores.

@@ -487,9 +487,6 @@ impl Updater {
         while let Some(parent) = c.rscs[rsc].parent {
             rsc = parent;
         }
-        if c.old_rules.lenient_groups && c.rscs[rsc].kind == Kind::Group {
-            return;
-        }
         // A collection blocks its dependents only if none of its parts can do what they need.
         let fails = |part: &RscIx| {
             first_action(c, *part, task, None).is_some_and(|ix| !c.acts[ix].runnable)

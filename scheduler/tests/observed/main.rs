@@ -296,7 +296,7 @@ fn a_rule_of_which_one_part_is_enough_adds_to_what_the_node_is_worth() {
             offline,
             ..Small::default()
         };
-        small.scores("rsc1", &[])
+        small.scores("rsc1")
     };
     assert_eq!(score("and", &["node2"]), ["100", "100"]);
     assert_eq!(score("or", &["node2"]), ["100", "-INFINITY"]);
@@ -352,7 +352,7 @@ fn a_fail_count_that_is_about_to_be_wiped_bans_no_more() {
             status: &[("node1", format!("{count}{failed}"))],
             ..Small::default()
         };
-        small.scores("rsc1", &[])
+        small.scores("rsc1")
     };
     assert_eq!(score(&digest()), ["-INFINITY"]);
     // The failed operation had other parameters.
@@ -377,7 +377,7 @@ fn an_ignored_failure_makes_counts_on_all_nodes_void() {
             ],
             ..Small::default()
         };
-        small.scores("rsc1", &[])
+        small.scores("rsc1")
     };
     assert_eq!(score("ignore"), ["0", "0"]);
     assert_eq!(score("restart"), ["-INFINITY", "-INFINITY"]);
@@ -479,7 +479,7 @@ fn the_name_of_what_is_in_a_clone_stands_for_it_once_it_has_a_history() {
             status,
             ..Small::default()
         }
-        .scores("rsc1:0", &[])
+        .scores("rsc1:0")
     };
     assert_eq!(scores(&[]), ["0"]);
     assert_eq!(

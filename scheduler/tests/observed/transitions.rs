@@ -43,12 +43,9 @@ fn what_leaves_several_nodes_for_another_is_started_there() {
         status: &["node1", "node3"].map(|n| (n, history("a", DUMMY, "start", 0, &digest()))),
         ..active_on_two(&["node1", "node2", "node3"], "")
     };
-    let real = |text: &str| {
-        text.contains(r#"operation="start" operation_key="a_start_0" on_node="node2""#)
-    };
-    let (now, before) = (small.graph(""), small.graph("expected-anywhere"));
-    assert!(real(&now), "{now}");
-    assert!(!real(&before), "{before}");
+    let graph = small.graph();
+    let start = r#"operation="start" operation_key="a_start_0" on_node="node2""#;
+    assert!(graph.contains(start), "{graph}");
 }
 
 #[test]
@@ -68,7 +65,7 @@ fn a_monitor_goes_with_the_start_of_what_is_unmanaged_and_active_twice() {
         ..active_on_two(&["node1", "node2"], monitor)
     };
     // The node must be fenced, but there is no fence device: nothing is stopped.
-    let text = small.graph("");
+    let text = small.graph();
     assert!(
         text.contains(r#"operation_key="a_monitor_10000""#),
         "{text}"
@@ -80,7 +77,7 @@ fn a_monitor_goes_with_the_start_of_what_is_unmanaged_and_active_twice() {
 }
 
 #[test]
-fn an_earlier_rule_holds_for_failures_on_record() {
+fn an_invalid_on_fail_of_a_failed_stop_is_not_passed_on() {
     let resources = format!(
         r#"<primitive id="a" {DUMMY}><operations><op id="o" name="stop" interval="0s" timeout="20s" on-fail="standby"/></operations></primitive><primitive id="dev" class="stonith" type="fence_xvm"/>"#
     );
@@ -91,12 +88,11 @@ fn an_earlier_rule_holds_for_failures_on_record() {
         ..Small::default()
     };
     let on_fail = r#"CRM_meta_on_fail="standby""#;
-    assert!(!small.graph("").contains(on_fail));
-    assert!(small.graph("on-fail-as-it-stands").contains(on_fail));
+    assert!(!small.graph().contains(on_fail));
 }
 
 #[test]
-fn instances_that_stop_follow_the_next_that_stops_or_all() {
+fn an_instance_of_an_ordered_clone_stops_after_all_later_ones() {
     let resources = format!(
         r#"<clone id="c"><meta_attributes id="m"><nvpair id="o" name="ordered" value="true"/></meta_attributes><primitive id="a" {DUMMY}/></clone>"#
     );
@@ -121,8 +117,7 @@ fn instances_that_stop_follow_the_next_that_stops_or_all() {
         step.map_or(0, |s| s.matches(r#"operation_key="a_stop_0""#).count() - 1)
     };
     let first = r#"internal_operation_key="a:0_stop_0""#;
-    assert_eq!(waits(&small.graph(""), first), 2);
-    assert_eq!(waits(&small.graph("next-instance"), first), 1);
+    assert_eq!(waits(&small.graph(), first), 2);
 }
 
 #[test]
@@ -159,7 +154,7 @@ fn what_a_clone_has_to_do_follows_from_its_instances_to_the_end() {
         ],
         ..Small::default()
     };
-    let text = small.graph("group-gaps");
+    let text = small.graph();
     assert!(
         text.contains(r#"operation="stopped" operation_key="c_stopped_0""#),
         "{text}"
@@ -178,7 +173,7 @@ fn a_node_that_is_off_is_worth_nothing_to_what_is_told_of_it_later() {
             status: &[("node1", history("a", DUMMY, "start", 0, &digest()))],
             ..Small::default()
         };
-        small.scores("a", &[])
+        small.scores("a")
     };
     // In an opt-in cluster, the node was not allowed for the resource until the resource was found there.
     assert_eq!(score("false"), ["-INFINITY"]);
@@ -233,7 +228,7 @@ fn nothing_is_asked_of_a_node_that_is_unclean() {
             )],
             ..Small::default()
         };
-        small.graph("").contains(r#"operation="cancel""#)
+        small.graph().contains(r#"operation="cancel""#)
     };
     assert!(cancels(0));
     assert!(!cancels(1), "a failed stop leaves the node unclean");
@@ -328,7 +323,7 @@ fn what_migrates_waits_for_the_probe_of_what_has_to_stop_before() {
         status: &[("node2", running("a") + &running("b"))],
         ..Small::default()
     };
-    let text = small.graph("");
+    let text = small.graph();
     let migrate = text.split("<synapse").find(|s| {
         let action = s.split("<inputs").next().unwrap_or_default();
         action.contains(r#"operation_key="a_migrate_to_0""#)
@@ -357,7 +352,7 @@ fn all_stops_are_told_of_those_that_fencing_implies_too() {
         ],
         ..Small::default()
     };
-    let text = small.graph("");
+    let text = small.graph();
     let stop = text.split("<synapse").find_map(|s| {
         let action = s.split("<inputs").next()?;
         let stops = action.contains(r#"operation_key="a_stop_0""#);
@@ -385,7 +380,7 @@ fn who_may_be_asked_alone_is_so_whatever_the_role() {
             constraints: constraint,
             ..Small::default()
         };
-        small.scores("a", &[])
+        small.scores("a")
     };
     let of_role = |role: &str| {
         format!(

@@ -7,7 +7,6 @@
 )]
 
 use cib::Element;
-use scheduler::OldRules;
 
 pub(crate) const NOW_S: i64 = 1_790_000_000;
 pub(crate) const UUID: &str = "5b0a4b5e-0000-4000-8000-000000000001";
@@ -75,36 +74,22 @@ impl Small<'_> {
     }
 
     /// Returns the scores of one resource for all nodes, as last shown.
-    pub(crate) fn scores(&self, rsc: &str, earlier: &[&str]) -> Vec<String> {
+    pub(crate) fn scores(&self, rsc: &str) -> Vec<String> {
         let start = format!("pcmk__primitive_assign: {rsc} allocation score on ");
-        let lines = self.all_scores(earlier);
+        let lines = self.all_scores();
         let of = lines.iter().filter_map(|l| l.strip_prefix(&start));
         of.map(|l| l.split(": ").nth(1).unwrap_or(l).to_owned())
             .collect()
     }
 
     /// Returns all score lines.
-    pub(crate) fn all_scores(&self, earlier: &[&str]) -> Vec<String> {
-        let rules = earlier
-            .iter()
-            .try_fold(OldRules::default(), |rules, name| rules.and(name));
-        let asked = scheduler::RunOptions {
-            scores: true,
-            old_rules: rules.unwrap(),
-            ..scheduler::RunOptions::default()
-        };
-        scheduler::run_with(&self.cib(), NOW_S, asked).scores
+    pub(crate) fn all_scores(&self) -> Vec<String> {
+        scheduler::run(&self.cib(), NOW_S, true).scores
     }
 
-    /// Returns the graph according to the rules of an earlier version.
-    pub(crate) fn graph(&self, earlier: &str) -> String {
-        let rules = OldRules::default().and(earlier);
-        let asked = scheduler::RunOptions {
-            old_rules: rules.unwrap_or_default(),
-            ..scheduler::RunOptions::default()
-        };
-        let run = scheduler::run_with(&self.cib(), NOW_S, asked);
-        run.graph.to_xml(1)
+    /// Returns the graph as XML.
+    pub(crate) fn graph(&self) -> String {
+        scheduler::run(&self.cib(), NOW_S, false).graph.to_xml(1)
     }
 
     pub(crate) fn planned(&self) -> Vec<String> {
@@ -129,13 +114,8 @@ pub(crate) fn digest() -> String {
     format!(r#" op-digest="{NO_PARAMETERS}""#)
 }
 
-/// Returns the scores of a resource in a cluster of two nodes, by our rules and by those of 2.1.5.
-pub(crate) fn in_both(
-    resources: &str,
-    constraints: &str,
-    rsc: &str,
-    earlier: &[&str],
-) -> (Vec<String>, Vec<String>) {
+/// Returns the scores of a resource in a cluster of two nodes.
+pub(crate) fn scores_on_two(resources: &str, constraints: &str, rsc: &str) -> Vec<String> {
     let small = Small {
         options: &[("stonith-enabled", "false")],
         nodes: &["node1", "node2"],
@@ -143,5 +123,5 @@ pub(crate) fn in_both(
         constraints,
         ..Small::default()
     };
-    (small.scores(rsc, &[]), small.scores(rsc, earlier))
+    small.scores(rsc)
 }

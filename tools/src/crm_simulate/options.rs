@@ -5,8 +5,6 @@ use std::{ffi::OsString, path::PathBuf, process::ExitCode};
 
 use clap::Parser;
 
-use scheduler::OldRules;
-
 use crate::{common::output::OutputArguments, daemon};
 
 /// Shows what the cluster would do with a configuration and status.
@@ -117,9 +115,6 @@ pub(crate) struct Arguments {
     /// Show only what was requested by name.
     #[arg(short = 'Q', long)]
     quiet: bool,
-    /// Apply a rule as in Pacemaker 2.1.5, for comparison.
-    #[arg(long, value_name = "RULE", hide = true, value_parser = clap::builder::PossibleValuesParser::new(OldRules::NAMES))]
-    earlier: Vec<String>,
 }
 
 /// The source of the input.
@@ -161,7 +156,6 @@ pub(super) struct Options {
     pub(super) save_graph: Option<PathBuf>,
     pub(super) save_dotfile: Option<PathBuf>,
     pub(super) quiet: bool,
-    pub(super) earlier: OldRules,
 }
 
 impl Options {
@@ -228,8 +222,5 @@ pub(super) fn read(args: &[OsString]) -> Result<Options, ExitCode> {
         save_graph: a.save_graph,
         save_dotfile: a.save_dotfile,
         quiet: a.quiet,
-        earlier: a.earlier.iter().fold(OldRules::default(), |rules, name| {
-            rules.and(name).unwrap_or(rules)
-        }),
     })
 }

@@ -1,6 +1,11 @@
 //! Runs both programs on a document and compares their summaries, graphs and scores.
 
-use super::{earlier, known, memory::Memory};
+use super::{
+    known,
+    memory::Memory,
+    old_rules::{self, Patched, Rule},
+    recomputed::Recomputed,
+};
 use cib::Element;
 use std::{
     collections::BTreeMap,
@@ -34,10 +39,14 @@ impl Part {
     }
 }
 
-/// The two programs, and a folder for temporary files.
+/// The programs, and a folder for temporary files.
 pub(crate) struct Programs {
     pub(crate) ours: PathBuf,
     pub(crate) peer: PathBuf,
+    /// Ours, with the rules of 2.1.5.
+    pub(super) patched: Patched,
+    /// Differences that it has already explained.
+    pub(super) recomputed: Recomputed,
     pub(crate) work: PathBuf,
     /// Cached answers of Debian's program, if wanted.
     pub(crate) remembered: Option<Memory>,
@@ -50,6 +59,20 @@ pub(crate) struct Found {
     pub(crate) differences: BTreeMap<Part, Vec<String>>,
     /// Names of the known changes that occurred.
     pub(crate) changes: Vec<&'static str>,
+}
+
+impl Found {
+    /// Returns the number of differing lines.
+    fn lines(&self) -> usize {
+        self.differences.values().map(Vec::len).sum()
+    }
+
+    /// Returns the result when old rules account for all differences.
+    fn explained_by(mut self, rules: &[Rule]) -> Self {
+        self.differences.clear();
+        self.changes.extend(rules.iter().map(|rule| rule.change));
+        self
+    }
 }
 
 pub(super) type Said = BTreeMap<Part, Vec<String>>;
@@ -90,24 +113,37 @@ fn compare(programs: &Programs, document: &str, seed: u64, memory: Option<&Memor
 /// Compares with our rules. If there is a difference, tries the changed rules of 2.1.5: first one at a time, then all. If none of
 /// this explains everything, returns the result with the fewest differences.
 fn by_rules(programs: &Programs, document: &str, file: &Path, peer: &Said) -> Found {
-    let mut least = against(document, said(&programs.ours, file, &[]), peer);
-    if least.differences.is_empty() {
-        return least;
+    let plain = against(document, said(&programs.ours, file, &[]), peer);
+    if plain.differences.is_empty() {
+        return plain;
     }
-    let lines = |found: &Found| found.differences.values().map(Vec::len).sum::<usize>();
-    let ones = earlier::RULES.iter().map(std::slice::from_ref);
-    for rules in ones.chain([earlier::RULES]) {
-        let ours = said(&programs.ours, file, &earlier::arguments(rules));
-        let mut before = against(document, ours, peer);
-        if before.differences.is_empty() {
-            before.changes.extend(rules.iter().map(|rule| rule.change));
-            return before;
-        }
-        if lines(&before) < lines(&least) {
-            least = before;
-        }
+    if let Some(rules) = programs.recomputed.rules_for(document, &plain) {
+        return plain.explained_by(rules);
     }
-    least
+    let Some(patched) = programs.patched.program() else {
+        return plain;
+    };
+    // The patched program proves something about ours only if they agree without old rules.
+    if against(document, said(patched, file, &[]), peer).differences != plain.differences {
+        return plain;
+    }
+    let mut unexplained = Vec::new();
+    for rules in old_rules::attempts() {
+        let found = against(document, said(patched, file, rules), peer);
+        if found.differences.is_empty() {
+            programs.recomputed.add(document, &plain, rules);
+            return plain.explained_by(rules);
+        }
+        unexplained.push(found);
+    }
+    let fewer = |least: Found, next: Found| {
+        if next.lines() < least.lines() {
+            next
+        } else {
+            least
+        }
+    };
+    unexplained.into_iter().fold(plain, fewer)
 }
 
 /// Returns the differences except for known changes.
@@ -141,11 +177,11 @@ fn peer_said(
     peer
 }
 
-/// Runs a program on a document with additional arguments, and returns its output.
-fn said(program: &Path, file: &Path, more: &[&str]) -> Said {
-    let scores = output(program, file, &[more, &["-sQ"]].concat(), None);
+/// Runs a program on a document, and returns its output. Only the patched program knows old rules.
+fn said(program: &Path, file: &Path, rules: &[Rule]) -> Said {
+    let scores = output(program, file, rules, &["-sQ"], None);
     let graph = file.with_extension("graph");
-    let summary = output(program, file, &[more, &["-S", "-G"]].concat(), Some(&graph));
+    let summary = output(program, file, rules, &["-S", "-G"], Some(&graph));
     let text = fs::read_to_string(&graph).unwrap_or_default();
     // It may not exist, so errors are ignored.
     let _ = fs::remove_file(&graph);
@@ -156,7 +192,13 @@ fn said(program: &Path, file: &Path, more: &[&str]) -> Said {
     ])
 }
 
-fn output(program: &Path, file: &Path, args: &[&str], graph: Option<&Path>) -> String {
+fn output(
+    program: &Path,
+    file: &Path,
+    rules: &[Rule],
+    args: &[&str],
+    graph: Option<&Path>,
+) -> String {
     let mut command = Command::new("timeout");
     command
         .arg(LIMIT_S)
@@ -167,6 +209,7 @@ fn output(program: &Path, file: &Path, args: &[&str], graph: Option<&Path>) -> S
         .args(["-t", NOW])
         .args(args)
         .args(graph)
+        .env(old_rules::VARIABLE, old_rules::names(rules))
         .env("LC_ALL", "C")
         .env("TZ", "UTC")
         .stdin(Stdio::null());

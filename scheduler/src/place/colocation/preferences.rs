@@ -2,7 +2,7 @@
 
 use crate::{
     ledger::reasons,
-    model::{Cluster, Colocation, Kind, NodeIx, NodeTable, Rsc, RscIx, causes},
+    model::{Cluster, Kind, NodeIx, NodeTable, RscIx, causes},
     place::colocation::{any_available, attribute, has_influence, this_with, with_this},
     value::{
         recursion,
@@ -93,31 +93,7 @@ fn follow(
         first
     };
     add_colocated_of(c, member, target, table, ix, factor, select);
-    let begun = |r: &Rsc| r.placing.assigning || !r.placing.unassigned;
-    if c.old_rules.groups_twice && any_available(c, table) {
-        if begun(&c.rscs[source]) {
-            let member = if select.this_with { first } else { last };
-            add_linked(c, member, target, table, factor, select);
-        } else if select.this_with {
-            // 2.1.5 applied these before the group was placed, but only those of the group itself.
-            add_linked(c, source, target, table, factor, select);
-        }
-    }
     c.rscs[source].placing.updating_nodes = false;
-}
-
-/// Whether a colocation belongs to the group of `source`, which is not being placed yet: 2.1.5 had not passed it on to
-/// the members.
-fn is_of_group_to_come(c: &Cluster, source: RscIx, select: Select, col: &Colocation) -> bool {
-    let group = c.rscs[source].parent;
-    let of_group = group.filter(|g| {
-        *g == if select.this_with {
-            col.dependent
-        } else {
-            col.primary
-        }
-    });
-    of_group.is_some_and(|g| c.rscs[g].placing.unassigned && !c.rscs[g].placing.assigning)
 }
 
 /// Adds the preferences of resources that depend on `source`, or that it depends on.
@@ -135,9 +111,6 @@ fn add_linked(
     };
     for other in next {
         let col = &c.colocations[other];
-        if c.old_rules.groups_twice && is_of_group_to_come(c, source, select, col) {
-            continue;
-        }
         let (rsc, more) = match select.this_with {
             true => (col.primary, col.score),
             false => (col.dependent, col.score),
@@ -145,11 +118,7 @@ fn add_linked(
         if !select.this_with && !has_influence(c, other, None) {
             continue;
         }
-        let weight = match c.old_rules.last_link {
-            true => factor.signum(),
-            false => factor,
-        };
-        let factor = weight * more as f32 / INFINITY as f32;
+        let factor = factor * more as f32 / INFINITY as f32;
         if c.links_left == 0 {
             return leave_out_wishes(c, target);
         }
@@ -269,9 +238,6 @@ fn banned_with_group(c: &Cluster, rsc: RscIx, node: NodeIx) -> bool {
 /// Whether a primary avoids the only node of a dependent that must not run with it. This requires that the dependent
 /// has exactly one possible node, and that the primary's stickiness and the constraint's influence allow it.
 fn gives_way(c: &Cluster, ix: usize, score: i32) -> bool {
-    if c.old_rules.unyielding {
-        return false;
-    }
     let col = &c.colocations[ix];
     let sticky = c.rscs[col.primary].stickiness >= score.saturating_neg();
     !sticky && has_influence(c, ix, None) && allowed_on_one(c, col.dependent)
@@ -312,10 +278,7 @@ fn best_matching(
 pub(crate) fn colocated_score(c: &mut Cluster, rsc: RscIx, node: NodeIx) -> i32 {
     let mut table = NodeTable::default();
     table.entry(node, c.nodes[node].score);
-    // When sorting instances, 2.1.5 considered all colocations, too.
-    let alone = std::mem::take(&mut c.old_rules.instances_alone);
     let (this_with, with_this) = (this_with(c, rsc), with_this(c, rsc));
-    c.old_rules.instances_alone = alone;
     for ix in this_with {
         let col = &c.colocations[ix];
         let (primary, factor) = (col.primary, col.score as f32 / INFINITY as f32);

@@ -1,0 +1,90 @@
+//! A record of the differences that old rules have explained, so that `cargo xtask test` need not build the patched program.
+//!
+//! An entry holds only for exactly the same document and the same differing lines. Anything else is recomputed, so a stale record
+//! costs time, but hides nothing. `cargo xtask differential --seeds 300 --record` writes it anew.
+
+use super::{
+    compare::Found,
+    old_rules::{self, Rule},
+};
+use crate::run;
+use md5::{Digest, Md5};
+use std::{collections::BTreeMap, fs, io, path::PathBuf, sync::Mutex};
+
+/// For the fingerprint of each difference, the names of the rules that explain it.
+#[derive(Default)]
+pub(super) struct Recomputed(Mutex<BTreeMap<String, String>>);
+
+impl Recomputed {
+    /// Reads the record in the repository.
+    pub(super) fn read() -> io::Result<Self> {
+        let text = fs::read_to_string(file())?;
+        let entries = text.lines().filter_map(|line| line.split_once(' '));
+        let entries = entries.map(|(fingerprint, rules)| (fingerprint.into(), rules.into()));
+        Ok(Self(Mutex::new(entries.collect())))
+    }
+
+    /// Replaces the record in the repository.
+    pub(super) fn write(&self) -> io::Result<()> {
+        let entries = self.0.lock().map_err(|e| io::Error::other(e.to_string()))?;
+        let lines = entries
+            .iter()
+            .map(|(fingerprint, rules)| format!("{fingerprint} {rules}\n"));
+        fs::write(file(), lines.collect::<String>())
+    }
+
+    /// Returns the rules that explained this difference.
+    pub(super) fn rules_for(&self, document: &str, found: &Found) -> Option<&'static [Rule]> {
+        let entries = self.0.lock().ok()?;
+        let names = entries.get(&fingerprint(document, found))?;
+        old_rules::attempts().find(|rules| old_rules::names(rules) == *names)
+    }
+
+    /// Notes that these rules explain this difference.
+    pub(super) fn add(&self, document: &str, found: &Found, rules: &[Rule]) {
+        if let Ok(mut entries) = self.0.lock() {
+            entries.insert(fingerprint(document, found), old_rules::names(rules));
+        }
+    }
+}
+
+fn file() -> PathBuf {
+    run::root().join("xtask/src/differential/recomputed.txt")
+}
+
+fn fingerprint(document: &str, found: &Found) -> String {
+    let mut text = document.to_owned();
+    for (part, lines) in &found.differences {
+        text += &format!("\n{}\n{}", part.name(), lines.join("\n"));
+    }
+    let bytes = Md5::digest(text);
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::differential::compare::Part;
+
+    #[test]
+    fn an_entry_explains_only_the_same_difference_in_the_same_document() {
+        let differs = |part, line: &str| Found {
+            differences: BTreeMap::from([(part, vec![line.to_owned()])]),
+            ..Found::default()
+        };
+        let rule = &old_rules::RULES[1..2];
+        let record = Recomputed::default();
+        record.add("<cib/>", &differs(Part::Scores, "+ a"), rule);
+        let rules = |document, part, line| {
+            let rules = record.rules_for(document, &differs(part, line));
+            rules.map(old_rules::names)
+        };
+        assert_eq!(
+            rules("<cib/>", Part::Scores, "+ a"),
+            Some(old_rules::names(rule))
+        );
+        assert_eq!(rules("<cib/>", Part::Scores, "+ b"), None);
+        assert_eq!(rules("<cib/>", Part::Graph, "+ a"), None);
+        assert_eq!(rules("<cib a='1'/>", Part::Scores, "+ a"), None);
+    }
+}
