@@ -174,7 +174,7 @@ impl Node {
                     .link_closed(ms, &peer, &mut self.local.out);
             }
             Input::LogIsDistrusted => self.local.distrust(),
-            Input::CommittedWasCut => {
+            Input::LogsDiverged => {
                 let text = "the leader's log has diverged from this node's log";
                 self.local.give_way(text);
             }

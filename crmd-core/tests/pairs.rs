@@ -745,7 +745,7 @@ fn a_leader_beside_the_only_voter_is_of_another_past() {
 #[test]
 fn a_log_that_loses_what_was_committed_is_of_another_past() {
     let mut stage = both_lead();
-    stage.tell(Input::CommittedWasCut);
+    stage.tell(Input::LogsDiverged);
     stage.pass(5_000);
     assert!(stage.distrusts_log && stage.has_left);
 }

@@ -412,7 +412,7 @@ impl Start<'_> {
         );
         let stall = Duration::from_millis(self.config.timing.storage_stall_ms);
         let health = store.health().clone();
-        tokio::spawn(storage_watch::report_cuts(
+        tokio::spawn(storage_watch::report_divergence(
             health.clone(),
             self.events.clone(),
         ));

@@ -187,7 +187,7 @@ impl LogStore {
             false => id.index < committed.index && id > committed,
         };
         if !memory.rejoins && ids.any(contradicts) {
-            self.health.committed_is_cut();
+            self.health.note_divergence();
         }
     }
 
@@ -333,7 +333,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
         let from = last.map_or(0, |id| id.index + 1);
         if self.memory().committed.is_some_and(|id| id.index >= from) {
-            self.health.committed_is_cut();
+            self.health.note_divergence();
         }
         self.memory().entries.split_off(&from);
         let (done, written) = oneshot::channel();
@@ -502,9 +502,9 @@ mod tests {
             store.truncate_after(Some(entry(7).log_id)).await.unwrap();
             store.purge(entry(2).log_id).await.unwrap();
             store.save_committed(Some(entry(5).log_id)).await.unwrap();
-            assert!(!reports_cut(&store).await);
+            assert!(!reports_divergence(&store).await);
             store.truncate_after(Some(entry(5).log_id)).await.unwrap();
-            assert!(!reports_cut(&store).await);
+            assert!(!reports_divergence(&store).await);
             append(&mut store, (6..8).map(entry)).await;
         }
         let mut store = reopen(&path);
@@ -518,10 +518,10 @@ mod tests {
         assert_eq!(kept, (3..8).map(entry).collect::<Vec<_>>());
     }
 
-    /// Whether a cut is reported without any delay.
-    async fn reports_cut(store: &LogStore) -> bool {
-        let cut = store.health().committed_was_cut();
-        tokio::time::timeout(std::time::Duration::ZERO, cut)
+    /// Whether a divergence is reported without any delay.
+    async fn reports_divergence(store: &LogStore) -> bool {
+        let diverged = store.health().diverged();
+        tokio::time::timeout(std::time::Duration::ZERO, diverged)
             .await
             .is_ok()
     }
@@ -540,7 +540,7 @@ mod tests {
                 entries: Vec::new(),
                 leader_commit: None,
             });
-            reports_cut(&store).await
+            reports_divergence(&store).await
         };
         assert!(!reports(9, id(1, 7)).await, "the same history");
         assert!(!reports(9, id(9, 9)).await, "it is only ahead");
@@ -560,8 +560,8 @@ mod tests {
         append(&mut store, (0..10).map(entry)).await;
         store.save_committed(Some(entry(5).log_id)).await.unwrap();
         store.truncate_after(Some(entry(4).log_id)).await.unwrap();
-        assert!(reports_cut(&store).await);
-        assert!(!reports_cut(&store).await, "told once");
+        assert!(reports_divergence(&store).await);
+        assert!(!reports_divergence(&store).await, "told once");
     }
 
     /// The previous store's writer may need a moment to release the file.

@@ -38,12 +38,13 @@ pub(crate) async fn watch(health: Health, pace: Pace, stall: Duration, events: E
     }
 }
 
-/// Tells the core at once when a leader replaces committed entries. The core must know before it reads in that leader's
-/// entries that its life is over: it would exit still trusting its log, and need a second reboot (safety.md, 18).
-pub(crate) async fn report_cuts(health: Health, events: Events) {
+/// Tells the core at once when a leader replaces or contradicts committed entries. The core must know before it reads in
+/// that leader's entries that its life is over: it would exit still trusting its log, and need a second reboot
+/// (safety.md, 18).
+pub(crate) async fn report_divergence(health: Health, events: Events) {
     loop {
-        health.committed_was_cut().await;
-        if events.send(Event::Input(Input::CommittedWasCut)).is_err() {
+        health.diverged().await;
+        if events.send(Event::Input(Input::LogsDiverged)).is_err() {
             return;
         }
     }

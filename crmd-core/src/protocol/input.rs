@@ -33,9 +33,9 @@ pub enum Input {
         /// The peer.
         peer: NodeName,
     },
-    /// A leader made this node truncate log entries that were already committed here. That cannot happen within one
-    /// cluster history: the logs have diverged.
-    CommittedWasCut,
+    /// A leader replaced or contradicted log entries that were already committed here. That cannot happen within one
+    /// cluster history.
+    LogsDiverged,
     /// Everything applied since the daemon started comes from a log that was already distrusted when the daemon last
     /// stopped.
     LogIsDistrusted,

@@ -22,8 +22,8 @@ pub(crate) struct Health(Arc<Shared>);
 struct Shared {
     state: Mutex<State>,
     stirred: Notify,
-    /// Committed entries were cut off.
-    cut: Notify,
+    /// A leader replaced or contradicted committed entries.
+    diverged: Notify,
 }
 
 #[derive(Debug, Default)]
@@ -52,14 +52,14 @@ impl Health {
         }
     }
 
-    /// Notes that a leader replaced entries that were committed here (safety.md, 18).
-    pub(super) fn committed_is_cut(&self) {
-        self.0.cut.notify_one();
+    /// Notes that a leader replaced or contradicted entries that were committed here (safety.md, 18).
+    pub(super) fn note_divergence(&self) {
+        self.0.diverged.notify_one();
     }
 
     /// Waits until that has happened since the last call.
-    pub(crate) async fn committed_was_cut(&self) {
-        self.0.cut.notified().await;
+    pub(crate) async fn diverged(&self) {
+        self.0.diverged.notified().await;
     }
 
     /// Returns how long the current write has taken so far.
