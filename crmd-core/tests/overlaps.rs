@@ -11,7 +11,7 @@ use crmd_core::{
     input::{FenceOutcome, HostFinding, Input},
     journal::JournalRecord,
     message::{Message, NodeStatus, OrderKind},
-    request::Request,
+    request::{Request, Response},
     settings::Settings,
 };
 use stage::{Stage, TERM, change, device, life, option, order, prefers};
@@ -181,12 +181,45 @@ fn a_node_is_not_admitted_while_a_queued_command_may_hit_it() {
         stage.lives.insert("b", (2, "b2", 1));
         stage.heard.insert("b");
         let member = |stage: &Stage| stage.node.replicated().members["b"].clone();
-        stage.pass(Settings::default().acknowledged_silence_ms - 500);
+        stage.pass(500);
+        stage.answers.clear();
+        stage.ask(Request::WaitIdle);
+        stage.pass(Settings::default().acknowledged_silence_ms - 1_000);
+        assert_eq!(
+            stage.answers,
+            [],
+            "the cluster is not idle while a node waits"
+        );
         assert_eq!(member(&stage).ended, 1, "its resources do not wait");
         assert!(!member(&stage).is_active(), "{grade:?}");
         stage.pass(1_000);
         assert!(member(&stage).is_active_in(&life(2, "b2")), "{grade:?}");
+        assert_eq!(stage.answers, [Response::Done]);
     }
+}
+
+/// 24: b sends heartbeats but receives nothing, so it counts as lost. Its device controls another machine's outlet.
+#[test]
+fn a_lost_node_that_is_still_heard_is_not_believed_to_be_off() {
+    let mut stage = serving_on_b(false);
+    stage.fences_with = Some(Grade::VerifiedOff);
+    stage.deaf.insert("b");
+    stage.lead(3);
+    stage.pass(Settings::default().answer_timeout_ms + 20_000);
+    assert_eq!(stage.fenced.first().map(String::as_str), Some("b"));
+    assert_eq!(stage.starts().last(), Some(&"b"), "r still runs there");
+    let result = &stage.node.replicated().fencing[0].result;
+    assert!(
+        format!("{result:?}").contains("b is still up"),
+        "{result:?}"
+    );
+    stage.heard.remove("b");
+    stage.pass(60_000);
+    assert_ne!(
+        stage.starts().last(),
+        Some(&"b"),
+        "now the device is believed"
+    );
 }
 
 /// 23: the device answers while another node leads for a moment, or for longer than the fencing may take.

@@ -505,7 +505,9 @@ impl Lead<'_> {
             Grade::AcknowledgedTrusted => {
                 heard_ms.max(since_ms) + self.local.settings.acknowledged_silence_ms
             }
-            Grade::VerifiedOff if self.local.is_present(&target) => {
+            Grade::VerifiedOff
+                if self.local.is_present(&target) || peers.is_lost_but_heard(&target) =>
+            {
                 heard_ms + 2 * self.local.settings.heartbeat_interval_ms
             }
             _ => ms,

@@ -456,6 +456,7 @@ impl Executor {
                 .insert(resource.to_owned(), Held::Since(now.mono_ms));
             out.push(Command::Journal(job.began(exec)));
         } else {
+            // `Command::RunAgent`. It carries the journal record, which the shell writes before it runs the agent.
             out.push(job.command(exec));
         }
         self.running.insert(exec, resource.to_owned());

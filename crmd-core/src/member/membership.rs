@@ -456,6 +456,11 @@ impl Membership {
         peer.is_some_and(|p| p.owes_answer || !matches!(p.reach, Reach::Lost { .. }))
     }
 
+    /// Whether a peer counts as lost only because it left a query unanswered: it may well still send heartbeats.
+    pub(crate) fn is_lost_but_heard(&self, node: &str) -> bool {
+        self.peer(node).is_some_and(|p| p.unproven_ms.is_some())
+    }
+
     /// Notes that a peer has answered: its next heartbeat makes it count as up again.
     pub(crate) fn has_answered(&mut self, node: &str) {
         if let Some(peer) = self.peers.get_mut(node) {
@@ -557,6 +562,16 @@ impl Membership {
         let known = matches!(peer.reach, Reach::Lost { .. });
         peer.reach = Reach::Lost { proven: true };
         (!known).then(|| Event::Lost(node.clone()))
+    }
+
+    /// When a peer's silence becomes a loss. The slack is zero unless heartbeats have been late recently (safety.md, 3).
+    fn silence_deadline(&self, peer: &Peer, patience_ms: u64) -> u64 {
+        match peer.reach {
+            Reach::Unknown => peer.heard_ms + patience_ms,
+            Reach::Up => peer.heard_ms + self.settings.failure_timeout_ms + self.slack_ms(peer),
+            Reach::DaemonDown { until_ms } => until_ms,
+            Reach::Lost { .. } => u64::MAX,
+        }
     }
 
     /// Checks for silent peers. `patience_ms`: how long a peer that was never heard may stay silent.

@@ -3,15 +3,6 @@
 use super::*;
 
 impl Membership {
-    pub(super) fn silence_deadline(&self, peer: &Peer, patience_ms: u64) -> u64 {
-        match peer.reach {
-            Reach::Unknown => peer.heard_ms + patience_ms,
-            Reach::Up => peer.heard_ms + self.settings.failure_timeout_ms + self.slack_ms(peer),
-            Reach::DaemonDown { until_ms } => until_ms,
-            Reach::Lost { .. } => u64::MAX,
-        }
-    }
-
     /// Whether it is time for this node's heartbeats.
     pub(crate) fn is_beat_due(&self, now_ms: u64) -> bool {
         now_ms >= self.next_beat_ms
