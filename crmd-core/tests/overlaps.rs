@@ -222,6 +222,25 @@ fn a_lost_node_that_is_still_heard_is_not_believed_to_be_off() {
     );
 }
 
+/// 24: the same device, and b's heartbeats go on after its report, but one of them is late.
+#[test]
+fn a_late_heartbeat_does_not_prove_a_device_right() {
+    let mut stage = serving_on_b(false);
+    stage.fences_with = Some(Grade::VerifiedOff);
+    stage.ask(fence("off"));
+    stage.pass(2_000);
+    stage.heard.remove("b");
+    stage.pass(800);
+    stage.heard.insert("b");
+    stage.pass(10_000);
+    assert_eq!(stage.starts().last(), Some(&"b"), "r still runs there");
+    let result = &stage.node.replicated().fencing[0].result;
+    assert!(
+        format!("{result:?}").contains("b is still up"),
+        "{result:?}"
+    );
+}
+
 /// 23: the device answers while another node leads for a moment, or for longer than the fencing may take.
 #[test]
 fn what_a_device_confirmed_is_not_done_again() {

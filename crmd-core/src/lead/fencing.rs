@@ -501,15 +501,14 @@ impl Lead<'_> {
             true => (ms, ms),
             false => (peers.spoke_ms(&target), peers.last_word_ms(&target)),
         };
+        let patience_ms = self.local.settings.acknowledged_silence_ms;
+        let two_beats_ms = 2 * self.local.settings.heartbeat_interval_ms;
+        let is_heard = self.local.is_present(&target) || peers.is_lost_but_heard(&target);
         let silent_at_ms = match grade {
-            Grade::AcknowledgedTrusted => {
-                heard_ms.max(since_ms) + self.local.settings.acknowledged_silence_ms
-            }
-            Grade::VerifiedOff
-                if self.local.is_present(&target) || peers.is_lost_but_heard(&target) =>
-            {
-                heard_ms + 2 * self.local.settings.heartbeat_interval_ms
-            }
+            Grade::AcknowledgedTrusted => heard_ms.max(since_ms) + patience_ms,
+            // It was not off when the device said so. From then on, one late heartbeat must not count as proof.
+            Grade::VerifiedOff if word_ms > since_ms + two_beats_ms => heard_ms + patience_ms,
+            Grade::VerifiedOff if is_heard => heard_ms + two_beats_ms,
             _ => ms,
         };
         if is_on || silent_at_ms <= ms || broken::is(Breakage::ClaimIsProof) {
@@ -517,8 +516,7 @@ impl Lead<'_> {
         }
         // A device that only accepts commands acts a little later: until then the target is still heard, and then it
         // falls silent.
-        let patience_ms = self.local.settings.acknowledged_silence_ms;
-        let speaks = word_ms + 2 * self.local.settings.heartbeat_interval_ms > ms;
+        let speaks = word_ms + two_beats_ms > ms;
         let is_late = ms >= since_ms + patience_ms;
         // If the target was heard after that, the device did not end it, whatever silenced it later.
         let spoke_late = word_ms > since_ms + patience_ms;
