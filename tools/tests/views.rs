@@ -12,7 +12,8 @@ use std::{
 
 use expect_test::{Expect, expect};
 
-/// Two online nodes and one offline, with a clone, a group with a failed member, a ban and a ticket.
+/// Two online nodes and one offline, with a clone, a group with a failed member, a ban and a ticket. Every agent is
+/// `ocf:systole:Dummy`.
 const DOCUMENT: &str = include_str!("views/cluster.xml");
 
 struct Place {

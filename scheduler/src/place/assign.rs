@@ -20,9 +20,11 @@ use crate::{
     },
 };
 
-/// Returns the cluster option that keeps a resource stopped for as long as it is true, if there is one. Placement,
-/// explanations and the tools all ask here, for primitives and for what contains them. `c.top_parent(rsc, true)` is the
-/// outermost resource around `rsc`, or itself; `c.clone_of(rsc)` also finds a clone inside a bundle.
+/// Returns the cluster option that keeps a resource stopped for as long as it is true, if there is one.
+///
+/// Placement, explanations and the tools all ask here, for primitives and for what contains them, so a new option needs
+/// no change elsewhere. (They read `stop_all` directly only to say that *everything* is stopped.)
+/// `c.clone_of(rsc)` is `Some` for a clone and everything in it, also inside a bundle.
 pub(crate) fn stopped_by(c: &Cluster, _rsc: RscIx) -> Option<Setting> {
     c.options.stop_all.then_some(cluster::STOP_ALL_RESOURCES)
 }
