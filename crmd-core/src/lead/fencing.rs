@@ -503,12 +503,12 @@ impl Lead<'_> {
         };
         let patience_ms = self.local.settings.acknowledged_silence_ms;
         let two_beats_ms = 2 * self.local.settings.heartbeat_interval_ms;
-        let is_heard = self.local.is_present(&target) || peers.is_lost_but_heard(&target);
+        let may_speak = self.local.is_present(&target) || peers.is_lost_for_not_answering(&target);
         let silent_at_ms = match grade {
             Grade::AcknowledgedTrusted => heard_ms.max(since_ms) + patience_ms,
             // It was not off when the device said so. From then on, one late heartbeat must not count as proof.
             Grade::VerifiedOff if word_ms > since_ms + two_beats_ms => heard_ms + patience_ms,
-            Grade::VerifiedOff if is_heard => heard_ms + two_beats_ms,
+            Grade::VerifiedOff if may_speak => heard_ms + two_beats_ms,
             _ => ms,
         };
         if is_on || silent_at_ms <= ms || broken::is(Breakage::ClaimIsProof) {

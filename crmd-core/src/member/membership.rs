@@ -457,7 +457,7 @@ impl Membership {
     }
 
     /// Whether a peer counts as lost only because it left a query unanswered: it may well still send heartbeats.
-    pub(crate) fn is_lost_but_heard(&self, node: &str) -> bool {
+    pub(crate) fn is_lost_for_not_answering(&self, node: &str) -> bool {
         self.peer(node).is_some_and(|p| p.unproven_ms.is_some())
     }
 

@@ -20,8 +20,9 @@ pub struct Settings {
     /// How long a returning machine waits at most for the promotion that its loss made necessary; three times as long
     /// while that promotion is in progress.
     pub promotion_patience_ms: u64,
-    /// How long a node must have been silent if a trusted device only acknowledged the fencing command. A node
-    /// is not admitted for as long after any device has only acknowledged one.
+    /// How long a node must have been silent if a trusted device only acknowledged the fencing command, or if it
+    /// was still heard after a device reported it off. A node is not admitted for as long after any device has only
+    /// acknowledged a command.
     pub acknowledged_silence_ms: u64,
     /// How long a quorum lease lasts.
     pub lease_ms: u64,

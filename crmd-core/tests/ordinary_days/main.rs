@@ -146,8 +146,11 @@ fn who_is_heard_and_never_answers_counts_as_lost() {
     stage.ask(resource());
     stage.pass(5_000);
     assert_eq!(stage.fenced, [""; 0], "it still has time to answer");
-    stage.pass(10_000);
+    stage.pass(6_000);
     assert_eq!(stage.fenced, ["c"]);
+    assert_eq!(stage.starts(), [""; 0], "it is still heard");
+    stage.heard.remove("c");
+    stage.pass(6_000);
     assert_eq!(stage.starts().len(), 1, "the others run the resource");
 }
 
