@@ -176,7 +176,11 @@ fn a_group_that_cannot_start_blocks_what_must_be_with_it() {
         constraints: r#"<rsc_order id="o" first="x" then="g"/><rsc_colocation id="k" rsc="b" with-rsc="g" score="INFINITY"/>"#,
         ..Small::default()
     };
-    assert!(!small.graph().contains("b_start_0"));
+    let graph = small.graph();
+    assert!(
+        graph.contains("b_monitor_0") && !graph.contains("b_start_0"),
+        "{graph}"
+    );
 }
 
 #[test]

@@ -72,8 +72,11 @@ pub(crate) struct DifferentialArgs {
     /// Cache the answers of Debian's program, and use them if a document has not changed.
     #[arg(long)]
     pub(crate) remember: bool,
-    /// Recompute every known change, and write the results to recomputed.txt for later runs.
+    /// Recompute every known change, even those in recomputed.txt.
     #[arg(long)]
+    pub(crate) recompute: bool,
+    /// Recompute the seeds of `cargo xtask test`, and write the results to recomputed.txt.
+    #[arg(long, conflicts_with_all = ["from", "seeds", "only", "document"])]
     pub(crate) record: bool,
     /// Compare these documents instead of generated ones.
     #[arg(long, value_name = "FILE", conflicts_with = "remember")]
@@ -95,6 +98,7 @@ impl Default for DifferentialArgs {
             ours: None,
             keep: None,
             remember: false,
+            recompute: false,
             record: false,
             document: Vec::new(),
             jobs: 2,
@@ -125,6 +129,7 @@ pub(crate) fn few(tally: &mut Tally) {
 pub(crate) fn many(tally: &mut Tally) {
     let args = DifferentialArgs {
         seeds: MANY,
+        recompute: true,
         ..DifferentialArgs::default()
     };
     seeds(&args, tally);
@@ -132,6 +137,9 @@ pub(crate) fn many(tally: &mut Tally) {
 
 /// Compares seeds, prints the differences, and checks the minimum.
 pub(crate) fn seeds(args: &DifferentialArgs, tally: &mut Tally) {
+    if !run::exists("patch") {
+        return tally.skip("differential: the program patch is not installed");
+    }
     let programs = match programs(args) {
         Ok(Some(programs)) => programs,
         Ok(None) => {
@@ -150,6 +158,7 @@ pub(crate) fn seeds(args: &DifferentialArgs, tally: &mut Tally) {
     };
     let sum = Mutex::new(Sum::default());
     let numbers: Vec<u64> = match (documents.len() as u64, &args.only) {
+        _ if args.record => (0..FEW).collect(),
         (0, only) if only.is_empty() => (args.from..args.from + args.seeds).collect(),
         (0, only) => only.clone(),
         (given, _) => (0..given).collect(),
@@ -231,8 +240,8 @@ fn programs(args: &DifferentialArgs) -> io::Result<Option<Programs>> {
         fs::create_dir_all(&folder)?;
     }
     let remembered = args.remember.then_some(memory::Memory { folder });
-    let recomputed = match args.record {
-        true => Recomputed::default(),
+    let recomputed = match args.record || args.recompute {
+        true => Recomputed::empty()?,
         false => Recomputed::read()?,
     };
     Ok(Some(Programs {

@@ -88,7 +88,11 @@ fn an_invalid_on_fail_of_a_failed_stop_is_not_passed_on() {
         ..Small::default()
     };
     let on_fail = r#"CRM_meta_on_fail="standby""#;
-    assert!(!small.graph().contains(on_fail));
+    let graph = small.graph();
+    assert!(
+        graph.contains("a_stop_0") && !graph.contains(on_fail),
+        "{graph}"
+    );
 }
 
 #[test]

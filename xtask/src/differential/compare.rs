@@ -125,6 +125,8 @@ fn by_rules(programs: &Programs, document: &str, file: &Path, peer: &Said) -> Fo
     };
     // The patched program proves something about ours only if they agree without old rules.
     if against(document, said(patched, file, &[]), peer).differences != plain.differences {
+        let ours = programs.ours.display();
+        println!("{ours} was built from other sources, so known changes cannot be recomputed");
         return plain;
     }
     let mut unexplained = Vec::new();

@@ -3,7 +3,7 @@
 //!
 //! The scheduler that we ship knows nothing of these rules. `old_rules.patch` adds them to a copy of the workspace, in
 //! `target/differential/patched`. If the patch no longer applies, `cargo xtask differential --record` leaves the rejected hunks in
-//! that copy. Finish them there, and write the patch anew from the workspace's folder:
+//! that copy. Finish them there, delete the `.rej` files, write the patch anew from the workspace's folder, and record again:
 //!
 //! ```text
 //! git diff --no-index --no-prefix scheduler/src target/differential/patched/scheduler/src \
@@ -166,13 +166,18 @@ impl Patched {
     }
 }
 
+/// Returns the text of the patch.
+pub(super) fn patch_text() -> io::Result<String> {
+    fs::read_to_string(run::root().join(PATCH))
+}
+
 /// Returns whether the patch still fits the scheduler's sources. Changes nothing.
 pub(super) fn patch_applies() -> bool {
     succeed(patch(&run::root()).arg("--dry-run")).is_ok()
 }
 
 fn build(folder: &Path) -> io::Result<PathBuf> {
-    println!("building crm_simulate with the rules of 2.1.5, which takes a few minutes");
+    println!("building crm_simulate with the rules of 2.1.5, which takes about five minutes");
     let (copy, target) = (folder.join("patched"), folder.join("patched-target"));
     copy_workspace(&copy)?;
     succeed(&mut patch(&copy))?;
@@ -236,7 +241,7 @@ mod tests {
 
     #[test]
     fn the_patch_knows_exactly_these_rules() {
-        let patch = fs::read_to_string(run::root().join(PATCH)).unwrap();
+        let patch = patch_text().unwrap();
         let calls = patch.split("old_rules::applies(\"").skip(1);
         let patched: BTreeSet<&str> = calls.filter_map(|call| call.split('"').next()).collect();
         assert_eq!(patched, RULES.iter().map(|rule| rule.name).collect());

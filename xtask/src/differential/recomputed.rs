@@ -1,7 +1,7 @@
 //! A record of the differences that old rules have explained, so that `cargo xtask test` need not build the patched program.
 //!
-//! An entry holds only for exactly the same document and the same differing lines. Anything else is recomputed, so a stale record
-//! costs time, but hides nothing. `cargo xtask differential --seeds 300 --record` writes it anew.
+//! An entry holds only for exactly the same document, differing lines and patch. Anything else is recomputed, so a stale record
+//! costs time, but hides nothing. `cargo xtask differential --record` writes it anew; `cargo xtask soak` does not rely on it.
 
 use super::{
     compare::Found,
@@ -11,22 +11,40 @@ use crate::run;
 use md5::{Digest, Md5};
 use std::{collections::BTreeMap, fs, io, path::PathBuf, sync::Mutex};
 
-/// For the fingerprint of each difference, the names of the rules that explain it.
-#[derive(Default)]
-pub(super) struct Recomputed(Mutex<BTreeMap<String, String>>);
+/// The differences that old rules have explained.
+pub(super) struct Recomputed {
+    /// The patch with those rules.
+    patch: String,
+    /// For the fingerprint of each difference, the names of the rules.
+    entries: Mutex<BTreeMap<String, String>>,
+}
 
 impl Recomputed {
+    /// Returns a record without entries.
+    pub(super) fn empty() -> io::Result<Self> {
+        Ok(Self {
+            patch: old_rules::patch_text()?,
+            entries: Mutex::default(),
+        })
+    }
+
     /// Reads the record in the repository.
     pub(super) fn read() -> io::Result<Self> {
         let text = fs::read_to_string(file())?;
         let entries = text.lines().filter_map(|line| line.split_once(' '));
         let entries = entries.map(|(fingerprint, rules)| (fingerprint.into(), rules.into()));
-        Ok(Self(Mutex::new(entries.collect())))
+        Ok(Self {
+            entries: Mutex::new(entries.collect()),
+            ..Self::empty()?
+        })
     }
 
     /// Replaces the record in the repository.
     pub(super) fn write(&self) -> io::Result<()> {
-        let entries = self.0.lock().map_err(|e| io::Error::other(e.to_string()))?;
+        let entries = self
+            .entries
+            .lock()
+            .map_err(|e| io::Error::other(e.to_string()))?;
         let lines = entries
             .iter()
             .map(|(fingerprint, rules)| format!("{fingerprint} {rules}\n"));
@@ -35,30 +53,30 @@ impl Recomputed {
 
     /// Returns the rules that explained this difference.
     pub(super) fn rules_for(&self, document: &str, found: &Found) -> Option<&'static [Rule]> {
-        let entries = self.0.lock().ok()?;
-        let names = entries.get(&fingerprint(document, found))?;
+        let entries = self.entries.lock().ok()?;
+        let names = entries.get(&self.fingerprint(document, found))?;
         old_rules::attempts().find(|rules| old_rules::names(rules) == *names)
     }
 
     /// Notes that these rules explain this difference.
     pub(super) fn add(&self, document: &str, found: &Found, rules: &[Rule]) {
-        if let Ok(mut entries) = self.0.lock() {
-            entries.insert(fingerprint(document, found), old_rules::names(rules));
+        if let Ok(mut entries) = self.entries.lock() {
+            entries.insert(self.fingerprint(document, found), old_rules::names(rules));
         }
+    }
+
+    fn fingerprint(&self, document: &str, found: &Found) -> String {
+        let mut text = self.patch.clone() + document;
+        for (part, lines) in &found.differences {
+            text += &format!("\n{}\n{}", part.name(), lines.join("\n"));
+        }
+        let bytes = Md5::digest(text);
+        bytes.iter().map(|byte| format!("{byte:02x}")).collect()
     }
 }
 
 fn file() -> PathBuf {
     run::root().join("xtask/src/differential/recomputed.txt")
-}
-
-fn fingerprint(document: &str, found: &Found) -> String {
-    let mut text = document.to_owned();
-    for (part, lines) in &found.differences {
-        text += &format!("\n{}\n{}", part.name(), lines.join("\n"));
-    }
-    let bytes = Md5::digest(text);
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 #[cfg(test)]
@@ -73,7 +91,7 @@ mod tests {
             ..Found::default()
         };
         let rule = &old_rules::RULES[1..2];
-        let record = Recomputed::default();
+        let record = Recomputed::empty().unwrap();
         record.add("<cib/>", &differs(Part::Scores, "+ a"), rule);
         let rules = |document, part, line| {
             let rules = record.rules_for(document, &differs(part, line));
