@@ -14,7 +14,7 @@ use crate::{
     is_root, run,
 };
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     fs,
     os::unix::fs::{PermissionsExt, symlink},
     path::Path,
@@ -78,6 +78,8 @@ pub struct Hosts {
     pub lab: Arc<CommandLab>,
     /// Hosts that should be off.
     off: Arc<Mutex<BTreeSet<String>>>,
+    /// How often each host has shut down for a reboot.
+    reboots: Arc<Mutex<BTreeMap<String, u32>>>,
     ending: Arc<Mutex<bool>>,
     machines: Vec<JoinHandle<()>>,
     groups: String,
@@ -102,6 +104,7 @@ impl Hosts {
         }
         let mut hosts = Self {
             off: Arc::default(),
+            reboots: Arc::default(),
             ending: Arc::default(),
             machines: Vec::new(),
             groups,
@@ -120,6 +123,7 @@ impl Hosts {
     /// Boots a host whenever it should be on, like a machine's firmware.
     fn machine(&self, node: &'static str) -> JoinHandle<()> {
         let (lab, off, ending) = (self.lab.clone(), self.off.clone(), self.ending.clone());
+        let reboots = self.reboots.clone();
         thread::spawn(move || {
             while !*ending.lock().unwrap() {
                 if off.lock().unwrap().contains(node) {
@@ -138,6 +142,7 @@ impl Hosts {
                     REBOOTS => {
                         lab.lab("off", &[node]);
                         lab.lab("on", &[node]);
+                        *reboots.lock().unwrap().entry(node.to_owned()).or_default() += 1;
                     }
                     IS_OFF => {
                         // In this order: whoever sees that it is off may switch it on at once.
@@ -193,8 +198,12 @@ impl Hosts {
     }
 
     /// Runs a shell command on a host.
+    ///
+    /// This can hold up a host that is shutting down: systemd does not notice the end of a process that came from outside.
     pub fn sh(&self, node: &str, command: &str) -> Ended {
-        let inside = "exec nsenter -t $(pgrep -P $(cat /run/host.pid)) -a env -i PATH=/usr/sbin:/usr/bin HOME=/root bash -c \"$0\"";
+        // Only a child enters the process namespace; `timeout 0` is there to be its parent. `nsenter` would suspend itself for
+        // good when its child is suspended, as every process is at the end of a shutdown, and the host could never end.
+        let inside = "exec nsenter -t $(pgrep -P $(cat /run/host.pid)) -a --no-fork timeout --foreground 0 env -i PATH=/usr/sbin:/usr/bin HOME=/root bash -c \"$0\"";
         self.lab.lab("exec", &[node, "bash", "-c", inside, command])
     }
 
@@ -210,21 +219,26 @@ impl Hosts {
         self.off.lock().unwrap().contains(node)
     }
 
+    /// Returns how often a host has finished shutting down for a reboot.
+    pub fn reboots(&self, node: &str) -> u32 {
+        self.reboots.lock().unwrap().get(node).copied().unwrap_or(0)
+    }
+
     /// Presses the power button.
     pub fn switch_on(&self, node: &str) {
         assert_eq!(self.lab.lab("on", &[node]).code, Some(0));
         self.off.lock().unwrap().remove(node);
     }
 
-    /// Waits until systemd has started everything.
+    /// Waits until systemd has started everything on a host that is booting.
     pub fn wait_up(&self, node: &str) {
         let until = Instant::now() + Duration::from_secs(60);
         loop {
-            let state = self.sh(node, "systemctl is-system-running --wait").text;
-            if ["running", "degraded"].contains(&state.trim()) {
+            let state = self.sh(node, "systemctl is-system-running --wait");
+            if ["running", "degraded"].contains(&state.text.trim()) {
                 return;
             }
-            assert!(Instant::now() < until, "{node} does not boot: {state}");
+            assert!(Instant::now() < until, "{node} does not boot: {state:?}");
             sleep(Duration::from_millis(100));
         }
     }

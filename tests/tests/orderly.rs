@@ -198,8 +198,10 @@ impl Days {
 
     fn reboot(&self) -> Times {
         let (node, since, begin_ms) = (self.place(), self.calls().len(), now_ms());
+        let before = self.hosts.reboots(&node);
         self.hosts.on(&node, "reboot");
         let mut times = self.check_moved(&node, since, begin_ms);
+        self.eventually("it has shut down", || self.hosts.reboots(&node) > before);
         self.hosts.wait_up(&node);
         self.all_online();
         times.insert("member_again_ms", now_ms() - begin_ms);
@@ -315,6 +317,8 @@ fn nobody_is_fenced_for_routine_work_on_a_host() {
     let Some(hosts) = Hosts::boot("orderly days of a host", &program, &package) else {
         return;
     };
+    // A shutdown does this to every command that it meets.
+    hosts.on(NODES[0], "(sleep 0.3; kill -CONT $$) & kill -STOP $$");
     let days = Days::begin(hosts);
     let runs = std::env::var("SYSTOLE_RUNS").map_or(1, |runs| runs.parse().unwrap());
     let plays: [(&str, &dyn Fn() -> Times); 6] = [
