@@ -763,6 +763,7 @@ impl Node {
                 .as_ref()
                 .is_some_and(|c| c.is_idle(&self.local)),
             alone: self.local.alone_state(),
+            takeover: self.local.takeover_view(),
             is_last: self.local.is_last() && !crate::document::has_unfencing(&self.local.state.cib),
             relies_on_watchdogs: self.local.relies_on_watchdogs(),
             pauses: self.local.pause_views(),

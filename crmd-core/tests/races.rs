@@ -10,7 +10,7 @@ use crmd_core::{
     input::{HostFinding, Input},
     message::Message,
     request::{Request, Response},
-    view::Alone,
+    view::{Alone, TakeoverView},
 };
 use stage::{Stage, device, life, member, options, prefers, resource};
 use std::collections::{BTreeMap, BTreeSet};
@@ -410,6 +410,32 @@ fn an_operator_cannot_take_over_on_a_node_that_is_behind_another_survivor() {
     }
     let answers = format!("{:?}", stage.answers);
     assert!(answers.contains("b has newer data"), "{answers}");
+}
+
+/// The operator's tool switches off the nodes that the view names, so no others may be declared down.
+#[test]
+fn an_operator_is_told_beforehand_which_members_a_takeover_removes() {
+    for (has_diverged, names, ids) in [
+        (false, &["c", "d"][..], &[3, 4][..]),
+        (true, &["b", "c", "d"], &[2, 3, 4]),
+    ] {
+        let mut stage = four("a");
+        assert_eq!(stage.node.view(stage.moment()).takeover, None);
+        stage.fails_to_fence = true;
+        stage.heard.retain(|node| *node == "b");
+        stage.stalls = true;
+        stage.pass(20_000);
+        let applied = stage.node.replicated().applied;
+        b_publishes(&mut stage, "applied", &applied.to_string());
+        if has_diverged {
+            stage.tell(Input::LogIsDistrusted);
+        }
+        let named = TakeoverView::Removes(names.iter().map(|&n| n.into()).collect());
+        assert_eq!(stage.node.view(stage.moment()).takeover, Some(named));
+        let origin = "root".to_owned();
+        stage.ask(Request::TakeOver { origin });
+        assert_eq!(stage.took_over, [ids.iter().copied().collect()]);
+    }
 }
 
 #[test]

@@ -5,13 +5,15 @@
 
 use std::{thread::sleep, time::Duration};
 use tests::{
-    cluster::{Cluster, eventually},
+    cluster::{Cluster, NODES, eventually},
     executable,
 };
 
 const PAIR: [&str; 2] = ["alpha", "beta"];
 
 const WEB: &str = r#"<primitive id="web" class="ocf" provider="systole" type="Audited"><meta_attributes id="web-meta"><nvpair id="web-stays" name="resource-stickiness" value="100"/></meta_attributes><operations><op id="web-monitor" name="monitor" interval="1s" timeout="10s"/></operations></primitive>"#;
+
+const UNCONFIRMED_TAKEOVER: &str = "systole cluster takeover </dev/null";
 
 fn pair() -> Option<Cluster> {
     let program = executable("two nodes")?;
@@ -94,15 +96,11 @@ fn after_a_blackout_one_node_waits_for_the_other_or_for_a_person() {
         status.contains("alpha may have continued without it")
     });
     assert_eq!(cluster.places().len(), 0, "nothing starts");
-    let refused = cluster
-        .lab
-        .sh("beta", "systole cluster takeover </dev/null");
-    assert_eq!(refused.code, Some(1), "{}", refused.text);
-    assert!(
-        refused.text.contains("alpha: not heard"),
-        "{}",
-        refused.text
-    );
+    eventually("it asks whether the other one is off", || {
+        let refused = cluster.lab.sh("beta", UNCONFIRMED_TAKEOVER);
+        assert_eq!(refused.code, Some(1), "{}", refused.text);
+        refused.text.contains("alpha: not heard")
+    });
     cluster.on("beta", "systole cluster takeover --yes");
     eventually("it serves alone", || {
         cluster.places().get("web").map(String::as_str) == Some("beta")
@@ -113,6 +111,39 @@ fn after_a_blackout_one_node_waits_for_the_other_or_for_a_person() {
     assert_eq!(cluster.place("web"), "beta");
     let shown = cluster.on("beta", "crm_node --list");
     assert!(!shown.contains("alpha"), "{shown}");
+}
+
+/// The recovery in `docs/operating.md`: the node that was stopped last is gone for good, and two others are left.
+#[test]
+fn a_takeover_switches_off_only_the_nodes_that_it_removes() {
+    let Some(program) = executable("a takeover with two survivors") else {
+        return;
+    };
+    let cluster = Cluster::with(&program, &[], WEB, "");
+    for node in NODES {
+        cluster.on(node, "systole cluster stop");
+    }
+    lab(&cluster, "off", &["gamma"]);
+    for node in PAIR {
+        cluster.on(node, "systole cluster start");
+    }
+    let fenced = cluster.fenced();
+    eventually("the node that stopped first is refused", || {
+        let refused = cluster.lab.sh("alpha", "systole cluster takeover --yes");
+        assert_eq!(refused.code, Some(1), "{}", refused.text);
+        assert_eq!(cluster.fenced(), fenced, "{}", refused.text);
+        refused.text.contains("beta has newer data")
+    });
+    eventually("it asks whether the lost node is off", || {
+        let asked = cluster.lab.sh("beta", UNCONFIRMED_TAKEOVER).text;
+        assert!(!asked.contains("alpha: not heard"), "{asked}");
+        asked.contains("gamma: not heard")
+    });
+    let said = cluster.on("beta", "systole cluster takeover --yes");
+    assert!(said.contains("gamma is off"), "{said}");
+    assert!(!said.contains("power off alpha"), "{said}");
+    eventually("both are members", || is_whole(&cluster));
+    eventually("it serves", || cluster.places().contains_key("web"));
 }
 
 /// Each node leads alone only because an administrator confirmed that the other one was down. The cluster cannot prevent the

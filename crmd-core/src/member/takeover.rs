@@ -21,7 +21,7 @@ use crate::{
     input::ClientId,
     member::Local,
     membership::Reach,
-    view::Alone,
+    view::{Alone, TakeoverView},
 };
 use half::Half;
 use positions::Rebooted;
@@ -249,23 +249,39 @@ impl Local {
         self.who_may_know_more()
     }
 
+    /// What [`Self::take_over_for`] would do now. The operator's tool asks before it switches anything off.
+    pub(crate) fn takeover_view(&self) -> Option<TakeoverView> {
+        self.is_stuck().then(|| match self.obstacle_to_takeover() {
+            Some(reason) => TakeoverView::Refused(reason),
+            None => TakeoverView::Removes(self.missing().map(|(node, _)| node).collect()),
+        })
+    }
+
+    /// Whether this node has no quorum, or one that can commit nothing.
+    fn is_stuck(&self) -> bool {
+        !self.has_lease() || self.leads_in_vain()
+    }
+
+    /// The members that an operator's takeover removes. A node that keeps its diverged log shares it with nobody.
+    fn missing(&self) -> impl Iterator<Item = (NodeName, RaftId)> {
+        let others = self.state.members.iter().filter(|(n, _)| *n != self.me());
+        let gone = others.filter(|(n, _)| self.split_brain.distrusts_log() || !self.may_return(n));
+        gone.map(|(node, m)| (node.clone(), m.member.raft_id))
+    }
+
     /// Makes this node lead alone on an operator's order, although nothing proves that the others are down or that no
     /// other node has newer data. Members that are not heard are removed, so that they cannot come back with a diverged
     /// log.
     pub(crate) fn take_over_for(&mut self, who: &str) {
         // Whoever follows a coordinator cannot judge from whom it hears itself.
-        if self.has_lease() && !self.leads_in_vain() {
+        if !self.is_stuck() {
             return;
         }
+        let gone: Vec<(NodeName, RaftId)> = self.missing().collect();
         if self.split_brain.distrusts_log() {
             self.state.quarantined = None;
             self.trust();
         }
-        let members = self.state.members.iter();
-        let gone = members.filter(|(node, _)| !self.may_return(node));
-        let gone: Vec<(NodeName, RaftId)> = gone
-            .map(|(node, m)| (node.clone(), m.member.raft_id))
-            .collect();
         let mut facts = Vec::new();
         for (node, raft_id) in &gone {
             let life_number = self.life_to_end(node);

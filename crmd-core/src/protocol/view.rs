@@ -32,6 +32,9 @@ pub struct NodeView {
     /// Without a quorum: how this node can get one.
     #[serde(default)]
     pub alone: Option<Alone>,
+    /// What an operator's takeover would do here; `None`: there is nothing to take over.
+    #[serde(default)]
+    pub takeover: Option<TakeoverView>,
     /// No other node is left that could run resources or be fenced: it decides as if fencing were switched off.
     #[serde(default)]
     pub is_last: bool,
@@ -82,6 +85,15 @@ pub enum Alone {
     ForOthers,
     /// A member that it knows no longer accepts it as one: that member's cluster continues without this node.
     Disowned,
+}
+
+/// What an operator's takeover would do at this moment.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum TakeoverView {
+    /// It would be refused, for this reason.
+    Refused(String),
+    /// These members would be declared down and removed.
+    Removes(Vec<NodeName>),
 }
 
 /// With fencing switched off: how long the resources of a lost node wait before they start elsewhere.

@@ -69,10 +69,15 @@ impl Start {
                 "The cluster has not admitted it yet: that requires quorum (see `systole status`).",
             );
         }
-        if matches!(started, Started::Unit) && !unit_enabled() {
-            say(format_args!(
+        match started {
+            Started::Unit if !unit_enabled() => say(format_args!(
                 "It will not start at boot; to enable that: `systemctl enable {UNIT}`."
-            ));
+            )),
+            Started::Background(_) if unit_installed() => say(format_args!(
+                "To start at boot, it needs a unit of its own: {UNIT} uses {}.",
+                config::DEFAULT_PATH
+            )),
+            _ => {}
         }
         Ok(())
     }

@@ -7,8 +7,9 @@ use super::{
 };
 use clap::Args;
 use crmd_core::{
+    ids::NodeName,
     request::Request,
-    view::{MemberView, NodeView},
+    view::{NodeView, TakeoverView},
 };
 use proto::fencing::{FenceRequest, fencing_client::FencingClient};
 use std::{
@@ -31,23 +32,33 @@ pub(super) struct Takeover {
 impl Takeover {
     pub(super) async fn run(&self, config: &Config) -> Result<(), Failure> {
         let view = call::state(config).await?;
-        if view.quorate && !view.cannot_commit {
-            return Err("this node has quorum; there is nothing to take over (if changes time out, see systole status on the coordinator)".into());
-        }
-        say(situation(&view));
+        let gone = to_remove(&view)?;
+        say(situation(&view, gone));
         if !self.yes && !is_sure()? {
             return Err("cancelled; nothing was changed".into());
         }
+        // The question may have been open for minutes.
+        if to_remove(&call::state(config).await?)? != gone {
+            return Err("a node has come or gone in the meantime; nothing was changed: run the command again".into());
+        }
         let origin = format!("{}@{}", crate::common::source::origin(), view.node);
-        for member in gone(&view) {
-            say(format_args!("Trying to power off {}…", member.node));
-            match switch_off(config, &view, &member.node, &origin).await {
-                Ok(()) => say(format_args!("{} is off.", member.node)),
+        for node in gone {
+            say(format_args!("Trying to power off {node}…"));
+            match switch_off(config, &view, node, &origin).await {
+                Ok(()) => say(format_args!("{node} is off.")),
                 Err(reason) => say(format_args!(
-                    "{} could not be powered off ({reason}); relying on your word that it is off.",
-                    member.node
+                    "{node} could not be powered off ({reason}); relying on your word that it is off."
                 )),
             }
+        }
+        // Devices can be slow. No member may be declared down that the operator was not asked about.
+        if let Some(TakeoverView::Removes(now)) = call::state(config).await?.takeover
+            && let Some(node) = now.iter().find(|node| !gone.contains(node))
+        {
+            return Err(format!(
+                "{node} has been lost in the meantime, too: run the command again"
+            )
+            .into());
         }
         call(config, &Request::TakeOver { origin }, LIMIT).await?;
         say(format_args!(
@@ -59,10 +70,16 @@ impl Takeover {
     }
 }
 
-fn gone(view: &NodeView) -> impl Iterator<Item = &MemberView> {
-    view.members.iter().filter(|m| {
-        *m.node != *view.node && !matches!(m.state.as_str(), "online" | "joining" | "daemon-down")
-    })
+/// Returns the members that the daemon would remove, or why it would not take over.
+fn to_remove(view: &NodeView) -> Result<&[NodeName], Failure> {
+    match &view.takeover {
+        Some(TakeoverView::Removes(nodes)) => Ok(nodes),
+        Some(TakeoverView::Refused(reason)) => Err(reason.as_str().into()),
+        None if !view.quorate || view.cannot_commit => {
+            Err("the running daemon is older than this program: run 'systole cluster restart' first".into())
+        }
+        None => Err("this node has quorum; there is nothing to take over (if changes time out, see systole status on the coordinator)".into()),
+    }
 }
 
 /// Has the fence devices of this node power another one off and leave it off.
@@ -95,8 +112,9 @@ async fn switch_off(
 }
 
 /// Returns what is known, and what may be lost.
-fn situation(view: &NodeView) -> String {
-    let gone = gone(view).map(|m| match m.silent_ms / 1_000 {
+fn situation(view: &NodeView, gone: &[NodeName]) -> String {
+    let gone = view.members.iter().filter(|m| gone.contains(&m.node));
+    let gone = gone.map(|m| match m.silent_ms / 1_000 {
         0 => format!("  {}: not heard now\n", m.node),
         s => format!("  {}: not heard for {s} s\n", m.node),
     });
