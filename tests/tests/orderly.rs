@@ -318,7 +318,8 @@ fn nobody_is_fenced_for_routine_work_on_a_host() {
         return;
     };
     // A shutdown does this to every command that it meets.
-    hosts.on(NODES[0], "(sleep 0.3; kill -CONT $$) & kill -STOP $$");
+    let wake = "for _ in $(seq 300); do sleep 0.2; kill -CONT $$ || break; done 2>/dev/null";
+    hosts.on(NODES[0], &format!("({wake}) & kill -STOP $$"));
     let days = Days::begin(hosts);
     let runs = std::env::var("SYSTOLE_RUNS").map_or(1, |runs| runs.parse().unwrap());
     let plays: [(&str, &dyn Fn() -> Times); 6] = [
