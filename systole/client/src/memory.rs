@@ -63,8 +63,8 @@ mod tests {
     fn the_lowest_limit_on_the_way_to_the_root_counts() {
         let mounted = tempfile::tempdir().unwrap();
         for (file, limit) in [
-            ("work/memory.max", "7000\n"),
-            ("work/job/memory.max", "max\n"),
+            ("batch/memory.max", "7000\n"),
+            ("batch/job/memory.max", "max\n"),
             ("memory/old/memory.limit_in_bytes", "9000\n"),
         ] {
             let file = mounted.path().join(file);
@@ -72,8 +72,8 @@ mod tests {
             fs::write(file, limit).unwrap();
         }
         let limit = |groups| lowest_limit(groups, mounted.path());
-        assert_eq!(limit("0::/work/job\n"), Some(7000));
-        assert_eq!(limit("5:cpu:/work\n4:memory:/old\n0::/\n"), Some(9000));
+        assert_eq!(limit("0::/batch/job\n"), Some(7000));
+        assert_eq!(limit("5:cpu:/batch\n4:memory:/old\n0::/\n"), Some(9000));
         assert_eq!(limit("0::/other\n"), None);
     }
 }
