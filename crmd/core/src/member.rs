@@ -31,6 +31,7 @@ pub(crate) mod records;
 pub(crate) mod recovery_without_fencing;
 pub(crate) mod renamed;
 pub(crate) mod requests;
+mod showing;
 mod split_brain;
 mod starting;
 pub mod state;
@@ -77,6 +78,7 @@ use raft_view::Raft;
 use recovery_without_fencing::NoQuorumForecast;
 use requests::Requests;
 use scheduler::Options;
+use showing::{Appearance, Showing};
 use split_brain::SplitBrain;
 use state::Replicated;
 use status::{Others, Own, StatusUpdate};
@@ -90,14 +92,6 @@ use wiring::Blamed;
 
 /// Number of records after which the journal is rewritten.
 const JOURNAL_RECORDS: usize = 5_000;
-
-/// What the document says about the members apart from their status. It can change merely because time passes.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Appearance {
-    standings: Vec<(NodeName, Standing)>,
-    coordinator: Option<NodeName>,
-    pub(crate) quorate: bool,
-}
 
 /// The identity of this node when its daemon starts.
 #[derive(Clone, Debug)]
@@ -148,6 +142,8 @@ pub(crate) struct Local {
     pub(crate) boots: Boots,
     /// The fence devices, as of the last configuration change.
     pub(crate) devices: Devices,
+    /// The ids of the primitives, likewise.
+    primitives: BTreeSet<String>,
     /// Those that this node has found not to control their node.
     pub(crate) blamed: Blamed,
     hearsay: Hearsay,
@@ -167,9 +163,7 @@ pub(crate) struct Local {
     pub(crate) next_run: RunId,
     pub(crate) next_proposal: ProposalId,
     pub(crate) journal_records: usize,
-    pub(crate) status_changed: bool,
-    /// The appearance that was published last.
-    pub(crate) appearance: Appearance,
+    pub(crate) showing: Showing,
     pub(crate) exiting: bool,
     pub(crate) quarantine_reported: bool,
     /// Fencing results that arrived after this node stopped coordinating, by intent: if it coordinates again it need
@@ -205,6 +199,7 @@ impl Local {
             power: Power::default(),
             boots: Boots::default(),
             devices: Devices::default(),
+            primitives: BTreeSet::new(),
             blamed: Blamed::default(),
             hearsay: Hearsay::default(),
             stopwatch: Stopwatch::default(),
@@ -232,8 +227,7 @@ impl Local {
             next_run: 0,
             next_proposal: 0,
             journal_records: 0,
-            status_changed: false,
-            appearance: Appearance::default(),
+            showing: Showing::default(),
             exiting: false,
             quarantine_reported: false,
             late_outcomes: BTreeMap::new(),
@@ -272,6 +266,7 @@ impl Local {
     /// Takes over a complete status. That of a newer life is ignored until the older life is declared over; otherwise
     /// the record of what the older life was migrating, and where to, would be lost.
     pub(crate) fn take_status(&mut self, node: &NodeName, status: &NodeStatus) -> StatusUpdate {
+        self.others.pull_is_answered(node);
         let ids = status.member.zip(self.state.members.get(node));
         let has_joined_since = ids.is_some_and(|(of, now)| of < now.member.raft_id);
         if has_joined_since {
@@ -284,6 +279,16 @@ impl Local {
         self.others.full(node, status)
     }
 
+    /// Asks a member for its complete status, unless that is on its way: every change that arrives before it shows a gap
+    /// too, and a status can have megabytes.
+    pub(crate) fn pull_status(&mut self, node: &NodeName) {
+        let (run, ms) = (self.identity_of(node), self.ms());
+        let again_ms = ms + self.settings.order_resend_ms;
+        if self.others.note_pull(node, run, ms, again_ms) {
+            self.send(node, Message::StatusPull);
+        }
+    }
+
     pub(crate) fn is_too_new(&self, node: &NodeName, stamp: &Stamp) -> bool {
         let member = self.state.members.get(node).filter(|m| m.is_active());
         let admitted = member.and_then(|m| m.admitted.as_ref());
@@ -293,6 +298,7 @@ impl Local {
     pub(crate) fn configuration_changed(&mut self) {
         self.options = Options::of(&self.state.cib, self.now.wall_s);
         self.devices = Devices::of(&self.state.cib);
+        self.primitives = renamed::primitive_ids(&self.state.cib);
         self.check_alerts();
         self.power.ask_anew();
         self.rehearse_soon();

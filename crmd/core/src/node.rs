@@ -134,7 +134,7 @@ impl Node {
         };
         let ms = self.local.ms();
         self.due_ms.is_some_and(|due_ms| ms < due_ms)
-            && self.local.appearance.quorate
+            && self.local.showing.appearance.quorate
             && self.local.membership.is_repetition(ms, from, beat)
             && (self.coordinator.is_none() || self.local.may_coordinate())
     }
@@ -167,6 +167,7 @@ impl Node {
             self.local.pause_deadline(),
             self.local.rehearsal_deadline(),
             self.local.quarantine_deadline(),
+            self.local.showing.deadline(),
             self.coordinator
                 .as_ref()
                 .and_then(|c| c.deadline(&self.local)),
@@ -359,16 +360,16 @@ impl Node {
         if self.local.others.is_behind(from, &stamp)
             && (!self.local.is_too_new(from, &stamp) || self.local.lacks_position(from, &stamp))
         {
-            self.local.send(from, Message::StatusPull);
+            self.local.pull_status(from);
         }
     }
 
     fn status_taken(&mut self, from: &NodeName, taken: StatusUpdate, whole: bool) {
         match taken {
             StatusUpdate::Nothing => {}
-            StatusUpdate::Gap => self.local.send(from, Message::StatusPull),
+            StatusUpdate::Gap => self.local.pull_status(from),
             StatusUpdate::Changed(changes) => {
-                self.local.status_changed = true;
+                self.local.showing.is_stale = true;
                 self.status_changed(from, &changes, whole);
             }
         }
@@ -698,17 +699,7 @@ impl Node {
             let me = self.local.me().clone();
             self.local.alert_is_member(&me, true);
         }
-        let appearance = self.local.appearance();
-        if appearance != self.local.appearance {
-            self.local.appearance = appearance;
-            self.local.status_changed = true;
-        }
-        self.local.status_changed |= std::mem::take(&mut self.local.membership.has_news);
-        if std::mem::take(&mut self.local.status_changed) {
-            self.local.out.push(Command::Changed {
-                configuration: false,
-            });
-        }
+        self.local.show();
         self.local.leave_if_done();
         self.local.flush();
     }
@@ -730,7 +721,7 @@ impl Node {
             for peer in peers {
                 self.local.send(&peer, delta.clone());
             }
-            self.local.status_changed = true;
+            self.local.showing.is_stale = true;
             if let Message::StatusDelta { changes, .. } = delta {
                 let me = self.local.identity.node.clone();
                 self.status_changed(&me, &changes, false);

@@ -518,7 +518,7 @@ impl Lead<'_> {
                 }
                 // If the resource is still configured, it was redefined: it is probed again before it starts.
                 JournalRecord::Resource { resource, xml: None } => {
-                    self.local.state.cib.find_id(without_instance(resource)).is_none() && self.is_ordered(node, |k| matches!(k, OrderKind::Forget { resource: r } if r == resource))
+                    !self.local.is_configured(resource) && self.is_ordered(node, |k| matches!(k, OrderKind::Forget { resource: r } if r == resource))
                 }
                 JournalRecord::Attribute { name, .. } if name.starts_with(PRIVATE) => continue,
                 JournalRecord::Attribute { name, value } => self.is_ordered(node, |k| {

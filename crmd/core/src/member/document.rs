@@ -89,11 +89,10 @@ fn started_elsewhere<'a>(cib: &Element, nodes: &'a [Shown<'_>]) -> BTreeSet<&'a 
     }
     let configuration = cib.child("configuration");
     let resources = configuration.and_then(|c| c.child("resources"));
-    let runs_once = |id: &str| {
-        let mut tops = resources.into_iter().flat_map(Element::children);
-        let top = tops.find(|top| top.find_id(id).is_some());
-        top.is_some_and(|top| ["primitive", "group"].contains(&top.name()))
-    };
+    let tops = resources.into_iter().flat_map(Element::children);
+    let single = tops.filter(|top| ["primitive", "group"].contains(&top.name()));
+    let parts = single.flat_map(|top| std::iter::once(top).chain(top.children()));
+    let runs_once: BTreeSet<&str> = parts.filter_map(Element::id).collect();
     let online = nodes.iter().filter(|n| n.standing == Standing::Online);
     let histories = online
         .filter_map(|n| n.status.as_ref())
@@ -103,7 +102,7 @@ fn started_elsewhere<'a>(cib: &Element, nodes: &'a [Shown<'_>]) -> BTreeSet<&'a 
         matches!(operation, Some("start" | "monitor")) && e.attr("rc-code") == Some("0")
     };
     let started = histories.filter(|(id, history)| {
-        runs_once(id)
+        runs_once.contains(id.as_str())
             && !history::is_pending(history)
             && scheduler::history::is_running(history)
             && history.children().any(brought_up)

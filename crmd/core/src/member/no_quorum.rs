@@ -109,7 +109,7 @@ impl Local {
             self.executor
                 .end_starts(self.now, &self.state.cib, &mut self.out);
         }
-        self.settle_unseen(|_| true);
+        self.settle_unseen(|_, _| true);
         self.isolated_results();
         self.isolated_dispatch();
         self.isolated_decide();

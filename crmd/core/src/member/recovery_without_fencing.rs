@@ -86,19 +86,15 @@ pub(crate) fn leaves_running(
     node: &str,
     running: &BTreeSet<&str>,
 ) -> bool {
-    let stopped = |name: &str| {
-        let mut actions = decision.graph.synapses.iter().flat_map(|s| &s.actions);
-        actions.any(|a| {
-            let resource = a.resource.as_ref().map(|r| without_instance(&r.id));
-            is_stop(a, node) && resource == Some(name)
-        })
-    };
+    let actions = decision.graph.synapses.iter().flat_map(|s| &s.actions);
+    let stops = actions.filter(|a| is_stop(a, node));
+    let stopped = stops.filter_map(|a| Some(without_instance(&a.resource.as_ref()?.id)));
     let left_alone = decision.left_alone.iter().any(|(at, _)| at == node);
     match policy {
         NoQuorum::Freeze | NoQuorum::Ignore => true,
         // Unpromoted instances may keep running.
         NoQuorum::Demote => left_alone,
-        NoQuorum::Stop | NoQuorum::Fence => left_alone || !running.iter().all(|name| stopped(name)),
+        NoQuorum::Stop | NoQuorum::Fence => left_alone || !running.is_subset(&stopped.collect()),
     }
 }
 
@@ -196,12 +192,7 @@ impl Local {
             let Some(resource) = &action.resource else {
                 continue;
             };
-            if self
-                .state
-                .cib
-                .find_id(without_instance(&resource.id))
-                .is_some()
-            {
+            if self.is_configured(&resource.id) {
                 let limit_ms = stop_ms(action, &me);
                 let limits = &mut self.executor.stop_limits_ms;
                 limits.insert(resource.id.clone(), limit_ms);

@@ -25,12 +25,21 @@ pub(crate) fn absent(status: &HeldStatus) -> Option<String> {
     (!running.is_empty() && !names.is_empty()).then(|| element.to_xml_compact())
 }
 
-/// Whether a primitive has this id.
-pub(super) fn is_configured(cib: &Element, id: &str) -> bool {
-    primitives(cib).any(|primitive| primitive.id() == Some(id))
+/// The ids of all primitives.
+pub(super) fn primitive_ids(cib: &Element) -> BTreeSet<String> {
+    let all = resources(cib).flat_map(Element::descendants);
+    let ids = all
+        .filter(|e| e.name() == "primitive")
+        .filter_map(Element::id);
+    ids.map(str::to_owned).collect()
 }
 
 impl Local {
+    /// Whether a resource, or the clone's resource that it is an instance of, is in the configuration.
+    pub(crate) fn is_configured(&self, resource: &str) -> bool {
+        self.primitives.contains(without_instance(resource))
+    }
+
     /// What a node has left running, also under the names that it may have by now.
     pub(super) fn status_of_detached(&self, node: &NodeName) -> Option<HeldStatus> {
         let mut status = self.state.left_running(node)?;
@@ -50,10 +59,8 @@ impl Local {
     /// Each with the history of what it may be. A resource with the same agent and parameters is taken for certain;
     /// without one, any may be it.
     fn new_names(&self, node: &NodeName, left: &HeldStatus) -> Vec<(String, Element)> {
-        let cib = &self.state.cib;
-        let configured: BTreeSet<&str> = primitives(cib).filter_map(Element::id).collect();
         let deleted = left.resources.iter().filter(|(id, history)| {
-            !configured.contains(without_instance(id))
+            !self.is_configured(id)
                 && history.attr("class") != Some("stonith")
                 && is_running(history)
         });
@@ -180,9 +187,4 @@ fn as_history_of(primitive: &Element, history: &Element) -> Element {
 fn resources(cib: &Element) -> impl Iterator<Item = &Element> {
     let configuration = cib.child("configuration");
     configuration.and_then(|c| c.child("resources")).into_iter()
-}
-
-fn primitives(cib: &Element) -> impl Iterator<Item = &Element> {
-    let all = resources(cib).flat_map(Element::descendants);
-    all.filter(|e| e.name() == "primitive")
 }

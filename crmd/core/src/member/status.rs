@@ -9,7 +9,7 @@ use crate::{
     history,
     ids::{Incarnation, Life, NodeName, RaftId, Stamp},
     journal::JournalRecord,
-    message::{Message, NodeStatus},
+    message::{Message, NodeStatus, PeerIdentity},
 };
 use cib::Element;
 use std::collections::BTreeMap;
@@ -250,6 +250,8 @@ pub(crate) struct Others {
     seen: BTreeMap<NodeName, Stamp>,
     /// The lives of each node up to this number are proven over.
     ended: BTreeMap<NodeName, u64>,
+    /// The run of each daemon that owes its complete status, and when it may be asked again.
+    pulled: BTreeMap<NodeName, (Option<PeerIdentity>, u64)>,
 }
 
 impl Others {
@@ -330,8 +332,29 @@ impl Others {
     /// Forgets a node that is no longer a member.
     pub(crate) fn forget(&mut self, node: &str) {
         self.ended.remove(node);
+        self.pulled.remove(node);
         self.known.remove(node);
         self.seen.remove(node);
+    }
+
+    /// Returns whether to ask this run of a daemon for its complete status now; if so, not again before `again_ms`.
+    pub(super) fn note_pull(
+        &mut self,
+        node: &NodeName,
+        run: Option<PeerIdentity>,
+        now_ms: u64,
+        again_ms: u64,
+    ) -> bool {
+        let earlier = self.pulled.get(node);
+        let is_owed = earlier.is_some_and(|(by, until_ms)| *by == run && now_ms < *until_ms);
+        if !is_owed {
+            self.pulled.insert(node.clone(), (run, again_ms));
+        }
+        !is_owed
+    }
+
+    pub(super) fn pull_is_answered(&mut self, node: &str) {
+        self.pulled.remove(node);
     }
 
     fn is_over(&self, node: &str, stamp: &Stamp) -> bool {

@@ -29,8 +29,9 @@ pub(crate) struct Transition {
     steps: BTreeMap<u32, Step>,
     /// For each synapse, the number of inputs that it still waits for.
     missing: Vec<usize>,
-    /// Actions whose inputs are complete; they wait only for the limits and the gate.
-    open: BTreeSet<Rank>,
+    /// Actions whose inputs are complete; they wait only for the limits and the gate. Those that need room on a node are
+    /// kept by that node, so that the thousands that may wait for a full one are not looked at.
+    open: BTreeMap<Option<String>, BTreeSet<Rank>>,
     /// Actions in progress, with their deadlines.
     under_way: BTreeMap<u32, Option<u64>>,
     /// Maximum number of agent operations in progress on one node; 0: no limit.
@@ -64,6 +65,12 @@ enum State {
 
 /// Sorts actions by start order: pseudo actions first, then by priority, then by id.
 type Rank = (Reverse<bool>, Reverse<i32>, u32);
+
+/// The node whose `node-action-limit` an action counts against.
+fn room_for(action: &Action) -> Option<&String> {
+    let node = action.node.as_ref();
+    node.filter(|_| action.kind == ActionKind::Resource)
+}
 
 /// The initial state of every action in a graph.
 fn steps(graph: &Graph) -> BTreeMap<u32, Step> {
@@ -175,7 +182,7 @@ impl Transition {
             promotions: promotions(&graph),
             missing,
             steps,
-            open: BTreeSet::new(),
+            open: BTreeMap::new(),
             under_way: BTreeMap::new(),
             end_reported: graph.synapses.is_empty(),
             node_limit: 0,
@@ -201,7 +208,9 @@ impl Transition {
         let mut begun = Vec::new();
         while let Some((rank, action)) = self.next(gate) {
             let action = action.clone();
-            self.open.remove(&rank);
+            if let Some(ranks) = self.open.get_mut(&room_for(&action).cloned()) {
+                ranks.remove(&rank);
+            }
             if action.kind == ActionKind::Pseudo {
                 let passed = self.passed_as(action.id);
                 self.set(action.id, passed);
@@ -220,11 +229,20 @@ impl Transition {
         // Calculated once: there are few of them, but thousands may be waiting.
         let busy: Vec<&Action> = self.under_way().collect();
         let full = limit > 0 && busy.len() >= limit;
-        let open = self.open.iter();
-        let mut open = open.filter_map(|rank| Some((*rank, self.action(rank.2)?)));
-        open.find(|(_, a)| {
-            a.kind == ActionKind::Pseudo || (!full && self.has_room(a, &busy) && gate(a))
-        })
+        let has_room = |node: &String| {
+            let there = busy.iter().filter(|a| room_for(a) == Some(node));
+            !full && (self.node_limit == 0 || there.count() < self.node_limit)
+        };
+        let may_begin = |a: &Action| {
+            a.kind == ActionKind::Pseudo || (!full && self.may_migrate(a, &busy) && gate(a))
+        };
+        let queues = self.open.iter();
+        let queues = queues.filter(|(node, _)| node.as_ref().is_none_or(has_room));
+        let firsts = queues.filter_map(|(_, ranks)| {
+            let mut open = ranks.iter().filter_map(|r| Some((*r, self.action(r.2)?)));
+            open.find(|(_, action)| may_begin(action))
+        });
+        firsts.min_by_key(|(rank, _)| *rank)
     }
 
     /// The state of a pseudo action when it is passed: it passes on the failure of its inputs.
@@ -272,27 +290,19 @@ impl Transition {
             let step = self.steps.get(&a.id);
             step.is_some_and(|s| s.state == State::Waiting)
         };
-        let rank = |a: &Action| {
-            let pseudo = a.kind == ActionKind::Pseudo;
-            (Reverse(pseudo), Reverse(synapse.priority), a.id)
-        };
-        let ranks: Vec<Rank> = synapse.actions.iter().filter(waits).map(rank).collect();
-        self.open.extend(ranks);
+        for action in synapse.actions.iter().filter(waits) {
+            let pseudo = action.kind == ActionKind::Pseudo;
+            let ranks = self.open.entry(room_for(action).cloned()).or_default();
+            ranks.insert((Reverse(pseudo), Reverse(synapse.priority), action.id));
+        }
     }
 
     fn is_wanted(&self, priority: i32) -> bool {
         self.aborted.is_none() || priority >= NEVER_LEFT_OUT
     }
 
-    /// Whether the nodes of an action have room for one more operation (`node-action-limit`, `migration-limit`).
-    fn has_room(&self, action: &Action, busy: &[&Action]) -> bool {
-        if action.kind != ActionKind::Resource {
-            return true;
-        }
-        let there = |a: &&&Action| a.kind == ActionKind::Resource && a.node == action.node;
-        if self.node_limit > 0 && busy.iter().filter(there).count() >= self.node_limit {
-            return false;
-        }
+    /// Whether `migration-limit` allows an action.
+    fn may_migrate(&self, action: &Action, busy: &[&Action]) -> bool {
         let most = usize::try_from(self.graph.migration_limit).unwrap_or(0);
         if most == 0 {
             // As in Pacemaker: no limit.
@@ -352,8 +362,9 @@ impl Transition {
     pub(crate) fn abort(&mut self, reason: &str) {
         if self.aborted.is_none() {
             self.aborted = Some(reason.to_owned());
-            self.open
-                .retain(|(_, Reverse(priority), _)| *priority >= NEVER_LEFT_OUT);
+            for ranks in self.open.values_mut() {
+                ranks.retain(|(_, Reverse(priority), _)| *priority >= NEVER_LEFT_OUT);
+            }
         }
     }
 

@@ -10,7 +10,7 @@ use crate::{
     command::{AgentAction, Severity},
     evaluate,
     ids::NodeName,
-    member::{Local, renamed::is_configured},
+    member::Local,
     recovery_without_fencing::without_instance,
 };
 use cib::{
@@ -41,8 +41,7 @@ impl Local {
     /// Gives up a resource whose history an operator has just erased, if it is deleted and the cluster is told not to
     /// stop it. It may run on under another name, and would be stopped under the old one once that is allowed again.
     pub(crate) fn refreshed(&mut self, resource: &str) {
-        let is_deleted = !is_configured(&self.state.cib, without_instance(resource));
-        if is_deleted && self.leaves_deleted_alone() {
+        if !self.is_configured(resource) && self.leaves_deleted_alone() {
             self.executor.give_up(resource, &self.own, &mut self.out);
         }
     }
@@ -128,10 +127,7 @@ impl Local {
         let nobody_else = !self.options.probes
             || self.is_leaving(self.me())
             || self.ms() >= since_ms + COORDINATOR_PROBES_MS;
-        let cib = self.state.cib.clone();
-        self.settle_unseen(|resource| {
-            nobody_else || cib.find_id(without_instance(resource)).is_none()
-        });
+        self.settle_unseen(|local, resource| nobody_else || !local.is_configured(resource));
     }
 
     /// When the coordinator has had enough time to probe.
@@ -142,12 +138,12 @@ impl Local {
 
     /// Probes for those resources that may be running here unseen and that `concerns` names. Those being migrated here
     /// are already in the scheduler's input.
-    pub(super) fn settle_unseen(&mut self, concerns: impl Fn(&str) -> bool) {
+    pub(super) fn settle_unseen(&mut self, concerns: impl Fn(&Self, &str) -> bool) {
         let mut unseen = self.unseen();
         unseen.retain(|by| {
             by.operation != "stop"
                 && !self.executor.is_busy_with(&by.resource)
-                && concerns(&by.resource)
+                && concerns(self, &by.resource)
         });
         for action in unseen {
             let text = format!(

@@ -11,6 +11,7 @@ mod meddling;
 mod odd_text;
 mod renaming;
 mod second_devices;
+mod sizes;
 use crate::stage;
 mod stalls;
 mod upgrades;

@@ -133,6 +133,8 @@ pub(crate) struct Stage {
     pub(crate) alerts: Vec<String>,
     /// The lines of its log.
     pub(crate) logged: Vec<String>,
+    /// The documents that tools got.
+    pub(crate) documents: Vec<Element>,
 }
 
 pub(crate) fn member(name: &str, raft_id: RaftId) -> Member {
@@ -244,6 +246,7 @@ impl Stage {
             refuses_watchdog: false,
             alerts: Vec::new(),
             logged: Vec::new(),
+            documents: Vec::new(),
         };
         stage.tell(Input::RaftMembers {
             voters: vec![[1, 2, 3].into()],
@@ -441,6 +444,7 @@ impl Stage {
                 let outcome = AgentOutcome { status, ..ended(1) };
                 self.tell(Input::AgentDone { exec, outcome });
             }
+            Command::Changed { .. } => self.documents.push(self.node.document()),
             Command::DistrustLog => self.distrusts_log = true,
             Command::TrustLog => self.distrusts_log = false,
             Command::Exit { .. } => self.has_left = true,

@@ -1,0 +1,58 @@
+//! When tools get a new document.
+//!
+//! Assembling it takes longer the more histories there are, and every operation changes one. So in a large cluster such
+//! changes are shown together; otherwise starting ten times the resources would cost a hundred times as much.
+
+use crate::{command::Command, document::Standing, ids::NodeName, member::Local};
+
+/// Changes of a status wait one millisecond for so many histories.
+const HISTORIES_PER_MS: usize = 100;
+
+/// What the document says about the members apart from their status. It can change merely because time passes.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct Appearance {
+    pub(super) standings: Vec<(NodeName, Standing)>,
+    pub(super) coordinator: Option<NodeName>,
+    pub(crate) quorate: bool,
+}
+
+/// What was shown last, and what is to be shown.
+#[derive(Debug, Default)]
+pub(crate) struct Showing {
+    pub(crate) appearance: Appearance,
+    /// A status has changed since.
+    pub(crate) is_stale: bool,
+    next_ms: u64,
+}
+
+impl Showing {
+    /// When changes that wait are shown.
+    pub(crate) fn deadline(&self) -> Option<u64> {
+        self.is_stale.then_some(self.next_ms)
+    }
+}
+
+impl Local {
+    /// Has the document assembled anew, if that is due.
+    pub(crate) fn show(&mut self) {
+        let appearance = self.appearance();
+        let has_news = std::mem::take(&mut self.membership.has_news);
+        let is_urgent = has_news || appearance != self.showing.appearance;
+        // Whoever learns that something is done must find it in the document.
+        let ends = |c: &Command| matches!(c, Command::Reply { .. } | Command::Transition(_));
+        let is_due = || self.ms() >= self.showing.next_ms || self.out.iter().any(ends);
+        if !(is_urgent || self.showing.is_stale && is_due()) {
+            return;
+        }
+        let statuses = self.others.all().chain([self.own.status()]);
+        let histories: usize = statuses.map(|status| status.resources.len()).sum();
+        self.showing = Showing {
+            appearance,
+            is_stale: false,
+            next_ms: self.ms() + (histories / HISTORIES_PER_MS) as u64,
+        };
+        self.out.push(Command::Changed {
+            configuration: false,
+        });
+    }
+}
