@@ -1,7 +1,7 @@
 //! IP addresses that are managed by resources.
 
 use crate::Element;
-use std::net::IpAddr;
+use std::{collections::BTreeMap, net::IpAddr};
 
 /// Resource agents that manage an address, and the parameter that names it.
 const AGENTS: &[(&str, &str)] = &[
@@ -26,10 +26,14 @@ pub struct Claim<'e> {
 pub fn claimed(configuration: &Element) -> impl Iterator<Item = Claim<'_>> {
     let definitions = configuration.descendants();
     let definitions = definitions.filter(|e| matches!(e.name(), "primitive" | "template"));
+    let mut templates = BTreeMap::new();
     definitions.flat_map(move |definition| {
-        let template = definition
-            .attr("template")
-            .and_then(|id| configuration.find_id(id));
+        let find = |id| {
+            *templates
+                .entry(id)
+                .or_insert_with(|| configuration.find_id(id))
+        };
+        let template = definition.attr("template").and_then(find);
         let named = definition.attr("type").or_else(|| template?.attr("type"));
         let kind = named.unwrap_or_default();
         let agent = AGENTS.iter().find(|(agent, _)| *agent == kind);
