@@ -27,6 +27,7 @@ use crate::{
     raft_timers::Rhythm,
     raft_types::PeerNode,
     saved_inputs::Inputs,
+    search,
     state_machine::Raft,
     state_machine::StateMachine,
     storage_watch,
@@ -331,7 +332,8 @@ impl Start<'_> {
         let log = self.config.paths.state_dir.join("raft.redb");
         let distrusted = distrust::is_distrusted(&log);
         let store = LogStore::open(&log, &self.machine.disk)?;
-        let links = self.links()?;
+        let wire = self.wire()?;
+        let links = self.links(wire.clone());
         let control = RaftControl::new(self.events.clone(), self.rhythm());
         let voters = Arc::new(VoterChanges::new());
         let empty = Snapshot {
@@ -398,6 +400,13 @@ impl Start<'_> {
         let calls = client.calls.clone();
         let telling = join::tell_key(named, self.members.clone(), calls);
         servers.push(tokio::spawn(telling));
+        let searching = search::run(
+            self.config.clone(),
+            self.members.clone(),
+            links.clone(),
+            wire,
+        );
+        servers.push(tokio::spawn(searching));
         let listing =
             corosync_conf::keep(self.config.clone(), self.members.clone(), self.machine.work);
         servers.push(tokio::spawn(listing));
@@ -476,18 +485,22 @@ impl Start<'_> {
         Ok(connector.over(self.machine.network.clone()))
     }
 
-    fn links(&self) -> Result<Links, StartError> {
+    fn wire(&self) -> Result<Wire, StartError> {
+        let (hello, own) = (self.hello.clone(), own_member(self.config));
+        let greet = Duration::from_millis(self.config.timing.connect_timeout_ms);
+        let members = self.members.clone();
+        Ok(Wire::new(self.connector()?, hello, &own, members, greet))
+    }
+
+    fn links(&self, wire: Wire) -> Links {
         let timing = &self.config.timing;
-        let connector = self.connector()?;
-        let greet = Duration::from_millis(timing.connect_timeout_ms);
-        let wire = Wire::new(connector, self.hello.clone(), self.members.clone(), greet);
         let patience = Patience {
             pause: Duration::from_millis(timing.reconnect_interval_ms),
             stale: Duration::from_millis(timing.link_stale_ms),
             lost: Duration::from_millis(timing.fixed_timeout_ms()),
         };
         let own = NodeName::from(self.config.node.name.as_str());
-        Ok(Links::new(own, wire, patience, self.events.clone()))
+        Links::new(own, wire, patience, self.events.clone())
     }
 
     fn serve(

@@ -168,7 +168,11 @@ impl Driver {
             flight.input(&input, self.recovered && self.node.keeps_up());
         }
         let setting = self.node.clock_setting();
+        let address_changes = self.node.address_changes();
         self.node.handle(now, input);
+        if address_changes != self.node.address_changes() {
+            self.publish_members();
+        }
         let since_ms = self.keeps_up_since_ms.unwrap_or(now.mono_ms);
         self.keeps_up_since_ms = self.node.keeps_up().then_some(since_ms);
         let is_current = self
@@ -240,6 +244,7 @@ impl Driver {
                 matches!(
                     entry,
                     Entry::MemberAdded(_)
+                        | Entry::MemberMoved(_)
                         | Entry::MemberRemoved { .. }
                         | Entry::TokenUsed { .. }
                         | Entry::TokenMade { .. }

@@ -38,6 +38,7 @@ mod realtime;
 mod releases;
 mod saved_inputs;
 mod schedule;
+mod search;
 mod secret_status;
 mod state_machine;
 mod storage_watch;

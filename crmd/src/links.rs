@@ -70,24 +70,23 @@ impl Links {
         }))
     }
 
-    /// Keeps links to exactly these members, except to this node itself.
+    /// Keeps links to exactly these members at these addresses, except to this node itself.
     pub(crate) fn set_members(&self, members: &[Member]) {
         let nodes: Vec<PeerNode> = members.iter().map(PeerNode::from).collect();
-        self.peers()
-            .retain(|name, _| nodes.iter().any(|n| n.node == **name));
+        self.peers().retain(|_, link| nodes.contains(&link.node));
         for node in &nodes {
             self.ensure(node);
         }
     }
 
-    /// Keeps a link to this member at these addresses.
+    /// Opens links to this member if there are none.
     pub(crate) fn ensure(&self, node: &PeerNode) {
         if node.node == *self.0.own || node.addresses.is_empty() {
             return;
         }
         let name = NodeName::from(node.node.as_str());
         let mut peers = self.peers();
-        if peers.get(&name).is_some_and(|p| p.node == *node) {
+        if peers.contains_key(&name) {
             return;
         }
         let link = PeerLink::start(
@@ -175,13 +174,7 @@ impl Links {
             })
     }
 
-    /// Returns the main connection to a member, as it comes and goes.
-    pub(crate) fn main(&self, node: &PeerNode) -> Latest<Connection> {
-        self.ensure(node);
-        self.main_to(&node.node)
-    }
-
-    /// The same for a member to which there are links already.
+    /// Returns the main connection to a member, as it comes and goes, until the member has other addresses.
     pub(crate) fn main_to(&self, node: &str) -> Latest<Connection> {
         self.peers()
             .get(node)

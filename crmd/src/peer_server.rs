@@ -9,8 +9,14 @@ use crate::{
     raft_net::{MAX_MESSAGE_BYTES, SnapshotHead},
     raft_types::{Snapshot, TypeConfig},
     state_machine::Raft,
+    wire,
 };
-use crmd_core::{ids::NodeName, input::Input, level::Level};
+use crmd_core::{
+    ids::{Life, NodeName},
+    input::Input,
+    level::Level,
+    message::PeerIdentity,
+};
 use futures::{Stream, StreamExt};
 use openraft::raft::{AppendEntriesResponse, VoteResponse};
 use proto::peer::{
@@ -200,6 +206,22 @@ fn take(events: &Events, caller: &Caller, envelope: &Envelope) -> Result<(), Sta
         .map_err(|_| Status::unavailable("the daemon is stopping"))
 }
 
+fn greeting(from: &str, request: &Request<Hello>) -> Input {
+    let hello = request.get_ref();
+    let life = Life {
+        number: hello.life_number,
+        id: hello.life_id.clone(),
+    };
+    Input::Greeted {
+        from: from.into(),
+        daemon: PeerIdentity {
+            life,
+            incarnation: hello.incarnation,
+        },
+        member: wire::caller_of(request),
+    }
+}
+
 #[tonic::async_trait]
 impl Peer for PeerCalls {
     async fn greet(&self, request: Request<Hello>) -> Result<Response<Hello>, Status> {
@@ -221,6 +243,8 @@ impl Peer for PeerCalls {
         }
         self.gate.greeted(peer);
         self.links.called_by(node);
+        // A closed queue means that the daemon is stopping.
+        let _ = self.events.send(Event::Input(greeting(node, &request)));
         Ok(Response::new(self.hello.clone()))
     }
 

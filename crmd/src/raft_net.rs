@@ -9,7 +9,6 @@
 
 use crate::{
     links::{FailedCalls, Links},
-    peer_link::Latest,
     raft_timers::Pace,
     raft_types::{PeerNode, Snapshot, SnapshotMeta, TypeConfig, Vote},
 };
@@ -29,7 +28,6 @@ use std::{future::Future, sync::atomic::Ordering, time::Duration};
 use tokio::time::{error::Elapsed, timeout};
 use tonic::{Response, Status, transport::Channel};
 use tracing::debug;
-use transport::tls::Connection;
 
 /// Bytes of a snapshot in one message.
 pub(crate) const CHUNK_BYTES: usize = 256 * 1024;
@@ -64,8 +62,8 @@ impl RaftNetworkFactory<TypeConfig> for RaftNets {
     type Network = RaftNet;
 
     async fn new_client(&mut self, _target: RaftId, node: &PeerNode) -> RaftNet {
+        self.links.ensure(node);
         RaftNet {
-            main: self.links.main(node),
             links: self.links.clone(),
             node: node.node.clone(),
             pace: self.pace.clone(),
@@ -76,7 +74,6 @@ impl RaftNetworkFactory<TypeConfig> for RaftNets {
 /// Raft's connection to one member.
 #[derive(Debug)]
 pub(crate) struct RaftNet {
-    main: Latest<Connection>,
     links: Links,
     node: String,
     pace: Pace,
@@ -88,7 +85,8 @@ type Client = RaftClient<Channel>;
 impl RaftNet {
     /// Waits up to `limit` for a connection.
     async fn client(&mut self, limit: Duration) -> Result<Client, CallError> {
-        let connection = match timeout(limit, self.main.wait_for(Option::is_some)).await {
+        let mut main = self.links.main_to(&self.node);
+        let connection = match timeout(limit, main.wait_for(Option::is_some)).await {
             Ok(Ok(connection)) => connection.clone(),
             _ => None,
         };
@@ -102,7 +100,8 @@ impl RaftNet {
     /// Waits until the links abandon the current connection. Without this, calls in progress on it would wait
     /// for their time-out.
     fn given_up(&self) -> impl Future<Output = CallError> + use<> {
-        let (mut main, node, pace) = (self.main.clone(), self.node.clone(), self.pace.clone());
+        let (node, pace) = (self.node.clone(), self.pace.clone());
+        let mut main = self.links.main_to(&node);
         main.mark_unchanged();
         async move {
             // An error means that the link is gone together with its connection.

@@ -32,7 +32,8 @@ impl fmt::Display for Fact {
     }
 }
 
-/// What the Raft membership stores about a member: how to reach it.
+/// How to reach a member. The copy in the Raft membership is never updated: it serves only for a member that the applied
+/// log does not have yet.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct PeerNode {
     /// Its name, as in its certificate.

@@ -187,7 +187,7 @@ async fn set(raft: &Raft, wish: &Wish) -> Result<(), String> {
     Ok(())
 }
 
-/// Adds `id` or updates its addresses; waits for a future voter until it has caught up.
+/// Adds `id`; waits for a future voter until it has caught up.
 async fn add(
     raft: &Raft,
     present: &StoredMembership,
@@ -197,10 +197,6 @@ async fn add(
 ) -> Result<(), String> {
     let votes = present.voter_ids().any(|v| v == id);
     match present.get_node(&id) {
-        Some(known) if known != node => {
-            let set = ChangeMembers::SetNodes(BTreeMap::from([(id, node.clone())]));
-            raft.change_membership(set, true).await.map(drop)
-        }
         Some(_) if votes || !shall_vote => Ok(()),
         _ => raft
             .add_learner(id, node.clone(), shall_vote)

@@ -1,20 +1,37 @@
 //! Opens connections to other members, including the greeting.
 
+use crmd_core::entry::Member;
 use proto::peer::{Hello, peer_client::PeerClient};
 use std::{net::IpAddr, sync::Arc, time::Duration};
 use tokio::time::timeout;
-use tonic::Code;
+use tonic::{Code, Request, metadata::BinaryMetadataValue};
 use transport::{
     hello,
     members::{Members, NotAMember},
     tls::{ConnectError, Connection, Connector, Target},
 };
 
+/// The header of a greeting in which the caller names its addresses and ports: JSON of [`Member`]. Older programs ignore it.
+const MEMBER_HEADER: &str = "systole-member-bin";
+
+/// Returns what the caller of a greeting says about itself, if that is usable.
+pub(crate) fn caller_of(greeting: &Request<Hello>) -> Option<Member> {
+    let json = greeting
+        .metadata()
+        .get_bin(MEMBER_HEADER)?
+        .to_bytes()
+        .ok()?;
+    let member: Member = serde_json::from_slice(&json).ok()?;
+    let is_address = |address: &String| address.parse::<IpAddr>().is_ok();
+    (!member.addresses.is_empty() && member.addresses.iter().all(is_address)).then_some(member)
+}
+
 /// Everything needed to connect: this node's identity, and how long the greeting may take.
 #[derive(Clone)]
 pub(crate) struct Wire {
     connector: Arc<Connector>,
     hello: Arc<Hello>,
+    own: BinaryMetadataValue,
     members: Members,
     greet_timeout: Duration,
 }
@@ -56,16 +73,18 @@ impl WireError {
 }
 
 impl Wire {
-    /// `hello` describes this node; `members` are the nodes it may talk to.
+    /// `hello` and `own` describe this node; `members` are the nodes it may talk to.
     pub(crate) fn new(
         connector: Connector,
         hello: Hello,
+        own: &Member,
         members: Members,
         greet_timeout: Duration,
     ) -> Self {
         Self {
             connector: Arc::new(connector),
             hello: Arc::new(hello),
+            own: BinaryMetadataValue::from_bytes(&serde_json::to_vec(own).unwrap_or_default()),
             members,
             greet_timeout,
         }
@@ -114,8 +133,11 @@ impl Wire {
     async fn greet(&self, node: &str, connection: &Connection) -> Result<(), WireError> {
         self.members.wait_for_list().await;
         self.members.check(&connection.peer)?;
+        let mut greeting = Request::new(Hello::clone(&self.hello));
+        let headers = greeting.metadata_mut();
+        headers.insert_bin(MEMBER_HEADER, self.own.clone());
         let theirs = PeerClient::new(connection.channel.clone())
-            .greet(Hello::clone(&self.hello))
+            .greet(greeting)
             .await
             .map_err(|status| match status.code() {
                 Code::PermissionDenied => WireError::Disowned(status.message().to_owned()),

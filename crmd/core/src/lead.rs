@@ -4,6 +4,7 @@
 //! The coordinator is the Raft leader, and acts only while it has a quorum (safety.md, 7). Until every member has
 //! answered, is proven down or has left, it orders nothing but fencing (8).
 
+mod addresses;
 mod admission;
 mod answers;
 mod changes;
@@ -81,6 +82,7 @@ impl Lead<'_> {
         self.lives();
         self.voters();
         self.raise_level();
+        self.record_addresses();
         self.tolerance_step();
         self.nodes_section();
         self.watchdogs();
@@ -233,6 +235,7 @@ impl Lead<'_> {
             | Entry::FeatureLevel { .. }
             | Entry::FenceTook(_)
             | Entry::FencingSeen { .. }
+            | Entry::MemberMoved(_)
             | Entry::Miswired(_)
             | Entry::Preferred { .. }
             | Entry::KeysChanged { .. }

@@ -1,6 +1,7 @@
 //! What every member does, whether it coordinates or not: monitor the other members, obey the coordinator, run agents,
 //! and act on its own when it has no quorum.
 
+mod addresses;
 pub mod alerts;
 mod boots;
 mod clocks;
@@ -58,6 +59,7 @@ use crate::{
     settings::Settings,
     view::MemberView,
 };
+use addresses::Greetings;
 use alerts::Alerts;
 use boots::Boots;
 use cib::Element;
@@ -104,7 +106,8 @@ pub struct Identity {
     pub incarnation: Incarnation,
     /// Program version, for people.
     pub version: String,
-    /// This node's member entry. The first leader of a new cluster adds itself to the empty log with it.
+    /// This node's member entry according to its own file. The first leader of a new cluster adds itself to the empty
+    /// log with it.
     pub member: Member,
 }
 
@@ -140,6 +143,7 @@ pub(crate) struct Local {
     pub(crate) takeover: Takeover,
     pub(crate) power: Power,
     pub(crate) boots: Boots,
+    pub(crate) greetings: Greetings,
     /// The fence devices, as of the last configuration change.
     pub(crate) devices: Devices,
     /// The ids of the primitives, likewise.
@@ -198,6 +202,7 @@ impl Local {
             takeover: Takeover::default(),
             power: Power::default(),
             boots: Boots::default(),
+            greetings: Greetings::default(),
             devices: Devices::default(),
             primitives: BTreeSet::new(),
             blamed: Blamed::default(),

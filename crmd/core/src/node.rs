@@ -179,6 +179,11 @@ impl Node {
         match input {
             Input::Tick => {}
             Input::Received { from, message } => self.received(&from, message),
+            Input::Greeted {
+                from,
+                daemon,
+                member,
+            } => self.local.greeted(from, daemon, member),
             Input::LinkClosed { peer } => {
                 let ms = self.local.ms();
                 self.local
@@ -335,6 +340,7 @@ impl Node {
         self.local.hears_leader(from, &beat, ended);
         self.local.hears_ended_life(from, &beat, ended);
         self.local.time_heartbeat(from, &beat);
+        self.local.check_greeting(from, &beat);
         let (stamp, first_echo) = (beat.stamp.clone(), beat.echo_ms.is_none());
         let ms = self.local.ms();
         self.local.clocks.hear(ms, from, &beat);
@@ -659,6 +665,7 @@ impl Node {
         self.local.tell_supported_level();
         self.local.tell_tolerance();
         self.local.wiring_step();
+        self.local.follow_greetings();
         self.local
             .executor
             .tick(self.local.now, &mut self.local.own, &mut self.local.out);
@@ -770,14 +777,18 @@ impl Node {
         &self.local.state
     }
 
-    /// Every member in the log, with addresses: the shell keeps connections to them and needs them for `ChangeVoters`.
+    /// Every member in the log, with the addresses at which it is called: the shell keeps connections to them and needs
+    /// them for `ChangeVoters`.
     pub fn members(&self) -> Vec<Member> {
-        self.local
-            .state
-            .members
-            .values()
-            .map(|m| m.member.clone())
-            .collect()
+        let names = self.local.state.members.keys();
+        let members = names.filter_map(|node| self.local.to_call(node));
+        members.cloned().collect()
+    }
+
+    /// A number that changes whenever a greeting has changed [`Self::members`].
+    #[must_use]
+    pub fn address_changes(&self) -> u64 {
+        self.local.greetings.changes
     }
 
     /// The version of the configuration.

@@ -24,6 +24,7 @@ use transport::{config::Config, members::List};
 const BEHIND_A_LEVEL: &[Variant] = &[
     ("Entry", "FeatureLevel"),
     ("Entry", "FenceTook"),
+    ("Entry", "MemberMoved"),
     ("Entry", "Miswired"),
     ("Entry", "Tolerance"),
     ("Message", "LastHeard"),

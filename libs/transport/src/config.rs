@@ -335,6 +335,8 @@ impl Config {
 
 const HEADER: &str = "\
 # Settings of Systole on this node. Written by `systole cluster`; you can edit them.
+# An edit takes effect with `systole cluster restart`, which leaves the resources running. That includes the addresses
+# under [node], which this node then tells the cluster. [[members]] only says where to look for a node that is not found.
 # All settings and time-outs with their defaults: examples/systole.toml.
 
 ";

@@ -1,5 +1,6 @@
 //! `systole cluster`: creates a cluster, joins one, starts and stops this node, leaves for good.
 
+mod addresses;
 mod call;
 mod drain;
 mod init;

@@ -83,7 +83,7 @@ impl Finding {
     }
 
     /// It may end by itself, so it wakes nobody at once.
-    fn perhaps_slow(mut self) -> Self {
+    pub(crate) fn perhaps_slow(mut self) -> Self {
         self.alerted_ms = SLOW_MS;
         self.hidden()
     }
@@ -135,6 +135,7 @@ impl Local {
         found.extend(self.lack_of_progress());
         found.extend(self.troubles_of_host());
         found.extend(self.wiring_concerns());
+        found.extend(self.waiting_addresses());
         self.concerns.applied = self.state.applied;
         let lasts = |what: &String| found.iter().any(|f| f.concern.what == *what);
         self.concerns.since_ms.retain(|what, _| lasts(what));

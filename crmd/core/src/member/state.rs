@@ -264,6 +264,10 @@ impl Replicated {
                 self.take_once(std::slice::from_ref(request), entry);
             }
             Entry::MemberAdded(member) => self.add_member(member),
+            Entry::MemberMoved(member) if self.name_of(member.raft_id) == Some(&member.node) => {
+                self.add_member(member);
+            }
+            Entry::MemberMoved(_) => {}
             Entry::MemberRemoved { node } => {
                 if let Some(gone) = self.members.remove(node) {
                     self.witnesses.remove(&gone.member.raft_id);

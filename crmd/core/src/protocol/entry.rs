@@ -38,7 +38,7 @@ pub enum Entry {
         /// Who made the changes, as `USER/TOOL`.
         origin: String,
     },
-    /// A node became a member, or its addresses changed.
+    /// A node became a member.
     MemberAdded(Member),
     /// A node was permanently removed.
     MemberRemoved {
@@ -199,6 +199,8 @@ pub enum Entry {
     Miswired(Miswiring),
     /// A node was fenced in this time (safety.md, 19). From feature level 2.
     FenceTook(FenceTime),
+    /// A member has other addresses or ports (safety.md, 32). Void if it was removed meanwhile. From feature level 2.
+    MemberMoved(Member),
 }
 
 /// A device has reported success, and its target has kept running.
@@ -276,6 +278,20 @@ pub struct Member {
     pub addresses: Vec<String>,
     /// Ports of crmd, stonithd, the join service and the supervisor.
     pub ports: Ports,
+}
+
+impl Member {
+    /// Its addresses, and its ports unless they are the usual ones, for people.
+    pub(crate) fn place(&self) -> String {
+        let (addresses, ports) = (self.addresses.join(", "), self.ports);
+        match ports == Ports::default() {
+            true => addresses,
+            false => format!(
+                "{addresses} (ports {}, {}, {}, {})",
+                ports.crmd, ports.stonithd, ports.join, ports.witness
+            ),
+        }
+    }
 }
 
 /// TCP ports of a node.

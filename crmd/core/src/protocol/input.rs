@@ -3,9 +3,9 @@
 use crate::{
     agents::{AgentName, Declared},
     command::{ExecId, ProposalId, RunId},
-    entry::{Entry, Grade},
+    entry::{Entry, Grade, Member},
     ids::{Index, NodeName, RaftId, Term},
-    message::Message,
+    message::{Message, PeerIdentity},
     request::Request,
 };
 use scheduler::Decision;
@@ -26,6 +26,15 @@ pub enum Input {
         from: NodeName,
         /// The message.
         message: Message,
+    },
+    /// Another member has opened a connection, authenticated by its certificate.
+    Greeted {
+        /// The caller.
+        from: NodeName,
+        /// Its life and incarnation.
+        daemon: PeerIdentity,
+        /// Its addresses and ports according to its own file; older programs do not tell.
+        member: Option<Member>,
     },
     /// Every connection to the peer was closed or refused *by the peer's side* (FIN, reset, refusal). Never sent for a
     /// local time-out (safety.md, 3).

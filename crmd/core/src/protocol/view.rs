@@ -66,6 +66,9 @@ pub struct NodeView {
 /// The private attribute, without [`crate::request::PRIVATE`], in which a daemon names the secrets that its node lacks.
 pub const MISSING_SECRETS: &str = "systole-missing-secrets";
 
+/// The kind of the [`Concern`] of a node that runs with other addresses than the log has for it.
+pub const ADDRESSES_WAIT: &str = "addresses";
+
 /// The kind of a [`Concern`] about a fence device that may control another machine.
 pub const WIRING: &str = "wiring";
 

@@ -251,7 +251,7 @@ impl Join {
         if others.max() > Some(config.node.addresses.len()) {
             say(
                 "  WARNING        other members have more addresses than this node, so it cannot fall back to their second \
-                 network. Join again with --force and an --address on each network.",
+                 network. Give it one on each network, under [node] in systole.toml.",
             );
         }
         say("Next: `systole cluster start`.");

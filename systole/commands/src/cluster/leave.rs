@@ -16,7 +16,12 @@ use std::{
     time::{Duration, Instant},
 };
 use tokio::time::sleep;
-use transport::{config::Config, identity::Identity, join};
+use transport::{
+    config::Config,
+    identity::Identity,
+    join,
+    members::{List, Member},
+};
 
 /// The pause between two attempts to be removed from the member list.
 const AGAIN: Duration = Duration::from_millis(200);
@@ -85,7 +90,8 @@ async fn leaves_nothing_running(config: &Config) -> Result<(), Failure> {
          that managed again").into())
 }
 
-/// Returns the running members as crmd sees them; without crmd, those of the configuration file.
+/// Returns the running members as crmd sees them; without crmd, those that it knew last, or else those of the
+/// configuration file.
 async fn others(config: &Config) -> Vec<(String, SocketAddr)> {
     let own = &config.node.name;
     let seen = |member: MemberView| {
@@ -101,12 +107,13 @@ async fn others(config: &Config) -> Vec<(String, SocketAddr)> {
     if let Ok(view) = call::state(config).await {
         return view.members.into_iter().filter_map(seen).collect();
     }
-    let members = config.members.iter().filter(|m| m.node != *own);
-    let known = |m: &transport::config::Member| {
-        let address = *m.addresses.first()?;
-        Some((m.node.clone(), SocketAddr::new(address, m.ports.join)))
+    let saved = List::saved(config).ok().filter(|l| !l.members.is_empty());
+    let mut members = saved.unwrap_or_else(|| List::configured(config)).members;
+    members.remove(own);
+    let known = |(node, m): (String, Member)| {
+        Some((node, SocketAddr::new(*m.addresses.first()?, m.ports.join)))
     };
-    members.filter_map(known).collect()
+    members.into_iter().filter_map(known).collect()
 }
 
 /// Retries, because the others may need a while to see that this node's daemons have exited.

@@ -1,7 +1,7 @@
 //! `restart`: replaces the running daemons by the installed program (after an upgrade); resources keep running.
 
 use super::{
-    Failure, call,
+    Failure, addresses, call,
     output::say,
     stop::{ends_within, send},
     waiting,
@@ -27,7 +27,7 @@ const AGAIN: Duration = Duration::from_secs(10);
 const RETURN: Duration = Duration::from_secs(30);
 
 /// Restart the daemons of this node from the installed program, one after the other, while its resources keep running:
-/// for an upgrade of the package. The other members are notified.
+/// for an upgrade of the package, or after an edit of systole.toml. The other members are notified.
 #[derive(Debug, Args)]
 pub(super) struct Restart {
     /// How many seconds to wait first for operations that are in progress here.
@@ -45,6 +45,7 @@ impl Restart {
             return Ok(());
         };
         keeps_watchdog(config).await?;
+        let has_new_addresses = addresses::check(config).await?;
         replace_supervisor(config, supervisor).await?;
         if let Some(crmd) = lock::holder(&config.paths.lock_file("crmd"))? {
             wait_for_operations(config, Duration::from_secs(self.wait)).await?;
@@ -56,6 +57,9 @@ impl Restart {
                     .is_ok_and(|s| s.quorate || !quorate)
             };
             wait_until("crmd is a member again", back).await?;
+            if has_new_addresses {
+                addresses::report(config).await;
+            }
         }
         if let Some(stonithd) = lock::holder(&config.paths.lock_file("stonithd"))? {
             replace(config, "stonithd", stonithd).await?;

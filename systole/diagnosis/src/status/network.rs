@@ -7,7 +7,7 @@ use crate::status::{
 use client::{source::Source, time::lasting};
 use crmd_core::{
     request::{Request, Response},
-    view::{MemberView, NodeView},
+    view::{ADDRESSES_WAIT, MemberView, NodeView},
 };
 use serde::Serialize;
 use std::{
@@ -95,7 +95,8 @@ pub(super) fn blocked_fencing(own: &str, links: &[Link]) -> Option<Problem> {
                 "{own} cannot reach the fencing daemon of {}: it can neither delegate fencing to that node nor share passwords with it.",
                 blocked.join(", ")
             ),
-            "open TCP ports 5560 to 5563 between the nodes (or those under [ports] in systole.toml)",
+            "open TCP ports 5560 to 5563 between the nodes (or those under [ports] in systole.toml); if its addresses were \
+             edited, there: systole cluster restart",
         )
     })
 }
@@ -225,7 +226,7 @@ impl DownLink {
     }
 }
 
-/// The problem of members that joined with fewer addresses than others: they cannot fall back on every network.
+/// The problem of members that have fewer addresses than others: they cannot fall back on every network.
 pub(super) fn unused(live: &NodeView) -> Option<Problem> {
     let most = live.members.iter().map(|m| m.addresses.len()).max()?;
     let poor = live.members.iter().filter(|m| m.addresses.len() < most);
@@ -233,34 +234,32 @@ pub(super) fn unused(live: &NodeView) -> Option<Problem> {
     let first = poor.first()?;
     Some(problem(
         format!(
-            "{} joined with fewer addresses than the others, which have {most}: not every network can serve as its fallback.",
+            "{} has fewer addresses than the others, which have {most}: not every network can serve as its fallback.",
             poor.join(", ")
         ),
         format!(
-            "one node at a time: stop it, remove it (crm_node --remove {first} --force), and join again with an --address \
-             on each network"
+            "on {first}: list an address on each network under [node] in systole.toml, then: systole cluster restart"
         ),
     ))
 }
 
-/// The problem of addresses that were changed in this node's `systole.toml` after it had joined.
+/// The problem of addresses in this node's `systole.toml` that its daemon has not read. Once it has, it reports by itself
+/// if they wait.
 pub(super) fn edited(live: &NodeView, in_file: &[IpAddr]) -> Option<Problem> {
     let own = live.members.iter().find(|m| *m.node == *live.node)?;
     let in_file: Vec<String> = in_file.iter().map(IpAddr::to_string).collect();
     let is_edited = !in_file.is_empty() && !own.addresses.is_empty() && in_file != own.addresses;
-    is_edited.then(|| {
+    let mut concerns = live.concerns.iter();
+    let waits = concerns.any(|c| c.kind == ADDRESSES_WAIT && c.node == own.node);
+    (is_edited && !waits).then(|| {
         problem(
             format!(
-                "systole.toml gives {} the addresses {}, which has no effect: the cluster uses those it joined with, {}.",
+                "systole.toml gives {} the addresses {}, which has no effect yet: the cluster uses {}.",
                 own.node,
                 in_file.join(", "),
                 own.addresses.join(", ")
             ),
-            format!(
-                "undo the edit; to change them: stop the node, remove it (crm_node --remove {} --force), and join again \
-                 with the new --address",
-                own.node
-            ),
+            format!("on {}: systole cluster restart", own.node),
         )
     })
 }

@@ -3,6 +3,7 @@
 
 #![allow(clippy::unwrap_used, clippy::panic)] // nothing here but tests
 
+mod addresses;
 mod clocks;
 mod concerns;
 mod left_running;

@@ -1,0 +1,19 @@
+//! Records the addresses that members have given themselves (safety.md, 32).
+
+use super::Lead;
+use crate::{command::Severity, entry::Entry};
+
+impl Lead<'_> {
+    /// Proposes what the running daemon of a member says about itself, if the log says otherwise.
+    pub(super) fn record_addresses(&mut self) {
+        let members = self.local.state.members.keys();
+        let moved = members.filter_map(|node| self.local.unrecorded(node));
+        for member in moved.cloned().collect::<Vec<_>>() {
+            if self.once(&member.node, "addresses") && self.local.objection_to(&member).is_none() {
+                let text = format!("recording that {} is at {}", member.node, member.place());
+                self.local.log(Severity::Info, text);
+                self.local.propose(Entry::MemberMoved(member));
+            }
+        }
+    }
+}

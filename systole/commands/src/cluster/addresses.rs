@@ -1,0 +1,123 @@
+//! What a restart does about addresses that were edited in `systole.toml`: it refuses those that would get the node
+//! fenced, and says whether the cluster has taken the others.
+
+use super::{Failure, call, init::list, output::say};
+use crmd_core::{
+    level::Level,
+    view::{ADDRESSES_WAIT, MemberView, NodeView},
+};
+use std::{
+    io::ErrorKind,
+    net::{IpAddr, UdpSocket},
+    time::{Duration, Instant},
+};
+use tokio::time::sleep;
+use transport::config::Config;
+
+/// The time in which a cluster with a quorum records new addresses.
+const RECORDING: Duration = Duration::from_secs(10);
+
+/// The pause between two checks.
+const LOOK: Duration = Duration::from_millis(50);
+
+/// Refuses if the other members could not reach the new daemon. Returns whether the addresses were edited.
+pub(super) async fn check(config: &Config) -> Result<bool, Failure> {
+    let is_missing = |address: &IpAddr| {
+        UdpSocket::bind((*address, 0)).is_err_and(|e| e.kind() == ErrorKind::AddrNotAvailable)
+    };
+    if config.bind_addresses().iter().all(is_missing) {
+        return Err(format!(
+            "this host has none of the addresses in systole.toml ({}), so new daemons could not start; the old ones \
+             keep running: add the address to the host, or correct the file",
+            list(config.bind_addresses())
+        )
+        .into());
+    }
+    let Ok(view) = call::state(config).await else {
+        return Ok(false);
+    };
+    if is_lost_to_older_members(config, &view) {
+        return Err("members of the previous release would look for this node only at its old addresses and port, and fence \
+             it; the old daemons keep running: undo the edit of systole.toml until the feature level has risen \
+             (systole cluster status)"
+            .into());
+    }
+    Ok(is_edited(config, &view))
+}
+
+/// Waits until the cluster has recorded the addresses in the file, if it can, and says so.
+pub(super) async fn report(config: &Config) {
+    let (addresses, until) = (list(&config.node.addresses), Instant::now() + RECORDING);
+    while let Ok(view) = call::state(config).await {
+        if !is_edited(config, &view) {
+            return say(format_args!(
+                "The cluster now reaches this node at {addresses}."
+            ));
+        }
+        if !view.quorate || !can_record(&view) || Instant::now() >= until {
+            break;
+        }
+        sleep(LOOK).await;
+    }
+    say(format_args!(
+        "The cluster has not recorded the addresses {addresses} yet; `systole status` says why."
+    ));
+}
+
+fn recorded(view: &NodeView) -> Option<&MemberView> {
+    view.members.iter().find(|m| *m.node == *view.node)
+}
+
+fn in_file(config: &Config) -> Vec<String> {
+    let addresses = config.node.addresses.iter();
+    addresses.map(IpAddr::to_string).collect()
+}
+
+fn is_edited(config: &Config, view: &NodeView) -> bool {
+    recorded(view).is_some_and(|m| m.addresses != in_file(config))
+}
+
+fn can_record(view: &NodeView) -> bool {
+    view.feature_level >= Some(Level::TWO.number())
+}
+
+fn is_lost_to_older_members(config: &Config, view: &NodeView) -> bool {
+    let mut concerns = view.concerns.iter();
+    let has_moved = concerns.any(|c| c.kind == ADDRESSES_WAIT && *c.node == *view.node);
+    let leaves = |m: &MemberView| {
+        let keeps_one = in_file(config).iter().any(|a| m.addresses.contains(a));
+        !m.addresses.is_empty() && (!keeps_one || m.ports.crmd != config.ports.crmd)
+    };
+    !can_record(view) && view.members.len() > 1 && !has_moved && recorded(view).is_some_and(leaves)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn older_members_need_one_address_that_stays() {
+        let member = |node: &str, address: &str| MemberView {
+            node: node.into(),
+            addresses: vec![address.to_owned()],
+            ..MemberView::default()
+        };
+        let is_lost = |feature_level, addresses: &str| {
+            let text = format!(
+                "[cluster]\nname = 'c'\nid = 'c'\n[node]\nname = 'a'\nraft_id = 1\naddresses = [{addresses}]"
+            );
+            let view = NodeView {
+                node: "a".to_owned(),
+                members: vec![member("a", "192.0.2.1"), member("b", "192.0.2.2")],
+                feature_level,
+                ..NodeView::default()
+            };
+            is_lost_to_older_members(&Config::parse(&text, "test".as_ref()).unwrap(), &view)
+        };
+        for level in [None, Some(1)] {
+            assert!(is_lost(level, "'192.0.2.11'"));
+            assert!(!is_lost(level, "'192.0.2.1', '198.51.100.1'"));
+        }
+        assert!(!is_lost(Some(2), "'192.0.2.11'"));
+    }
+}
