@@ -234,7 +234,7 @@ pub(super) fn unused(live: &NodeView) -> Option<Problem> {
     let first = poor.first()?;
     Some(problem(
         format!(
-            "{} has fewer addresses than the others, which have {most}: not every network can serve as its fallback.",
+            "Not every network can serve as a fallback for {}: the others have {most} addresses.",
             poor.join(", ")
         ),
         format!(
