@@ -89,6 +89,8 @@ while not os.path.exists("/run/enough"):
 print(asked, lost)
 X
 t "a service runs" until_true served
+t "service add" inside systole service add tick --every 1s --command "touch /run/ticked" --yes
+t "that service works" until_true test -e "$root/run/ticked"
 t "pcs config backup holds the configuration" until_true inside sh -c 'pcs config backup | python3 -c "import sys, tarfile; tar = tarfile.open(fileobj=sys.stdin.buffer, mode=\"r|bz2\"); sys.exit(not any(f.name == \"cib.xml\" and f.isfile() for f in tar))"'
 before=$(inside crm_resource --locate -r web; pgrep -f http.server)
 inside python3 /ask.py >"$root/asked" &
@@ -112,6 +114,7 @@ fresh
 files() { (cd "$root" && find etc usr var run -xdev \( -path var/cache -o -path var/lib/apt -o -path var/lib/dpkg -o -path var/log/apt \) -prune -o -print | sort); }
 files >"$here/before"
 t "installs alone" packages install "$first"
+t "the demo runs" inside systole demo
 inside systole cluster init --name shop --node one --address 192.0.2.1 >/dev/null
 t "is removed again" packages remove systole
 kept='^(etc/systole|var/lib/systole|var/log/systole|etc/needrestart|var/log/dpkg.log|etc/(passwd|group|shadow|gshadow)-)'
