@@ -20,8 +20,9 @@ use tokio::sync::mpsc;
 /// How many inputs may wait to be written; each may take some megabytes.
 const WAITING: usize = 8;
 
-/// Nothing is saved when less than this percentage of the disk is free.
+/// Nothing is saved when less than this percentage of the disk is free, and less than this many bytes.
 const SPARE_PERCENT: u64 = 5;
+const SPARE_BYTES: u64 = 1 << 30;
 
 /// Receives scheduler inputs and saves them.
 #[derive(Debug)]
@@ -149,10 +150,15 @@ impl Inputs {
 /// Fails if the disk of this directory has no room to spare for what is only kept for people.
 pub(crate) fn check_room(directory: &Path) -> io::Result<()> {
     let disk = rustix::fs::statvfs(directory)?;
-    match disk.f_bavail * 100 < disk.f_blocks * SPARE_PERCENT {
+    let [free, size] = [disk.f_bavail, disk.f_blocks].map(|n| n.saturating_mul(disk.f_frsize));
+    match is_almost_full(free, size) {
         true => Err(io::Error::other("the disk is almost full")),
         false => Ok(()),
     }
+}
+
+fn is_almost_full(free_bytes: u64, size_bytes: u64) -> bool {
+    free_bytes < SPARE_BYTES.min(size_bytes / 100 * SPARE_PERCENT)
 }
 
 fn last(directory: &Path, series: &str) -> PathBuf {
@@ -221,6 +227,15 @@ impl Input {
 mod tests {
     use super::*;
     use std::{io::Read as _, time::Duration};
+
+    #[test]
+    fn a_large_disk_is_not_full_with_gigabytes_free() {
+        const MIB: u64 = 1 << 20;
+        assert!(!is_almost_full(12_000 * MIB, 4_000_000 * MIB));
+        assert!(is_almost_full(900 * MIB, 4_000_000 * MIB));
+        assert!(!is_almost_full(60 * MIB, 1_000 * MIB));
+        assert!(is_almost_full(40 * MIB, 1_000 * MIB));
+    }
 
     fn begins(transition: u64, most: Option<u32>) -> Progress {
         Progress::Begins {
