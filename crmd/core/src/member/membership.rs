@@ -72,6 +72,8 @@ pub(crate) struct Peer {
     /// The boot id of a cloned machine: it was heard, and the older life has acknowledged a heartbeat since. After
     /// that, silence of the older life proves nothing.
     copy: Option<String>,
+    /// The last life whose heartbeats were reported as ignored.
+    ignored: Option<Life>,
     /// It is heard but did not answer a query: it counts as up again only when it has answered.
     owes_answer: bool,
     /// When it was last heard while it owed an answer.
@@ -309,10 +311,7 @@ impl Membership {
                     "{from}: a second machine uses the same life {life} (a clone?): ignoring its heartbeats; give it \
                      its own state directory"
                 );
-                out.push(Command::Log {
-                    severity: Severity::Error,
-                    text,
-                });
+                peer.ignore(life, Severity::Error, text, out);
                 return Vec::new();
             }
             // Without a reboot in between, the old life has not ended; nor has it while it is still heard.
@@ -320,16 +319,11 @@ impl Membership {
             let over = has_booted && peer.is_silent() && !peer.is_copy(life);
             let over = over || broken::is(Breakage::NewerLifeIsBelieved);
             if life.number > known.life.number && !over {
-                let had_rival = peer.rival.replace(beat.clone()).is_some();
+                let text = newer_life_beside_older(from, life, &known.life);
+                peer.ignore(life, Severity::Warning, text, out);
+                peer.rival = Some(beat.clone());
                 let since = peer.rival_since.take().filter(|(id, _)| *id == life.id);
                 peer.rival_since = since.or_else(|| Some((life.id.clone(), now_ms)));
-                if !had_rival {
-                    let text = newer_life_beside_older(from, life, &known.life);
-                    out.push(Command::Log {
-                        severity: Severity::Warning,
-                        text,
-                    });
-                }
                 return Vec::new();
             }
             if life.number > known.life.number {
@@ -796,6 +790,13 @@ impl Peer {
         }
     }
 
+    /// Logs that the heartbeats of a life are ignored, unless that is known: they come several times a second.
+    fn ignore(&mut self, life: &Life, severity: Severity, text: String, out: &mut Vec<Command>) {
+        if self.ignored.replace(life.clone()).as_ref() != Some(life) {
+            out.push(Command::Log { severity, text });
+        }
+    }
+
     fn is_copy(&self, life: &Life) -> bool {
         self.copy.as_ref() == Some(&life.id) && !broken::is(Breakage::CopyIsABoot)
     }
@@ -814,6 +815,7 @@ impl Peer {
             rival: None,
             rival_since: None,
             copy: None,
+            ignored: None,
             owes_answer: false,
             unproven_ms: None,
             host: None,

@@ -87,6 +87,8 @@ fn a_copied_machine_does_not_end_the_life_of_the_first() {
         stage.beat("b");
         stage.lives.remove("b");
     }
+    let warnings = stage.logged.iter().filter(|line| line.contains("clone"));
+    assert_eq!(warnings.count(), 1);
     let b = || NodeName::from("b");
     stage.hear("b", Message::Restarting { back_in_ms: 10_000 });
     stage.heard.remove("b");
