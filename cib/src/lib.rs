@@ -11,6 +11,7 @@ pub mod describe;
 pub mod digest;
 pub mod edit;
 pub mod limits;
+pub mod marks;
 mod names;
 pub mod options;
 mod parse;

@@ -28,6 +28,7 @@ pub const DEFAULT_KEEP: u32 = 100;
 pub struct Store {
     directory: PathBuf,
     keep: u32,
+    replaces_older: bool,
 }
 
 /// Error: a file could not be read or written.
@@ -121,6 +122,7 @@ impl Store {
         Self {
             directory: directory.into(),
             keep: DEFAULT_KEEP,
+            replaces_older: false,
         }
     }
 
@@ -128,6 +130,13 @@ impl Store {
     #[must_use]
     pub fn keeping(mut self, versions: u32) -> Self {
         self.keep = versions.max(1);
+        self
+    }
+
+    /// Sets whether the newest older version is not worth keeping: the previous document then takes its place, not the oldest's.
+    #[must_use]
+    pub fn replacing_older(mut self, replaces: bool) -> Self {
+        self.replaces_older = replaces;
         self
     }
 
@@ -196,7 +205,10 @@ impl Store {
         if !matches!(read(&current), Ok(Found::Good(_) | Found::WithoutDigest(_))) {
             return Ok(());
         }
-        let number = self.next_number();
+        let number = match self.replaces_older {
+            true => self.next_number().checked_sub(1).unwrap_or(self.keep - 1),
+            false => self.next_number(),
+        };
         let older = self.older_path(number);
         let fail = |action, path: &Path| {
             let path = path.to_owned();

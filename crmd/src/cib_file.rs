@@ -4,7 +4,7 @@
 
 use crate::{log_store::Health, machine::Work};
 use cib::{
-    Element,
+    Element, marks,
     store::{Finding, Store, StoreError},
 };
 use std::{path::Path, time::Duration};
@@ -70,16 +70,17 @@ async fn write_all(
     mut changes: watch::Receiver<Option<Element>>,
 ) {
     let file = store.document_path();
-    let mut last_error = String::new();
+    let (mut last_error, mut repeats) = (String::new(), Repeats::default());
     while changes.changed().await.is_ok() {
         tokio::time::sleep(GATHER).await;
         let Some(document) = changes.borrow_and_update().clone() else {
             continue;
         };
-        let store = store.clone();
-        let written = work.start(move || save(&store, document));
+        let (store, so_far) = (store.clone(), std::mem::take(&mut repeats));
+        let written = work.start(move || save(store, document, so_far));
         let failed = match written.await {
-            Ok(Ok(())) => {
+            Ok(Ok(now)) => {
+                repeats = now;
                 last_error.clear();
                 health.beside(&file, None);
                 continue;
@@ -101,14 +102,25 @@ async fn write_all(
     }
 }
 
-fn save(store: &Store, document: Element) -> Result<(), StoreError> {
-    store.save(&without_status(document))?;
+/// The document that was saved last, and how many in a row before it had the same configuration but for [`marks`].
+#[derive(Debug, Default)]
+struct Repeats(Option<Element>, usize);
+
+/// Of such a row only the first and the last are kept, or drills would push out the versions that a rollback needs.
+fn save(store: Store, document: Element, so_far: Repeats) -> Result<Repeats, StoreError> {
+    let (Repeats(last, count), document) = (so_far, without_status(document));
+    let store = store.replacing_older(count >= 2);
+    store.save(&document)?;
     if let Some(directory) = store.document_path().parent()
         && let Err(error) = transport::mirror::CIB.refresh(directory)
     {
         tracing::warn!("{error}; other programs may see an outdated configuration there");
     }
-    Ok(())
+    let is_repeat = last.is_some_and(|last| marks::are_alike(&last, &document));
+    Ok(Repeats(
+        Some(document),
+        if is_repeat { count + 1 } else { 0 },
+    ))
 }
 
 fn without_status(mut document: Element) -> Element {
@@ -116,4 +128,30 @@ fn without_status(mut document: Element) -> Element {
         *status = Element::new("status");
     }
     document
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn drills_do_not_push_out_earlier_versions() {
+        let dir = tempfile::tempdir().unwrap();
+        let ids = ["a", "b", "b", "b", "b", "b", "b", "c", "d"];
+        let mut repeats = Repeats::default();
+        for (epoch, id) in ids.into_iter().enumerate() {
+            let text = format!(
+                r#"<cib epoch="{epoch}"><configuration><resources><primitive id="{id}"/></resources>
+                <constraints><rsc_location id="systole-drill-{epoch}"/></constraints></configuration></cib>"#
+            );
+            let document = Element::parse(&text).unwrap();
+            repeats = save(Store::new(dir.path()), document, repeats).unwrap();
+        }
+        let kept = (0..).map_while(|number| {
+            let text =
+                std::fs::read_to_string(dir.path().join(format!("cib-{number}.raw"))).ok()?;
+            Some(cib::Version::of(&Element::parse(&text).unwrap()).epoch)
+        });
+        assert_eq!(kept.collect::<Vec<_>>(), [0, 1, 6, 7]);
+    }
 }

@@ -1,0 +1,34 @@
+//! What drills and rolling maintenances keep in the configuration while they last. These marks are no part of what a person has
+//! configured. Each is a child of a section, and its id is that of its owner, or begins with that and a hyphen.
+
+use crate::Element;
+
+/// The owner of a drill's marks.
+pub const DRILL: &str = "systole-drill";
+
+/// The owner of a rolling maintenance's marks.
+pub const ROLLING: &str = "systole-rolling";
+
+/// Whether this is the id of one of the owner's marks.
+pub fn is_of(owner: &str, id: &str) -> bool {
+    let rest = id.strip_prefix(owner);
+    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('-'))
+}
+
+/// Whether a child of a section is anybody's mark.
+pub fn is_mark(element: &Element) -> bool {
+    let id = element.id().unwrap_or_default();
+    is_of(DRILL, id) || is_of(ROLLING, id)
+}
+
+/// Whether two documents have the same configuration, but for marks.
+pub fn are_alike(one: &Element, other: &Element) -> bool {
+    fn parts(document: &Element) -> impl Iterator<Item = &Element> {
+        let sections = document.children_named("configuration");
+        let parts = sections
+            .flat_map(Element::children)
+            .flat_map(Element::children);
+        parts.filter(|part| !is_mark(part))
+    }
+    parts(one).eq(parts(other))
+}
