@@ -177,6 +177,10 @@ pub(crate) struct Local {
     pub(crate) late_shots: BTreeMap<String, u64>,
     /// When a quarantined node next tries to recover.
     pub(crate) quarantine_again_ms: u64,
+    /// When each quarantined member last asked for this node's state.
+    pub(crate) state_pulls: BTreeMap<NodeName, u64>,
+    /// The last term in which this node would have coordinated, had it not been quarantined.
+    pub(crate) declined: Term,
     /// What is wrong with the disk that holds the log, if anything.
     pub(crate) storage_trouble: Option<String>,
 }
@@ -238,6 +242,8 @@ impl Local {
             late_outcomes: BTreeMap::new(),
             late_shots: BTreeMap::new(),
             quarantine_again_ms: 0,
+            state_pulls: BTreeMap::new(),
+            declined: 0,
             storage_trouble: None,
         }
     }

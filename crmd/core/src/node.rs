@@ -293,6 +293,11 @@ impl Node {
                 self.local.send(from, full);
             }
             Message::Ask { term, next_order } => self.local.asked(from, term, next_order),
+            Message::Forward {
+                request_id,
+                request,
+                ..
+            } if self.local.is_untrusted() => self.local.repair(request_id, &request),
             Message::Answer { .. }
             | Message::OrderTaken { .. }
             | Message::OrderRefused { .. }
@@ -397,7 +402,9 @@ impl Node {
         let known = self.local.is_known_fencing(entry);
         let outlives = self.local.kept_until(entry);
         self.local.date(entry);
+        let was_quarantined = self.local.state.quarantined.is_some();
         let configuration = self.local.state.apply(index, entry);
+        let is_repaired = was_quarantined && self.local.state.quarantined.is_none();
         if configuration {
             self.local.configuration_changed();
         }
@@ -464,6 +471,9 @@ impl Node {
             // Requests that arrived while the entry was being committed; the earlier ones are already in progress.
             outlives.iter().for_each(|held| lead.take_up(held));
         }
+        if is_repaired {
+            self.repaired();
+        }
     }
 
     fn life_ended(&mut self, target: &NodeName) {
@@ -514,6 +524,7 @@ impl Node {
         }
         if self.local.is_untrusted() {
             // Its copy of the configuration is not trusted: another node must lead.
+            self.local.declined = term;
             return self.local.hand_over_in_quarantine();
         }
         if self.led == term {

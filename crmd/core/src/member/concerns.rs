@@ -352,11 +352,11 @@ impl Local {
             );
             found.push(
                 finding(
-                    "quarantine",
+                    crate::view::QUARANTINE,
                     me,
                     CERTAIN_MS,
                     what,
-                    format!("see the log of crmd on {me}"),
+                    format!("see the log of crmd on {me}; if every member says this: systole config restore BACKUP"),
                 )
                 .perhaps_slow(),
             );

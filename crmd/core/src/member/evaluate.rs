@@ -40,8 +40,16 @@ pub(crate) fn digest(cib: &Element) -> String {
 /// # Errors
 /// Describes why the patch is malformed or does not apply.
 pub(crate) fn patched(cib: &Element, patch: &str) -> Result<Element, String> {
-    let patch = Element::parse(patch).map_err(|e| e.to_string())?;
-    patch::apply(cib, &patch).map_err(|e| e.to_string())
+    let parsed = Element::parse(patch).map_err(|e| e.to_string())?;
+    match is_whole(patch) {
+        true => Ok(parsed),
+        false => patch::apply(cib, &parsed).map_err(|e| e.to_string()),
+    }
+}
+
+/// Whether an entry's patch is a whole document, which needs nothing of the one before.
+pub(crate) fn is_whole(patch: &str) -> bool {
+    patch.starts_with("<cib ")
 }
 
 /// The patch that turns `old` into `new`; `None` if they are equal.

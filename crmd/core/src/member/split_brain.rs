@@ -89,8 +89,7 @@ impl Local {
     /// Distrusts this node's log because it has diverged from the cluster's.
     pub(crate) fn distrust(&mut self) {
         self.split_brain.distrusts_log = true;
-        let text = "its log has diverged from the cluster's";
-        self.state.quarantined = Some(text.to_owned());
+        self.state.quarantined = Some(super::state::DIVERGED.to_owned());
     }
 
     /// Trusts the log again: the complete state of the other cluster has arrived, or an operator chose to keep this

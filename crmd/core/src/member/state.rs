@@ -159,6 +159,9 @@ pub struct Replicated {
     tolerance: (Tolerance, Index),
 }
 
+/// The reason for a quarantine in which nothing of the state is trusted (safety.md, 18). Snapshots hold these words.
+pub(crate) const DIVERGED: &str = "its log has diverged from the cluster's";
+
 /// The stored form of [`Replicated`].
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Snapshot {
@@ -382,20 +385,28 @@ impl Replicated {
 
     fn apply_cib(&mut self, patch: &str, digest: &str) -> bool {
         let index = self.applied;
-        match evaluate::patched(&self.cib, patch).map(|cib| (evaluate::digest(&cib), cib)) {
-            Ok((own, cib)) if own == digest => (self.digest, self.cib) = (own, cib),
-            Ok((own, _)) => {
-                self.quarantined = Some(format!(
-                    "the configuration digest is {own} at log index {index}, but the leader computed {digest}"
-                ));
+        let reason = match evaluate::patched(&self.cib, patch)
+            .map(|cib| (evaluate::digest(&cib), cib))
+        {
+            Ok((own, cib)) if own == digest => {
+                (self.digest, self.cib) = (own, cib);
+                if evaluate::is_whole(patch) && !self.has_diverged() {
+                    self.quarantined = None;
+                }
+                return true;
             }
-            Err(reason) => {
-                self.quarantined = Some(format!(
-                    "the patch at log index {index} does not apply: {reason}"
-                ));
-            }
-        }
+            Ok((own, _)) => format!(
+                "the configuration digest is {own} at log index {index}, but the leader computed {digest}"
+            ),
+            Err(reason) => format!("the patch at log index {index} does not apply: {reason}"),
+        };
+        self.quarantined.get_or_insert(reason);
         true
+    }
+
+    /// Whether it is quarantined for more than its configuration.
+    pub(crate) fn has_diverged(&self) -> bool {
+        self.quarantined.as_deref() == Some(DIVERGED)
     }
 
     fn add_member(&mut self, member: &Member) {

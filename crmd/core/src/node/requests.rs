@@ -173,7 +173,8 @@ impl Node {
         open.again_ms = ms + open.pause_ms;
         open.pause_ms = (2 * open.pause_ms).min(RESEND_MS[1]);
         let Some((term, name)) = target else {
-            return;
+            let request = open.request.clone();
+            return self.local.repair(request_id, &request);
         };
         open.sent = Some((term, name.clone()));
         open.reached |= name != me && self.local.membership.is_up(&name);

@@ -28,7 +28,7 @@ pub enum Entry {
     Cib {
         /// Ids of the requests it contains, so that a retry is answered without being done twice.
         requests: Vec<RequestId>,
-        /// The patch in XML (Pacemaker's `<diff format="2">`).
+        /// The patch in XML (Pacemaker's `<diff format="2">`), or the whole `<cib>` that ends a quarantine of all members.
         patch: String,
         /// Digest of the resulting configuration; a member that computes another one is quarantined.
         digest: String,

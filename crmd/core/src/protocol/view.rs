@@ -72,6 +72,9 @@ pub const ADDRESSES_WAIT: &str = "addresses";
 /// The kind of a [`Concern`] about a fence device that may control another machine.
 pub const WIRING: &str = "wiring";
 
+/// The kind of a [`Concern`] about a member that does not trust its copy of the configuration.
+pub const QUARANTINE: &str = "quarantine";
+
 /// Something that the cluster cannot mend by itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Concern {

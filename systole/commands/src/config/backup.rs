@@ -13,6 +13,7 @@ use client::{
     source::{self, Source, of_daemon},
     time,
 };
+use crmd_core::view::QUARANTINE;
 use proto::fencing::KeepRequest;
 use serde_json::json;
 use std::{
@@ -214,13 +215,21 @@ impl Restore {
         if backup.has_other_settings_than(&config) {
             report.line("This node's systole.toml has other settings than the backup, and is left alone; to see those: --settings");
         }
-        if change.is_empty() && new.is_empty() || !shown.is_agreed(&self.consent, report)? {
+        let concerns = source.live()?.state().map_err(of_daemon)?.concerns;
+        let is_quarantined = concerns
+            .iter()
+            .any(|c| c.kind == QUARANTINE && *c.node == *config.node.name);
+        if is_quarantined {
+            report.line("This node is quarantined. If all members are, the whole configuration is replaced, which ends that.");
+        }
+        let is_in_place = change.is_empty() && !is_quarantined;
+        if is_in_place && new.is_empty() || !shown.is_agreed(&self.consent, report)? {
             return Ok(exit::OK);
         }
         // All of them: another node may lack what this one has.
         store(&backup.secrets, &members, &config.node.name, report)?;
         report.set("changed", json!(true));
-        match change.is_empty() {
+        match is_in_place {
             true => report.line("The secrets are stored."),
             false => change.apply(&mut source, &shown, &self.consent, report)?,
         }

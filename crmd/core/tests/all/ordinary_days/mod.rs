@@ -311,6 +311,58 @@ fn a_quarantined_member_takes_over_the_state_of_its_coordinator() {
     assert_eq!(state.digest, healthy.node.replicated().digest);
 }
 
+/// 11: an entry has quarantined every member, so there is no coordinator whose state they could take.
+#[test]
+fn a_whole_document_ends_the_quarantine_of_all_members_and_of_no_fewer() {
+    let mut stage = Stage::serving();
+    stage.ask(options());
+    let backup = stage.node.replicated().cib.to_xml();
+    stage.ask(resource());
+    let epoch = |stage: &Stage| cib::Version::of(&stage.node.replicated().cib).epoch;
+    let before = epoch(&stage);
+    stage.apply(other_patch());
+    stage.lead(TERM + 1);
+    let pass_while = |stage: &mut Stage, quarantined: &[&str]| {
+        for _ in 0..3 {
+            quarantined
+                .iter()
+                .for_each(|n| stage.hear(n, Message::StatePull));
+            stage.pass(1_000);
+        }
+        stage.node.replicated().quarantined.is_some()
+    };
+    let Request::Cib(mut whole) = change("replace", "", &backup) else {
+        panic!("not a change");
+    };
+    whole.section = None;
+    stage.ask(option("cluster-delay", "1s"));
+    assert!(
+        pass_while(&mut stage, &["b", "c"]),
+        "a part repairs nothing"
+    );
+    stage.pass(3_000);
+    stage.ask(Request::Cib(whole));
+    assert!(pass_while(&mut stage, &["b"]), "c has a sound copy");
+    assert!(!pass_while(&mut stage, &["b", "c"]));
+    assert!(stage.node.replicated().cib.find_id("r").is_none());
+    assert!(stage.node.coordinates());
+
+    let is_whole =
+        |entry: &&Entry| matches!(entry, Entry::Cib { patch, .. } if patch.starts_with("<cib"));
+    let repair = stage.applied.iter().find(is_whole).unwrap().clone();
+    let mut member = Stage::new();
+    member.apply(other_patch());
+    member.apply(repair.clone());
+    assert_eq!(member.node.replicated().quarantined, None);
+    assert!(member.node.replicated().cib.find_id("r").is_none());
+    assert_eq!(epoch(&member), before + 1);
+    let mut diverged = Stage::new();
+    diverged.tell(Input::LogIsDistrusted);
+    diverged.apply(other_patch());
+    diverged.apply(repair);
+    assert!(diverged.node.replicated().quarantined.is_some());
+}
+
 /// 14: b left in maintenance mode while r kept running there; then maintenance ends.
 #[test]
 fn what_a_node_left_running_is_started_nowhere_else() {
