@@ -1,9 +1,13 @@
 //! Copies of this node's files in the places where other programs look for them.
 //!
-//! The package puts a symbolic link there, but `pcs config backup` would archive the link itself. So the link is renamed to
-//! `NAME.systole`, and a copy takes its place. A file without such a link is somebody else's, and is never touched.
+//! `pcs config backup` archives whatever is there, also a link or what Pacemaker has left, and fails if there is nothing. So a
+//! place holds a copy or nothing. A link `NAME.systole` beside it says whose copy it is. A file of a program that is still
+//! installed is never touched.
 
-use crate::durable::{self, FileError};
+use crate::{
+    config::Paths,
+    durable::{self, FileError},
+};
 use std::{
     fs,
     path::{Path, PathBuf},
@@ -15,6 +19,8 @@ pub struct Mirror<'a> {
     name: &'a str,
     directory: &'a str,
     mode: u32,
+    /// The program to which that place belongs.
+    owner: &'a str,
 }
 
 /// The configuration, which may hold passwords.
@@ -22,6 +28,7 @@ pub const CIB: Mirror = Mirror {
     name: "cib.xml",
     directory: "/var/lib/pacemaker/cib",
     mode: 0o600,
+    owner: "pacemakerd",
 };
 
 /// The list of nodes.
@@ -29,6 +36,7 @@ pub const COROSYNC_CONF: Mirror = Mirror {
     name: "corosync.conf",
     directory: "/etc/corosync",
     mode: 0o644,
+    owner: "corosync",
 };
 
 impl Mirror<'_> {
@@ -37,36 +45,62 @@ impl Mirror<'_> {
     /// # Errors
     /// The kernel refuses.
     pub fn refresh(&self, state_dir: &Path) -> Result<(), FileError> {
-        let (own, (place, mark)) = (state_dir.join(self.name), self.paths());
-        if leads_to(&place, &own) {
-            // The link gets its second name first, so that the place is never empty.
+        // Nodes with other directories share their machine.
+        self.copy(state_dir, state_dir == Paths::default().state_dir)
+    }
+
+    /// Removes the copy, which will not be kept up to date any more, and puts back what was there before.
+    ///
+    /// # Errors
+    /// The kernel refuses.
+    pub fn withdraw(&self, state_dir: &Path) -> Result<(), FileError> {
+        let [place, mark, earlier] = self.paths();
+        if !leads_to(&mark, &state_dir.join(self.name)) {
+            return Ok(());
+        }
+        match earlier.exists() {
+            true => {
+                fs::rename(&earlier, &place).map_err(|e| FileError::new(&place, "replace", e))?
+            }
+            false => durable::remove(&place)?,
+        }
+        durable::remove(&mark)
+    }
+
+    fn copy(&self, state_dir: &Path, has_the_machine: bool) -> Result<(), FileError> {
+        let (own, [place, mark, earlier]) = (state_dir.join(self.name), self.paths());
+        if !leads_to(&mark, &own) {
+            // The package may have put a link there.
+            let is_linked = leads_to(&place, &own);
+            let is_taken = !is_linked && place.symlink_metadata().is_ok();
+            let is_in_use = is_taken && (self.owner_is_installed() || earlier.exists());
+            let may_take = has_the_machine && Path::new(self.directory).is_dir() && !is_in_use;
+            if !is_linked && !may_take {
+                return Ok(());
+            }
+            if is_taken {
+                fs::rename(&place, &earlier).map_err(|e| FileError::new(&place, "rename", e))?;
+            }
             durable::remove(&mark)?;
             std::os::unix::fs::symlink(&own, &mark)
                 .map_err(|e| FileError::new(&mark, "create", e))?;
-        }
-        if !leads_to(&mark, &own) {
-            return Ok(());
         }
         let content = fs::read(&own).map_err(|e| FileError::new(&own, "read", e))?;
         durable::write(&place, &content, self.mode)
     }
 
-    /// Puts the link back in place of the copy, which will not be kept up to date any more.
-    ///
-    /// # Errors
-    /// The kernel refuses.
-    pub fn withdraw(&self, state_dir: &Path) -> Result<(), FileError> {
-        let (place, mark) = self.paths();
-        if !leads_to(&mark, &state_dir.join(self.name)) {
-            return Ok(());
-        }
-        fs::rename(&mark, &place).map_err(|e| FileError::new(&place, "replace", e))
+    /// Our own installation has links of these names.
+    fn owner_is_installed(&self) -> bool {
+        ["/usr/sbin", "/usr/local/sbin"].iter().any(|directory| {
+            let program = Path::new(directory).join(self.owner).canonicalize();
+            program.is_ok_and(|program| !program.ends_with("systole"))
+        })
     }
 
-    fn paths(&self) -> (PathBuf, PathBuf) {
-        let directory = Path::new(self.directory);
-        let mark = format!("{}.systole", self.name);
-        (directory.join(self.name), directory.join(mark))
+    /// The place, the link that says whose copy it holds, and the name for what it held before.
+    fn paths(&self) -> [PathBuf; 3] {
+        ["", ".systole", ".before-systole"]
+            .map(|suffix| Path::new(self.directory).join(format!("{}{suffix}", self.name)))
     }
 }
 
@@ -80,29 +114,40 @@ mod tests {
     use std::os::unix::fs::symlink;
 
     #[test]
-    fn only_our_own_link_becomes_a_copy() {
+    fn a_copy_takes_the_place_of_what_nobody_uses() {
         let (state, public) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         let (own, place) = (state.path().join("cib.xml"), public.path().join("cib.xml"));
+        let owner = public.path().join("pacemakerd");
         let mirror = Mirror {
             directory: public.path().to_str().unwrap(),
+            owner: owner.to_str().unwrap(),
             ..CIB
         };
-        let after = |text: &str| {
+        let there = || fs::read_to_string(&place).unwrap_or_default();
+        let after = |text: &str, has_the_machine| {
             fs::write(&own, text).unwrap();
-            mirror.refresh(state.path()).unwrap();
-            (place.is_symlink(), fs::read_to_string(&place).unwrap())
+            mirror.copy(state.path(), has_the_machine).unwrap();
+            assert!(!place.is_symlink());
+            there()
         };
-        fs::write(&place, "Pacemaker's").unwrap();
-        assert_eq!(after("first"), (false, "Pacemaker's".to_owned()));
-
-        fs::remove_file(&place).unwrap();
-        symlink(&own, &place).unwrap();
-        assert_eq!(after("second"), (false, "second".to_owned()));
-        assert_eq!(after("third"), (false, "third".to_owned()));
-
+        assert_eq!(after("of a lab", false), "");
+        assert_eq!(after("first", true), "first");
         mirror.withdraw(public.path()).unwrap();
-        assert!(!place.is_symlink(), "another node shares the machine");
+        assert_eq!(there(), "first", "another node shares the machine");
         mirror.withdraw(state.path()).unwrap();
-        assert!(leads_to(&place, &own));
+        assert!(place.symlink_metadata().is_err());
+
+        symlink(&own, &place).unwrap();
+        assert_eq!(after("second", false), "second");
+        mirror.withdraw(state.path()).unwrap();
+
+        fs::write(&place, "Pacemaker's").unwrap();
+        fs::write(&owner, "").unwrap();
+        assert_eq!(after("third", true), "Pacemaker's");
+        fs::remove_file(&owner).unwrap();
+        assert_eq!(after("fourth", true), "fourth");
+        assert_eq!(after("fifth", true), "fifth");
+        mirror.withdraw(state.path()).unwrap();
+        assert_eq!(there(), "Pacemaker's");
     }
 }

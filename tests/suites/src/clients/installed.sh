@@ -11,6 +11,8 @@ done
 # The example from Corosync's package.
 rm -f /etc/corosync/corosync.conf
 systemd-tmpfiles --create "$dist"/lib/tmpfiles.d/*.conf
+# The daemon of a lab keeps no copy here.
+ln -sf /var/lib/systole/cib.xml /var/lib/pacemaker/cib/cib.xml
 # Without systemd's journal, a node logs to a file. People and crmsh look for it here.
 if [ -e /run/node/log/systole.log ]; then
 	mount -t tmpfs log /var/log/pacemaker
