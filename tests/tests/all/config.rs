@@ -3,8 +3,15 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // nothing here but tests
 
 use crate::everyday::{add_fencing, expect, form};
-use std::{fs, os::unix::fs::PermissionsExt as _};
-use tests::{CommandLab, cluster::eventually, executable};
+use redb::{Database, ReadableTable as _, TableDefinition};
+use std::{fs, os::unix::fs::PermissionsExt as _, path::Path};
+use tests::{
+    CommandLab,
+    cluster::NODES,
+    cluster::eventually,
+    executable,
+    hosts::{CONFIGURE, Hosts},
+};
 
 /// A service that starts only with its password, and counts its starts.
 const VAULT: &str = r#"#!/bin/sh
@@ -108,7 +115,7 @@ fn apply_and_roll_back(lab: &CommandLab) {
     says("systole config rollback --to 9.9", 105, "--list");
 }
 
-/// The repair of a cluster whose members are all quarantined. Those would fence nobody.
+/// The last resort for a cluster whose logs are of no use any more.
 fn rebuild_under_the_service(lab: &CommandLab) {
     expect(
         lab,
@@ -131,4 +138,133 @@ fn rebuild_under_the_service(lab: &CommandLab) {
         0,
         "running on",
     );
+}
+
+#[test]
+#[ignore = "needs a lab"]
+fn a_backup_repairs_a_cluster_whose_members_are_all_quarantined() {
+    let Some(program) = executable("quarantine") else {
+        return;
+    };
+    let lab = CommandLab::up(&program, &[]);
+    let says = |line: &str, words| expect(&lab, "beta", line, 0, words);
+    says(
+        "crm_resource --wait && systole config backup /run/lab/backup.xml",
+        "Saved",
+    );
+    says("crm_attribute -n cluster-delay -v 77s", "");
+    for node in NODES {
+        eventually("every node has the change", || {
+            lab.sh(node, "cibadmin -Q").text.contains("77s")
+        });
+    }
+    // All at once, or the last would fence the first.
+    says("systole fence disable --for 1h --reason test", "");
+    for node in NODES {
+        assert_eq!(lab.lab("off", &[node, "--keep"]).code, Some(0));
+    }
+    for node in NODES {
+        spoil(
+            &lab.dir()
+                .join(format!("nodes/{node}/root/var/lib/systole/raft.redb")),
+            "77s",
+        );
+    }
+    for node in NODES {
+        assert_eq!(lab.lab("on", &[node]).code, Some(0));
+    }
+    for node in NODES {
+        let words = format!("The configuration of {node} differs");
+        eventually("every node is quarantined", || {
+            lab.sh(node, "systole status").text.contains(&words)
+        });
+    }
+    says(RESTORE, "Applied");
+    says("systole fence enable", "");
+    let is_well = |node| {
+        lab.sh(node, "systole status")
+            .text
+            .contains("Nothing is wrong")
+    };
+    eventually("all is well", || NODES.into_iter().all(is_well));
+    says("systole history", "every member was quarantined");
+
+    // The spoilt entry is still in the log that a daemon reads when it starts.
+    says(
+        "systole cluster restart && crm_attribute -n cluster-delay -v 78s",
+        "",
+    );
+    eventually("all is well again", || NODES.into_iter().all(is_well));
+    assert_eq!(lab.audit().code, Some(0));
+}
+
+/// Changes the patch in the entry of a log that has this value, so that it no longer leads to the entry's digest.
+fn spoil(log: &Path, value: &str) {
+    let database = Database::open(log).unwrap();
+    let transaction = database.begin_write().unwrap();
+    let mut entries = transaction
+        .open_table(TableDefinition::<u64, &[u8]>::new("entries"))
+        .unwrap();
+    let texts = entries.iter().unwrap().map(Result::unwrap);
+    let texts: Vec<_> = texts
+        .map(|(index, json)| {
+            (
+                index.value(),
+                String::from_utf8_lossy(json.value()).into_owned(),
+            )
+        })
+        .collect();
+    let (index, text) = texts
+        .into_iter()
+        .find(|(_, text)| text.contains(value))
+        .unwrap();
+    entries
+        .insert(index, text.replace(value, "1s").as_bytes())
+        .unwrap();
+    drop(entries);
+    transaction.commit().unwrap();
+}
+
+/// pcs archives two files, whatever they hold, and does not follow links.
+#[test]
+#[ignore = "soak: boots three hosts"]
+fn a_backup_of_pcs_holds_the_configuration_or_fails() {
+    if !Path::new("/usr/sbin/pcs").exists() {
+        return println!("skipped: pcs config backup: pcs is not installed");
+    }
+    let Some(hosts) = executable("pcs").and_then(|p| Hosts::boot("pcs", &p, &[])) else {
+        return;
+    };
+    let backup =
+        "pcs config backup >/tmp/pcs.tar.bz2 && tar -xjOf /tmp/pcs.tar.bz2 cib.xml corosync.conf";
+    // Pacemaker has been removed from beta, and its files have stayed.
+    hosts.on(
+        "beta",
+        "rm -f /usr/sbin/pacemakerd /usr/sbin/corosync /etc/corosync/*; mkdir -p /var/lib/pacemaker/cib /etc/corosync; \
+         echo outdated | tee /var/lib/pacemaker/cib/cib.xml /etc/corosync/corosync.conf",
+    );
+    let fails = |node| {
+        let ended = hosts.sh(node, backup);
+        assert!(
+            ended.text.contains("unable to create tarball"),
+            "{}",
+            ended.text
+        );
+    };
+    hosts.on("gamma", CONFIGURE);
+    fails("gamma");
+    hosts.form_cluster("saved");
+    hosts.configure(RESOURCE);
+    for node in NODES {
+        eventually("pcs saves the configuration and the members", || {
+            let saved = hosts.on(node, backup);
+            saved.contains(r#"id="vault""#) && saved.contains("name: gamma")
+        });
+    }
+    hosts.on(
+        "beta",
+        "grep outdated /var/lib/pacemaker/cib/cib.xml.before-systole",
+    );
+    hosts.on("gamma", "systole cluster leave");
+    fails("gamma");
 }
