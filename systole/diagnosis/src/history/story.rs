@@ -456,8 +456,37 @@ impl Story {
                 let nearest = if *has { own.next_back() } else { own.next() };
                 nearest.is_some_and(|e| e.what == What::Quorum { has: !has })
             }
+            What::Decided { changes, .. } => self.only_probes(at, changes),
             _ => false,
         }
+    }
+
+    /// Whether a decision has come to nothing but probes. After a clean-up, the scheduler plans to start what still runs.
+    fn only_probes(&self, at: usize, changes: &[String]) -> bool {
+        let forgets = |event: &Event| {
+            let is_it =
+                |what: &String| what.starts_with("clean-up of ") || what.starts_with("refresh of ");
+            matches!(&event.what, What::Request(record) if record.what.iter().any(is_it))
+        };
+        let runs_already = |change: &String| {
+            let words: Vec<&str> = change.split_whitespace().collect();
+            let ["Start", resource, "(", node, ")"] = words[..] else {
+                return false;
+            };
+            let mut earlier = self.events.iter().take(at).rev();
+            let last = earlier.find_map(|e| match &e.what {
+                What::Operation(o) if o.resource == resource && e.by == node => Some(o),
+                _ => None,
+            });
+            last.is_some_and(|o| o.role.is_some() && !o.has_failed())
+        };
+        let acts = |(event, cause): (&Event, &Option<usize>)| {
+            *cause == Some(at) && matches!(&event.what, What::Operation(o) if !o.is_check())
+        };
+        let [before, after] = [false, true].map(|after| self.near(at, BLIP_MS, after));
+        before.iter().chain(after).any(forgets)
+            && changes.iter().any(runs_already)
+            && !self.events.iter().zip(&self.causes).any(acts)
     }
 
     fn entry(&self, at: usize, downtime: Option<&String>) -> Option<Entry> {
