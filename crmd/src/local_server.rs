@@ -39,6 +39,9 @@ const DOCUMENTS_APART: Duration = Duration::from_millis(20);
 /// The most events in one answer: they are collected in this daemon's memory.
 const MOST_EVENTS: usize = 50_000;
 
+/// How every line begins that a drill writes into the history.
+const OF_DRILL: &str = "drill ";
+
 /// Returns the service.
 pub(crate) fn routes(client: Client) -> Routes {
     Routes::new(
@@ -139,6 +142,12 @@ impl Client {
         }
         let allowed = match request {
             CoreRequest::Cib(change) => Ok(CoreRequest::CibFor(change, user)),
+            // Whoever may fence may drill, and a drill tells the history of itself.
+            CoreRequest::Record { ref what, .. }
+                if bound.is_none() && what.starts_with(OF_DRILL) =>
+            {
+                Ok(request)
+            }
             CoreRequest::CibFor(..)
             | CoreRequest::ChangeKeys { .. }
             | CoreRequest::Join { .. }
@@ -198,6 +207,7 @@ fn origin_of(request: &mut CoreRequest) -> Option<&mut String> {
         CoreRequest::Fence { origin, .. }
         | CoreRequest::ConfirmDown { origin, .. }
         | CoreRequest::TakeOver { origin }
+        | CoreRequest::Record { origin, .. }
         | CoreRequest::PauseFencing { origin, .. }
         | CoreRequest::ResumeFencing { origin, .. } => Some(origin),
         _ => None,

@@ -93,7 +93,7 @@ impl Hosts {
             println!("skipped: {test}: {reason}");
             return None;
         }
-        let lab = Arc::new(CommandLab::up(program, &["--bare"]));
+        let lab = Arc::new(CommandLab::up(program, &["--bare", "--guests", "1"]));
         let shared = lab.dir().join("shared");
         let groups = format!("systole-test-{}", std::process::id());
         fs::write(shared.join("groups"), &groups).unwrap();

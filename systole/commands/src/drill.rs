@@ -3,14 +3,16 @@
 //! `plan` and `verdict` decide, and touch nothing. It must never cause anything that outlasts it: see `traces`.
 
 mod firewall;
+mod guard;
 mod plan;
 mod probe;
 mod report;
+mod rights;
 mod traces;
 mod verdict;
 mod watch;
 
-pub(crate) use traces::guard_again;
+pub(crate) use guard::guard_again;
 
 use crate::configuration;
 use clap::{Args, Parser, Subcommand};
@@ -74,7 +76,7 @@ struct Options {
     #[arg(long, global = true)]
     live: bool,
     /// Only show the prediction, and whether the drill would be refused.
-    #[arg(long, global = true)]
+    #[arg(short = 'n', long, global = true)]
     dry_run: bool,
     /// Do not ask.
     #[arg(long, short, global = true)]
@@ -126,7 +128,7 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
             Err(Failure::usage("--dry-run is only for faults"))
         }
         Verb::End => traces::end_by_hand(),
-        Verb::Guard => traces::guard(),
+        Verb::Guard => guard::guard(),
     };
     ExitCode::from(result.unwrap_or_else(|failure| {
         print_error(&format!("{NAME}: {}", failure.text));
@@ -136,6 +138,9 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
 
 fn drill(fault: &Fault, options: &Options) -> Result<u8, Failure> {
     let mut source = Source::from_environment()?;
+    if !options.dry_run {
+        rights::check(&mut source, Some(fault))?;
+    }
     let outlook = Outlook::now(&mut source, fault, options)?;
     print(&report::prediction(&outlook.plan, &outlook.forecast));
     let outlook = match outlook.permit(options) {
@@ -145,7 +150,11 @@ fn drill(fault: &Fault, options: &Options) -> Result<u8, Failure> {
     };
     let report = carry_out(&mut source, outlook, options)?;
     print(&report.text());
-    if let Err(failure) = report.keep(source.live()?.config()) {
+    if !rights::is_root() {
+        print(
+            "The drill is in the history. Only root's drills keep their figures for the web page.\n",
+        );
+    } else if let Err(failure) = report.keep(source.live()?.config()) {
         print_error(&format!("{NAME}: {}", failure.text));
     }
     report.write(options.json.as_deref(), options.junit.as_deref())?;
@@ -224,7 +233,6 @@ fn consent(
     options: &Options,
     shown: Outlook,
 ) -> Result<Outlook, Failure> {
-    need_root()?;
     let refused = |text: &str| Err(Failure::new(exit::UNSAFE, text));
     if options.yes {
         return Ok(shown);
@@ -239,16 +247,6 @@ fn consent(
     match now.forecast == shown.forecast && now.objections == shown.objections {
         true => Ok(now),
         false => refused("nothing was done: the cluster has changed meanwhile; run this again"),
-    }
-}
-
-fn need_root() -> Result<(), Failure> {
-    match nix::unistd::geteuid().is_root() {
-        true => Ok(()),
-        false => Err(Failure::new(
-            exit::INSUFFICIENT_PRIVILEGE,
-            "only root may drill the running cluster; others may use --dry-run",
-        )),
     }
 }
 

@@ -3,9 +3,10 @@
 //! The command only writes a [`plan`] into the configuration and watches it. Each node does its own part in a [`worker`], so the
 //! work outlasts the command and the reboot of any node.
 
-pub(crate) mod errand;
+mod errand;
 pub(crate) mod full_stop;
 mod plan;
+mod steering;
 mod worker;
 
 use crate::{
@@ -203,7 +204,6 @@ fn check(plan: &Plan, document: &Element, view: &View, report: &Report) -> Resul
 }
 
 fn resume(source: &mut Source, plan: Plan) -> Result<(), Failure> {
-    config::change(source, plan::hold)?;
     if plan.halt.is_some() || plan.lateness(time::now_s()).is_some() {
         let members = source.live()?.state().map_err(of_daemon)?.members;
         let turn = members.iter().find(|m| Some(&*m.node) == plan.turn());

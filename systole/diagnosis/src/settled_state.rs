@@ -47,6 +47,11 @@ pub fn settled(cib: &Element, now_s: i64) -> Option<View> {
     of(cib, &|_| true, Limit::new(now_s))
 }
 
+/// The same as a document.
+pub fn settled_document(cib: &Element, now_s: i64) -> Option<Element> {
+    course(cib, &|_| true, Limit::new(now_s)).map(|(cib, _)| cib)
+}
+
 /// Returns the final state, or `None` if time ran out. `can_fence` tells for which nodes fencing would succeed.
 pub(crate) fn of(cib: &Element, can_fence: &impl Fn(&str) -> bool, limit: Limit) -> Option<View> {
     course(cib, can_fence, limit).map(|(cib, _)| View::of(&cib, limit.now_s))

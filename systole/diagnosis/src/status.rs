@@ -16,7 +16,7 @@ mod split_address;
 mod votes;
 pub mod watchdogs;
 
-pub use crate::settled_state::settled;
+pub use crate::settled_state::{settled, settled_document};
 use crate::{
     drill::{claim::Claim, record},
     history,
@@ -27,8 +27,7 @@ use crate::{
         in_service::{self, Change},
     },
 };
-pub use by_hand::ROLLING;
-use cib::Element;
+use cib::{Element, marks};
 use clap::Parser;
 use client::{
     CommonArguments, Failure, Tool, exit,
@@ -725,6 +724,7 @@ fn node_state(node: &Node) -> &'static str {
 fn resources(view: &View, now_s: i64) -> Vec<ResourceState> {
     let (all, lookup) = (in_service::configured(view), Lookup::of(view));
     all.filter_map(|place| resource(&lookup, place, now_s))
+        .filter(|resource| !marks::is_of(marks::ROLLING, &resource.id))
         .collect()
 }
 

@@ -8,7 +8,7 @@ use std::{
     thread::sleep,
     time::{Duration, Instant},
 };
-use tests::{CommandLab, Ended, executable, run};
+use tests::{CommandLab, Ended, cluster::NODES, executable, is_root, run};
 
 const CONFIGURATION: &str = "cibadmin --query --scope configuration";
 
@@ -81,9 +81,13 @@ fn ends(ended: Ended, code: i32, words: &[&str]) {
 
 /// Begins a drill in the background whose probe stops working when `web` leaves the node, so that the fault lasts.
 fn begin_lasting(lab: &CommandLab, node: &str, words: &str) {
+    begin_lasting_as("", lab, node, words);
+}
+
+fn begin_lasting_as(user: &str, lab: &CommandLab, node: &str, words: &str) {
     let probe = "test -e /run/resource-agents/Audited-web.pid";
     let command = format!(
-        "setsid systole drill {words} --live --yes --max-downtime 10min --probe-command '{probe}' >/run/drill.log 2>&1 & \
+        "setsid {user} systole drill {words} --live --yes --max-downtime 10min --probe-command '{probe}' >/run/drill.log 2>&1 & \
          echo $! >/run/drill.pid"
     );
     ends(lab.sh(node, &command), 0, &[]);
@@ -96,7 +100,7 @@ fn a_drill_asks_first_leaves_nothing_and_is_remembered() {
         return;
     };
     let (before, first) = (lab.sh("alpha", CONFIGURATION).text, home(&lab, "web"));
-    ends(drill(&lab, "alpha", "move web --dry-run"), 0, &["Move web"]);
+    ends(drill(&lab, "alpha", "move web -n"), 0, &["Move web"]);
     ends(drill(&lab, "alpha", "move web"), 107, &["add --yes"]);
     ends(
         drill(&lab, "alpha", "move wep --yes"),
@@ -146,7 +150,13 @@ fn every_fault_is_survived() {
         let other = if node == "alpha" { "beta" } else { "alpha" };
         let at = if fault.contains("NODE") { other } else { &node };
         let words = format!("{} --yes", fault.replace("NODE", &node));
-        ends(drill(&lab, at, &words), 0, &["every expectation held"]);
+        let ended = drill(&lab, at, &words);
+        assert!(
+            !fault.starts_with("fail") || !ended.text.contains("Start web"),
+            "{}",
+            ended.text
+        );
+        ends(ended, 0, &["every expectation held"]);
         wait_until_well(&lab);
         assert_eq!(lab.sh("alpha", CONFIGURATION).text, before, "{fault}");
     }
@@ -219,6 +229,174 @@ fn a_killed_drill_leaves_nothing() {
         lab.sh(&node, "systole history"),
         0,
         &["drill was interrupted: move web"],
+    );
+}
+
+#[test]
+#[ignore = "soak: twelve drills"]
+fn a_drill_is_killed_at_each_of_its_steps() {
+    let Some(lab) = lab("drills killed at each step", &["--links", "2"]) else {
+        return;
+    };
+    let state = || {
+        let firewalls = NODES.map(|node| lab.sh(node, "nft list tables").text);
+        (lab.sh("alpha", CONFIGURATION).text, firewalls)
+    };
+    let before = state();
+    let faults = [
+        (
+            "move web",
+            "cibadmin -Q -o constraints | grep -q systole-drill",
+        ),
+        ("fail web", "crm_mon -1 | grep -q asyncmon"),
+        ("cut-link 0", "nft list tables | grep -q systole_drill"),
+    ];
+    for (fault, has_struck) in faults {
+        let said = |words| format!("grep -q '{words}' /run/drill.log");
+        for step in [
+            &said("it would"),
+            &said("fault begins"),
+            has_struck,
+            &said("is lifted"),
+        ] {
+            let command = format!(
+                ": >/run/drill.log; setsid systole drill {fault} --live --yes >/run/drill.log 2>&1 & \
+                 until {step}; do kill -0 $! || exit; sleep 0.01; done; kill -KILL -- -$!"
+            );
+            ends(lab.sh(&home(&lab, "web"), &command), 0, &[]);
+            until(&format!("the earlier state after {fault}: {step}"), || {
+                state() == before
+            });
+            wait_until_well(&lab);
+        }
+    }
+    ends(lab.audit(), 0, &[]);
+}
+
+/// The words that run a command as an account that every Debian has, in the group of administrators.
+const AS_USER: &str = "setpriv --reuid games --regid haclient --clear-groups";
+
+fn lab_with_users(test: &str) -> Option<CommandLab> {
+    let group = run(
+        Command::new("getent").args(["group", "haclient"]),
+        Duration::from_secs(5),
+    );
+    if !is_root() || group.code != Some(0) {
+        println!("skipped: {test}: it needs root and the group haclient");
+        return None;
+    }
+    lab(test, &["--links", "2"])
+}
+
+fn drill_as_user(lab: &CommandLab, node: &str, words: &str) -> Ended {
+    lab.sh(node, &format!("{AS_USER} systole drill {words} --live"))
+}
+
+#[test]
+#[ignore = "needs a lab"]
+fn who_may_fence_may_drill_and_nobody_else() {
+    let Some(lab) = lab_with_users("drills of users") else {
+        return;
+    };
+    let before = lab.sh("alpha", CONFIGURATION).text;
+    for fault in ["daemon-crash", "cut-link 0", "isolate beta"] {
+        ends(
+            drill_as_user(&lab, "alpha", &format!("{fault} -n")),
+            0,
+            &["The cluster would"],
+        );
+        ends(
+            drill_as_user(&lab, "alpha", &format!("{fault} --yes")),
+            4,
+            &["needs root"],
+        );
+    }
+    ends(
+        drill_as_user(&lab, "alpha", "move web --yes"),
+        0,
+        &["failover proved: web"],
+    );
+    assert_eq!(lab.sh("alpha", CONFIGURATION).text, before);
+    ends(
+        lab.sh("alpha", "systole history; systole status --drills"),
+        0,
+        &["games with systole on alpha: drill passed", "  move web\n"],
+    );
+
+    let stranger =
+        "setpriv --reuid games --regid games --clear-groups systole drill move web --live --yes";
+    ends(lab.sh("alpha", stranger), 4, &[]);
+    let lists = r#"<acls><acl_role id="all"><acl_permission id="writes" kind="write" xpath="/cib"/></acl_role>
+        <acl_target id="games"><role id="all"/></acl_target></acls>"#;
+    let enforce = format!(
+        "cibadmin -C -o configuration -X '{lists}' && crm_attribute -n enable-acl -v true && crm_resource --wait"
+    );
+    ends(lab.sh("alpha", &enforce), 0, &[]);
+    for words in ["move web --yes", "fence beta --yes", "end"] {
+        ends(
+            drill_as_user(&lab, "alpha", words),
+            4,
+            &["only those who may fence"],
+        );
+    }
+    assert_eq!(
+        lab.sh("alpha", "systole history")
+            .text
+            .matches("drill began")
+            .count(),
+        1
+    );
+}
+
+#[test]
+#[ignore = "soak: three faults, a killed drill and a dead node"]
+fn the_drills_of_a_user_leave_nothing() {
+    let Some(lab) = lab_with_users("every drill of a user") else {
+        return;
+    };
+    let before = lab.sh("alpha", CONFIGURATION).text;
+    for fault in ["fail web", "standby NODE", "fence NODE"] {
+        let node = home(&lab, "web");
+        let other = if node == "alpha" { "beta" } else { "alpha" };
+        let at = if fault.contains("NODE") { other } else { &node };
+        let words = format!("{} --yes", fault.replace("NODE", &node));
+        ends(
+            drill_as_user(&lab, at, &words),
+            0,
+            &["every expectation held"],
+        );
+        wait_until_well(&lab);
+    }
+    for dies in [false, true] {
+        let node = home(&lab, "web");
+        begin_lasting_as(AS_USER, &lab, &node, "move web");
+        until("the move", || !["", &node].contains(&&*home(&lab, "web")));
+        if dies {
+            until("the node's copy", || {
+                lab.sh(
+                    &node,
+                    "grep systole-drill $SYSTOLE_ROOT/var/lib/systole/cib.xml",
+                )
+                .code
+                    == Some(0)
+            });
+            ends(lab.lab("kill", &[&node]), 0, &[]);
+        } else {
+            ends(
+                lab.sh(&node, "kill -KILL -- -$(cat /run/drill.pid)"),
+                0,
+                &[],
+            );
+        }
+        until("the earlier configuration", || {
+            lab.sh("alpha", CONFIGURATION).text == before
+        });
+        wait_until_well(&lab);
+    }
+    ends(
+        lab.sh("alpha", "systole history"),
+        0,
+        &["was interrupted: move web", "was abandoned: move web"],
     );
 }
 

@@ -13,14 +13,14 @@ use tests::{CommandLab, cluster::NODES, cluster::eventually, executable, hosts::
 
 const AGENT: &str = include_str!("../../../agents/ocf/systole/rolling");
 
-/// A service that answers on the port in its name, and notes its starts and stops.
+/// A service that says the name of its node on the port in its own name, and notes its starts and stops.
 const ECHO: &str = r#"#!/bin/sh
 name=$OCF_RESOURCE_INSTANCE pid=/run/$OCF_RESOURCE_INSTANCE.pid
 case $1 in
 start)
 	echo "start $name $(uname -n)" >>/run/lab/calls
 	setsid perl -MIO::Socket::INET -e '$s = IO::Socket::INET->new(LocalPort => shift, Listen => 9, ReuseAddr => 1) or die;
-		while ($c = $s->accept) { close $c }' "${name#port}" >/dev/null 2>&1 &
+		while ($c = $s->accept) { print $c @ARGV; close $c }' "${name#port}" "$(uname -n)" >/dev/null 2>&1 &
 	echo $! >"$pid" ;;
 stop) [ ! -e "$pid" ] || { echo "stop $name $(uname -n)" >>/run/lab/calls; kill "$(cat "$pid")"; rm "$pid"; } ;;
 monitor) [ -e "$pid" ] || exit 7 ;;
@@ -29,11 +29,34 @@ meta-data) echo '<resource-agent name="Echo"><version>1.1</version><parameters/>
 esac
 "#;
 
-fn service(port: usize) -> String {
+/// Asks a service without a pause to speak of, at one node after the other. Prints the port, the time in milliseconds and the node
+/// of every answer.
+const CLIENT: &str = r#"use IO::Socket::INET; use Time::HiRes qw(time sleep);
+($port, $at, $|) = (shift, 0, 1);
+until (-e "/run/lab/enough") {
+	$s = IO::Socket::INET->new(PeerAddr => "192.0.2." . ($at + 1), PeerPort => $port, Timeout => 0.2);
+	if ($s and $node = <$s>) { printf "%d %d %s\n", $port, 1000 * time, $node } else { $at = ($at + 1) % 3 }
+	sleep 0.02;
+}
+"#;
+
+/// Ports of services, with their stickiness. 7003 prefers alpha, and 7004 beta.
+const SERVICES: [(usize, Option<u32>); 5] = [
+    (7000, Some(100)),
+    (7001, None),
+    (7002, Some(0)),
+    (7003, None),
+    (7004, Some(100)),
+];
+
+fn service((port, stickiness): (usize, Option<u32>)) -> String {
+    let pair = stickiness.map(|value| {
+        format!(r#"<nvpair id="s{port}" name="resource-stickiness" value="{value}"/>"#)
+    });
     format!(
-        r#"<primitive id="port{port}" class="ocf" provider="test" type="Echo"><meta_attributes id="m{port}">
-        <nvpair id="s{port}" name="resource-stickiness" value="100"/></meta_attributes>
-        <operations><op id="o{port}" name="monitor" interval="5s"/></operations></primitive>"#
+        r#"<primitive id="port{port}" class="ocf" provider="test" type="Echo"><meta_attributes id="m{port}">{}</meta_attributes>
+        <operations><op id="o{port}" name="monitor" interval="5s"/></operations></primitive>"#,
+        pair.unwrap_or_default()
     )
 }
 
@@ -44,7 +67,6 @@ fn calls(lab: &CommandLab, words: &str) -> usize {
 
 fn assert_all_was_planned(availability: &str) {
     let report: Value = serde_json::from_str(availability).unwrap();
-    println!("{report:#}");
     for service in report["services"].as_array().unwrap() {
         assert_eq!(service["unplanned_ms"], 0, "{service}");
     }
@@ -69,7 +91,7 @@ fn a_command_halts_is_resumed_and_then_all_stops() {
         |line: &str, code, words| expect(&lab, "alpha", &format!("systole {line}"), code, words);
     says("node standby beta", 0, "");
     says(
-        &format!("cibadmin -C -o resources -X '{}'", service(7000)),
+        &format!("cibadmin -C -o resources -X '{}'", service(SERVICES[0])),
         0,
         "",
     );
@@ -90,6 +112,7 @@ fn a_command_halts_is_resumed_and_then_all_stops() {
     says(work, 1, "has failed on beta");
     says(work, 108, "already under way");
     says("status", 1, "A rolling maintenance is under way");
+    says("status", 1, "systole node rolling --resume");
     says("cluster stop --all", 1, "--cancel");
     says("node rolling --cancel", 0, "systole node online beta");
     says("node online beta", 0, "");
@@ -129,7 +152,7 @@ fn a_command_halts_is_resumed_and_then_all_stops() {
     says("crm_mon -1", 0, "Online: [ alpha beta ]");
 }
 
-/// Every node runs a service, and the command is typed on the node that goes first.
+/// Every node runs services, and the command is typed on the node that goes first.
 #[test]
 #[ignore = "soak: reboots three hosts, then two"]
 fn hosts_reboot_one_after_the_other() {
@@ -141,27 +164,28 @@ fn hosts_reboot_one_after_the_other() {
         return;
     };
     hosts.form_cluster("rolling");
-    hosts.configure(&[7000, 7001, 7002].map(service).concat());
+    hosts.configure(&SERVICES.map(service).concat());
+    for (port, node) in [(7003, "alpha"), (7004, "beta")] {
+        let location =
+            format!(r#"<rsc_location id="l{port}" rsc="port{port}" node="{node}" score="500"/>"#);
+        hosts.on(
+            "alpha",
+            &format!("cibadmin -C -o constraints -X '{location}'"),
+        );
+    }
     roll(&hosts, &NODES);
-    // pcs archives what it finds there, without following links.
-    let copy = "/var/lib/pacemaker/cib/cib.xml";
-    hosts.on(
-        "gamma",
-        &format!("test ! -L {copy} && grep port7000 {copy}"),
-    );
-    hosts.on(
-        "gamma",
-        "test ! -L /etc/corosync/corosync.conf && grep gamma /etc/corosync/corosync.conf",
-    );
-    hosts.on("gamma", &format!("systole cluster leave && test -L {copy}"));
+    hosts.on("gamma", "systole cluster leave");
     roll(&hosts, &NODES[..2]);
     assert_eq!(hosts.fenced(), [""; 0]);
     assert_all_was_planned(&hosts.on("alpha", "systole availability --json"));
 }
 
 fn roll(hosts: &Hosts, nodes: &[&str]) {
-    hosts.on("alpha", "crm_resource --wait");
-    let starts = || [7000, 7001, 7002].map(|port| calls(&hosts.lab, &format!("start port{port}")));
+    hosts.on(
+        "alpha",
+        "crm_resource --wait && systole config show >/var/before.xml",
+    );
+    let starts = || SERVICES.map(|(port, _)| calls(&hosts.lab, &format!("start port{port}")));
     let reboots = || {
         nodes
             .iter()
@@ -169,46 +193,94 @@ fn roll(hosts: &Hosts, nodes: &[&str]) {
             .collect::<Vec<_>>()
     };
     let (starts_before, reboots_before) = (starts(), reboots());
+    let clients = Clients::start(&hosts.lab);
     let rolling = format!("systole node rolling --reboot {}", nodes.join(" "));
     hosts.on("alpha", &format!("systemd-run {rolling}"));
-    let (until, mut served) = (Instant::now() + Duration::from_secs(600), 0);
-    let is_over = || {
-        let has_rebooted = reboots()
-            .iter()
-            .zip(&reboots_before)
-            .all(|(now, then)| now > then);
-        has_rebooted && hosts.sh("alpha", "systole node rolling").code == Some(105)
-    };
-    while !is_over() {
+    let until = Instant::now() + Duration::from_secs(600);
+    let rebooted: Vec<u32> = reboots_before.iter().map(|count| count + 1).collect();
+    while reboots() != rebooted || hosts.sh("alpha", "systole node rolling").code != Some(105) {
         assert!(
             Instant::now() < until,
             "{}",
             hosts.sh("alpha", "systole history").text
         );
-        let request = "for n in 1 2 3; do timeout 0.2 bash -c \": </dev/tcp/192.0.2.$n/7000\" && exit; done; false";
-        served += usize::from(
-            nodes
-                .iter()
-                .any(|node| hosts.lab.sh(node, request).code == Some(0)),
-        );
         sleep(Duration::from_millis(200));
     }
-    hosts.on("alpha", "crm_resource --wait");
-    println!("{}", hosts.on("alpha", "systole history"));
-    assert!(served > 0);
-    assert!(
-        reboots()
-            .iter()
-            .zip(&reboots_before)
-            .all(|(now, then)| *now == then + 1)
+    hosts.on(
+        "alpha",
+        "crm_resource --wait && systole config diff /var/before.xml",
     );
-    let moves: Vec<usize> = starts()
-        .iter()
-        .zip(starts_before)
-        .map(|(now, then)| now - then)
-        .collect();
     assert!(
-        moves.iter().all(|count| (1..=2).contains(count)),
-        "{moves:?}"
+        !hosts
+            .on("alpha", "cibadmin --query")
+            .contains("systole-rolling-")
     );
+    let answers = clients.end();
+    for ((answers, now), then) in answers.iter().zip(starts()).zip(starts_before) {
+        let pairs = || answers.iter().zip(answers.iter().skip(1));
+        let moves = pairs().filter(|(one, next)| one.1 != next.1).count();
+        let longest_ms = pairs().map(|(one, next)| next.0 - one.0).max().unwrap();
+        println!(
+            "{} nodes: {} answers, {moves} moves, none for at most {longest_ms} ms",
+            nodes.len(),
+            answers.len()
+        );
+        assert!(
+            (1..=2).contains(&(now - then)) && moves <= 2,
+            "{}",
+            hosts.on("alpha", "systole history")
+        );
+    }
+}
+
+/// A client of each service, on a machine that is no member.
+struct Clients<'l>(&'l CommandLab);
+
+impl<'l> Clients<'l> {
+    fn start(lab: &'l CommandLab) -> Self {
+        fs::write(lab.dir().join("shared/client.pl"), CLIENT).unwrap();
+        expect(
+            lab,
+            "guest1",
+            "rm -f /run/lab/enough /run/lab/answers",
+            0,
+            "",
+        );
+        for (port, _) in SERVICES {
+            let client =
+                format!("setsid perl /run/lab/client.pl {port} >>/run/lab/answers 2>/dev/null &");
+            expect(lab, "guest1", &client, 0, "");
+        }
+        let clients = Self(lab);
+        clients.wait_for_answers();
+        clients
+    }
+
+    /// The time in milliseconds and the node of each answer, by service.
+    fn answers(&self) -> [Vec<(u64, String)>; 5] {
+        let lines = fs::read_to_string(self.0.dir().join("shared/answers")).unwrap_or_default();
+        SERVICES.map(|(port, _)| {
+            let own = lines
+                .lines()
+                .filter_map(|line| line.strip_prefix(&format!("{port} "))?.split_once(' '));
+            own.map(|(ms, node)| (ms.parse().unwrap(), node.to_owned()))
+                .collect()
+        })
+    }
+
+    fn wait_for_answers(&self) {
+        let before = self.answers();
+        eventually("every client is served", || {
+            self.answers()
+                .iter()
+                .zip(&before)
+                .all(|(now, then)| now.len() > then.len())
+        });
+    }
+
+    fn end(self) -> [Vec<(u64, String)>; 5] {
+        self.wait_for_answers();
+        fs::write(self.0.dir().join("shared/enough"), "").unwrap();
+        self.answers()
+    }
 }

@@ -1,13 +1,13 @@
 //! The parts of a configuration that describe the cluster as it stands, and that no file may therefore change: its members, what
 //! people have set for the time of some work, and what agents and daemons keep there.
 
-use crate::{removal, rolling::errand};
+use crate::removal;
 use cib::{
     Element,
+    marks::is_mark,
     options::{cluster, node},
 };
 use crmd_core::software::OF_COORDINATOR;
-use diagnosis::drill::claim;
 use std::collections::BTreeSet;
 use stonithd_core::{OUT_REASON, OUT_UNTIL};
 
@@ -34,12 +34,12 @@ pub(super) struct Merged {
 pub(super) fn merge(present: &Element, wanted: &Element) -> Merged {
     let of_agents = &removal::kept_by_agents(present) | &removal::kept_by_agents(wanted);
     let (mut present, mut configuration) = (present.clone(), wanted.clone());
-    let (errands, _) = (take_errands(&mut present), take_errands(&mut configuration));
+    let (marks, _) = (take_marks(&mut present), take_marks(&mut configuration));
     let held = take(&mut present, &of_agents);
     let offered = take(&mut configuration, &of_agents);
     let strangers = keep_members(&present, &mut configuration);
     let placed: Vec<&Pair> = held.iter().filter(|p| p.put(&mut configuration)).collect();
-    for (section, position, element) in errands {
+    for (section, position, element) in marks {
         configuration
             .child_or_insert(&section)
             .insert_child(position, element);
@@ -57,18 +57,17 @@ pub(super) fn merge(present: &Element, wanted: &Element) -> Merged {
 pub(super) fn without(configuration: &Element) -> Element {
     let mut rest = configuration.clone();
     take(&mut rest, &removal::kept_by_agents(configuration));
-    take_errands(&mut rest);
+    take_marks(&mut rest);
     rest
 }
 
 /// Removes what a rolling maintenance or a drill has in the configuration. Returns each element with its section and its position there.
-fn take_errands(configuration: &mut Element) -> Vec<(String, usize, Element)> {
-    let is_errand = |e: &Element| errand::owns(e) || claim::owns(e);
+fn take_marks(configuration: &mut Element) -> Vec<(String, usize, Element)> {
     let mut taken = Vec::new();
     for section in configuration.children_mut() {
-        let ours = section.children().enumerate().filter(|(_, e)| is_errand(e));
+        let ours = section.children().enumerate().filter(|(_, e)| is_mark(e));
         taken.extend(ours.map(|(at, e)| (section.name().to_owned(), at, e.clone())));
-        section.retain_children(|e| !is_errand(e));
+        section.retain_children(|e| !is_mark(e));
     }
     taken
 }

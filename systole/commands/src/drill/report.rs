@@ -16,6 +16,12 @@ use std::{
 };
 use transport::config::Config;
 
+/// The number of reports that a node keeps.
+const KEPT: usize = 50;
+
+/// How the name of a kept report begins.
+const STAMP: &str = "%Y-%m-%dT%H:%M:%S";
+
 /// What the scheduler would do.
 pub(super) fn prediction(plan: &Plan, forecast: &Forecast) -> String {
     let mut text = format!("Drill on the running cluster: {}\n", plan.what);
@@ -126,11 +132,12 @@ impl Report {
             });
         let time = time
             .to_zoned(jiff::tz::TimeZone::system())
-            .strftime("%Y-%m-%dT%H:%M:%S")
+            .strftime(STAMP)
             .to_string();
         let file = directory.join(format!("{time}-{}.json", self.name));
         fs::create_dir_all(&directory)
             .and_then(|()| fs::write(&file, format!("{:#}\n", self.figures())))
+            .and_then(|()| prune(&directory, KEPT))
             .map_err(|error| unwritable(&file, &error))
     }
 
@@ -186,6 +193,20 @@ impl Report {
     }
 }
 
+/// Removes all but the newest reports that drills have kept. What an administrator has copied there stays.
+fn prune(directory: &Path, kept: usize) -> io::Result<()> {
+    let is_ours = |file: &PathBuf| {
+        let name = file.file_name().unwrap_or_default().as_encoded_bytes();
+        let report = || serde_json::from_slice::<Value>(&fs::read(file).ok()?).ok();
+        jiff::fmt::strtime::BrokenDownTime::parse_prefix(STAMP, name).is_ok()
+            && report().is_some_and(|r| r["live"] == true && r.get("prediction").is_none())
+    };
+    let files = fs::read_dir(directory)?.flatten().map(|entry| entry.path());
+    let mut ours: Vec<PathBuf> = files.filter(is_ours).collect();
+    ours.sort();
+    ours.iter().rev().skip(kept).try_for_each(fs::remove_file)
+}
+
 /// Finds out before the drill that its report could not be written.
 pub(super) fn check_writable<'f>(
     mut files: impl Iterator<Item = &'f PathBuf>,
@@ -199,4 +220,32 @@ pub(super) fn check_writable<'f>(
 fn unwritable(file: &Path, error: &io::Error) -> Failure {
     let text = format!("cannot write {}: {error}", file.display());
     Failure::new(exit::CANNOT_CREATE, text)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_oldest_of_our_own_reports_are_removed() {
+        let dir = tempfile::tempdir().unwrap();
+        let files = [
+            (
+                "2026-01-01T10:00:00-node-crash.json",
+                r#"{"drill": "of a lab"}"#,
+                true,
+            ),
+            ("2026-01-02T10:00:00-move.json", r#"{"live": true}"#, false),
+            ("2026-01-03T10:00:00-fence.json", r#"{"live": true}"#, true),
+            ("2026-01-04T10:00:00-fail.json", r#"{"live": true}"#, true),
+            ("1-audit.json", r#"{"live": true}"#, true),
+        ];
+        for (name, text, _) in files {
+            fs::write(dir.path().join(name), text).unwrap();
+        }
+        prune(dir.path(), 2).unwrap();
+        for (name, _, stays) in files {
+            assert_eq!(dir.path().join(name).exists(), stays, "{name}");
+        }
+    }
 }

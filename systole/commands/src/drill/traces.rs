@@ -1,12 +1,13 @@
 //! Causes a fault, and makes sure that nothing of it stays.
 //!
-//! A drill writes down what it will do before it does it. If it ends before it has undone that, a guard does: a process of its
-//! own that waits for the drill's lock. If the node dies, the supervisor starts a guard at the next boot. Meanwhile a constraint
-//! ends at its date and a cut when its time is up, and a reported failure has gone with the node.
+//! A drill writes down what it will do before it does it. If it ends before it has undone that, a [`guard`] does. Without one, a
+//! constraint ends at its date and a cut when its time is up, and a reported failure goes with its node.
 
 use super::{
     firewall,
+    guard::{self, Leash},
     plan::{Act, Plan},
+    rights,
 };
 use crate::configuration;
 use cib::{
@@ -37,9 +38,8 @@ use serde::{Deserialize, Serialize};
 use std::{
     fmt::Display,
     fs, io,
-    os::unix::process::CommandExt,
-    path::{Path, PathBuf},
-    process::{Child, Command, Stdio},
+    path::PathBuf,
+    process::Stdio,
     thread,
     time::{Duration, Instant},
 };
@@ -49,15 +49,12 @@ use transport::{
     lock::{self, Lock, LockError},
 };
 
-/// How long a guard tries to reach the cluster. The next start of the supervisor tries again.
-const GUARD_LIMIT: Duration = Duration::from_secs(3_600);
-
 /// How long a guard waits for the cluster to recover from the fault, so that the outage is booked to the drill.
 const RECOVERY_LIMIT: Duration = Duration::from_secs(60);
 
-const RETRY: Duration = Duration::from_secs(1);
+pub(super) const RETRY: Duration = Duration::from_secs(1);
 
-/// What has to be undone. It is kept in a file for the guard.
+/// What has to be undone. For the guard, root keeps it in a file, and others write it into a pipe.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Traces {
     token: String,
@@ -70,27 +67,22 @@ pub(super) struct Traces {
     cut: Option<String>,
     #[serde(skip)]
     _lock: Option<Lock>,
+    #[serde(skip)]
+    leash: Option<Leash>,
 }
 
 impl Traces {
     /// Becomes the cluster's one drill for at most `time`, and says so in the history.
     pub(super) fn begin(source: &mut Source, plan: &Plan, time: Duration) -> Result<Self, Failure> {
         let (config, own) = (source.live()?.config().clone(), source.own_node());
-        let lock = lock::acquire(&lock_file(&config)).map_err(|error| match error {
-            LockError::Held { pid, .. } => Failure::new(
-                exit::UNSAFE,
-                format!("only one drill at a time, and process {pid} is busy with one"),
-            ),
-            error => Failure::new(exit::IO, error.to_string()),
-        })?;
-        if let Some(earlier) = Self::read(&config)? {
-            earlier.undo(source)?;
-        }
+        let lock = rights::is_root()
+            .then(|| Self::take_turn(source, &config))
+            .transpose()?;
         let now_s = time::now_s();
         if let Some(void) = Claim::find(&source.document()?).filter(|c| c.until_s <= now_s) {
             abandon(source, &void)?;
         }
-        let traces = Self {
+        let mut traces = Self {
             token: format!("{now_s}-{}", std::process::id()),
             what: plan.what.clone(),
             life: own_life(source)?,
@@ -103,10 +95,10 @@ impl Traces {
                 Act::Isolate { node, .. } => Some(node.clone()),
                 _ => None,
             },
-            _lock: Some(lock),
+            _lock: lock,
+            leash: None,
         };
-        start_guard(&config::path(None)).map_err(|e| io_failure("start the drill's guard", e))?;
-        traces.write(&config)?;
+        traces.hand_to_guard(&config)?;
         let claim = Claim {
             token: traces.token.clone(),
             what: plan.what.clone(),
@@ -119,6 +111,21 @@ impl Traces {
         })?;
         note(source, Line::Began.about(&plan.what))?;
         Ok(traces)
+    }
+
+    /// Takes this node's lock, and undoes what an earlier drill has left.
+    fn take_turn(source: &mut Source, config: &Config) -> Result<Lock, Failure> {
+        let lock = lock::acquire(&lock_file(config)).map_err(|error| match error {
+            LockError::Held { pid, .. } => Failure::new(
+                exit::UNSAFE,
+                format!("only one drill at a time, and process {pid} is busy with one"),
+            ),
+            error => Failure::new(exit::IO, error.to_string()),
+        })?;
+        if let Some(earlier) = Self::read(config)? {
+            earlier.undo(source)?;
+        }
+        Ok(lock)
     }
 
     /// Causes the fault, for at most `time`.
@@ -161,6 +168,10 @@ impl Traces {
                 .try_for_each(|line| note(source, line.clone()))?;
         }
         release(source, &self.token)?;
+        if !rights::is_root() {
+            self.leash.iter().for_each(Leash::dismiss);
+            return Ok(());
+        }
         let file = file(source.live()?.config());
         fs::remove_file(&file).map_err(|e| io_failure(format!("remove {}", file.display()), e))
     }
@@ -179,7 +190,7 @@ impl Traces {
     }
 
     /// Does what a drill has left undone.
-    fn undo(&self, source: &mut Source) -> Result<(), Failure> {
+    pub(super) fn undo(&self, source: &mut Source) -> Result<(), Failure> {
         self.lift_once(source)?;
         configuration::is_idle(source, RECOVERY_LIMIT)?;
         let line = match own_life(source)? == self.life {
@@ -189,13 +200,19 @@ impl Traces {
         self.end(source, &[line.about(&self.what)])
     }
 
-    fn write(&self, config: &Config) -> Result<(), Failure> {
+    fn hand_to_guard(&mut self, config: &Config) -> Result<(), Failure> {
         let text = serde_json::to_vec(self).map_err(|e| io_failure("describe the drill", e))?;
+        let no_guard = |error| io_failure("start the drill's guard", error);
+        if !rights::is_root() {
+            self.leash = Some(Leash::new(&text).map_err(no_guard)?);
+            return Ok(());
+        }
+        guard::start(&config::path(None), Stdio::null()).map_err(no_guard)?;
         durable::write(&file(config), &text, 0o600)
             .map_err(|e| Failure::new(exit::IO, e.to_string()))
     }
 
-    fn read(config: &Config) -> Result<Option<Self>, Failure> {
+    pub(super) fn read(config: &Config) -> Result<Option<Self>, Failure> {
         let file = file(config);
         match fs::read(&file).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
@@ -208,7 +225,7 @@ impl Traces {
 pub(super) fn check_means(act: &Act, config: &Config) -> Result<(), Failure> {
     match act {
         // Others get no further than the prediction.
-        _ if super::need_root().is_err() => Ok(()),
+        _ if !rights::is_root() => Ok(()),
         Act::Crash => daemon(config, supervise::SUPERVISOR).map(drop),
         Act::CutLink(cut) => cut.check(None),
         Act::Isolate { node, cut } => cut.check(Some(node)),
@@ -216,40 +233,10 @@ pub(super) fn check_means(act: &Act, config: &Config) -> Result<(), Failure> {
     }
 }
 
-/// The guard: waits until the drill on this node has ended, and undoes what it has left.
-pub(super) fn guard() -> Result<u8, Failure> {
-    let config = Config::load(&config::path(None)).map_err(|error| of_daemon(error.into()))?;
-    let _lock = loop {
-        match lock::acquire(&lock_file(&config)) {
-            Ok(lock) => break lock,
-            Err(LockError::Held { .. }) => {}
-            Err(LockError::File(_)) if !file(&config).exists() => return Ok(exit::OK),
-            // At a boot, the supervisor has yet to make the directory.
-            Err(LockError::File(_)) => thread::sleep(RETRY),
-        }
-    };
-    if let Some(traces) = Traces::read(&config)? {
-        retry(GUARD_LIMIT, || traces.undo(&mut Source::behind_shadow()?))?;
-    }
-    Ok(exit::OK)
-}
-
-/// Starts a guard if a drill on the node with this configuration file was not finished.
-pub(crate) fn guard_again(config_file: &Path) {
-    if !Config::load(config_file).is_ok_and(|config| file(&config).exists()) {
-        return;
-    }
-    let reaped = start_guard(config_file)
-        .and_then(|mut guard| thread::Builder::new().spawn(move || guard.wait()));
-    if let Err(error) = reaped {
-        tracing::warn!("cannot tidy up after a drill ({error}): run 'systole drill end --live'");
-    }
-}
-
 /// `systole drill end`. On the drill's own node, it also does the work of a guard that is gone.
 pub(super) fn end_by_hand() -> Result<u8, Failure> {
-    super::need_root()?;
     let mut source = Source::from_environment()?;
+    rights::check(&mut source, None)?;
     let config = source.live()?.config().clone();
     let claim = Claim::find(&source.document()?);
     if let Ok(_lock) = lock::acquire(&lock_file(&config))
@@ -272,28 +259,15 @@ pub(super) fn end_by_hand() -> Result<u8, Failure> {
     Ok(exit::OK)
 }
 
-/// In a process group of its own and without the terminal, so that neither ^C nor a hang-up reaches it.
-fn start_guard(config_file: &Path) -> io::Result<Child> {
-    Command::new("/proc/self/exe")
-        .arg0("systole")
-        .args(["drill", "guard", "--live"])
-        .env(config::PATH_VARIABLE, config_file)
-        .process_group(0)
-        .stdin(Stdio::null())
-        .stdout(Stdio::null())
-        .stderr(Stdio::null())
-        .spawn()
-}
-
-fn file(config: &Config) -> PathBuf {
+pub(super) fn file(config: &Config) -> PathBuf {
     config.paths.state_dir.join("drill.json")
 }
 
-fn lock_file(config: &Config) -> PathBuf {
+pub(super) fn lock_file(config: &Config) -> PathBuf {
     config.paths.lock_file("drill")
 }
 
-fn io_failure(what: impl Display, error: impl Display) -> Failure {
+pub(super) fn io_failure(what: impl Display, error: impl Display) -> Failure {
     Failure::new(exit::IO, format!("cannot {what}: {error}"))
 }
 
@@ -301,7 +275,10 @@ fn end_s(time: Duration) -> i64 {
     time::now_s().saturating_add_unsigned(time.as_secs())
 }
 
-fn retry(time: Duration, mut deed: impl FnMut() -> Result<(), Failure>) -> Result<(), Failure> {
+pub(super) fn retry(
+    time: Duration,
+    mut deed: impl FnMut() -> Result<(), Failure>,
+) -> Result<(), Failure> {
     let until = Instant::now() + time;
     loop {
         match deed() {
@@ -392,7 +369,7 @@ fn release(source: &mut Source, token: &str) -> Result<(), Failure> {
     delete(source, format!("{set}[nvpair/@value='{token}']"))
 }
 
-fn abandon(source: &mut Source, claim: &Claim) -> Result<(), Failure> {
+pub(super) fn abandon(source: &mut Source, claim: &Claim) -> Result<(), Failure> {
     remove_ban(source, &claim.token)?;
     note(source, Line::Abandoned.about(&claim.what))?;
     release(source, &claim.token)

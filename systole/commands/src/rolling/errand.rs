@@ -5,7 +5,7 @@
 
 use super::{full_stop, plan, worker};
 use crate::{compare::survey, configuration as config, parts::PAUSE, progress::Progress};
-use cib::{Element, options::resource::TARGET_ROLE};
+use cib::{Element, marks, options::resource::TARGET_ROLE};
 use client::{Failure, exit, source::Source};
 use crmd_core::request::PRIVATE;
 use std::{
@@ -16,12 +16,6 @@ use std::{
 const AGENT: &str = "ocf:systole:rolling";
 pub(super) const READY: &str = "ready";
 const LIMIT: Duration = Duration::from_secs(30);
-
-/// Whether an element of the configuration belongs to an errand.
-pub(crate) fn owns(element: &Element) -> bool {
-    let rest = element.id().and_then(|id| id.strip_prefix(plan::ID));
-    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('-'))
-}
 
 pub(super) fn resource(id: &str, parameters: &[(&str, &str)], meta: &[(&str, &str)]) -> Element {
     let meta = [&[(TARGET_ROLE.name, "Stopped")], meta].concat();
@@ -76,11 +70,15 @@ pub(super) fn send(
 pub(super) fn withdraw(source: &mut Source, id: &str) -> Result<(), Failure> {
     // A probe that has not ended yet would leave a history behind.
     config::is_idle(source, Duration::from_secs(2))?;
-    config::change(source, |configuration| {
-        let sections = configuration.children_mut();
-        sections.for_each(|section| section.retain_children(|e| !owns(e)));
-    })?;
+    config::change(source, |configuration| remove(configuration, plan::ID))?;
     config::forget(source, id)
+}
+
+/// Removes the marks of this owner.
+pub(super) fn remove(configuration: &mut Element, owner: &str) {
+    let stays = |e: &Element| !marks::is_of(owner, e.id().unwrap_or_default());
+    let sections = configuration.children_mut();
+    sections.for_each(|section| section.retain_children(stays));
 }
 
 /// Sets the word that a node's process and the command exchange.

@@ -4,19 +4,16 @@
 
 use super::errand;
 use crate::configuration as config;
-use cib::{Element, options::resource::RESOURCE_STICKINESS};
+use cib::Element;
 use client::{Failure, source::Source, time};
 
-pub(super) const ID: &str = diagnosis::status::ROLLING;
+pub(super) const ID: &str = cib::marks::ROLLING;
 
 const DONE: &str = "systole-nodes-done";
 const PHASE: &str = "systole-phase";
 const SINCE: &str = "systole-since";
 const LIFE: &str = "systole-life";
 const HALT: &str = "systole-halted";
-
-/// More than usual preferences, less than a move.
-const HOLD: &str = "100000";
 
 /// What the node whose turn it is does.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -179,29 +176,6 @@ impl Plan {
             halt: None,
             ..self.in_phase(phase, now_s)
         }
-    }
-}
-
-/// Keeps resources where they are until the end, so that none returns to a node only to leave it again.
-pub(super) fn hold(configuration: &mut Element) {
-    let set = config::set(
-        "meta_attributes",
-        &format!("{ID}-hold"),
-        &[(RESOURCE_STICKINESS.name, HOLD)],
-    );
-    let defaults = configuration.child_or_insert("rsc_defaults");
-    if !defaults.children().any(|known| known.id() == set.id()) {
-        defaults.insert_child(0, set.with_attr("score", "INFINITY"));
-    }
-}
-
-/// Makes what has to move go to a node that is done, from which it need not move again.
-pub(super) fn prefer(configuration: &mut Element, node: &str) {
-    let id = format!("{ID}-prefer-{}", client::names::sanitized(node));
-    let constraints = configuration.child_or_insert("constraints");
-    if constraints.find_id(&id).is_none() {
-        let location = config::element("rsc_location", &id).with_attr("rsc-pattern", ".*");
-        constraints.push(location.with_attr("node", node).with_attr("score", "1"));
     }
 }
 

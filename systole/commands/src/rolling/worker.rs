@@ -4,7 +4,8 @@
 
 use super::{
     errand,
-    plan::{self, ID, Phase, Plan},
+    plan::{ID, Phase, Plan},
+    steering,
 };
 use crate::{
     configuration as config,
@@ -126,7 +127,13 @@ fn look_at(source: &mut Source, plan: &Plan) -> Result<(), Failure> {
         is_idle,
         ..see(source, &document, plan)?
     };
-    take(source, plan, decide(plan, &sight), &sight)
+    let step = decide(plan, &sight);
+    if matches!(step, Step::Empty | Step::Run | Step::Reboot | Step::Return) {
+        config::change(source, |configuration| {
+            steering::hold(configuration, &View::of(&document, sight.now_s))
+        })?;
+    }
+    take(source, plan, step, &sight)
 }
 
 fn see(source: &mut Source, document: &Element, plan: &Plan) -> Result<Sight, Failure> {
@@ -183,6 +190,13 @@ fn take(source: &mut Source, plan: &Plan, step: Step, sight: &Sight) -> Result<(
             next(Phase::Settling).save(source)
         }
         Step::Pass if plan.is_last() => {
+            let document = source.document()?;
+            if let Some(staying) = steering::staying(&document, sight.now_s) {
+                config::change(source, |configuration| {
+                    steering::send_home(configuration, &staying)
+                })?;
+                return next(Phase::Settling).save(source);
+            }
             errand::tell(source, ID, &own, Some(super::DONE))?;
             errand::withdraw(source, ID)
         }
@@ -193,7 +207,9 @@ fn take(source: &mut Source, plan: &Plan, step: Step, sight: &Sight) -> Result<(
                 .options
                 .symmetric
             {
-                config::change(source, |configuration| plan::prefer(configuration, &own))?;
+                config::change(source, |configuration| {
+                    steering::prefer(configuration, &own)
+                })?;
             }
             let done = plan.done + 1;
             Plan {
@@ -286,7 +302,12 @@ pub(super) fn unrest(view: &View) -> Option<String> {
 /// What would run nowhere while this node is in standby.
 pub(super) fn cost_of_emptying(document: &Element, node: &str) -> Result<Option<String>, Failure> {
     let standby = format!("standby {node}");
-    let after = diagnosis::explain::suppose(document.clone(), &standby, time::now_s())?;
+    let (mut held, now_s) = (document.clone(), time::now_s());
+    steering::hold(
+        held.child_or_insert("configuration"),
+        &View::of(document, now_s),
+    );
+    let after = diagnosis::explain::suppose(held, &standby, now_s)?;
     let mut stops = Forecast::of(document, &after).stops;
     // A fence device is used whether or not it runs.
     stops.retain(|id| document.find_id(id).and_then(|r| r.attr("class")) != Some("stonith"));

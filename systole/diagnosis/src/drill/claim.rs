@@ -5,13 +5,7 @@ use cib::Element;
 use jiff::Timestamp;
 
 /// The id of a [`Claim`]'s element. Ids are unique, so the cluster refuses a second one.
-pub const ID: &str = "systole-drill";
-
-/// Whether an element of the configuration belongs to a drill.
-pub fn owns(element: &Element) -> bool {
-    let rest = element.id().and_then(|id| id.strip_prefix(ID));
-    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('-'))
-}
+pub const ID: &str = cib::marks::DRILL;
 
 /// Says that a drill is running. It is a set of cluster properties.
 #[derive(Clone, Debug, PartialEq, Eq)]

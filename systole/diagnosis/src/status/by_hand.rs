@@ -7,7 +7,7 @@ use crate::{
     },
     what_if::Edit,
 };
-use cib::{Element, options::resource};
+use cib::{Element, marks::ROLLING, options::resource};
 use client::time;
 use scheduler::view::{Kind, Resource, View};
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,9 +15,6 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Prefixes of the constraint ids that `crm_resource` creates.
 const MOVE: &str = "cli-prefer-";
 const BAN: &str = "cli-ban-";
-
-/// The id of the stopped resource that holds the plan of `systole node rolling`.
-pub const ROLLING: &str = "systole-rolling";
 
 /// Resources that are configured to stay stopped: not a failure, but no service either. A group stopped as a whole counts
 /// once.

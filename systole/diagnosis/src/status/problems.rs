@@ -597,6 +597,10 @@ fn node(view: &View, cluster: &Cluster, node: &Node, running: &[&str]) -> Option
             format!("Node {name} is in standby because something failed there."),
             format!("once that is fixed: crm_resource --cleanup -N {name}"),
         ),
+        n if n.standby && view.find(cib::marks::ROLLING).is_some() => problem(
+            format!("Node {name} is in standby during a rolling maintenance: it runs nothing."),
+            "that ends when its work is done; after a halt, mend the cause and run: systole node rolling --resume",
+        ),
         n if n.standby => problem(
             format!("Node {name} is in standby: it runs nothing."),
             format!("to use it again: crm_standby -N {name} -D"),

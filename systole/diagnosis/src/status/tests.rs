@@ -848,3 +848,18 @@ fn nothing_is_wrong_never_stands_beside_a_concern() {
         );
     }
 }
+
+#[test]
+fn a_rolling_maintenance_is_no_service_and_ends_its_own_standby() {
+    let plan = r#"<primitive id="systole-rolling" class="ocf" provider="systole" type="rolling"><meta_attributes id="m">
+        <nvpair id="n" name="target-role" value="Stopped"/></meta_attributes></primitive>"#;
+    let mut cib = Element::parse(&three(plan, "", &[])).unwrap();
+    let standby = crate::what_if::Edit::Standby("gamma".to_owned(), true);
+    standby.apply(&mut cib, 0).unwrap();
+    let text = shown(&cib.to_xml());
+    assert!(text.contains("Resources  1 of 1 running"), "{text}");
+    assert!(
+        text.contains("--resume") && !text.contains("crm_standby"),
+        "{text}"
+    );
+}
