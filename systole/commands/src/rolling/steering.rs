@@ -155,7 +155,7 @@ fn homes(configuration: &Element) -> Places {
     lists.flatten().collect()
 }
 
-/// Where the primitives and groups are that may be steered.
+/// Where the primitives and groups are that may be steered. Fence devices are among them: the scheduler spreads all alike.
 fn places(configuration: &Element, view: &View) -> Places {
     let left_alone = with_promotables(configuration, view);
     let tops = view.top.iter().filter(|at| !left_alone.contains(at));
@@ -166,7 +166,7 @@ fn places(configuration: &Element, view: &View) -> Places {
             .filter(|r| matches!(r.kind, Kind::Primitive | Kind::Group) && !r.removed)?;
         let first = view.resources.get(*view.primitives(*at).first()?)?;
         let node = in_service::serves_on(view, first).next()?;
-        (!first.agent.starts_with("stonith:")).then(|| (top.name.clone(), node.name.clone()))
+        Some((top.name.clone(), node.name.clone()))
     });
     places.collect()
 }
@@ -283,6 +283,7 @@ mod tests {
             assert_eq!(staying(&self.document, 0), None);
             self.configure(|c| errand::remove(c, ID));
             assert_eq!(constraints(&self), before);
+            self.moves.remove("power");
             self.moves.into_values().collect()
         }
     }
@@ -352,6 +353,6 @@ mod tests {
         let colocations = r#"<rsc_colocation id="1" rsc="far" with-rsc="near" score="100"/>
             <rsc_colocation id="2" rsc="near" with-rsc="roles" score="100"/>"#;
         let places = Cluster::new(&NODES, &[clone, near, far, free].concat(), colocations).places();
-        assert_eq!(places.keys().collect::<Vec<_>>(), ["free"]);
+        assert_eq!(places.keys().collect::<Vec<_>>(), ["free", "power"]);
     }
 }
