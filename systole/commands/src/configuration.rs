@@ -16,6 +16,9 @@ use ocf_runner::metadata::Metadata;
 use std::time::Duration;
 
 pub(crate) const ADDRESS_AGENT: &str = "ocf:systole:vip";
+pub(crate) const DRBD_AGENT: &str = "ocf:linbit:drbd";
+/// How the paths of DRBD's devices begin.
+pub(crate) const DRBD_DEVICES: &str = "/dev/drbd";
 /// The meta-attribute that names the service to which a resource belongs.
 pub(crate) const SERVICE: &str = "systole-service";
 /// The meta-attribute that names the template from which it was made.

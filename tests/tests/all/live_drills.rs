@@ -442,10 +442,11 @@ fn a_promotable_database_is_rehearsed() {
 }
 
 #[test]
-#[ignore = "soak: five labs"]
+#[ignore = "soak: six labs"]
 fn the_other_examples_are_rehearsed() {
     let all = [
         "load-balancer/site",
+        "mail-store/cluster",
         "redis/cluster",
         "three-nodes/cib",
         "web-server/fencing",

@@ -450,4 +450,30 @@ fn services_are_added_to_a_file_and_removed_from_it() {
     expect(&systole("service remove backup"), 0, &[]);
     expect(&systole("service remove shop"), 0, &[]);
     assert_eq!(configuration(), before);
+
+    // `cargo xtask machines` runs this template, because a lab has no DRBD.
+    let mail = "service add mail --drbd r0 --directory /srv/mail --address 192.0.2.100";
+    expect(
+        &systole(&format!("{mail} --device /dev/drbd0")),
+        64,
+        &["give --unit"],
+    );
+    expect(
+        &systole(&format!("{mail} --unit dovecot --device /dev/sdb")),
+        64,
+        &["/dev/sdb would not be mirrored"],
+    );
+    expect(
+        &systole(&format!("{mail} --unit dovecot --device /dev/drbd0")),
+        0,
+        &[
+            "drbd_resource = r0",
+            "clone-max = 2",
+            "mail runs with the primary of mail-mirror",
+            "first promote mail-mirror, then start mail",
+        ],
+    );
+    expect(&systole("service list"), 1, &["mail  drbd"]);
+    expect(&systole("service remove mail"), 0, &[]);
+    assert_eq!(configuration(), before);
 }

@@ -161,6 +161,12 @@ impl Need {
         self.agent.rsplit(':').next().unwrap_or_default()
     }
 
+    /// DRBD's devices exist only while its resource runs, and can be opened only on the primary.
+    fn is_on_drbd(&self) -> bool {
+        let device = self.paths.get("device").and_then(|path| path.to_str());
+        device.is_some_and(|device| device.starts_with(config::DRBD_DEVICES))
+    }
+
     /// The unit as which a distribution would start the same server.
     fn rival(&self) -> Option<&'static str> {
         let known = SERVERS.iter().find(|(kind, _)| *kind == self.kind());
@@ -256,6 +262,9 @@ impl Taker {
         for (name, path) in &need.paths {
             self.parameter(need, name, path, true);
         }
+        if need.agent == config::DRBD_AGENT {
+            self.folder(need, Path::new("/etc/drbd.d"));
+        }
         if need.kind() == "VirtualDomain" && !machine::libvirt_answers(need.hypervisor.as_deref()) {
             self.remarks.insert(Remark {
                 fails: true,
@@ -329,6 +338,7 @@ impl Taker {
         let is = |parts: &[&str]| parts.iter().any(|part| name.contains(part));
         match (need.kind(), name) {
             ("pgsql", "pgdata") => self.path(need, Kind::Database, path, required),
+            ("Filesystem", "device") if need.is_on_drbd() => {}
             ("Filesystem", "device") => self.path(need, Kind::Storage, path, required),
             _ if is(&FILES) => self.configuration(need, path, required),
             _ if is(&PROGRAMS) => self.path(need, Kind::Program, path, required),
@@ -453,7 +463,7 @@ impl Taker {
             need.kind() != "Filesystem" && need.paths.values().any(|p| self.is_mounted(p));
         // The validation of pgsql changes postgresql.conf.
         let can_be_asked = need.agent.starts_with("ocf:") && need.kind() != "pgsql";
-        if !can_be_asked || needs_a_mount || self.items.values().any(lacks) {
+        if !can_be_asked || needs_a_mount || need.is_on_drbd() || self.items.values().any(lacks) {
             return;
         }
         if let Some(reason) = objection(need, document, node) {
@@ -499,4 +509,28 @@ fn disks(definition: &Path) -> Vec<PathBuf> {
     let sources = disks.filter_map(|disk| disk.child("source"));
     let paths = sources.filter_map(|source| source.attr("file").or(source.attr("dev")));
     paths.map(PathBuf::from).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// What a node needs for the example of the mail store, with this device.
+    fn needed_with(device: &str) -> Vec<String> {
+        let example = include_str!("../../../../examples/mail-store/cluster.xml");
+        let nodes = r#"<configuration><nodes><node id="1" uname="alpha"/></nodes>"#;
+        let configuration = example.replace("<configuration>", nodes);
+        let text = format!("<cib>{configuration}<status/></cib>").replace("/dev/drbd0", device);
+        let inventory = Inventory::of_configured(&Element::parse(&text).unwrap(), "alpha");
+        inventory.items.iter().map(Item::title).collect()
+    }
+
+    #[test]
+    fn drbd_needs_its_configuration_but_makes_its_device_itself() {
+        let storage = |title: &String| title.starts_with("The storage");
+        let needed = needed_with("/dev/drbd0");
+        assert!(needed.contains(&"The folder /etc/drbd.d".to_owned()));
+        assert!(!needed.iter().any(storage), "{needed:?}");
+        assert!(needed_with("/dev/sdb").iter().any(storage));
+    }
 }

@@ -1,8 +1,12 @@
 //! The templates: from a wish to resources and constraints.
 
 use super::wish::{Server, Template, Wish};
-use crate::configuration::{self as config, ADDRESS_AGENT, SERVICE, TEMPLATE};
-use cib::{Element, options::resource::RESOURCE_STICKINESS, suggest};
+use crate::configuration::{self as config, ADDRESS_AGENT, DRBD_AGENT, SERVICE, TEMPLATE};
+use cib::{
+    Element,
+    options::{clone::CLONE_MAX, resource::RESOURCE_STICKINESS},
+    suggest,
+};
 use client::{Failure, time};
 use scheduler::view::{NodeKind, View};
 use std::{collections::BTreeMap, fs, path::Path};
@@ -12,6 +16,7 @@ const TIMEOUT_S: u64 = 100;
 /// Makes a standby notice within seconds that its primary is gone.
 const KEEPALIVES: &str =
     "connect_timeout=2 keepalives_idle=2 keepalives_interval=1 keepalives_count=3";
+const PROMOTABLE: [(&str, &str); 2] = [("promotable", "true"), ("notify", "true")];
 const POSTGRESQL: &str = "/usr/lib/postgresql";
 
 /// Returns the `<configuration>` to add to `document`.
@@ -45,6 +50,10 @@ pub(super) fn make(
             vec![maker.group([maker.nfs_server(), maker.address()])],
             Vec::new(),
         ),
+        Template::Drbd => (
+            vec![maker.group([maker.unit(), maker.address()]), maker.mirror()],
+            maker.on_mirror(),
+        ),
         Template::Vm => (vec![maker.alone(maker.machine())], Vec::new()),
         Template::Job => (vec![maker.alone(maker.job())], maker.follows()?),
         Template::Redis => (maker.replicated(&maker.redis()), vec![maker.with_primary()]),
@@ -68,6 +77,8 @@ struct Part {
     role: &'static str,
     agent: String,
     parameters: BTreeMap<String, String>,
+    /// In a promotable clone, how often a standby is checked, and how often the primary.
+    intervals: [&'static str; 2],
 }
 
 impl Part {
@@ -76,6 +87,7 @@ impl Part {
             role,
             agent: agent.to_owned(),
             parameters: BTreeMap::new(),
+            intervals: ["4s", "3s"],
         }
     }
 
@@ -117,8 +129,9 @@ impl Part {
         let mut operations = vec![operation("start", "0s"), operation("stop", "0s")];
         if is_promotable {
             operations.extend(["promote", "demote", "notify"].map(|name| operation(name, "0s")));
-            operations.push(operation("monitor", "4s"));
-            operations.push(operation("monitor", "3s").with_attr("role", "Promoted"));
+            let [standby, primary] = self.intervals;
+            operations.push(operation("monitor", standby));
+            operations.push(operation("monitor", primary).with_attr("role", "Promoted"));
         } else {
             operations.push(operation("monitor", "10s"));
         }
@@ -192,6 +205,18 @@ impl Maker<'_> {
                 &format!("-F -f {file} -p /run/ganesha-{name}.pid"),
             )
             .with_all(self.wish)
+    }
+
+    fn unit(&self) -> Part {
+        Part::unit("server", self.wish.unit.as_deref().unwrap_or_default())
+    }
+
+    /// The intervals are those that the agent recommends: the kernel replicates, and needs no monitor to notice a loss.
+    fn drbd(&self) -> Part {
+        Part {
+            intervals: ["20s", "10s"],
+            ..Part::new("drbd", DRBD_AGENT).with_any("drbd_resource", self.wish.drbd.as_deref())
+        }
     }
 
     fn machine(&self) -> Part {
@@ -273,10 +298,14 @@ impl Maker<'_> {
         let clone = config::element("clone", self.name);
         let clone = clone.with_child(server.primitive(&self.id(server.role), true));
         let address = self.address().primitive(&self.id("address"), false);
-        vec![
-            self.marked(clone, &[("promotable", "true"), ("notify", "true")]),
-            self.marked(address, &[]),
-        ]
+        vec![self.marked(clone, &PROMOTABLE), self.marked(address, &[])]
+    }
+
+    fn mirror(&self) -> Element {
+        let drbd = self.drbd();
+        let clone = config::element("clone", &self.id("mirror"));
+        let clone = clone.with_child(drbd.primitive(&self.id(drbd.role), true));
+        self.marked(clone, &[&PROMOTABLE[..], &[(CLONE_MAX.name, "2")]].concat())
     }
 
     fn marked(&self, resource: Element, meta: &[(&str, &str)]) -> Element {
@@ -310,6 +339,15 @@ impl Maker<'_> {
             ordered("promote", "start"),
             // Otherwise the address could never stop once no instance is left to demote.
             ordered("demote", "stop").with_attr("kind", "Optional"),
+        ]
+    }
+
+    /// Only DRBD's primary can mount the device.
+    fn on_mirror(&self) -> Vec<Element> {
+        let mirror = self.id("mirror");
+        vec![
+            colocation(self.name, &mirror).with_attr("with-rsc-role", "Promoted"),
+            order((&mirror, "promote"), (self.name, "start")),
         ]
     }
 

@@ -1,6 +1,6 @@
 //! What the user wants: the options of `systole service add`, completed by asking.
 
-use crate::report::Report;
+use crate::{configuration::DRBD_DEVICES, report::Report};
 use clap::{Args, ValueEnum};
 use client::{Failure, values};
 use std::{fmt, net::IpAddr};
@@ -17,6 +17,8 @@ pub(super) enum Template {
     Redis,
     /// A file system on shared storage, an NFS server and its address
     Nfs,
+    /// A file system that DRBD mirrors between two nodes, a systemd unit and its address
+    Drbd,
     /// A virtual machine of libvirt
     Vm,
     /// A command that runs at regular times on one node, such as that of another service
@@ -39,7 +41,7 @@ pub(super) struct Wish {
     /// The address at which clients reach it: a free one in the network of the nodes.
     #[arg(long, value_name = "IP[/BITS]", value_parser = address)]
     pub(super) address: Option<String>,
-    /// web, nfs, job: the systemd unit to run.
+    /// web, nfs, drbd, job: the systemd unit to run.
     #[arg(long, conflicts_with_all = ["server", "config", "command", "every", "user", "parameter"])]
     pub(super) unit: Option<String>,
     /// web: run this server through its resource agent, without systemd.
@@ -51,7 +53,10 @@ pub(super) struct Wish {
     /// postgresql: the data directory [default: Debian's].
     #[arg(long, value_name = "DIR", value_parser = absolute)]
     pub(super) data: Option<String>,
-    /// nfs, web: a disk that all nodes share. It is mounted where the service runs.
+    /// drbd: the name of the resource in DRBD's configuration.
+    #[arg(long, value_name = "RESOURCE", value_parser = text)]
+    pub(super) drbd: Option<String>,
+    /// nfs, web: a disk that all nodes share; drbd: DRBD's device. It is mounted where the service runs.
     #[arg(long, value_name = "PATH", value_parser = absolute)]
     pub(super) device: Option<String>,
     /// Where to mount the device.
@@ -97,6 +102,7 @@ impl Template {
             Self::Postgresql => &["address", "config", "data"],
             Self::Redis => &["address", "config"],
             Self::Nfs => &["address", "unit", "config", "device", "directory", "fstype"],
+            Self::Drbd => &["address", "unit", "drbd", "device", "directory", "fstype"],
             Self::Vm => &["config"],
             Self::Job => &["unit", "command", "every", "user", "with"],
         }
@@ -142,6 +148,7 @@ impl Wish {
             ("server", self.server.is_some()),
             ("config", self.config.is_some()),
             ("data", self.data.is_some()),
+            ("drbd", self.drbd.is_some()),
             ("device", self.device.is_some()),
             ("directory", self.directory.is_some()),
             ("fstype", self.fstype.is_some()),
@@ -158,6 +165,7 @@ impl Wish {
         match Template::from_str(name, true) {
             Ok(template) => Some(template),
             Err(_) if has(&["command", "every", "with"]) => Some(Template::Job),
+            Err(_) if has(&["drbd"]) => Some(Template::Drbd),
             Err(_) if has(&["unit", "server"]) => Some(Template::Web),
             Err(_) if has(&["data"]) => Some(Template::Postgresql),
             Err(_) => self.given().eq(["address"]).then_some(Template::Address),
@@ -170,14 +178,13 @@ impl Wish {
                 "Address at which clients reach it (a free one in the network of the nodes)";
             need(report, &mut self.address, "--address", question, address)?;
         }
-        if template == Template::Nfs || self.device.is_some() || self.directory.is_some() {
-            need(
-                report,
-                &mut self.device,
-                "--device",
-                "Disk that all nodes share",
-                absolute,
-            )?;
+        let needs_disk = matches!(template, Template::Nfs | Template::Drbd);
+        if needs_disk || self.device.is_some() || self.directory.is_some() {
+            let question = match template {
+                Template::Drbd => "DRBD's device (/dev/drbd0)",
+                _ => "Disk that all nodes share",
+            };
+            need(report, &mut self.device, "--device", question, absolute)?;
             need(
                 report,
                 &mut self.directory,
@@ -193,6 +200,13 @@ impl Wish {
             Template::Web if self.server.is_none() => {
                 let question = "Systemd unit of the server (nginx, apache2)";
                 need(report, &mut self.unit, "--unit or --server", question, text)
+            }
+            Template::Drbd => {
+                let question = "Name of the resource in DRBD's configuration";
+                need(report, &mut self.drbd, "--drbd", question, text)?;
+                let question = "Systemd unit of the server (dovecot, mariadb)";
+                need(report, &mut self.unit, "--unit", question, text)?;
+                through_drbd(self.device.as_deref().unwrap_or_default())
             }
             Template::Vm => {
                 let question = "File with the machine's definition (from 'virsh dumpxml')";
@@ -216,6 +230,16 @@ impl Wish {
             }
             _ => Ok(()),
         }
+    }
+}
+
+/// What is written to the disk below DRBD never reaches the other node.
+fn through_drbd(device: &str) -> Result<(), Failure> {
+    match device.starts_with(DRBD_DEVICES) {
+        true => Ok(()),
+        false => Err(Failure::usage(format!(
+            "{device} would not be mirrored: --device must be DRBD's own, such as {DRBD_DEVICES}0, not the disk below it"
+        ))),
     }
 }
 
