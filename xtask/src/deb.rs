@@ -70,7 +70,7 @@ pub fn deb(args: &DebArgs) -> ExitCode {
 }
 
 /// Creates a package with an existing program, and returns its file name.
-fn package(dir: &Path, program: &Path, revision: u32) -> io::Result<PathBuf> {
+pub fn package(dir: &Path, program: &Path, revision: u32) -> io::Result<PathBuf> {
     fs::create_dir_all(dir)?;
     let root = run::target().join("deb");
     if root.exists() {

@@ -8,7 +8,7 @@ use xtask::{checks, deb, dist, programs::Simulators, run, simulate, tally::Tally
 #[command(
     name = "cargo xtask",
     about = "The project's commands",
-    after_help = "Long suites, each with its own --help: soak, conformance, differential, beside, days, clients, fuzz, bench"
+    after_help = "Long suites, each with its own --help: soak, machines, conformance, differential, beside, days, clients, fuzz, bench"
 )]
 struct Args {
     #[command(subcommand)]

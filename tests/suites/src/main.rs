@@ -1,4 +1,4 @@
-//! The long suites of `cargo xtask`: comparisons with Pacemaker, its clients, endurance runs, fuzzing and benchmarks.
+//! The long suites of `cargo xtask`: comparisons with Pacemaker, its clients, endurance runs, booted machines, fuzzing and benchmarks.
 
 mod bench_cluster;
 mod bench_scheduler;
@@ -9,6 +9,7 @@ mod conformance;
 mod days;
 mod differential;
 mod fuzz;
+mod machines;
 mod soak;
 mod upgrade;
 mod usage;
@@ -51,6 +52,8 @@ enum Task {
         #[arg(long, default_value_t = 60)]
         minutes: u64,
     },
+    /// Boot Debian in qemu, install the package, and play an upgrade, reboots, crashes, IPVS and the watchdog over DRBD.
+    Machines(machines::MachinesArgs),
     /// Print measurements as tables.
     Bench {
         /// What to measure.
@@ -61,6 +64,9 @@ enum Task {
         #[command(flatten)]
         peer: bench_scheduler::Peer,
     },
+    /// Answer a simulated BMC of `machines`.
+    #[command(hide = true)]
+    Bmc(machines::BmcArgs),
     /// Measure one run of a program.
     #[command(hide = true)]
     Measure {
@@ -101,6 +107,8 @@ fn main() -> ExitCode {
         Task::Clients(args) => clients::clients(&args, &mut tally),
         Task::Fuzz(args) => fuzz::fuzz(&args, &mut tally),
         Task::Soak { minutes } => tally = soak::soak(minutes, tally),
+        Task::Machines(args) => machines::machines(&args, &mut tally),
+        Task::Bmc(args) => return machines::answer_bmc(&args),
         Task::Bench { what, runs, peer } => {
             return match what {
                 Benchmark::Cluster => bench_cluster::cluster(runs),

@@ -16,15 +16,24 @@ const RELEASES: &str = include_str!("../../../crmd/releases/list");
 
 /// Returns the executable of the last release, unless the git history here lacks it or its build fails.
 pub(crate) fn last_release(tally: &mut Tally) -> Option<PathBuf> {
-    let release = RELEASES.lines().last().unwrap_or_default();
+    let release = commit();
     let known = ["cat-file", "-e", &format!("{release}^{{commit}}")];
     if !run::run(&mut git(&known), Show::Nothing, BUILD).ok {
         return None;
     }
-    let tree = run::target().join("releases").join(release);
+    let tree = tree();
     let built = unpack(release, &tree) && build(&tree);
     tally.check(&format!("build of the release {release}"), built);
     built.then(|| tree.join("target/debug/systole"))
+}
+
+/// Returns the folder with the sources of the last release, once it is built.
+pub(crate) fn tree() -> PathBuf {
+    run::target().join("releases").join(commit())
+}
+
+fn commit() -> &'static str {
+    RELEASES.lines().last().unwrap_or_default()
 }
 
 /// Writes the files of a commit into a folder. They get the commit's time, so a second build finds nothing to do.

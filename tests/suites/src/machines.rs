@@ -1,0 +1,131 @@
+//! Tests the package on booted machines: Debian in qemu, with systemd, DRBD, IPVS, a watchdog and a BMC.
+//!
+//! The suite moves into a network namespace without a way out, and the kernel ends all that it starts there when the suite
+//! ends. So even after ^C only files below `target/machines` are left.
+
+mod bmc;
+mod cluster;
+mod debs;
+mod guest;
+mod image;
+mod mail;
+mod network;
+mod play;
+mod plays;
+mod process;
+mod qemu;
+mod repeat;
+mod web;
+
+use crate::{run, tally::Tally};
+use clap::Args;
+use cluster::Cluster;
+use debs::Debs;
+use image::Image;
+use play::Play;
+use std::{fs, io, path::PathBuf, thread};
+use xtask::packages;
+
+pub(crate) use bmc::{BmcArgs, answer_bmc};
+
+/// What this machine needs. None of them starts a server.
+const PACKAGES: &[&str] = &[
+    "binutils",
+    "debootstrap",
+    "e2fsprogs",
+    "iproute2",
+    "openipmi",
+    "openssh-client",
+    "qemu-system-x86",
+];
+
+/// An error means that the suite cannot go on as planned. It says why.
+type Result<T = ()> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
+
+/// What to play, and with which packages.
+#[derive(Args)]
+pub(crate) struct MachinesArgs {
+    /// Run only these plays.
+    #[arg(long, value_name = "PLAY", value_delimiter = ',')]
+    only: Vec<Play>,
+    /// Leave the guests up at the end, until ^C.
+    #[arg(long)]
+    keep: bool,
+    /// Set this cluster option, on a machine that is too busy for the default.
+    #[arg(long, value_name = "TIME")]
+    stall_tolerance: Option<String>,
+    #[command(flatten)]
+    sources: debs::Sources,
+}
+
+/// Runs the suite.
+pub(crate) fn machines(args: &MachinesArgs, tally: &mut Tally) {
+    if !run::is_root() || !cfg!(target_arch = "x86_64") {
+        return tally.skip("machines: it needs root, on x86-64");
+    }
+    if let Err(error) = boot_and_play(args, tally) {
+        tally.check(&format!("machines: {error}"), false);
+    }
+}
+
+fn boot_and_play(args: &MachinesArgs, tally: &mut Tally) -> Result {
+    tally.group("packages and image");
+    let _lock = lock()?;
+    packages::install(PACKAGES, tally);
+    let mut plays = Play::chosen(&args.only);
+    let debs = Debs::get(&args.sources, plays.contains(&Play::Upgrade), tally)?;
+    if debs.old.is_none() && plays.contains(&Play::Upgrade) {
+        tally.skip("upgrade: it needs the last release, from the git history or --old-package");
+        plays.retain(|play| *play != Play::Upgrade);
+    }
+    let image = Image::get()?;
+
+    tally.group("boot and set-up");
+    network::enter()?;
+    let cluster = Cluster::switch_on(image, debs, args.stall_tolerance.clone())?;
+    let played = cluster.set_up();
+    let played = played.and_then(|()| play::all(&plays, &cluster, tally));
+    tally.end_group();
+    cluster.save_journals();
+    println!("Consoles and journals: {}", run_folder().display());
+    if args.keep {
+        keep(&played);
+    }
+    played
+}
+
+/// Returns the folder for everything that the suite writes.
+fn folder() -> PathBuf {
+    run::root().join(run::target()).join("machines")
+}
+
+/// Returns the folder with the files of the latest run.
+fn run_folder() -> PathBuf {
+    folder().join("run")
+}
+
+fn lock() -> Result<fs::File> {
+    fs::create_dir_all(folder())?;
+    let file = fs::File::create(folder().join("lock"))?;
+    match file.try_lock() {
+        Ok(()) => Ok(file),
+        Err(fs::TryLockError::WouldBlock) => {
+            Err(format!("another run is using {}", folder().display()).into())
+        }
+        Err(error) => Err(io::Error::from(error).into()),
+    }
+}
+
+fn keep(played: &Result) -> ! {
+    if let Err(error) = played {
+        println!("FAILED machines: {error}");
+    }
+    println!(
+        "The guests stay up until ^C. To log in: nsenter -n -t {} ssh -F {} alpha",
+        std::process::id(),
+        guest::ssh_config().display()
+    );
+    loop {
+        thread::park();
+    }
+}

@@ -1,0 +1,189 @@
+//! The cluster of alpha and beta, set up with the commands of the manual, and what it says about itself.
+
+use super::{
+    Result, bmc,
+    debs::Debs,
+    guest::{self, Guest},
+    image::Image,
+    repeat::{ensure, until},
+    web,
+};
+use cib::Element;
+use std::{sync::OnceLock, thread};
+
+/// Where the package puts the examples.
+pub(super) const EXAMPLES: &str = "/usr/share/doc/systole/examples";
+const MAIL_STORE: &str = include_str!("../../../../examples/mail-store/README.md");
+
+pub(super) struct Cluster {
+    pub(super) nodes: [Guest; 2],
+    witness: OnceLock<Guest>,
+    image: Image,
+    pub(super) debs: Debs,
+    stall_tolerance: Option<String>,
+}
+
+impl Cluster {
+    pub(super) fn switch_on(
+        image: Image,
+        debs: Debs,
+        stall_tolerance: Option<String>,
+    ) -> Result<Self> {
+        guest::prepare(&image)?;
+        Ok(Self {
+            nodes: [Guest::switch_on(0, &image)?, Guest::switch_on(1, &image)?],
+            witness: OnceLock::new(),
+            image,
+            debs,
+            stall_tolerance,
+        })
+    }
+
+    pub(super) fn alpha(&self) -> &Guest {
+        &self.nodes[0]
+    }
+
+    /// Returns the node with this name, and the other one.
+    pub(super) fn split(&self, name: &str) -> Result<(&Guest, &Guest)> {
+        match &self.nodes {
+            [it, other] | [other, it] if it.name == name => Ok((it, other)),
+            _ => Err(format!("'{name}' is not a node").into()),
+        }
+    }
+
+    /// Does something on both nodes at once.
+    pub(super) fn on_both<T: Send>(
+        &self,
+        work: impl Fn(&Guest) -> Result<T> + Sync,
+    ) -> Result<[T; 2]> {
+        let [alpha, beta] = &self.nodes;
+        thread::scope(|scope| {
+            let second = scope.spawn(|| work(beta));
+            Ok([
+                work(alpha)?,
+                second.join().or(Err("a thread has panicked"))??,
+            ])
+        })
+    }
+
+    /// Installs the first package, and makes a cluster with fencing and a web server.
+    pub(super) fn set_up(&self) -> Result {
+        let package = self.debs.old.as_ref().unwrap_or(&self.debs.new);
+        self.on_both(|node| {
+            node.boot_id()?;
+            node.ask("hostname >/var/www/html/index.html")?;
+            node.install(package)
+        })?;
+        let [alpha, beta] = &self.nodes;
+        alpha.types("systole cluster init --name pair --address 192.0.2.1")?;
+        alpha.types("systole cluster start")?;
+        if let Some(time) = &self.stall_tolerance {
+            alpha.types(&format!(
+                "crm_attribute --name stall-tolerance --update {time}"
+            ))?;
+        }
+        self.join(beta, "")?;
+        // The BMCs' addresses are found through the guests' own IPMI driver.
+        let (user, password) = (bmc::USER, bmc::PASSWORD);
+        alpha.types(&format!(
+            "echo {password} | systole fence setup ipmi -o username={user} -o cipher=3"
+        ))?;
+        alpha.types("systole fence check")?;
+        let address = web::ADDRESS;
+        alpha.types(&format!(
+            "systole service add web --address {address} --unit nginx --yes"
+        ))?;
+        web::node().map(drop)
+    }
+
+    /// Boots a third guest, which only votes.
+    pub(super) fn add_witness(&self) -> Result {
+        let witness = Guest::switch_on(2, &self.image)?;
+        let witness = self.witness.get_or_init(|| witness);
+        witness.boot_id()?;
+        witness.install(&self.debs.new)?;
+        self.join(witness, "--witness")
+    }
+
+    fn join(&self, guest: &Guest, options: &str) -> Result {
+        let command = self.alpha().ask("systole cluster token 2>/dev/null")?;
+        println!("{}# systole cluster join … {options}", guest.name);
+        guest.ask(&format!("{command} {options}"))?;
+        guest.types("systole cluster start")
+    }
+
+    /// Types the commands of the example's page as they are written.
+    pub(super) fn add_mail_store(&self) -> Result {
+        let [on_both, on_one, add] = mail_store_steps()?;
+        let step = |node: &Guest, lines: &str| {
+            node.types(&format!(
+                "set -e; cd {EXAMPLES}/mail-store\n{}",
+                lines.trim()
+            ))
+        };
+        self.on_both(|node| step(node, on_both))?;
+        step(self.alpha(), on_one)?;
+        step(self.alpha(), add)?;
+        self.settle()
+    }
+
+    /// Waits until both nodes are online and idle, and both disks are the same, if there is a mail store.
+    pub(super) fn settle(&self) -> Result {
+        let alpha = self.alpha();
+        until("the cluster has settled", || {
+            let disks = alpha.ask("! test -e /proc/drbd || grep cs: /proc/drbd")?;
+            let are_same = disks.contains("cs:Connected") && disks.contains("UpToDate/UpToDate");
+            ensure(disks.is_empty() || are_same, disks)?;
+            let state = self.xml("crm_resource --wait --timeout 60s && crm_mon --output-as xml")?;
+            let is_online = |e: &&Element| e.name() == "node" && e.attr("online") == Some("true");
+            let online = state.descendants().filter(is_online).count();
+            ensure(
+                online == self.nodes.len(),
+                format!("{online} nodes are online"),
+            )?;
+            // DRBD's handler adds this ban, and must remove it again.
+            let constraints = alpha.ask("cibadmin --query --scope constraints")?;
+            ensure(!constraints.contains("drbd-fence"), constraints)
+        })
+    }
+
+    /// Returns the nodes that the history names as fenced, once for each time, in alphabetical order.
+    pub(super) fn fenced(&self) -> Result<Vec<String>> {
+        let history = self.xml("stonith_admin --history '*' --output-as xml")?;
+        let events = history.descendants().filter(|e| e.name() == "fence_event");
+        let done = events.filter(|event| event.attr("status") == Some("success"));
+        let targets = done.filter_map(|event| event.attr("target"));
+        let mut targets: Vec<String> = targets.map(str::to_owned).collect();
+        targets.sort();
+        Ok(targets)
+    }
+
+    pub(super) fn save_journals(&self) {
+        let guests = self.nodes.iter().chain(self.witness.get());
+        guests.for_each(Guest::save_journal);
+    }
+
+    fn xml(&self, line: &str) -> Result<Element> {
+        Ok(Element::parse(&self.alpha().ask(line)?)?)
+    }
+}
+
+fn mail_store_steps() -> Result<[&'static str; 3]> {
+    let blocks = MAIL_STORE.split("```sh\n").skip(1);
+    let steps: Vec<&str> = blocks.filter_map(|rest| rest.split("```").next()).collect();
+    let steps = steps.try_into();
+    steps.or(Err(
+        "the page of the mail store must have three steps".into()
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::machines::mail;
+
+    #[test]
+    fn the_page_adds_the_store_where_the_clients_expect_it() {
+        let [.., add] = super::mail_store_steps().unwrap();
+        assert!(add.contains(&format!("--address {} ", mail::ADDRESS)));
+    }
+}

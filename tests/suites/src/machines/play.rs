@@ -1,0 +1,171 @@
+//! The list of plays, and what is checked around each: who has booted, who was fenced, and that no mail is missing.
+
+use super::{Result, cluster::Cluster, guest::Guest, mail::Writer, plays, web};
+use crate::tally::Tally;
+use clap::ValueEnum;
+use std::fmt::Debug;
+
+/// They run in this order, on the same cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(super) enum Play {
+    /// Upgrade the package from the last release, one node after the other
+    Upgrade,
+    /// Run `systole fence test` for the standby of the mail store
+    FenceTest,
+    /// Pause each node for 4 s
+    Pause,
+    /// Reboot the node of the mail store
+    Reboot,
+    /// Let its kernel panic
+    Panic,
+    /// Cut the power of both nodes
+    PowerLoss,
+    /// Balance load with IPVS, lose a real server, and move the balancer
+    Ipvs,
+    /// Add a witness and watchdogs, and cut off the node of the mail store with its BMC
+    Watchdog,
+}
+
+/// What a play has led to, apart from what it checks itself. Nodes are in alphabetical order.
+#[derive(Default)]
+pub(super) struct Expected {
+    pub(super) booted: Vec<&'static str>,
+    /// The nodes that the fencing history has gained.
+    pub(super) fenced: Vec<&'static str>,
+    /// The nodes that their BMC has switched off.
+    pub(super) shot: Vec<&'static str>,
+}
+
+type Script = fn(&mut Stage) -> Result<Expected>;
+
+/// A play in progress.
+pub(super) struct Stage<'s> {
+    pub(super) cluster: &'s Cluster,
+    name: &'static str,
+    tally: &'s mut Tally,
+}
+
+impl Play {
+    pub(super) fn chosen(only: &[Self]) -> Vec<Self> {
+        let all = Self::value_variants().iter().copied();
+        all.filter(|play| only.is_empty() || only.contains(play))
+            .collect()
+    }
+
+    fn script(self) -> (&'static str, Script) {
+        match self {
+            Self::Upgrade => ("upgrade", plays::upgrade::play),
+            Self::FenceTest => ("fence-test", plays::outages::fence_test),
+            Self::Pause => ("pause", plays::outages::pause),
+            Self::Reboot => ("reboot", plays::outages::reboot),
+            Self::Panic => ("panic", plays::outages::panic),
+            Self::PowerLoss => ("power-loss", plays::outages::power_loss),
+            Self::Ipvs => ("ipvs", plays::ipvs::play),
+            Self::Watchdog => ("watchdog", plays::watchdog::play),
+        }
+    }
+}
+
+/// Runs the plays. If one cannot be finished, the state of the cluster is unknown, and the rest is skipped.
+pub(super) fn all(plays: &[Play], cluster: &Cluster, tally: &mut Tally) -> Result {
+    let (mut so_far, mut has_mail) = (Ok(()), false);
+    for play in plays {
+        let (name, script) = play.script();
+        // The last release has no template for the mail store.
+        if so_far.is_ok() && *play != Play::Upgrade && !has_mail {
+            tally.group("set-up of the mail store");
+            (so_far, has_mail) = (cluster.add_mail_store(), true);
+        }
+        if so_far.is_err() {
+            tally.skip(&format!("{name}: an earlier step has failed"));
+            continue;
+        }
+        tally.group(name);
+        let mut stage = Stage {
+            cluster,
+            name,
+            tally,
+        };
+        so_far = stage.run(script, has_mail);
+        so_far = so_far.map_err(|error| format!("{name}: {error}").into());
+    }
+    so_far
+}
+
+impl Stage<'_> {
+    /// Records whether something is true, and else what was found.
+    pub(super) fn check(&mut self, what: &str, holds: bool, found: impl Debug) {
+        let line = match holds {
+            true => format!("{}: {what}", self.name),
+            false => format!("{}: {what}; found {found:?}", self.name),
+        };
+        self.tally.check(&line, holds);
+    }
+
+    pub(super) fn same<T: Debug + PartialEq<W>, W>(&mut self, what: &str, found: T, wanted: W) {
+        self.check(what, found == wanted, found);
+    }
+
+    fn run(&mut self, script: Script, has_mail: bool) -> Result {
+        let before = Record::of(self.cluster)?;
+        let writer = has_mail.then(|| Writer::start(self.name));
+        writer.iter().try_for_each(Writer::makes_progress)?;
+        let expected = script(self)?;
+        self.cluster.settle()?;
+        web::node()?;
+        if let Some(writer) = writer {
+            self.check_mails(writer)?;
+        }
+        self.compare(&before, &Record::of(self.cluster)?, expected);
+        let status = self.cluster.alpha().attempt("systole status");
+        self.check("status finds nothing wrong", status.ok, &status.output);
+        Ok(())
+    }
+
+    fn check_mails(&mut self, writer: Writer) -> Result {
+        writer.makes_progress()?;
+        let deliveries = writer.stop()?;
+        let (count, missing) = (deliveries.accepted.len(), deliveries.missing()?);
+        let gap_s = deliveries.longest_gap().as_secs();
+        let what = format!("none of {count} accepted mails is missing (longest wait: {gap_s} s)");
+        self.check(&what, missing.is_empty(), missing);
+        Ok(())
+    }
+
+    fn compare(&mut self, before: &Record, after: &Record, expected: Expected) {
+        let (mut booted, mut shot) = (Vec::new(), Vec::new());
+        for (at, node) in self.cluster.nodes.iter().enumerate() {
+            booted.extend((before.boot_ids[at] != after.boot_ids[at]).then_some(node.name));
+            shot.extend((before.shots[at]..after.shots[at]).map(|_| node.name));
+        }
+        let what = |nodes: &[&str], verb| match nodes {
+            [] => format!("nobody {verb}"),
+            _ => format!("{} {verb}", nodes.join(" and ")),
+        };
+        self.same(&what(&expected.booted, "booted"), booted, expected.booted);
+        let by_bmc = what(&expected.shot, "was switched off by a BMC");
+        self.same(&by_bmc, shot, expected.shot);
+        let earlier = before.fenced.iter().map(String::as_str);
+        let mut fenced: Vec<&str> = earlier.chain(expected.fenced.iter().copied()).collect();
+        fenced.sort_unstable();
+        let in_history = what(&expected.fenced, "is new in the fencing history");
+        self.same(&in_history, after.fenced.clone(), fenced);
+    }
+}
+
+/// What is compared before and after a play.
+struct Record {
+    boot_ids: [String; 2],
+    shots: [usize; 2],
+    fenced: Vec<String>,
+}
+
+impl Record {
+    fn of(cluster: &Cluster) -> Result<Self> {
+        Ok(Self {
+            boot_ids: cluster.on_both(Guest::boot_id)?,
+            shots: cluster.on_both(|node| node.bmc.shots())?,
+            fenced: cluster.fenced()?,
+        })
+    }
+}

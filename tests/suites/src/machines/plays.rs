@@ -1,0 +1,27 @@
+//! What is done to the cluster. Each play begins and ends with all services running.
+
+pub(super) mod ipvs;
+pub(super) mod outages;
+pub(super) mod upgrade;
+pub(super) mod watchdog;
+
+use super::{
+    Result,
+    cluster::Cluster,
+    guest::Guest,
+    mail,
+    repeat::{ensure, until},
+};
+
+/// Waits until clients reach the mail store on this node.
+fn mail_moves_to(node: &Guest) -> Result {
+    until(&format!("{} serves the mail", node.name), || {
+        let serves = mail::greeter()?;
+        ensure(serves == node.name, format!("{serves} does"))
+    })
+}
+
+/// Returns systemd's ids of the servers' latest starts.
+fn starts_of_servers(cluster: &Cluster) -> Result<[String; 2]> {
+    cluster.on_both(|node| node.ask("systemctl show --property InvocationID nginx dovecot"))
+}
