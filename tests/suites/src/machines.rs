@@ -37,6 +37,7 @@ const PACKAGES: &[&str] = &[
     "openipmi",
     "openssh-client",
     "qemu-system-x86",
+    "xz-utils",
 ];
 
 /// An error means that the suite cannot go on as planned. It says why.

@@ -65,7 +65,7 @@ impl Image {
     }
 
     pub(super) fn kernel(&self) -> PathBuf {
-        self.0.join("vmlinuz")
+        self.0.join("vmlinux")
     }
 
     pub(super) fn initrd(&self) -> PathBuf {
@@ -89,7 +89,7 @@ impl Image {
         output(keygen.arg(self.key()), BRIEF)?;
         let public = fs::read_to_string(self.key().with_extension("pub"))?;
         put(&root.join("root/.ssh/authorized_keys"), &public)?;
-        fs::copy(root.join("vmlinuz"), self.kernel())?;
+        unpack_kernel(&root.join("vmlinuz"), &self.kernel())?;
         fs::copy(root.join("initrd.img"), self.initrd())?;
         let mut pack = tied("mke2fs");
         pack.args(["-q", "-t", "ext4", "-d"]).arg(&root);
@@ -109,6 +109,18 @@ fn install_debian(root: &Path) -> Result {
     let mut rest = enclosed("chroot");
     rest.arg(root).args(["sh", "-ec", INSTALL]);
     announced(&mut rest, "install the guests' packages", DOWNLOAD)
+}
+
+/// qemu can boot the bare kernel, which saves the emulated processor from unpacking it at every boot.
+fn unpack_kernel(packed: &Path, bare: &Path) -> Result {
+    const XZ: &[u8] = b"\xfd7zXZ\0";
+    let (bytes, stream) = (fs::read(packed)?, bare.with_extension("xz"));
+    let start = bytes.windows(XZ.len()).position(|bytes| bytes == XZ);
+    fs::write(
+        &stream,
+        &bytes[start.ok_or("the kernel is not packed with xz")?..],
+    )?;
+    output(tied("unxz").arg("--single-stream").arg(stream), BRIEF).map(drop)
 }
 
 /// A guest gets its name from the kernel's command line, and its address by that name.

@@ -18,8 +18,13 @@ use std::{
     time::Duration,
 };
 
-const KERNEL: &str =
-    "root=/dev/vda ro console=ttyS0 loglevel=4 net.ifnames=0 mitigations=off cryptomgr.notests";
+const KERNEL: &str = "root=/dev/vda ro console=ttyS0 loglevel=4 net.ifnames=0";
+/// Switches off what costs an emulated processor much, and has no part in a cluster. This halves a boot.
+const SPARED: &str = "mitigations=off cryptomgr.notests norandmaps init_on_alloc=0 audit=0 \
+    systemd.mask=systemd-logind.service systemd.mask=modprobe@.service systemd.mask=systemd-binfmt.service \
+    systemd.mask=proc-sys-fs-binfmt_misc.automount systemd.mask=dev-hugepages.mount systemd.mask=dev-mqueue.mount \
+    systemd.mask=sys-kernel-debug.mount systemd.mask=sys-kernel-tracing.mount systemd.mask=sys-kernel-config.mount \
+    systemd.mask=sys-fs-fuse-connections.mount";
 /// The size of the second disk, `/dev/vdb`.
 const DATA_BYTES: u64 = 128 << 20;
 
@@ -36,7 +41,10 @@ impl Qemu {
         let (number, in_band) = (self.0, self.in_band_port());
         let monitor = |port| format!("tcp:127.0.0.1:{port},server=on,wait=off,nodelay=on");
         let options = [
-            ("-append", format!("{KERNEL} systemd.hostname={name}")),
+            (
+                "-append",
+                format!("{KERNEL} systemd.hostname={name} {SPARED}"),
+            ),
             (
                 "-drive",
                 format!("file={disk},format=raw,if=virtio,snapshot=on"),
@@ -61,7 +69,9 @@ impl Qemu {
             ("-qmp", monitor(self.order_port())),
             ("-qmp", monitor(self.event_port())),
         ];
-        let mut qemu = tied("qemu-system-x86_64");
+        // The kernel shares processors by session, and a busy guest must not starve the other.
+        let mut qemu = tied("setsid");
+        qemu.arg("qemu-system-x86_64");
         qemu.args("-accel tcg -m 1024 -nodefaults -display none -no-shutdown".split(' '));
         qemu.arg("-kernel").arg(image.kernel());
         qemu.arg("-initrd").arg(image.initrd());
