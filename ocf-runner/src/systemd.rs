@@ -2,7 +2,7 @@
 
 use crate::codes::OcfCode;
 use process::Program;
-use std::{fs, io, path::Path, time::Duration};
+use std::{fs, io, os::unix::fs::PermissionsExt, path::Path, time::Duration};
 
 /// Unit settings that last until the next boot. The directory exists if systemd is the running init (`sd_booted`(3)).
 const RUNTIME_UNITS: &str = "/run/systemd/system";
@@ -44,11 +44,17 @@ pub(crate) fn protect_unit(operation: &str, unit: &str) -> io::Result<()> {
     match (operation, kept) {
         ("start", kept) if kept.as_deref() != Some(DROP_IN) => {
             fs::create_dir_all(&dir)?;
-            fs::write(&file, DROP_IN)
+            write_drop_in(&file)
         }
         ("stop", Some(_)) => fs::remove_file(&file),
         _ => Ok(()),
     }
+}
+
+/// Under the daemon's umask, systemd would warn of the file's mode whenever it loads the unit.
+fn write_drop_in(file: &Path) -> io::Result<()> {
+    fs::write(file, DROP_IN)?;
+    fs::set_permissions(file, fs::Permissions::from_mode(0o644))
 }
 
 /// The command for an operation; `None` if units have no such operation.
@@ -127,6 +133,14 @@ mod tests {
             OcfCode::ErrInstalled
         );
         assert_eq!(code("nonsense"), OcfCode::ErrGeneric);
+    }
+
+    #[test]
+    fn everybody_can_read_the_drop_in() {
+        let private = tempfile::NamedTempFile::new().unwrap();
+        write_drop_in(private.path()).unwrap();
+        let mode = fs::metadata(&private).unwrap().permissions().mode();
+        assert_eq!(mode & 0o777, 0o644);
     }
 
     #[test]
