@@ -94,6 +94,8 @@ pub(crate) fn answer_bmc(args: &BmcArgs) -> ExitCode {
 
 fn answer(machine: Qemu, words: &[&str]) -> Result {
     match words {
+        // An order is sent again if its answer is late.
+        ["set", "power", "0"] if !machine.has_power()? => Ok(()),
         ["set", "power", "0"] => {
             let shots = folder(machine).join(SHOTS);
             writeln!(fs::File::options().append(true).open(shots)?, "off")?;

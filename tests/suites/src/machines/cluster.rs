@@ -131,7 +131,7 @@ impl Cluster {
     pub(super) fn settle(&self) -> Result {
         let alpha = self.alpha();
         until("the cluster has settled", || {
-            let disks = alpha.ask("! test -e /proc/drbd || grep cs: /proc/drbd")?;
+            let disks = alpha.ask("! test -e /etc/drbd.d/mail.res || cat /proc/drbd")?;
             let are_same = disks.contains("cs:Connected") && disks.contains("UpToDate/UpToDate");
             ensure(disks.is_empty() || are_same, disks)?;
             let state = self.xml("crm_resource --wait --timeout 60s && crm_mon --output-as xml")?;

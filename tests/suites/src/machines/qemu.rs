@@ -7,7 +7,7 @@ use super::{
     Result,
     image::Image,
     process::{Background, tied},
-    repeat::PATIENCE,
+    repeat::{PATIENCE, ensure, until},
 };
 use serde_json::{Value, json};
 use std::{
@@ -107,7 +107,11 @@ impl Qemu {
     pub(super) fn switch_off(self) -> Result {
         let mut monitor = Monitor::connect(self.order_port())?;
         monitor.execute("stop")?;
-        monitor.execute("system_reset").map(drop)
+        monitor.execute("system_reset")?;
+        drop(monitor);
+        until("the machine is off", || {
+            ensure(!self.has_power()?, "it is on")
+        })
     }
 
     pub(super) fn switch_on(self) -> Result {
