@@ -110,6 +110,25 @@ impl Local {
         self.own.set_attribute(name, value, &mut self.out);
     }
 
+    /// Grants an open request for an attribute of this node, if the node has become alone since. Returns whether it did.
+    ///
+    /// The caller may be a monitor, whose time-out can be shorter than a takeover.
+    pub(crate) fn grants_own_attribute(&mut self, id: u64) -> bool {
+        let open = self.requests.open.get(&id).map(|open| &open.request);
+        let Some(Request::Attribute { node, name, value }) = open else {
+            return false;
+        };
+        // The lost coordinator may have had it carried out, and an increment must not count twice.
+        let is_increment = evaluated(None, value.clone()) != *value;
+        if node != self.me() || is_increment || self.alone_state().is_none() {
+            return false;
+        }
+        let (name, value) = (name.clone(), value.clone());
+        self.set_own_attribute(&name, value);
+        self.finish(id, Response::Done);
+        true
+    }
+
     pub(crate) fn private_attributes(&self) -> Vec<(NodeName, String, String)> {
         let of_node = |node: &NodeName| {
             let known = self.status_of(node).map(|k| k.attributes.clone());

@@ -210,6 +210,9 @@ impl Node {
             .map(|(id, _)| *id)
             .collect();
         for id in due {
+            if self.local.grants_own_attribute(id) {
+                continue;
+            }
             if self.local.asks_in_vain(id) {
                 let text = format!(
                     "{} has no quorum and cannot reach a coordinator",

@@ -647,6 +647,27 @@ fn who_waits_for_a_person_answers_its_agents_at_once() {
     assert!(matches!(&stage.answers[..], [_, Response::Refused(_)]));
 }
 
+/// DRBD's monitor sets its score every time. If it timed out here, the only copy of the data would be restarted, and DRBD
+/// would not promote it until the other node is back.
+#[test]
+fn a_monitor_that_asks_as_the_coordinator_dies_does_not_wait_for_the_takeover() {
+    let mut stage = b_serves();
+    stage.fails_to_fence = true;
+    stage.lose_b();
+    let (term, leader) = (stage.term + 1, Some("b".into()));
+    stage.tell(Input::Leader { term, leader });
+    stage.answers.clear();
+    stage.ask(Request::Attribute {
+        node: "a".into(),
+        name: "master-r".to_owned(),
+        value: Some("1000".to_owned()),
+    });
+    assert!(stage.answers.is_empty(), "b is not yet known to be lost");
+    stage.pass(Settings::default().failure_timeout_ms + 2_000);
+    assert!(stage.took_over.is_empty());
+    assert!(matches!(&stage.answers[..], [Response::Done]));
+}
+
 /// The device is replaced by one that cannot report a node's power.
 #[test]
 fn a_device_that_is_gone_is_not_waited_for() {
