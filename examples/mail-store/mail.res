@@ -13,8 +13,12 @@ resource mail {
         ping-timeout 60;
     }
 
-    # Without its peer, the primary writes nothing until the cluster knows that the peer must not be promoted.
-    disk { fencing resource-and-stonith; }
+    disk {
+        # By default, a node catches up with only 250 KiB/s while the other is in use.
+        c-min-rate 10M;
+        # Without its peer, the primary writes nothing until the cluster knows that the peer must not be promoted.
+        fencing resource-and-stonith;
+    }
     handlers {
         fence-peer "/usr/lib/drbd/crm-fence-peer.sh";
         after-resync-target "/usr/lib/drbd/crm-unfence-peer.sh";

@@ -452,7 +452,7 @@ fn services_are_added_to_a_file_and_removed_from_it() {
     assert_eq!(configuration(), before);
 
     // `cargo xtask machines` runs this template, because a lab has no DRBD.
-    let mail = "service add mail --drbd r0 --directory /srv/mail --address 192.0.2.100";
+    let mail = "service add post --drbd r0 --directory /srv/mail --address 192.0.2.100";
     expect(
         &systole(&format!("{mail} --device /dev/drbd0")),
         64,
@@ -469,11 +469,11 @@ fn services_are_added_to_a_file_and_removed_from_it() {
         &[
             "drbd_resource = r0",
             "clone-max = 2",
-            "mail runs with the primary of mail-mirror",
-            "first promote mail-mirror, then start mail",
+            "post runs with the primary of post-mirror",
+            "first promote post-mirror, then start post",
         ],
     );
-    expect(&systole("service list"), 1, &["mail  drbd"]);
-    expect(&systole("service remove mail"), 0, &[]);
+    expect(&systole("service list"), 1, &["post  drbd"]);
+    expect(&systole("service remove post"), 0, &[]);
     assert_eq!(configuration(), before);
 }
