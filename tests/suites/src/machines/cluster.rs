@@ -152,6 +152,8 @@ impl Cluster {
         let history = self.xml("stonith_admin --history '*' --output-as xml")?;
         let events = history.descendants().filter(|e| e.name() == "fence_event");
         let done = events.filter(|event| event.attr("status") == Some("success"));
+        // The history also lists a node that has proved its own end by booting.
+        let done = done.filter(|event| event.attr("grade") != Some("new-life"));
         let targets = done.filter_map(|event| event.attr("target"));
         let mut targets: Vec<String> = targets.map(str::to_owned).collect();
         targets.sort();
