@@ -35,6 +35,9 @@ pub(in crate::machines) fn play(stage: &mut Stage) -> Result<Expected> {
     network::add_address(primary.bmc.address)?;
     network::plug(primary.name)?;
     primary.boots_after(&boot_id)?;
+    cluster.settle()?;
+    // The device's monitor may have noticed that the BMC was away.
+    standby.types("crm_resource --cleanup -r ipmi")?;
     Ok(Expected {
         booted: vec![primary.name],
         fenced: vec![primary.name],
