@@ -65,6 +65,9 @@ fn an_address_is_replaced_and_a_link_added_under_a_running_service() {
         1,
         "has none of the addresses",
     );
+    edit(lab, "beta", &["192.0.2.2", "198.51.100.23"]);
+    let missing = "does not have the address 198.51.100.23";
+    expect(lab, "beta", "systole cluster restart", 1, missing);
     cluster.on("beta", "ip address add 192.0.2.22/24 dev link0");
     restart(lab, "beta", &["192.0.2.22"]);
 

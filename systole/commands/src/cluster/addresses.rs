@@ -8,7 +8,7 @@ use crmd_core::{
 };
 use std::{
     io::ErrorKind,
-    net::{IpAddr, UdpSocket},
+    net::{IpAddr, TcpListener, UdpSocket},
     time::{Duration, Instant},
 };
 use tokio::time::sleep;
@@ -22,9 +22,6 @@ const LOOK: Duration = Duration::from_millis(50);
 
 /// Refuses if the other members could not reach the new daemon. Returns whether the addresses were edited.
 pub(super) async fn check(config: &Config) -> Result<bool, Failure> {
-    let is_missing = |address: &IpAddr| {
-        UdpSocket::bind((*address, 0)).is_err_and(|e| e.kind() == ErrorKind::AddrNotAvailable)
-    };
     if config.bind_addresses().iter().all(is_missing) {
         return Err(format!(
             "this host has none of the addresses in systole.toml ({}), so new daemons could not start; the old ones \
@@ -42,7 +39,51 @@ pub(super) async fn check(config: &Config) -> Result<bool, Failure> {
              (systole cluster status)"
             .into());
     }
-    Ok(is_edited(config, &view))
+    match mistake(config, &view) {
+        Some(mistake) => {
+            Err(format!("{mistake}; the old daemons keep running: correct systole.toml").into())
+        }
+        None => Ok(is_edited(config, &view)),
+    }
+}
+
+fn is_missing(address: &IpAddr) -> bool {
+    UdpSocket::bind((*address, 0)).is_err_and(|e| e.kind() == ErrorKind::AddrNotAvailable)
+}
+
+/// What is wrong with a new address or port. The recorded ones are not judged: a link may be down, and the daemons hold their ports.
+fn mistake(config: &Config, view: &NodeView) -> Option<String> {
+    let own = recorded(view).filter(|own| !own.addresses.is_empty() && !has_moved(view))?;
+    let has =
+        |member: &MemberView, address: &IpAddr| member.addresses.contains(&address.to_string());
+    for address in config.node.addresses.iter().filter(|a| !has(own, a)) {
+        let has_port = |m: &&MemberView| m.ports.crmd == config.ports.crmd;
+        if let Some(owner) = view
+            .members
+            .iter()
+            .filter(has_port)
+            .find(|m| has(m, address))
+        {
+            return Some(format!("{address} is the address of {}", owner.node));
+        }
+        if config.bind_addresses().contains(address) && is_missing(address) {
+            return Some(format!("this host does not have the address {address}"));
+        }
+    }
+    let (new, old) = (config.ports, own.ports);
+    let held = [old.crmd, old.stonithd, old.join, old.witness];
+    let ports = [new.crmd, new.stonithd, new.join, new.witness].into_iter();
+    let ports = ports.filter(|port| !held.contains(port));
+    let mut sockets = ports.flat_map(|port| config.bind_sockets(port));
+    let used = sockets
+        .find(|at| TcpListener::bind(at).is_err_and(|e| e.kind() == ErrorKind::AddrInUse))?;
+    Some(format!("another program listens on {used}"))
+}
+
+/// Whether the daemon already runs with other addresses or ports than the recorded ones.
+fn has_moved(view: &NodeView) -> bool {
+    let mut concerns = view.concerns.iter();
+    concerns.any(|c| c.kind == ADDRESSES_WAIT && *c.node == *view.node)
 }
 
 /// Waits until the cluster has recorded the addresses in the file, if it can, and says so.
@@ -82,18 +123,46 @@ fn can_record(view: &NodeView) -> bool {
 }
 
 fn is_lost_to_older_members(config: &Config, view: &NodeView) -> bool {
-    let mut concerns = view.concerns.iter();
-    let has_moved = concerns.any(|c| c.kind == ADDRESSES_WAIT && *c.node == *view.node);
     let leaves = |m: &MemberView| {
         let keeps_one = in_file(config).iter().any(|a| m.addresses.contains(a));
         !m.addresses.is_empty() && (!keeps_one || m.ports.crmd != config.ports.crmd)
     };
-    !can_record(view) && view.members.len() > 1 && !has_moved && recorded(view).is_some_and(leaves)
+    !can_record(view)
+        && view.members.len() > 1
+        && !has_moved(view)
+        && recorded(view).is_some_and(leaves)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn what_is_new_must_be_free_and_on_this_host() {
+        let member = |node: &str, address: &str| MemberView {
+            node: node.into(),
+            addresses: vec![address.to_owned()],
+            ..MemberView::default()
+        };
+        let view = NodeView {
+            node: "a".to_owned(),
+            members: vec![member("a", "127.0.0.1"), member("b", "127.0.0.2")],
+            ..NodeView::default()
+        };
+        let of = |addresses: &str, ports: &str| {
+            let text = format!(
+                "[cluster]\nname = 'c'\nid = 'c'\n[node]\nname = 'a'\nraft_id = 1\naddresses = [{addresses}]\n[ports]\n{ports}"
+            );
+            mistake(&Config::parse(&text, "test".as_ref()).unwrap(), &view)
+        };
+        assert_eq!(of("'127.0.0.1', '127.0.0.3'", ""), None);
+        let taken = of("'127.0.0.1', '127.0.0.2'", "").unwrap();
+        assert_eq!(taken, "127.0.0.2 is the address of b");
+        let server = TcpListener::bind("127.0.0.1:0").unwrap();
+        let at = server.local_addr().unwrap();
+        let used = of("'127.0.0.1'", &format!("crmd = {}", at.port())).unwrap();
+        assert_eq!(used, format!("another program listens on {at}"));
+    }
 
     #[test]
     fn older_members_need_one_address_that_stays() {
