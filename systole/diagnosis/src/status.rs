@@ -240,8 +240,9 @@ struct Asked {
     fencing: Option<Fencing>,
     /// Configuration changes made before something failed.
     revisions: Vec<Record>,
-    /// This node's addresses according to `systole.toml`.
+    /// This node's addresses and ports according to `systole.toml`.
     in_file: Vec<IpAddr>,
+    ports_in_file: Option<transport::config::Ports>,
 }
 
 impl Asked {
@@ -414,6 +415,10 @@ impl Answer {
                 Some(_) => source.live()?.config().node.addresses.clone(),
                 None => Vec::new(),
             },
+            ports_in_file: match live {
+                Some(_) => Some(source.live()?.config().ports),
+                None => None,
+            },
             live,
             fencing: Some(fencing),
         };
@@ -437,6 +442,7 @@ impl Answer {
             fencing,
             revisions,
             in_file,
+            ports_in_file,
         } = asked;
         let mut fencing = fencing.unwrap_or_else(|| Fencing::of(view));
         let live = live.as_ref();
@@ -459,7 +465,7 @@ impl Answer {
         let services = Services::of(view, &revisions, cluster.quorum, now_s);
         // Worst first: problems of the whole cluster, then what is down, then what is only a restriction.
         let mut problems = problems::whole(cib, view, &cluster);
-        problems.extend(live.and_then(|live| network::edited(live, &in_file)));
+        problems.extend(live.and_then(|live| network::edited(live, &in_file, ports_in_file?)));
         let concerns = live.iter().flat_map(|live| &live.concerns);
         let (hidden, apparent): (Vec<_>, Vec<_>) = concerns.partition(|c| c.is_hidden);
         problems.extend(hidden.into_iter().map(problems::of_concern));

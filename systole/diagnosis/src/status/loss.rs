@@ -8,7 +8,7 @@ use crate::{
     },
     view::in_service,
 };
-use cib::Element;
+use cib::{Element, marks};
 use crmd_core::what_if;
 use scheduler::view::{Node, NodeKind, Resource, Role, View};
 use serde::Serialize;
@@ -129,7 +129,8 @@ fn running(view: &View) -> BTreeMap<String, Role> {
 /// Configured resources that are not running, for whatever reason.
 fn idle(view: &View, running: &BTreeMap<String, Role>) -> Vec<String> {
     let all = in_service::configured(view).filter_map(|at| view.resources.get(at));
-    let idle = all.filter(|r| !running.contains_key(&r.name));
+    let services = all.filter(|r| !marks::is_of(marks::ROLLING, &r.id));
+    let idle = services.filter(|r| !running.contains_key(&r.name));
     idle.map(|r| r.name.clone()).collect()
 }
 

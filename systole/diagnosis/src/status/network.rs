@@ -18,7 +18,7 @@ use std::{
     thread,
     time::Duration,
 };
-use transport::links_down;
+use transport::{config::Ports, links_down};
 
 /// The time after which an address counts as silent. By then the kernel has tried twice.
 const LIMIT: Duration = Duration::from_millis(1200);
@@ -243,25 +243,34 @@ pub(super) fn unused(live: &NodeView) -> Option<Problem> {
     ))
 }
 
-/// The problem of addresses in this node's `systole.toml` that its daemon has not read. Once it has, it reports by itself
-/// if they wait.
-pub(super) fn edited(live: &NodeView, in_file: &[IpAddr]) -> Option<Problem> {
+/// The problem of addresses or ports in this node's `systole.toml` that its daemon has not read. Once it has, it reports by
+/// itself if they wait.
+pub(super) fn edited(live: &NodeView, addresses: &[IpAddr], ports: Ports) -> Option<Problem> {
     let own = live.members.iter().find(|m| *m.node == *live.node)?;
-    let in_file: Vec<String> = in_file.iter().map(IpAddr::to_string).collect();
-    let is_edited = !in_file.is_empty() && !own.addresses.is_empty() && in_file != own.addresses;
     let mut concerns = live.concerns.iter();
     let waits = concerns.any(|c| c.kind == ADDRESSES_WAIT && c.node == own.node);
-    (is_edited && !waits).then(|| {
-        problem(
-            format!(
-                "systole.toml gives {} the addresses {}, which has no effect yet: the cluster uses {}.",
-                own.node,
-                in_file.join(", "),
-                own.addresses.join(", ")
-            ),
-            format!("on {}: systole cluster restart", own.node),
-        )
-    })
+    if waits || addresses.is_empty() || own.addresses.is_empty() {
+        return None;
+    }
+    let addresses: Vec<String> = addresses.iter().map(IpAddr::to_string).collect();
+    let numbers = |ports: [u16; 4]| ports.map(|port| port.to_string()).join(", ");
+    let (new, old) = (ports, own.ports);
+    let settings = [
+        ("addresses", addresses.join(", "), own.addresses.join(", ")),
+        (
+            "ports",
+            numbers([new.crmd, new.stonithd, new.join, new.witness]),
+            numbers([old.crmd, old.stonithd, old.join, old.witness]),
+        ),
+    ];
+    let (what, new, old) = settings.into_iter().find(|(_, new, old)| new != old)?;
+    Some(problem(
+        format!(
+            "systole.toml gives {} the {what} {new}, which has no effect yet: the cluster uses {old}.",
+            own.node
+        ),
+        format!("on {}: systole cluster restart", own.node),
+    ))
 }
 
 pub(super) fn others(live: &NodeView) -> impl Iterator<Item = &MemberView> {
@@ -483,9 +492,12 @@ mod tests {
             ..NodeView::default()
         };
         let (old, new) = ([192, 0, 2, 1].into(), [198, 51, 100, 1].into());
-        assert!(edited(&live, &[old]).is_none());
+        let usual = Ports::default();
+        assert!(edited(&live, &[old], usual).is_none());
+        let moved = edited(&live, &[old], Ports { crmd: 80, ..usual });
+        assert!(moved.unwrap().what.contains("the ports 80, 5561"));
         for in_file in [&[old, new][..], &[new]] {
-            let what = edited(&live, in_file).unwrap().what;
+            let what = edited(&live, in_file, usual).unwrap().what;
             assert!(what.contains("198.51.100.1, which has no effect"), "{what}");
         }
     }
