@@ -470,15 +470,18 @@ impl Story {
         };
         let runs_already = |change: &String| {
             let words: Vec<&str> = change.split_whitespace().collect();
-            let ["Start", resource, "(", node, ")"] = words[..] else {
+            let ["Start", resource, ..] = words[..] else {
                 return false;
             };
+            // The start may be planned for another node than the one on which it runs.
+            let mut nodes = std::collections::BTreeSet::new();
             let mut earlier = self.events.iter().take(at).rev();
-            let last = earlier.find_map(|e| match &e.what {
-                What::Operation(o) if o.resource == resource && e.by == node => Some(o),
-                _ => None,
-            });
-            last.is_some_and(|o| o.role.is_some() && !o.has_failed())
+            earlier.any(|e| match &e.what {
+                What::Operation(o) if o.resource == resource && nodes.insert(&e.by) => {
+                    o.role.is_some() && !o.has_failed()
+                }
+                _ => false,
+            })
         };
         let acts = |(event, cause): (&Event, &Option<usize>)| {
             *cause == Some(at) && matches!(&event.what, What::Operation(o) if !o.is_check())
