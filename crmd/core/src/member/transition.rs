@@ -67,9 +67,9 @@ enum State {
 type Rank = (Reverse<bool>, Reverse<i32>, u32);
 
 /// The node whose `node-action-limit` an action counts against.
-fn room_for(action: &Action) -> Option<&String> {
-    let node = action.node.as_ref();
-    node.filter(|_| action.kind == ActionKind::Resource)
+fn room_for(action: &Action) -> Option<&str> {
+    let node = action.node.as_deref().unwrap_or_default();
+    (action.kind == ActionKind::Resource).then_some(node)
 }
 
 /// The initial state of every action in a graph.
@@ -208,7 +208,7 @@ impl Transition {
         let mut begun = Vec::new();
         while let Some((rank, action)) = self.next(gate) {
             let action = action.clone();
-            if let Some(ranks) = self.open.get_mut(&room_for(&action).cloned()) {
+            if let Some(ranks) = self.open.get_mut(&room_for(&action).map(str::to_owned)) {
                 ranks.remove(&rank);
             }
             if action.kind == ActionKind::Pseudo {
@@ -229,7 +229,7 @@ impl Transition {
         // Calculated once: there are few of them, but thousands may be waiting.
         let busy: Vec<&Action> = self.under_way().collect();
         let full = limit > 0 && busy.len() >= limit;
-        let has_room = |node: &String| {
+        let has_room = |node: &str| {
             let there = busy.iter().filter(|a| room_for(a) == Some(node));
             !full && (self.node_limit == 0 || there.count() < self.node_limit)
         };
@@ -237,7 +237,7 @@ impl Transition {
             a.kind == ActionKind::Pseudo || (!full && self.may_migrate(a, &busy) && gate(a))
         };
         let queues = self.open.iter();
-        let queues = queues.filter(|(node, _)| node.as_ref().is_none_or(has_room));
+        let queues = queues.filter(|(node, _)| node.as_deref().is_none_or(has_room));
         let firsts = queues.filter_map(|(_, ranks)| {
             let mut open = ranks.iter().filter_map(|r| Some((*r, self.action(r.2)?)));
             open.find(|(_, action)| may_begin(action))
@@ -292,7 +292,10 @@ impl Transition {
         };
         for action in synapse.actions.iter().filter(waits) {
             let pseudo = action.kind == ActionKind::Pseudo;
-            let ranks = self.open.entry(room_for(action).cloned()).or_default();
+            let ranks = self
+                .open
+                .entry(room_for(action).map(str::to_owned))
+                .or_default();
             ranks.insert((Reverse(pseudo), Reverse(synapse.priority), action.id));
         }
     }
