@@ -1,19 +1,25 @@
-//! Lists the files of the repository that `systole install` lays out, so that the executable contains them.
+//! Lists the files of the repository that `systole install` lays out, so that the executable contains them, and names the commit.
 
-use std::{env, error::Error, fs, io, path::Path};
+use std::{env, error::Error, fs, io, path::Path, process::Command};
 
 /// Folders of the repository, their places below the prefix, and the mode of their files.
-const FOLDERS: [(&str, &str, u32); 5] = [
+const FOLDERS: &[(&str, &str, u32)] = &[
     ("agents/alerts", "share/systole/alerts", 0o755),
     ("examples", "share/doc/systole/examples", 0o644),
+    ("packaging/ansible", "share/ansible/roles", 0o644),
+    ("packaging/firewalld", "lib/firewalld/services", 0o644),
     ("packaging/systemd", "lib/systemd/system", 0o644),
     ("packaging/sysusers.d", "lib/sysusers.d", 0o644),
     ("packaging/tmpfiles.d", "lib/tmpfiles.d", 0o644),
 ];
 
 fn main() -> Result<(), Box<dyn Error>> {
+    println!("cargo::rerun-if-env-changed=SYSTOLE_COMMIT");
+    if let Some(commit) = env::var("SYSTOLE_COMMIT").ok().or_else(commit) {
+        println!("cargo::rustc-env=SYSTOLE_COMMIT={commit}");
+    }
     let mut lines = Vec::new();
-    for (folder, place, mode) in FOLDERS {
+    for &(folder, place, mode) in FOLDERS {
         println!("cargo::rerun-if-changed=../{folder}");
         list(&format!("../{folder}"), place, mode, &mut lines)
             .map_err(|error| format!("{folder}: {error}"))?;
@@ -21,6 +27,28 @@ fn main() -> Result<(), Box<dyn Error>> {
     lines.sort();
     let file = Path::new(&env::var("OUT_DIR")?).join("embedded.rs");
     Ok(fs::write(file, format!("&[\n{}]", lines.concat()))?)
+}
+
+/// Returns the commit that is checked out, and has cargo watch the files that say so.
+fn commit() -> Option<String> {
+    // Unpacked sources may lie inside another repository.
+    if !Path::new("../.git").exists() {
+        return None;
+    }
+    for name in ["HEAD", "refs/heads", "reftable"] {
+        let path = git(&["rev-parse", "--git-path", name])?;
+        // For a file that does not exist, cargo would rebuild every time.
+        if Path::new(&path).exists() {
+            println!("cargo::rerun-if-changed={path}");
+        }
+    }
+    git(&["rev-parse", "--short=8", "HEAD"])
+}
+
+fn git(args: &[&str]) -> Option<String> {
+    let ended = Command::new("git").args(args).output().ok()?;
+    let text = String::from_utf8(ended.stdout).ok()?;
+    ended.status.success().then(|| text.trim().to_owned())
 }
 
 fn list(folder: &str, place: &str, mode: u32, lines: &mut Vec<String>) -> io::Result<()> {

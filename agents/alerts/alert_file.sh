@@ -3,7 +3,7 @@
 # Apache-2.0. Needs nothing but a POSIX shell.
 #
 #   <alert id="log" path="/usr/share/systole/alerts/alert_file.sh">
-#     <recipient id="log-file" value="/var/log/systole/alerts.log"/>
+#     <recipient id="log-file" value="/var/log/pacemaker/alerts.log"/>
 #   </alert>
 #
 # The recipient is the file. Exit code 2: there is no recipient. Exit code 1: the file cannot be written.

@@ -220,7 +220,15 @@ fn collect(
 /// their ids.
 pub fn visible(document: &Element, subject: &Subject<'_>) -> Option<Element> {
     let rights = Rights::new(document, document, subject);
-    visible_part(document, &rights, &mut Path::new())
+    let mut seen = visible_part(document, &rights, &mut Path::new())?;
+    if let Some(part) = seen.child_mut("configuration")
+        && Some(&*part) != document.child("configuration")
+    {
+        // Its checksums would help to guess the hidden values.
+        part.nodes_mut()
+            .retain(|node| !crate::marks::has_checksums(node));
+    }
+    Some(seen)
 }
 
 fn visible_part(element: &Element, rights: &Rights, at: &mut Path) -> Option<Element> {

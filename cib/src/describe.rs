@@ -35,12 +35,54 @@ pub fn changes(old: &Element, new: &Element, most: usize) -> Vec<String> {
     descriptions.collect()
 }
 
+/// Like [`changes`], with each value that is replaced or deleted: "web: port 81 (was 80)".
+#[must_use]
+pub fn changes_with_old_values(old: &Element, new: &Element) -> Vec<String> {
+    let patch = patch::diff(old, new, Style::UNVERSIONED);
+    let changes = patch.iter().flat_map(|p| p.children_named("change"));
+    let descriptions = changes.flat_map(|change| {
+        let mut values = old_values(change, old).unwrap_or_default().into_iter();
+        described(change, old, new)
+            .into_iter()
+            .map(move |line| match values.next().flatten() {
+                Some(value) if value.trim().is_empty() => format!("{line} (was empty)"),
+                Some(value) => format!("{line} (was {value})"),
+                None => line,
+            })
+    });
+    descriptions.collect()
+}
+
+/// The values that a `<change>` replaces, one for each line that describes it.
+fn old_values(change: &Element, old: &Element) -> Option<Vec<Option<String>>> {
+    let (_, id) = steps(change.attr("path")?).pop()?;
+    let element = find(old, &id?).filter(|_| change.attr("operation") != Some("move"))?;
+    let shown =
+        |name: &str, value: &str| (!secrets::must_hide(name, value)).then(|| value.to_owned());
+    let attributes = change
+        .children_named("change-list")
+        .flat_map(Element::children);
+    let mut changed = attributes.filter_map(|attribute| attribute.attr("name"));
+    if element.name() != PAIR {
+        return Some(
+            changed
+                .map(|name| shown(name, element.attr(name)?))
+                .collect(),
+        );
+    }
+    Some(vec![match changed.any(|attribute| attribute == "name") {
+        true => Some(pair(element)),
+        false => shown(element.attr("name")?, element.attr("value")?),
+    }])
+}
+
 /// Describes a new value, or a deletion: "port 80".
 #[must_use]
 pub fn setting(name: &str, value: Option<&str>) -> String {
     match value {
         None => format!("{name} deleted"),
-        Some(_) if secrets::is_sensitive(name) => format!("{name} (hidden)"),
+        Some(value) if value.trim().is_empty() => format!("{name} (empty)"),
+        Some(value) if secrets::must_hide(name, value) => format!("{name} (hidden)"),
         Some(value) => format!("{name} {value}"),
     }
 }

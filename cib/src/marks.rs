@@ -1,7 +1,23 @@
 //! What drills and rolling maintenances keep in the configuration while they last. These marks are no part of what a person has
 //! configured. Each is a child of a section, and its id is that of its owner, or begins with that and a hyphen.
 
-use crate::Element;
+use crate::{Element, Node};
+
+/// How the comment in `<configuration>` begins in which `systole config` keeps checksums of what files have set.
+pub const APPLIED: &str = " systole-applied ";
+
+/// How the comment begins in which `systole config show` gives checksums of what it has shown.
+pub const SHOWN: &str = " systole-shown ";
+
+/// Whether this is the comment [`APPLIED`] or [`SHOWN`].
+pub fn has_checksums(node: &Node) -> bool {
+    is_applied(node) || matches!(node, Node::Comment(text) if text.starts_with(SHOWN))
+}
+
+/// Whether this is the comment [`APPLIED`].
+pub fn is_applied(node: &Node) -> bool {
+    matches!(node, Node::Comment(text) if text.starts_with(APPLIED))
+}
 
 /// The owner of a drill's marks.
 pub const DRILL: &str = "systole-drill";

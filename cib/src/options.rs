@@ -298,6 +298,7 @@ options! {
     HAVE_WATCHDOG = "have-watchdog", Boolean, "false", advanced: "Whether nodes have a watchdog (detected by the cluster)";
     LOAD_THRESHOLD = "load-threshold", Percentage, "80%": "Load above which a node runs fewer actions at once",
         unread: "node-action-limit and batch-limit limit how many actions run at once";
+    LOST_VOTER_POLICY = "lost-voter-policy", OneOf(&["continue", "wait"]), "continue": "Whether members go on by themselves without a voter that they would need: continue or wait. A cluster that was created before this option existed waits until it is set";
     MAINTENANCE_MODE = "maintenance-mode", Boolean, "false": "Whether the cluster leaves every resource alone";
     MIGRATION_LIMIT = "migration-limit", Integer, "-1": "How many live migrations a node may take part in at once; -1: any";
     NO_QUORUM_POLICY = "no-quorum-policy", OneOf(&["stop", "freeze", "ignore", "demote", "fence", "suicide"]), "stop": "What a partition without quorum does: stop, freeze, ignore, demote or fence";

@@ -26,7 +26,19 @@ const FILE_PREFIX: &str = "lrm-";
 const DIGITS: usize = 32;
 
 /// Parts of names that suggest that a value must not be shown.
-const TELLING: [&str; 6] = ["pass", "pwd", "secret", "token", "key", "credential"];
+const TELLING: [&str; 8] = [
+    "pass",
+    "pwd",
+    "secret",
+    "token",
+    "key",
+    "credential",
+    "community",
+    "authorization",
+];
+
+/// The same for abbreviations, which count only as whole words of a name. `kg` is the key of an IPMI controller.
+const TELLING_WORDS: [&str; 3] = ["kg", "psk", "pw"];
 
 /// A reference to a secret value.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -98,7 +110,66 @@ pub fn is_file(name: &str) -> bool {
 #[must_use]
 pub fn is_sensitive(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
+    let mut words = name.split(|c: char| !c.is_ascii_alphabetic());
     TELLING.iter().any(|part| name.contains(part))
+        || words.any(|word| TELLING_WORDS.contains(&word))
+}
+
+/// Returns whether a setting's value is left out of logs, reports and the history: its name [suggests](is_sensitive) a secret,
+/// or the value has one inside, as URLs, connection strings, mount options and command lines do.
+///
+/// ```
+/// use cib::secrets::must_hide;
+/// assert!(must_hide("hexadecimal_kg", "0f") && must_hide("options", "ro,password=x") && must_hide("url", "https://me:x@host/"));
+/// assert!(!must_hide("pkg", "nginx") && !must_hide("url", "https://host:80/a@b?c=d"));
+/// ```
+#[must_use]
+pub fn must_hide(name: &str, value: &str) -> bool {
+    let mut assignments = value
+        .split([' ', ',', ';', '&', '?'])
+        .filter_map(|word| word.rsplit_once('='));
+    let authorities = value
+        .split("://")
+        .skip(1)
+        .filter_map(|rest| rest.split('/').next());
+    let mut logins = authorities.filter_map(|authority| authority.rsplit_once('@'));
+    is_sensitive(name)
+        || assignments.any(|(name, _)| is_sensitive(name))
+        || logins.any(|(login, _)| login.contains(':'))
+        || is_command_with_secret(value)
+}
+
+/// Recognises `--token x`, a header such as `Authorization: x`, and programs that are given a password in a way of their own.
+fn is_command_with_secret(value: &str) -> bool {
+    /// How the name of a program begins, and how its option for a password does.
+    const OPTIONS: [(&str, &str); 8] = [
+        ("curl", "-u"),
+        ("curl", "--user"),
+        ("ipmitool", "-P"),
+        ("ldap", "-w"),
+        ("mariadb", "-p"),
+        ("mysql", "-p"),
+        ("redis-cli", "-a"),
+        ("sshpass", "-p"),
+    ];
+    let words = || {
+        value
+            .split_whitespace()
+            .map(|word| word.trim_matches(['"', '\'']))
+    };
+    let programs = || words().filter_map(|word| word.rsplit(['/', '|', ';']).next());
+    let announces_secret = |word: &str| {
+        let is_label = word.starts_with('-') && !word.contains('=') || word.ends_with(':');
+        is_label && is_sensitive(word) || word.eq_ignore_ascii_case("password")
+    };
+    let is_used = |(program, option): &(&str, &str)| {
+        programs().any(|word| word.starts_with(program))
+            && words().any(|word| word.starts_with(option))
+    };
+    words().nth(1).is_some()
+        && (words().any(announces_secret)
+            || programs().any(|word| word.ends_with("passwd"))
+            || OPTIONS.iter().any(is_used))
 }
 
 fn is_hash(text: &str) -> bool {
@@ -114,4 +185,32 @@ fn hash(parameter: &str, content: &str) -> String {
             let _ = write!(text, "{byte:02x}");
             text
         })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_command_line_is_hidden_only_if_it_has_a_secret() {
+        for line in [
+            "PGPASSWORD=x psql",
+            "up --token x",
+            "up --env=TOKEN=x",
+            "/usr/bin/mysql_upgrade -px",
+            "curl -u me:x host",
+            "curl -H 'Authorization: Bearer x' host",
+            "echo me:x|chpasswd",
+        ] {
+            assert!(must_hide("command", line), "{line}");
+        }
+        for line in [
+            "apt-get -y install keycloak",
+            "mkdir -p /srv",
+            "up --dir=/etc/keys",
+            "/etc/passwd",
+        ] {
+            assert!(!must_hide("command", line), "{line}");
+        }
+    }
 }

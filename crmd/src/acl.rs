@@ -6,7 +6,7 @@
 //! else is checked here, against this node's copy.
 
 use cib::{Element, acl};
-use crmd_core::request::{Request, User};
+use crmd_core::request::{Request, User, set_and_name};
 use tonic::Status;
 use transport::local::{self, Caller};
 
@@ -36,6 +36,11 @@ impl Bound {
         }
         let (name, groups) = local::names(caller).await?;
         Ok(acl::binds(document, &name).then_some(Self(User { name, groups })))
+    }
+
+    /// Returns the user as the lists see them.
+    pub(crate) fn subject(&self) -> acl::Subject<'_> {
+        self.0.subject()
     }
 
     /// Returns the part of a document that this user may see.
@@ -86,7 +91,8 @@ fn with_attribute(document: &Element, node: &str, name: &str) -> Option<Element>
     drop(states);
     let id = state.id().unwrap_or_default().to_owned();
     let attributes = state.child_or_insert("transient_attributes");
-    let set = attributes.child_or_insert("instance_attributes");
+    let (kind, name) = set_and_name(name);
+    let set = attributes.child_or_insert(kind);
     let is_it = |pair: &Element| pair.attr("name") == Some(name);
     // It must differ from the present value, whatever that is.
     let present = set

@@ -1,24 +1,28 @@
 //! Runs resource agents for the executor, and cleans up those that an earlier incarnation left running.
 
 mod declared;
+mod shortage;
+mod verify;
 
 use crate::{
     events::{Event, Events},
     fence_devices::{self, FenceDevices},
     journal::{ExecGroup, Journal, Unfinished},
     machine::SimulatedAgents,
+    remains::{self, Remains},
 };
 use crmd_core::{
     command::{AgentAction, ExecId},
     ids::Life,
     input::{AgentOutcome, ExecStatus, Input},
+    journal::JournalRecord,
 };
 use declared::ReportedAgents;
 use ocf_runner::{Action, OcfCode, Outcome, Runner, Status};
 use process::{Canceller, leftover};
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
     time::Duration,
 };
 
@@ -47,6 +51,16 @@ struct Handle {
     kill: bool,
 }
 
+/// One execution, for which the agent may run several times.
+struct Execution<'a> {
+    exec: ExecId,
+    /// How its beginning is journalled.
+    record: &'a JournalRecord,
+    journal: &'a Journal,
+    may_write: bool,
+    first_group: OnceLock<process::Group>,
+}
+
 impl Agents {
     /// Creates it with nothing running.
     pub(crate) fn new(
@@ -67,15 +81,21 @@ impl Agents {
         }
     }
 
-    /// Runs an action. Its process group is recorded in the journal as soon as it exists.
-    pub(crate) fn run(&self, exec: ExecId, action: AgentAction, journal: Journal) {
+    /// Runs an action whose beginning is journalled as `record`. Its process group is recorded in the journal as soon as it exists.
+    pub(crate) fn run(
+        &self,
+        exec: ExecId,
+        action: AgentAction,
+        record: JournalRecord,
+        journal: Journal,
+    ) {
         self.running().insert(exec, Handle::default());
         let agents = self.clone();
         tokio::spawn(async move {
             let outcome = match (&agents.simulated, action.class.as_str()) {
                 (_, fence_devices::CLASS) => agents.devices.run(&action).await,
                 (Some(simulated), _) => simulated.run(exec, action).await,
-                (None, _) => agents.run_agent(exec, action, &journal).await,
+                (None, _) => agents.run_agent(exec, action, &record, &journal).await,
             };
             agents.running().remove(&exec);
             // A closed queue means that the daemon is stopping.
@@ -89,6 +109,7 @@ impl Agents {
         &self,
         exec: ExecId,
         mut action: AgentAction,
+        record: &JournalRecord,
         journal: &Journal,
     ) -> AgentOutcome {
         if action.operation == RELOAD {
@@ -108,10 +129,18 @@ impl Agents {
             }
         };
         let ordered = to_runner(action.clone(), mark(&self.life, exec));
-        let spawned = |group: &process::Group, canceller: Canceller| {
-            self.spawned(exec, group.clone(), canceller, journal);
+        let execution = Execution {
+            exec,
+            record,
+            journal,
+            may_write: remains::may_write(&action),
+            first_group: OnceLock::new(),
         };
-        let (outcome, ()) = futures::join!(self.runner.run(&ordered, spawned), declares);
+        let grace = Duration::from_millis(self.runner.config().kill_grace_ms);
+        let runs = verify::run(&ordered, journal, grace, |action| {
+            self.attempt(&execution, action)
+        });
+        let (outcome, ()) = futures::join!(runs, declares);
         let lines = complaint(&outcome);
         log_complaint(&ordered, &outcome, &lines);
         if !lines.is_empty() {
@@ -119,6 +148,43 @@ impl Agents {
             let _ = self.events.send(Event::Complaint { exec, lines });
         }
         to_core(&ordered, outcome)
+    }
+
+    /// Runs the agent, again after a shortage, and records what a failure leaves behind.
+    async fn attempt(&self, execution: &Execution<'_>, action: Action) -> Outcome {
+        let Execution { exec, journal, .. } = *execution;
+        let spawned = |group: &process::Group, canceller: Canceller| {
+            execution.first_group.get_or_init(|| group.clone());
+            self.spawned(exec, group.clone(), canceller, journal);
+        };
+        let began = tokio::time::Instant::now();
+        let scratch_dir = self.runner.config().scratch_dir.as_deref();
+        let is_killed = || self.running().get(&exec).is_some_and(|handle| handle.kill);
+        let outcome = loop {
+            // The journal must not name the old process group while a new one starts (safety.md, 12).
+            if execution.first_group.get().is_some()
+                && let Err(error) = journal.append(execution.record)
+            {
+                break Outcome::not_run(Status::Error, OcfCode::ErrGeneric, error.to_string());
+            }
+            let outcome = self.runner.run(&action, spawned).await;
+            if !shortage::wait_out(&action, &outcome, began, scratch_dir, is_killed).await {
+                break outcome;
+            }
+        };
+        if execution.may_write
+            && verify::is_incomplete(&action, &outcome)
+            && let Some(group) = execution.first_group.get().cloned()
+        {
+            let remains = Remains::new(
+                &action.resource,
+                &action.operation,
+                group,
+                &outcome.survivors,
+            );
+            verify::record(remains, journal).await;
+        }
+        outcome
     }
 
     /// Kills a running action with its whole process group; its outcome is reported as usual.
@@ -158,24 +224,32 @@ impl Agents {
 }
 
 /// Waits for or kills, all at once, every process of executions that an earlier incarnation left unfinished.
-/// After that, none of them can change anything any more (safety.md, 12).
+/// What is left of them after that is recorded in the journal (safety.md, 12 and 38).
 pub(crate) async fn settle(
     unfinished: &[Unfinished],
     life: &Life,
+    journal: &Journal,
     patience: Duration,
     grace: Duration,
 ) {
     let each = unfinished
         .iter()
-        .map(|left| settle_one(left, life, patience, grace));
+        .map(|left| settle_one(left, life, journal, patience, grace));
     futures::future::join_all(each).await;
 }
 
-async fn settle_one(left: &Unfinished, life: &Life, patience: Duration, grace: Duration) {
+async fn settle_one(
+    left: &Unfinished,
+    life: &Life,
+    journal: &Journal,
+    patience: Duration,
+    grace: Duration,
+) {
     let groups = match &left.group {
         Some(group) => vec![group.clone()],
         None => leftover::find(&mark(&life.id, left.exec)),
     };
+    let mut survivors = Vec::new();
     for group in groups {
         let fate = leftover::settle(&group, patience, grace).await;
         tracing::info!(
@@ -185,6 +259,17 @@ async fn settle_one(left: &Unfinished, life: &Life, patience: Duration, grace: D
             ?fate,
             "an agent was still running when the daemon last stopped; its resource will be checked"
         );
+        if let leftover::Fate::Survives(processes) = fate {
+            survivors.extend(processes);
+        }
+    }
+    if left.may_write {
+        let group = left.group.clone().unwrap_or_else(|| process::Group {
+            mark: mark(&life.id, left.exec),
+            ..process::Group::default()
+        });
+        let remains = Remains::new(&left.resource, &left.operation, group, &survivors);
+        verify::record(remains, journal).await;
     }
 }
 

@@ -1,13 +1,13 @@
 //! Runs alert agents in a thread of its own, a few at a time, each with a deadline.
 //!
 //! Must never make the driver wait, or let an agent's result affect the cluster. Calls that cannot be queued are
-//! dropped, counted and logged. The thread starts with the first call, so unused alerts cost nothing. An agent on
-//! a hanging file system holds up only alerts.
+//! dropped, counted and logged. An agent on a hanging file system holds up only alerts.
 
 mod queue;
 mod timestamp;
 mod user;
 
+use crate::threads;
 use crmd_core::alerts::Call;
 use jiff::Zoned;
 use process::{Canceller, End, Finished, Group, Program, SpawnError, leftover};
@@ -170,10 +170,7 @@ impl Alerts {
     fn start_thread(&self) {
         self.0.thread.call_once(|| {
             let alerts = self.clone();
-            let thread = std::thread::Builder::new().name("alerts".to_owned());
-            if let Err(error) = thread.spawn(move || alerts.work()) {
-                tracing::error!(%error, "cannot start the thread for alerts; no alerts will be sent");
-            }
+            threads::ALERTS.run(move || alerts.work());
         });
     }
 
@@ -206,17 +203,18 @@ impl Alerts {
                 let Some(call) = self.state().queue.next() else {
                     break;
                 };
-                self.start(call);
+                self.start(call).await;
             }
             self.say_dropped();
         }
     }
 
-    fn start(&self, call: Call) {
+    async fn start(&self, call: Call) {
         let run_as = self.0.run_as.get_or_init(|| RunAs::find(&self.0.user));
-        let running = run_as
-            .program(&call.path, &call.environment)
-            .and_then(|program| self.equipped(program, &call).spawn());
+        let running = match run_as.program(&call.path, &call.environment) {
+            Ok(program) => self.equipped(program, &call).start().await,
+            Err(error) => Err(error),
+        };
         let running = match running {
             Ok(running) => running,
             Err(error) => return self.not_started(&call, &error),

@@ -57,6 +57,10 @@ fn text(cluster: &str, list: &List) -> String {
         let _ = writeln!(text, "        name: {name}\n        nodeid: {id}\n    }}");
     }
     text.push_str("}\n\nquorum {\n    provider: corosync_votequorum\n}\n");
+    // Without the name of a file here, crmsh 5 collects no log at all for its reports and its history.
+    text.push_str(
+        "\nlogging {\n    to_logfile: no\n    logfile: /var/log/corosync/corosync.log\n}\n",
+    );
     text
 }
 

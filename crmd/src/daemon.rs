@@ -27,10 +27,11 @@ use crate::{
     raft_timers::Rhythm,
     raft_types::PeerNode,
     saved_inputs::Inputs,
-    search,
+    search, set_aside,
     state_machine::Raft,
     state_machine::StateMachine,
     storage_watch,
+    tasks::{TaskDispatcher, TaskRunner},
     voter_changes::VoterChanges,
     watchdog::{Watchdog, resets_within_ms},
     wire::Wire,
@@ -46,7 +47,7 @@ use crmd_core::{
 };
 use ocf_runner::Runner;
 use openraft::SnapshotPolicy;
-use proto::{PROTOCOL_VERSION, peer::Hello};
+use proto::{PROTOCOL_VERSION, peer::Hello, tasks::dispatcher_server::DispatcherServer};
 use std::{collections::BTreeMap, path::Path, sync::Arc, time::Duration};
 use tokio::{
     sync::{mpsc, watch},
@@ -139,6 +140,8 @@ pub struct Daemon {
     alerts_limit: Duration,
     raft: Raft,
     control: RaftControl,
+    /// Where the log is.
+    log: std::path::PathBuf,
     _lock: Lock,
 }
 
@@ -222,6 +225,11 @@ impl Daemon {
         if timeout(SHUTDOWN_LIMIT, self.raft.shutdown()).await.is_err() {
             tracing::warn!("Raft did not shut down in time; its log is safe on disk");
         }
+        if let Some(store) = self.control.store()
+            && let Err(error) = self.control.generations().install(store, &self.log).await
+        {
+            return Ending::Broken(format!("cannot replace {}: {error}", self.log.display()));
+        }
         ending
     }
 
@@ -251,7 +259,14 @@ async fn recovered_node(
         Some(simulated) => simulated.settle().await,
         None => {
             let unfinished = &recovered.unfinished;
-            agents::settle(unfinished, life, LEFTOVER_PATIENCE, LEFTOVER_GRACE).await;
+            agents::settle(
+                unfinished,
+                life,
+                &journal,
+                LEFTOVER_PATIENCE,
+                LEFTOVER_GRACE,
+            )
+            .await;
             // Recurring operations are started again in any case. Others end once the core has checked their outcome.
             for left in unfinished.iter().filter(|left| left.recurring) {
                 journal.append(&JournalRecord::Ended { exec: left.exec })?;
@@ -343,7 +358,7 @@ impl Start<'_> {
         };
         let (published_sender, published) = watch::channel(empty);
         // Bind before Raft starts, so that an address already in use is found before anything else happens.
-        let client = self.client(published);
+        let client = self.client(published, links.clone());
         let tape = Tape::start(self.config, &self.hello);
         let mut servers = self.serve(&links, &control, &client, tape.clone())?;
         let alerts = self.alerts();
@@ -373,7 +388,7 @@ impl Start<'_> {
             flight: tape
                 .clone()
                 .map(|tape| Flight::new(tape, self.hello.incarnation > 1)),
-            log,
+            log: log.clone(),
             state_dir: self.config.paths.state_dir.clone(),
             published: published_sender,
             clock: self.machine.clock.clone(),
@@ -413,6 +428,12 @@ impl Start<'_> {
         let state_dir = self.config.paths.state_dir.clone();
         let marking = transport::format::keep(state_dir, self.members.clone());
         servers.push(tokio::spawn(marking));
+        let reporting = set_aside::report(
+            set_aside::beside(&log),
+            self.machine.work,
+            self.events.clone(),
+        );
+        servers.push(tokio::spawn(reporting));
         let own = NodeName::from(self.config.node.name.as_str());
         let secrets = self.config.paths.secrets_dir();
         servers.push(tokio::spawn(crate::secret_status::tell(
@@ -455,6 +476,7 @@ impl Start<'_> {
         voters.connect(raft.clone(), &control);
         if let Some(settings) = self.config.metrics.clone() {
             let sources = metrics::Sources {
+                published: client.published.clone(),
                 events: self.events.clone(),
                 raft: control.clone(),
                 links: links.clone(),
@@ -476,6 +498,7 @@ impl Start<'_> {
             alerts_limit: Duration::from_millis(self.config.alerts.finish_timeout_ms),
             raft,
             control,
+            log,
             _lock: lock,
         })
     }
@@ -523,6 +546,7 @@ impl Start<'_> {
             )
         };
         let peers = listen(config.ports.crmd, Callers::Members)?;
+        let tasks = TaskRunner::new(&self.runner());
         let peer_routes = peer_server::routes(
             self.hello.clone(),
             self.events.clone(),
@@ -530,6 +554,7 @@ impl Start<'_> {
             links.clone(),
             control.clone(),
             tape,
+            tasks.clone(),
         );
         let newcomers = listen(config.ports.join, Callers::Newcomers)?;
         let admissions = Arc::new(Admissions::new(client.calls.clone()));
@@ -543,8 +568,16 @@ impl Start<'_> {
         let keys = KeysService::new(config, self.members.clone());
         let join_routes = Routes::new(joins.server()).add_service(keys.server());
         let tools = self.machine.sockets.listen(&config.paths.crmd_socket())?;
-        let tool_routes = local_server::routes(client.clone());
+        let dispatcher = DispatcherServer::new(TaskDispatcher {
+            own: config.node.name.clone(),
+            client: client.clone(),
+            links: links.clone(),
+            runner: tasks.clone(),
+        });
+        let tool_routes = local_server::routes(client.clone()).add_service(dispatcher);
+        let worker_lock = config.paths.lock_file(cib::marks::ROLLING);
         Ok(vec![
+            tokio::spawn(tasks.keep_worker(worker_lock, client.clone())),
             tokio::spawn(vouching::follow(
                 config.node.name.clone(),
                 self.members.clone(),
@@ -583,7 +616,7 @@ impl Start<'_> {
         )
     }
 
-    fn client(&self, published: crate::events::Published) -> Client {
+    fn client(&self, published: crate::events::Published, links: Links) -> Client {
         let limit = Duration::from_millis(self.config.timing.request_timeout_ms);
         let calls = Calls::new(self.events.clone(), limit);
         Client {
@@ -592,6 +625,7 @@ impl Start<'_> {
             work: self.machine.work,
             readers: Arc::default(),
             bound_readers: Arc::default(),
+            links,
             calls,
             published,
             members: self.members.clone(),

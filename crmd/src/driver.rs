@@ -84,6 +84,12 @@ pub(crate) struct Effects {
     pub(crate) remembered: schedule::Remembered,
 }
 
+impl Effects {
+    fn nets(&self) -> RaftNets {
+        RaftNets::new(self.links.clone(), self.raft.pace().clone())
+    }
+}
+
 /// Owns the core and carries out its commands.
 #[derive(Debug)]
 pub(crate) struct Driver {
@@ -170,6 +176,10 @@ impl Driver {
         let setting = self.node.clock_setting();
         let address_changes = self.node.address_changes();
         self.node.handle(now, input);
+        self.effects
+            .raft
+            .generations()
+            .support(self.node.supported_founder());
         if address_changes != self.node.address_changes() {
             self.publish_members();
         }
@@ -301,9 +311,13 @@ impl Driver {
             Command::Campaign => effects.raft.campaign(),
             Command::TransferLeadership { to } => effects.raft.transfer(to),
             Command::ChangeVoters { voters, learners } => effects.voters.want(voters, learners),
-            Command::TakeOver(takeover) => {
-                let nets = RaftNets::new(effects.links.clone(), effects.raft.pace().clone());
-                effects.raft.take_over(takeover, nets);
+            Command::TakeOver(takeover) => effects.raft.take_over(takeover, effects.nets()),
+            Command::FoundGeneration(founding) => effects.raft.found(founding, effects.nets()),
+            Command::AdoptLog { from, term } => {
+                let (net, events) = (effects.nets().to(&from), effects.events.clone());
+                effects
+                    .raft
+                    .spawn(effects.raft.generations().clone().fetch(net, term, events));
             }
             Command::FeedWatchdog {
                 until_ms,
@@ -317,7 +331,11 @@ impl Driver {
             }
             Command::StopWatchdog => effects.watchdog.iter_mut().for_each(Watchdog::stop),
             Command::Journal(record) => self.journal(|j| j.append(&record)),
-            Command::JournalRewrite(records) => self.journal(|j| j.rewrite(&records)),
+            Command::JournalRewrite(records) => {
+                if let Err(error) = effects.journal.rewrite(&records) {
+                    tracing::warn!("cannot shorten the {error}; the longer one stays in use");
+                }
+            }
             Command::RunAgent {
                 exec,
                 record,
@@ -325,7 +343,7 @@ impl Driver {
             } => {
                 self.journal(|j| j.append(&record));
                 let journal = self.effects.journal.clone();
-                self.effects.agents.run(exec, action, journal);
+                self.effects.agents.run(exec, action, record, journal);
             }
             Command::KillAgent { exec } => effects.agents.kill(exec),
             Command::Schedule { run, cib, now_s } => {

@@ -5,12 +5,15 @@
 //! An incomplete last line is left by a crash while it was written: what it announced did not happen.
 //! When the core finds the journal too long, it provides the records that still matter, and the file is replaced.
 
+mod file;
+
+use crate::remains::{self, Remains};
 use crmd_core::{command::ExecId, ids::Life, journal::JournalRecord};
+use file::JournalFile;
 use process::Group;
 use serde::{Deserialize, Serialize};
 use std::{
-    fs::{self, File, OpenOptions},
-    io::{self, Write as _},
+    fs, io,
     path::{Path, PathBuf},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
@@ -22,6 +25,8 @@ pub(crate) enum Line {
     Core(JournalRecord),
     /// A record of the daemon around it: the process group that carries out an execution.
     Group(ExecGroup),
+    /// A record of the daemon around it: processes that have outlived their execution.
+    Remains(Remains),
 }
 
 /// The process group that was started for an execution.
@@ -48,6 +53,10 @@ pub(crate) struct Unfinished {
     pub(crate) exec: ExecId,
     /// The resource it is about.
     pub(crate) resource: String,
+    /// `start`, `monitor` and so on.
+    pub(crate) operation: String,
+    /// Whether its processes may change the resource.
+    pub(crate) may_write: bool,
     /// Whether it is a recurring operation.
     pub(crate) recurring: bool,
     /// Its process group; `None` if the crash came before that was recorded.
@@ -71,8 +80,9 @@ pub(crate) struct Journal(Arc<Mutex<Open>>);
 struct Open {
     path: PathBuf,
     life: Life,
-    file: File,
+    file: JournalFile,
     under_way: Vec<Unfinished>,
+    remains: Vec<Remains>,
 }
 
 /// The sum of all lines. Only the core knows which of its records still matter, so all are kept
@@ -81,6 +91,7 @@ struct Open {
 struct State {
     records: Vec<JournalRecord>,
     under_way: Vec<Unfinished>,
+    remains: Vec<Remains>,
 }
 
 impl Journal {
@@ -100,7 +111,8 @@ impl Journal {
             state = State::default();
             state.take(&Line::Core(JournalRecord::Life(life.clone())));
         }
-        let file = rewrite(path, &state).map_err(failed)?;
+        let mut file = rewrite(path, &state).map_err(failed)?;
+        file.set_room_aside();
         let recovered = Recovered {
             records: std::mem::take(&mut state.records),
             unfinished: state.under_way.clone(),
@@ -110,6 +122,7 @@ impl Journal {
             life: life.clone(),
             file,
             under_way: state.under_way,
+            remains: state.remains,
         };
         Ok((Self(Arc::new(Mutex::new(open))), recovered))
     }
@@ -138,6 +151,28 @@ impl Journal {
         self.open_file().append(&Line::Group(group))
     }
 
+    /// Keeps what an execution has left behind, also when the file is replaced.
+    ///
+    /// # Errors
+    /// The file cannot be written. This incarnation knows of the processes all the same.
+    pub(crate) fn append_remains(&self, remains: Remains) -> Result<(), JournalError> {
+        let mut open = self.open_file();
+        open.remains.push(remains.clone());
+        open.append(&Line::Remains(remains))
+    }
+
+    /// Returns what the executions of a resource have left behind.
+    pub(crate) fn remains_of(&self, resource: &str) -> Vec<Remains> {
+        let open = self.open_file();
+        let own = open.remains.iter().filter(|r| r.resource == resource);
+        own.cloned().collect()
+    }
+
+    /// Forgets processes that have ended. Their line does no harm, and stays until the file is replaced.
+    pub(crate) fn forget_remains(&self, ended: &Remains) {
+        self.open_file().remains.retain(|remains| remains != ended);
+    }
+
     fn open_file(&self) -> MutexGuard<'_, Open> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -146,12 +181,15 @@ impl Journal {
 impl Open {
     fn append(&mut self, line: &Line) -> Result<(), JournalError> {
         note(&mut self.under_way, line);
-        let written = self.file.write_all(to_text(line).as_bytes());
+        let written = self.file.append(&to_text(line));
         written.map_err(|e| self.failed(e))
     }
 
     fn replace(&mut self, records: &[JournalRecord]) -> Result<(), JournalError> {
-        let mut state = State::default();
+        let mut state = State {
+            remains: self.remains.clone(),
+            ..State::default()
+        };
         if !matches!(records.first(), Some(JournalRecord::Life(_))) {
             state.take(&Line::Core(JournalRecord::Life(self.life.clone())));
         }
@@ -163,6 +201,7 @@ impl Open {
             left.group = known.and_then(|u| u.group.clone());
         }
         self.file = rewrite(&self.path, &state).map_err(|e| self.failed(e))?;
+        self.file.set_room_aside();
         self.under_way = state.under_way;
         Ok(())
     }
@@ -178,8 +217,10 @@ impl Open {
 impl State {
     fn take(&mut self, line: &Line) {
         note(&mut self.under_way, line);
-        if let Line::Core(record) = line {
-            self.records.push(record.clone());
+        match line {
+            Line::Core(record) => self.records.push(record.clone()),
+            Line::Remains(remains) => self.remains.push(remains.clone()),
+            Line::Group(_) => {}
         }
     }
 }
@@ -193,12 +234,14 @@ fn note(under_way: &mut Vec<Unfinished>, line: &Line) {
             under_way.push(Unfinished {
                 exec: *exec,
                 resource: action.resource.clone(),
+                operation: action.operation.clone(),
+                may_write: remains::may_write(action),
                 recurring: action.interval_ms > 0,
                 group: None,
             });
         }
         Line::Core(JournalRecord::Ended { exec }) => under_way.retain(|u| u.exec != *exec),
-        Line::Core(_) => {}
+        Line::Core(_) | Line::Remains(_) => {}
         Line::Group(group) => {
             let started = under_way.iter_mut().filter(|u| u.exec == group.exec);
             started.for_each(|u| u.group = Some(group.group.clone()));
@@ -234,7 +277,7 @@ fn replay(text: &str, path: &Path) -> State {
     state
 }
 
-fn rewrite(path: &Path, state: &State) -> io::Result<File> {
+fn rewrite(path: &Path, state: &State) -> io::Result<JournalFile> {
     let mut text = String::new();
     for record in &state.records {
         text.push_str(&to_text(&Line::Core(record.clone())));
@@ -245,9 +288,10 @@ fn rewrite(path: &Path, state: &State) -> io::Result<File> {
             text.push_str(&to_text(&Line::Group(ExecGroup { exec, group })));
         }
     }
-    // The parameters of resources may be passwords.
-    transport::durable::write(path, text.as_bytes(), 0o600).map_err(io::Error::other)?;
-    OpenOptions::new().append(true).open(path)
+    for remains in &state.remains {
+        text.push_str(&to_text(&Line::Remains(remains.clone())));
+    }
+    JournalFile::replace(path, &text)
 }
 
 /// Converts a line to JSON. This cannot fail for plain data with string keys.
@@ -307,6 +351,23 @@ mod tests {
     }
 
     #[test]
+    fn remains_outlast_a_rewrite_and_a_restart_but_no_boot() {
+        let dir = tempfile::tempdir().unwrap();
+        let open = |number| {
+            Journal::open(&dir.path().join("journal"), &life(number))
+                .unwrap()
+                .0
+        };
+        let remains = Remains::new("R", "start", group(8).group, &[]);
+        let journal = open(1);
+        journal.append_remains(remains.clone()).unwrap();
+        journal.rewrite(&[]).unwrap();
+        assert_eq!(open(1).remains_of("other"), []);
+        assert_eq!(open(1).remains_of("R"), [remains]);
+        assert_eq!(open(2).remains_of("R"), []);
+    }
+
+    #[test]
     fn a_restarted_daemon_finds_what_was_under_way() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("journal");
@@ -323,6 +384,8 @@ mod tests {
         let expected = Unfinished {
             exec: 8,
             resource: "R".to_owned(),
+            operation: "start".to_owned(),
+            may_write: true,
             recurring: false,
             group: Some(group(8).group),
         };

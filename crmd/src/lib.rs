@@ -1,7 +1,7 @@
 //! The node daemon: connects the pure core in `crmd-core` to the network, Raft, the disk and signals.
 //!
 //! Code here only translates: an event becomes an [`crmd_core::input::Input`], and each
-//! [`crmd_core::command::Command`] is carried out in order ([`driver`]). The core makes the decisions.
+//! [`crmd_core::command::Command`] is carried out in order (`driver`). The core makes the decisions.
 
 mod acl;
 mod agents;
@@ -16,6 +16,7 @@ mod events;
 mod fence_devices;
 mod fencing;
 mod flight;
+mod generations;
 mod histogram;
 mod host_probe;
 mod join;
@@ -34,15 +35,21 @@ mod raft_net;
 mod raft_timers;
 mod raft_types;
 mod realtime;
+mod rejection;
 #[cfg(test)]
 mod releases;
+mod remains;
 mod saved_inputs;
+mod sbd;
 mod schedule;
 mod search;
 mod secret_status;
+mod set_aside;
 mod state_machine;
 mod storage_watch;
 mod takeover;
+mod tasks;
+mod threads;
 mod voter_changes;
 mod watchdog;
 mod wire;
@@ -86,19 +93,17 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
         }
     };
     transport::log::to_stderr();
-    realtime::memory();
+    process::memory::protect();
     // One thread runs all asynchronous tasks: passing work between CPU cores would cost more than the work
     // itself. Slow work (scheduling, writing) has its own threads.
     realtime::thread();
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .max_blocking_threads(4)
-        .on_thread_start(realtime::thread)
-        .enable_all()
-        .build();
-    let runtime = match runtime {
+    let mut builder = tokio::runtime::Builder::new_current_thread();
+    builder.max_blocking_threads(4).enable_all();
+    let runtime = process::threads::runtime(&mut builder);
+    let runtime = match runtime.and_then(|runtime| threads::reserve().map(|()| runtime)) {
         Ok(runtime) => runtime,
         Err(error) => {
-            tracing::error!(%error, "cannot start the async runtime");
+            tracing::error!(%error, "cannot start threads");
             return ExitCode::FAILURE;
         }
     };
@@ -111,11 +116,11 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
 async fn run(arguments: Arguments) -> ExitCode {
     let path = config::path(arguments.config.as_deref());
     let started = match Config::load(&path) {
-        Ok(config) => start(&config).await,
+        Ok(config) => start(&config).await.map(|daemon| (daemon, config)),
         Err(error) => Err(error.into()),
     };
     match started {
-        Ok(daemon) => finish(daemon).await,
+        Ok((daemon, config)) => finish(daemon, &config).await,
         Err(error) => {
             tracing::error!("cannot start: {error}");
             ExitCode::from(78)
@@ -125,6 +130,8 @@ async fn run(arguments: Arguments) -> ExitCode {
 
 async fn start(config: &Config) -> Result<Daemon, StartError> {
     let daemon = Daemon::start(config).await?;
+    sbd::hold(config);
+    sbd::watch(config, daemon.events());
     ocf_runner::keep_files_private();
     tokio::spawn(end_on_signal(daemon.events()));
     tokio::spawn(feed_systemd(daemon.events()));
@@ -137,7 +144,7 @@ async fn start(config: &Config) -> Result<Daemon, StartError> {
     Ok(daemon)
 }
 
-async fn finish(daemon: Daemon) -> ExitCode {
+async fn finish(daemon: Daemon, config: &Config) -> ExitCode {
     let ending = daemon.run().await;
     notify(&[sd_notify::NotifyState::Stopping]);
     match ending {
@@ -148,6 +155,7 @@ async fn finish(daemon: Daemon) -> ExitCode {
             ExitCode::from(START_AGAIN)
         }
         Ending::Left(reason) => {
+            sbd::release(config);
             tracing::info!("crmd stopped: {reason}");
             ExitCode::SUCCESS
         }

@@ -163,6 +163,13 @@ impl Links {
         states
     }
 
+    /// Returns a member that answers but does not accept this node, with the reason.
+    pub(crate) fn rejection(&self) -> Option<(NodeName, String)> {
+        self.peers()
+            .iter()
+            .find_map(|(peer, link)| Some((peer.clone(), link.rejection()?)))
+    }
+
     /// Returns the addresses and ports at which a host can be probed.
     pub(crate) fn targets(&self, peer: &NodeName) -> Targets {
         self.peers()

@@ -7,6 +7,7 @@ use crate::{
     calls::{Calls, ending},
     events::{Event, Published, Snapshot},
     machine::Work,
+    threads,
 };
 use cib::{Element, xpath::check_cheap};
 use crmd_core::{
@@ -57,6 +58,7 @@ pub struct Client {
     pub(crate) calls: Calls,
     pub(crate) published: Published,
     pub(crate) members: Members,
+    pub(crate) links: crate::links::Links,
     pub(crate) audit_trail: AuditTrail,
     /// The directory of the flight recorder.
     pub(crate) record: PathBuf,
@@ -87,11 +89,15 @@ impl Client {
     pub async fn view(&self) -> Result<NodeView, Status> {
         let (reply, answer) = oneshot::channel();
         self.calls.send(Event::View { reply })?;
-        answer.await.map_err(|_| ending())
+        let mut view = answer.await.map_err(|_| ending())?;
+        if let Some((peer, reason)) = self.links.rejection() {
+            crate::rejection::add_to(&mut view, &peer, &reason);
+        }
+        Ok(view)
     }
 
     /// Returns the document by which a caller's rights are judged. While the log is replayed, it would be an old one.
-    async fn snapshot_for(&self, caller: Caller) -> Snapshot {
+    pub(crate) async fn snapshot_for(&self, caller: Caller) -> Snapshot {
         if !transport::local::is_free(&caller) {
             self.members.wait_for_list().await;
         }
@@ -99,23 +105,34 @@ impl Client {
     }
 
     /// Returns what a caller may see of a document, or of a part of it. That may take long, so heartbeats do not wait for it.
-    async fn read(&self, caller: Caller, all: Element, xpath: String) -> Result<Document, Status> {
+    async fn read(
+        &self,
+        caller: Caller,
+        all: Element,
+        xpath: String,
+    ) -> Result<Response<Document>, Status> {
         let bound = Bound::find(caller, &all).await?;
         let queue = match bound {
             Some(_) => &self.bound_readers,
             None => &self.readers,
         };
         let turn = queue.clone().lock_owned().await;
-        let reading = self.work.compute(move || {
+        let reading = self.work.compute(&threads::TOOLS, move || {
             let _turn = turn;
             let Some(bound) = bound else {
-                return document(&all, &xpath);
+                return document(&all, &xpath).map(Response::new);
             };
             let seen = bound.visible(&all)?;
             if !xpath.is_empty() {
                 check_cheap(&seen, &xpath).map_err(|e| Status::invalid_argument(e.to_string()))?;
             }
-            document(&seen, &xpath)
+            let mut response = Response::new(document(&seen, &xpath)?);
+            if seen != all {
+                response
+                    .metadata_mut()
+                    .insert(transport::local::PARTIAL_VIEW, 1.into());
+            }
+            Ok(response)
         });
         reading.await.map_err(|_| ending())?
     }
@@ -169,7 +186,7 @@ impl Client {
         request: CoreRequest,
     ) -> Result<Result<CoreRequest, String>, Status> {
         let turn = self.bound_readers.clone().lock_owned().await;
-        let checking = self.work.compute(move || {
+        let checking = self.work.compute(&threads::TOOLS, move || {
             let _turn = turn;
             bound.check(&document, &request).map(|()| request)
         });
@@ -188,7 +205,11 @@ impl Client {
             // The answer comes when this daemon ends.
             self.audit_trail.done(&origin, STOP_REQUEST.to_owned());
         }
-        let answer = self.calls.call(request, limit).await?;
+        let is_takeover = matches!(request, CoreRequest::TakeOver { .. });
+        let answer = match is_takeover.then(|| self.links.rejection()).flatten() {
+            Some((peer, _)) => CoreResponse::Refused(crate::rejection::of_takeover(&peer)),
+            None => self.calls.call(request, limit).await?,
+        };
         self.audit_trail.answered(&origin, what, &answer);
         Ok(answer)
     }
@@ -216,7 +237,7 @@ fn origin_of(request: &mut CoreRequest) -> Option<&mut String> {
 
 /// Makes an origin begin with the user that the kernel names, whatever the caller claims. The name of the tool is the caller's
 /// word, so it is kept to one word.
-fn signed(origin: &str, user: &str) -> String {
+pub(crate) fn signed(origin: &str, user: &str) -> String {
     let tool = origin.strip_prefix(&format!("{user}/")).unwrap_or(origin);
     format!("{user}/{}", transport::log::one_word(tool))
 }
@@ -260,8 +281,7 @@ impl Local for Client {
     async fn query(&self, request: Request<QueryRequest>) -> Result<Response<Document>, Status> {
         let caller = transport::local::caller(request.extensions())?;
         let all = self.snapshot_for(caller).await.document;
-        let found = self.read(caller, all, request.into_inner().xpath).await;
-        found.map(Response::new)
+        self.read(caller, all, request.into_inner().xpath).await
     }
 
     async fn call(&self, request: Request<CallRequest>) -> Result<Response<CallReply>, Status> {
@@ -307,7 +327,12 @@ impl Local for Client {
         let client = self.clone();
         let changes = changes.then(move |snapshot| {
             let client = client.clone();
-            async move { client.read(caller, snapshot.document, String::new()).await }
+            async move {
+                client
+                    .read(caller, snapshot.document, String::new())
+                    .await
+                    .map(Response::into_inner)
+            }
         });
         Ok(Response::new(Box::pin(changes)))
     }
@@ -349,7 +374,7 @@ impl Local for Client {
             self.bound_readers.clone().lock_owned().await,
             self.record.clone(),
         );
-        let reading = self.work.compute(move || {
+        let reading = self.work.compute(&threads::TOOLS, move || {
             let _turn = turn;
             let answer = recorder::answer(&record, &question);
             let answer = answer.map_err(|e| Status::not_found(e.to_string()))?;

@@ -8,6 +8,7 @@
 //!
 //! Must never report something as durable that is not, leave a hole, or reorder two writes.
 
+mod copy;
 mod disk;
 pub(crate) mod distrust;
 mod snapshot;
@@ -18,6 +19,7 @@ use crate::{
     raft_types::{LogEntry, LogId, Snapshot, TypeConfig, Vote},
     realtime,
 };
+pub(crate) use copy::LogCopy;
 pub use disk::{Disk, SimulatedDisk};
 use openraft::{
     LogState, OptionalSend, RaftLogReader,
@@ -34,7 +36,11 @@ use std::{
     io,
     ops::RangeBounds,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc},
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, Ordering},
+        mpsc,
+    },
     thread,
 };
 use tokio::sync::{
@@ -124,6 +130,8 @@ pub(crate) struct LogStore {
     /// Wakes the writer of a simulated disk, which has no thread of its own.
     wake: Option<UnboundedSender<()>>,
     health: Health,
+    /// The disk holds another log than the memory does.
+    is_replaced: Arc<AtomicBool>,
 }
 
 #[derive(Debug, Default)]
@@ -168,6 +176,7 @@ impl LogStore {
             writer,
             wake,
             health,
+            is_replaced: Arc::default(),
         })
     }
 
@@ -187,13 +196,38 @@ impl LogStore {
         memory.rejoins &= sent.prev_log_id != Some(committed);
         let entries = sent.entries.iter().map(|entry| entry.log_id);
         let mut ids = sent.prev_log_id.into_iter().chain(entries);
-        let contradicts = |id: LogId| match id.index == committed.index {
-            true => id != committed,
-            false => id.index < committed.index && id > committed,
-        };
-        if !memory.rejoins && ids.any(contradicts) {
+        if !memory.rejoins && ids.any(|id| contradicts(id, committed)) {
             self.health.note_divergence();
         }
+    }
+
+    /// Returns whether a snapshot ends before what is committed here, but in a later term. openraft cannot install that, so the
+    /// leader's log has to grow first. It is reported like contradicting entries.
+    pub(crate) fn refuses_snapshot(&self, vote: Vote, last: Option<LogId>) -> bool {
+        let memory = self.memory();
+        let is_current = memory.vote.is_some_and(|own| vote >= own);
+        let ends = last.zip(memory.committed).filter(|_| is_current);
+        let is_refused = ends.is_some_and(|(last, committed)| contradicts(last, committed));
+        if is_refused && !memory.rejoins {
+            self.health.note_divergence();
+        }
+        is_refused
+    }
+
+    /// Returns the term and the index of the last entry.
+    pub(crate) fn end(&self) -> (u64, u64) {
+        let memory = self.memory();
+        let last = memory
+            .entries
+            .last_key_value()
+            .map(|(_, e)| e.log_id)
+            .or(memory.purged);
+        last.map_or((0, 0), |id| (id.committed_leader_id().term, id.index))
+    }
+
+    /// Returns the term of the last vote, or 0.
+    pub(crate) fn term(&self) -> u64 {
+        self.memory().vote.map_or(0, |vote| vote.leader_id.term)
     }
 
     /// Returns the state of the disk.
@@ -235,11 +269,22 @@ impl LogStore {
 
     fn write(&self, write: Write) -> io::Result<()> {
         let ended = || io::Error::other("the Raft log writer has stopped");
+        if self.is_replaced.load(Ordering::Relaxed) {
+            return Err(ended());
+        }
         self.writer.send(write).map_err(|_| ended())?;
         match &self.wake {
             Some(wake) => wake.send(()).map_err(|_| ended()),
             None => Ok(()),
         }
+    }
+}
+
+/// Returns whether an entry cannot be in the same log as a committed one.
+fn contradicts(id: LogId, committed: LogId) -> bool {
+    match id.index == committed.index {
+        true => id != committed,
+        false => id.index < committed.index && id > committed,
     }
 }
 
@@ -552,6 +597,38 @@ mod tests {
         assert_eq!(kept, (3..8).map(entry).collect::<Vec<_>>());
     }
 
+    #[tokio::test]
+    async fn a_copy_replaces_a_longer_log_and_its_higher_vote() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("own.redb");
+        let mut own = LogStore::open(&path, &Disk::Files).unwrap();
+        own.save_vote(&Vote::new(9, 1)).await.unwrap();
+        append(&mut own, (0..10).map(entry)).await;
+        own.purge(entry(6).log_id).await.unwrap();
+        let mut other = LogStore::open(&dir.path().join("other.redb"), &Disk::Files).unwrap();
+        other.save_vote(&Vote::new(2, 2)).await.unwrap();
+        append(&mut other, (0..3).map(entry)).await;
+
+        own.replace(other.copy().unwrap()).await.unwrap();
+        assert!(own.save_vote(&Vote::new(10, 1)).await.is_err());
+        drop(own);
+        let json = |store: &LogStore| to_json(&store.copy().unwrap()).unwrap();
+        assert_eq!(json(&reopen(&path)), json(&other));
+    }
+
+    #[tokio::test]
+    async fn a_snapshot_of_another_history_is_refused_and_reported() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut store = LogStore::open(&dir.path().join("raft.redb"), &Disk::Files).unwrap();
+        let (id, leader) = (LogId::new_term_index, Vote::new_committed(9, 2));
+        store.save_vote(&Vote::new_committed(5, 1)).await.unwrap();
+        store.save_committed(Some(id(5, 800))).await.unwrap();
+        assert!(!store.refuses_snapshot(leader, Some(id(9, 1_000))));
+        assert!(!reports_divergence(&store).await);
+        assert!(store.refuses_snapshot(leader, Some(id(9, 500))));
+        assert!(reports_divergence(&store).await);
+    }
+
     /// Whether a divergence is reported without any delay.
     async fn reports_divergence(store: &LogStore) -> bool {
         let diverged = store.health().diverged();
@@ -683,5 +760,23 @@ mod tests {
             thread::sleep(std::time::Duration::from_millis(20));
         }
         assert!(acked.is_some_and(|index| index > 20));
+    }
+
+    #[tokio::test]
+    async fn a_snapshot_that_was_being_built_does_not_replace_an_installed_one() {
+        use openraft::{RaftSnapshotBuilder, storage::RaftStateMachine};
+        let (dir, store, mut machine) = Builder.build().await.unwrap();
+        let mut older = machine.get_snapshot_builder().await;
+        let meta = crate::raft_types::SnapshotMeta {
+            last_log_id: Some(entry(900).log_id),
+            last_membership: Default::default(),
+        };
+        let data = b"{}".to_vec();
+        machine.install_snapshot(&meta, data).await.unwrap();
+        older.build_snapshot().await.unwrap();
+        assert_eq!(store.snapshot().unwrap().meta, meta);
+        drop((store, machine, older));
+        let reopened = reopen(&dir.path().join("raft.redb"));
+        assert_eq!(reopened.snapshot().unwrap().meta, meta);
     }
 }

@@ -9,12 +9,12 @@ pub(crate) mod clock;
 pub use crate::log_store::{Disk, SimulatedDisk};
 pub use crmd_core::ids::Now;
 
-use crate::realtime;
 use clock::HostClock;
 use crmd_core::{
     command::{AgentAction, ExecId},
     input::AgentOutcome,
 };
+use process::threads::ThreadPool;
 use std::{fmt::Debug, sync::Arc};
 use tokio::task::JoinHandle;
 use transport::{
@@ -84,17 +84,16 @@ impl Work {
         }
     }
 
-    /// Starts a computation. It has no priority over other processes.
+    /// Starts a computation in its pool. It has no priority over other processes.
     pub(crate) fn compute<T: Send + 'static>(
         self,
+        pool: &ThreadPool,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> JoinHandle<T> {
-        self.start(move || {
-            if self == Self::Threads {
-                realtime::thread_ordinary();
-            }
-            work()
-        })
+        match self {
+            Self::Threads => pool.run(work),
+            Self::Tasks => self.start(work),
+        }
     }
 }
 

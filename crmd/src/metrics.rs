@@ -36,6 +36,8 @@ pub(crate) struct Sources {
     pub(crate) raft: RaftControl,
     /// The links.
     pub(crate) links: Links,
+    /// The configuration, which names the alerts that have never been called.
+    pub(crate) published: crate::events::Published,
     /// The alerts.
     pub(crate) alerts: Alerts,
 }

@@ -92,6 +92,7 @@ pub(crate) struct Reporter {
     /// Whether the last connection was reset and none closed. The peer's kernel does that to connections that it gave up during
     /// an outage, so it is news only if the next one is refused.
     reset: Arc<AtomicBool>,
+    rejections: crate::rejection::Rejections,
 }
 
 impl PeerLink {
@@ -145,6 +146,11 @@ impl PeerLink {
     /// Returns whether the peer has closed a connection, not just reset it, since the last one was opened.
     pub(crate) fn has_closed(&self) -> bool {
         self.reporter.closed.load(Ordering::SeqCst)
+    }
+
+    /// Returns why the peer does not accept this node, if it answers and does not.
+    pub(crate) fn rejection(&self) -> Option<String> {
+        self.reporter.rejections.reason()
     }
 
     /// Sends a beat; it replaces one that was not sent yet.
@@ -213,6 +219,7 @@ impl Reporter {
         Self {
             report: Arc::new(report),
             open: Arc::default(),
+            rejections: Default::default(),
             closed: Arc::default(),
             reset: Arc::default(),
         }

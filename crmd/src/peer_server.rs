@@ -6,24 +6,33 @@ use crate::{
     flight::Tape,
     links::Links,
     raft_control::RaftControl,
-    raft_net::{MAX_MESSAGE_BYTES, SnapshotHead},
-    raft_types::{Snapshot, TypeConfig},
+    raft_net::{self, MAX_MESSAGE_BYTES, SnapshotHead},
+    raft_types::{Snapshot, TypeConfig, Vote},
     state_machine::Raft,
+    tasks::TaskRunner,
     wire,
 };
 use crmd_core::{
+    generation,
     ids::{Life, NodeName},
     input::Input,
     level::Level,
     message::PeerIdentity,
 };
 use futures::{Stream, StreamExt};
-use openraft::raft::{AppendEntriesResponse, VoteResponse};
+use openraft::{
+    raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest, VoteResponse},
+    vote::RaftLeaderId,
+};
 use proto::peer::{
     Ack, Envelope, Hello, Holdings, Lines, RaftMessage,
     peer_server::{Peer, PeerServer},
     raft_server::{Raft as RaftService, RaftServer},
     recorder_server::{Recorder, RecorderServer},
+};
+use proto::tasks::{
+    Outcome, Task,
+    performer_server::{Performer, PerformerServer},
 };
 use serde::{Serialize, de::DeserializeOwned};
 use std::{
@@ -118,8 +127,13 @@ pub(crate) fn routes(
     links: Links,
     raft: RaftControl,
     tape: Option<Tape>,
+    runner: TaskRunner,
 ) -> Routes {
     let gate = Gate::new(members);
+    let tasks = PerformerServer::new(TaskCalls {
+        runner,
+        gate: gate.clone(),
+    });
     let recorder = RecorderServer::new(RecorderCalls {
         tape,
         gate: gate.clone(),
@@ -140,7 +154,25 @@ pub(crate) fn routes(
     let raft = RaftServer::new(raft)
         .max_decoding_message_size(MAX_MESSAGE_BYTES)
         .max_encoding_message_size(MAX_MESSAGE_BYTES);
-    Routes::new(peer).add_service(raft).add_service(recorder)
+    Routes::new(peer)
+        .add_service(raft)
+        .add_service(recorder)
+        .add_service(tasks)
+}
+
+#[derive(Debug)]
+struct TaskCalls {
+    runner: TaskRunner,
+    gate: Gate,
+}
+
+#[tonic::async_trait]
+impl Performer for TaskCalls {
+    async fn perform(&self, request: Request<Task>) -> Result<Response<Outcome>, Status> {
+        self.gate.caller(&request)?;
+        let outcome = self.runner.perform(request.into_inner()).await;
+        outcome.map(Response::new)
+    }
 }
 
 #[derive(Debug)]
@@ -331,7 +363,8 @@ impl RaftCalls {
 
     /// Processes the leader's entries or heartbeat, from a caller whose greeting was accepted.
     async fn append(&self, message: &RaftMessage) -> Result<RaftMessage, Status> {
-        let (raft, rpc) = self.read(message)?;
+        let (raft, rpc) = self.read::<AppendEntriesRequest<TypeConfig>>(message)?;
+        self.admit(rpc.vote)?;
         if let Some(store) = self.raft.store() {
             store.compare(&rpc);
         }
@@ -340,6 +373,18 @@ impl RaftCalls {
             self.raft.pace().heard();
         }
         encode(result)
+    }
+
+    /// Refuses a call from another generation. Its term would depose this one's leader, and its entries would mix two histories.
+    fn admit(&self, vote: Vote) -> Result<(), Status> {
+        let own = self.raft.store().ok_or_else(not_here)?.term();
+        match generation::is_foreign(own, vote.leader_id.term) {
+            true => Err(Status::failed_precondition(format!(
+                "this node is in generation {}",
+                generation::of(own)
+            ))),
+            false => Ok(()),
+        }
     }
 
     fn raft(&self) -> Result<&Raft, Status> {
@@ -405,7 +450,14 @@ impl RaftService for RaftCalls {
     }
 
     async fn vote(&self, request: Request<RaftMessage>) -> Result<Response<RaftMessage>, Status> {
-        let (raft, rpc) = self.take(request)?;
+        let (raft, rpc) = self.take::<VoteRequest<TypeConfig>>(request)?;
+        if !self
+            .raft
+            .generations()
+            .supports(*rpc.vote.leader_id.node_id())
+        {
+            self.admit(rpc.vote)?;
+        }
         let result = self.answered(raft.vote(rpc)).await?;
         self.note_promise(&result);
         answer(result)
@@ -415,7 +467,8 @@ impl RaftService for RaftCalls {
         &self,
         request: Request<RaftMessage>,
     ) -> Result<Response<RaftMessage>, Status> {
-        let (raft, rpc) = self.take(request)?;
+        let (raft, rpc) = self.take::<VoteRequest<TypeConfig>>(request)?;
+        self.admit(rpc.vote)?;
         let result = self.answered(raft.pre_vote(rpc)).await?;
         self.note_promise(&result);
         answer(result)
@@ -433,6 +486,13 @@ impl RaftService for RaftCalls {
             .ok_or_else(|| Status::invalid_argument("the snapshot has no header"))?;
         check_generation(&first)?;
         let head: SnapshotHead = decode(&first.body)?;
+        self.admit(head.vote)?;
+        let store = self.raft.store().ok_or_else(not_here)?;
+        if store.refuses_snapshot(head.vote, head.meta.last_log_id) {
+            return Err(Status::failed_precondition(
+                "the snapshot contradicts this node's log",
+            ));
+        }
         let mut data = Vec::new();
         while let Some(chunk) = messages.message().await? {
             data.extend_from_slice(&chunk.body);
@@ -445,6 +505,21 @@ impl RaftService for RaftCalls {
         };
         let installed = self.raft()?.install_full_snapshot(head.vote, snapshot);
         answer(self.answered(installed).await?)
+    }
+
+    type CopyLogStream = Answers<RaftMessage>;
+
+    async fn copy_log(
+        &self,
+        request: Request<RaftMessage>,
+    ) -> Result<Response<Self::CopyLogStream>, Status> {
+        self.gate.caller(&request)?;
+        if self.raft.generations().gives_way() {
+            return Err(Status::unavailable("this node is giving way itself"));
+        }
+        let whole = encode(self.raft.store().ok_or_else(not_here)?.copy())?;
+        let chunks = futures::stream::iter(raft_net::chunks(&whole.body));
+        Ok(Response::new(Box::pin(chunks.map(Ok))))
     }
 
     async fn transfer_leader(

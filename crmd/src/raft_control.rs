@@ -2,6 +2,7 @@
 
 use crate::{
     events::{Ending, Event, Events},
+    generations::Generations,
     histogram::Histogram,
     log_store::LogStore,
     raft_net::RaftNets,
@@ -13,6 +14,7 @@ use crate::{
 use crmd_core::{
     command::{ProposalId, Takeover},
     entry::Entry,
+    generation::Founding,
     ids::{Index, NodeName, RaftId, Term},
     input::{Input, ProposeError},
 };
@@ -47,6 +49,7 @@ pub(crate) struct RaftControl {
     proposals: mpsc::UnboundedSender<Proposal>,
     leading: Term,
     pace: Pace,
+    generations: Generations,
     latency: Arc<Histogram>,
 }
 
@@ -90,13 +93,20 @@ impl RaftControl {
             proposals,
             leading: 0,
             pace: Pace::new(rhythm),
+            generations: Generations::default(),
             latency,
         }
     }
 
     /// Connects the handle once Raft has started; from now on changes in Raft's state become events.
     pub(crate) fn connect(&self, raft: Raft, store: LogStore, me: NodeName) {
-        tokio::spawn(watch(raft.metrics(), me, self.events.clone()));
+        let log = store.clone();
+        tokio::spawn(watch(
+            raft.metrics(),
+            me,
+            move || log.end(),
+            self.events.clone(),
+        ));
         self.spawn(self.pace.clone().keep(raft.clone()));
         // Called once, by the daemon's start.
         let _ = self.store.set(store);
@@ -209,6 +219,23 @@ impl RaftControl {
         });
     }
 
+    /// Makes this node lead a new generation.
+    pub(crate) fn found(&self, founding: Founding, nets: RaftNets) {
+        let Some(raft) = self.raft.get().cloned() else {
+            return;
+        };
+        self.spawn(async move {
+            if let Err(error) = takeover::found(&raft, founding, nets).await {
+                tracing::warn!(%error, "this node cannot begin a new generation");
+            }
+        });
+    }
+
+    /// Returns what keeps other generations out.
+    pub(crate) fn generations(&self) -> &Generations {
+        &self.generations
+    }
+
     /// Transfers the leadership to another member.
     pub(crate) fn transfer(&self, to: RaftId) {
         let Some(raft) = self.raft.get().cloned() else {
@@ -315,16 +342,21 @@ struct LastReported {
 async fn watch(
     mut metrics: WatchReceiverOf<TypeConfig, RaftMetrics<TypeConfig>>,
     me: NodeName,
+    log_end: impl Fn() -> (Term, Index),
     events: Events,
 ) {
     let mut last = LastReported::default();
+    let mut reported_end = (0, 0);
     let fatal = loop {
         {
             let now = metrics.borrow_and_update();
             if let Err(fatal) = &now.running_state {
                 break fatal.clone();
             }
-            for input in news(&mut last, &now, &me) {
+            let end @ (term, index) = log_end();
+            let has_moved = std::mem::replace(&mut reported_end, end) != end;
+            let moved = has_moved.then_some(Input::LogEnds { term, index });
+            for input in moved.into_iter().chain(news(&mut last, &now, &me)) {
                 let _ = events.send(Event::Input(input));
             }
         }
@@ -406,7 +438,7 @@ mod tests {
         let (raft, metrics) = TypeConfig::watch_channel(RaftMetrics::new_initial(1));
         let (events, mut queue) = mpsc::unbounded_channel();
         drop(raft);
-        watch(metrics, NodeName::from("alpha"), events).await;
+        watch(metrics, NodeName::from("alpha"), || (0, 0), events).await;
         let last = std::iter::from_fn(|| queue.try_recv().ok()).last();
         assert!(matches!(last, Some(Event::Stop(Ending::Broken(_)))));
     }

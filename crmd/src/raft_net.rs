@@ -9,6 +9,7 @@
 
 use crate::{
     links::{FailedCalls, Links},
+    log_store::LogCopy,
     raft_timers::Pace,
     raft_types::{PeerNode, Snapshot, SnapshotMeta, TypeConfig, Vote},
 };
@@ -56,6 +57,15 @@ impl RaftNets {
     pub(crate) fn new(links: Links, pace: Pace) -> Self {
         Self { links, pace }
     }
+
+    /// Returns the connection to a member that the links know.
+    pub(crate) fn to(&self, node: &str) -> RaftNet {
+        RaftNet {
+            links: self.links.clone(),
+            node: node.to_owned(),
+            pace: self.pace.clone(),
+        }
+    }
 }
 
 impl RaftNetworkFactory<TypeConfig> for RaftNets {
@@ -63,11 +73,7 @@ impl RaftNetworkFactory<TypeConfig> for RaftNets {
 
     async fn new_client(&mut self, _target: RaftId, node: &PeerNode) -> RaftNet {
         self.links.ensure(node);
-        RaftNet {
-            links: self.links.clone(),
-            node: node.node.clone(),
-            pace: self.pace.clone(),
-        }
+        self.to(&node.node)
     }
 }
 
@@ -83,6 +89,23 @@ type CallError = Unreachable<TypeConfig>;
 type Client = RaftClient<Channel>;
 
 impl RaftNet {
+    /// Fetches the member's whole log.
+    pub(crate) async fn copy_log(&mut self) -> Result<LogCopy, CallError> {
+        let mut client = self.client(Duration::from_secs(1)).await?;
+        let fetch = async {
+            let mut chunks = client.copy_log(message(Vec::new())).await?.into_inner();
+            let mut body = Vec::new();
+            while let Some(chunk) = chunks.message().await? {
+                body.extend(chunk.body);
+            }
+            Ok(Response::new(message(body)))
+        };
+        tokio::select! {
+            answer = fetch => decode(answer),
+            error = self.given_up() => Err(error),
+        }
+    }
+
     /// Waits up to `limit` for a connection.
     async fn client(&mut self, limit: Duration) -> Result<Client, CallError> {
         let mut main = self.links.main_to(&self.node);
@@ -290,9 +313,16 @@ fn snapshot_messages(vote: Vote, snapshot: Snapshot) -> Result<Vec<RaftMessage>,
         meta: snapshot.meta,
     };
     let mut messages = vec![message(encode(&head)?)];
-    let chunks = snapshot.snapshot.chunks(CHUNK_BYTES);
-    messages.extend(chunks.map(|c| message(c.to_vec())));
+    messages.extend(chunks(&snapshot.snapshot));
     Ok(messages)
+}
+
+/// Cuts something large into messages.
+pub(crate) fn chunks(bytes: &[u8]) -> Vec<RaftMessage> {
+    bytes
+        .chunks(CHUNK_BYTES)
+        .map(|c| message(c.to_vec()))
+        .collect()
 }
 
 fn message(body: Vec<u8>) -> RaftMessage {

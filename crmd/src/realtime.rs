@@ -1,5 +1,5 @@
 //! Keeps heartbeats going when the host is overloaded: if permitted, the daemon's own threads run under
-//! the round-robin real-time scheduler and its memory stays in RAM. Agents are ordinary processes, because
+//! the round-robin real-time scheduler. Agents and new threads are ordinary, because
 //! children do not inherit the scheduling class.
 
 use nix::libc;
@@ -17,24 +17,5 @@ pub(crate) fn thread() {
     // SAFETY: `parameters` outlives the call, which only reads it; 0 means the calling thread.
     unsafe {
         libc::sched_setscheduler(0, policy, &raw const parameters);
-    }
-}
-
-/// Makes the calling thread ordinary again, for long computations.
-#[allow(unsafe_code)]
-pub(crate) fn thread_ordinary() {
-    let parameters = libc::sched_param { sched_priority: 0 };
-    // SAFETY: as above.
-    unsafe {
-        libc::sched_setscheduler(0, libc::SCHED_OTHER, &raw const parameters);
-    }
-}
-
-/// Keeps pages in memory once they are used. Without the privilege this does nothing, which is no error.
-#[allow(unsafe_code)]
-pub(crate) fn memory() {
-    // SAFETY: takes no pointer and does not change the content of memory.
-    unsafe {
-        libc::mlockall(libc::MCL_CURRENT | libc::MCL_FUTURE | libc::MCL_ONFAULT);
     }
 }

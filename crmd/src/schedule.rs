@@ -3,6 +3,7 @@
 use crate::{
     events::{Event, Events},
     machine::Work,
+    threads,
 };
 use cib::Element;
 use crmd_core::command::RunId;
@@ -62,7 +63,7 @@ pub(crate) fn run(
     cib: Element,
     now_s: i64,
 ) {
-    work.compute(move || {
+    work.compute(&threads::SCHEDULER, move || {
         let decision = Box::new(decide(&cib, now_s, &remembered));
         let is_kept = !decision.graph.synapses.is_empty();
         let input = is_kept.then(|| cib.with_attr("execution-date", now_s.to_string()));

@@ -16,8 +16,8 @@ use openraft::{
     EntryPayload, OptionalSend, RaftSnapshotBuilder,
     storage::{EntryResponder, RaftStateMachine},
 };
-use std::io;
-use tokio::sync::oneshot;
+use std::{io, sync::Arc};
+use tokio::sync::{Mutex, oneshot};
 
 /// The Raft instance of this daemon.
 pub(crate) type Raft = openraft::Raft<TypeConfig, StateMachine>;
@@ -29,6 +29,8 @@ pub(crate) struct StateMachine {
     store: LogStore,
     applied: Option<LogId>,
     membership: StoredMembership,
+    /// How many snapshots were installed. It is locked while any snapshot is saved, because builders run in their own tasks.
+    installations: Arc<Mutex<u64>>,
 }
 
 impl StateMachine {
@@ -39,6 +41,7 @@ impl StateMachine {
             store,
             applied: None,
             membership: StoredMembership::default(),
+            installations: Arc::default(),
         }
     }
 
@@ -108,6 +111,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             },
             state: Some(state),
             store: self.store.clone(),
+            installations: self.installations.clone(),
+            installations_at_request: *self.installations.lock().await,
         }
     }
 
@@ -120,6 +125,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             meta: meta.clone(),
             snapshot: data,
         };
+        let mut installations = self.installations.lock().await;
+        *installations += 1;
         if self.store.snapshot().map(|s| s.meta) != Some(meta.clone()) {
             self.store.save_snapshot(snapshot).await?;
         }
@@ -133,12 +140,15 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 }
 
-/// Waits for the core's state as of the snapshot request, and saves it.
+/// Waits for the core's state as of the snapshot request, and saves it. If a leader's snapshot is installed meanwhile, that
+/// one stays: the log behind it is purged, so the older state could never be brought up to date.
 #[derive(Debug)]
 pub(crate) struct SnapshotBuilder {
     meta: SnapshotMeta,
     state: Option<oneshot::Receiver<Vec<u8>>>,
     store: LogStore,
+    installations: Arc<Mutex<u64>>,
+    installations_at_request: u64,
 }
 
 impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
@@ -155,6 +165,12 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
                 .await
                 .map_err(|_| io::Error::other("the node's driver has stopped"))?,
         };
+        let installations = self.installations.lock().await;
+        if *installations != self.installations_at_request
+            && let Some(installed) = self.store.snapshot()
+        {
+            return Ok(installed);
+        }
         self.store.save_snapshot(snapshot.clone()).await?;
         Ok(snapshot)
     }

@@ -4,7 +4,9 @@
 //! that was ever committed, and no earlier leader can commit more. Then it appends an entry to its own log that makes this half
 //! the only voters. The entry appears to come from a leader of that term that does not exist. Then it stands for election.
 //!
-//! Must never happen while a voter of the other half is not proven down.
+//! A new generation is founded in the same way, by members that need not be voters (safety.md, 33).
+//!
+//! Within a generation, this must never happen while a voter of the other half is not proven down.
 
 use crate::{
     raft_net::RaftNets,
@@ -13,6 +15,7 @@ use crate::{
 };
 use crmd_core::{
     command::Takeover,
+    generation::{self, Founding},
     ids::{RaftId, Term},
 };
 use openraft::{
@@ -39,6 +42,8 @@ struct Held {
     last: Option<LogId>,
     /// The memberships that may be in force: the last one in the log and the last committed one.
     memberships: [Membership<RaftId, PeerNode>; 2],
+    /// The voters and learners afterwards, if they are not down.
+    nodes: BTreeMap<RaftId, PeerNode>,
 }
 
 /// Why a takeover did not happen.
@@ -63,17 +68,9 @@ fn refused(reason: impl ToString) -> Refused {
 pub(crate) async fn take_over(
     raft: &Raft,
     takeover: Takeover,
-    mut nets: RaftNets,
+    nets: RaftNets,
 ) -> Result<(), Refused> {
-    let held = raft.with_raft_state(|state| Held {
-        term: state.vote_ref().leader_id.term,
-        last: state.log_ids.last().copied(),
-        memberships: [
-            state.membership_state.effective().membership().clone(),
-            state.membership_state.committed().membership().clone(),
-        ],
-    });
-    let held = held.await.map_err(refused)?;
+    let held = held(raft).await?;
     let own = *raft.node_id();
     for membership in &held.memberships {
         let sets = membership.get_joint_config();
@@ -84,11 +81,65 @@ pub(crate) async fn take_over(
             )));
         }
     }
+    force(raft, held, takeover, nets).await
+}
+
+/// Makes these members the voters of a new generation, and has this node elected.
+///
+/// # Errors
+/// The reason why not. This node and others may have left their generation all the same.
+pub(crate) async fn found(raft: &Raft, founding: Founding, nets: RaftNets) -> Result<(), Refused> {
+    let mut held = held(raft).await?;
+    if held
+        .last
+        .map(|id| (id.committed_leader_id().term, id.index))
+        != Some(founding.log_end)
+    {
+        return Err(refused("its log has changed in the meantime"));
+    }
+    let first = generation::first_term(founding.generation);
+    // It leaves its own generation first, so that nobody there counts on it while the others vote.
+    if held.term < first {
+        vote_for_nobody(raft, &held, first).await?;
+        held.term = first;
+    }
+    held.nodes = founding
+        .members
+        .iter()
+        .map(|m| (m.raft_id, m.into()))
+        .collect();
+    force(raft, held, founding.into_takeover(*raft.node_id()), nets).await
+}
+
+async fn held(raft: &Raft) -> Result<Held, Refused> {
+    let held = raft.with_raft_state(|state| {
+        let last = state.membership_state.effective().membership();
+        Held {
+            term: state.vote_ref().leader_id.term,
+            last: state.log_ids.last().copied(),
+            memberships: [
+                last.clone(),
+                state.membership_state.committed().membership().clone(),
+            ],
+            nodes: last.nodes().map(|(id, node)| (*id, node.clone())).collect(),
+        }
+    });
+    held.await.map_err(refused)
+}
+
+async fn force(
+    raft: &Raft,
+    held: Held,
+    takeover: Takeover,
+    mut nets: RaftNets,
+) -> Result<(), Refused> {
     let term = match win_term(raft, &held, &takeover, &mut nets, held.term).await {
-        Err(Refused::Term(higher)) => win_term(raft, &held, &takeover, &mut nets, higher).await,
+        Err(Refused::Term(higher)) if !generation::is_foreign(held.term, higher) => {
+            win_term(raft, &held, &takeover, &mut nets, higher).await
+        }
         first => first,
     };
-    let rpc = entries_of_nobody(own, term?, &held, takeover)?;
+    let rpc = entries_of_nobody(*raft.node_id(), term?, &held, takeover)?;
     let answer = raft.append_entries(rpc).await.map_err(refused)?;
     if !matches!(answer, AppendEntriesResponse::Success) {
         return Err(refused(format!(
@@ -110,19 +161,16 @@ async fn win_term(
     if takeover.with.is_empty() {
         return Ok(term);
     }
-    let request = |candidate| VoteRequest {
-        vote: Vote::new(term, candidate),
-        last_log_id: held.last,
-        // A leader in this half is still heard, but has no majority.
-        leadership_transfer: true,
-    };
-    let [membership, _] = &held.memberships;
-    for (id, node) in membership
-        .nodes()
+    for (id, node) in held
+        .nodes
+        .iter()
         .filter(|(id, _)| takeover.with.contains(id))
     {
         let mut net = nets.new_client(*id, node).await;
-        let asked = net.vote(request(*raft.node_id()), RPCOption::new(VOTE_LIMIT));
+        let asked = net.vote(
+            vote_request(held, term, *raft.node_id()),
+            RPCOption::new(VOTE_LIMIT),
+        );
         let answer = asked.await.map_err(refused)?;
         if answer.last_log_id > held.last {
             return Err(refused(format!(
@@ -134,7 +182,23 @@ async fn win_term(
             return Err(Refused::Term(answer.vote.leader_id.term));
         }
     }
-    let answer = raft.vote(request(NOBODY)).await.map_err(refused)?;
+    vote_for_nobody(raft, held, term).await
+}
+
+fn vote_request(held: &Held, term: Term, candidate: RaftId) -> VoteRequest<TypeConfig> {
+    VoteRequest {
+        vote: Vote::new(term, candidate),
+        last_log_id: held.last,
+        // A leader in this half is still heard, but has no majority.
+        leadership_transfer: true,
+    }
+}
+
+async fn vote_for_nobody(raft: &Raft, held: &Held, term: Term) -> Result<Term, Refused> {
+    let answer = raft
+        .vote(vote_request(held, term, NOBODY))
+        .await
+        .map_err(refused)?;
     match answer.vote_granted {
         true => Ok(term),
         false => Err(refused("another node has been faster")),
@@ -149,9 +213,9 @@ fn entries_of_nobody(
     takeover: Takeover,
 ) -> Result<AppendEntriesRequest<TypeConfig>, Refused> {
     let first = held.last.map_or(0, |id| id.index + 1);
-    let [membership, _] = &held.memberships;
-    let stay = membership
-        .nodes()
+    let stay = held
+        .nodes
+        .iter()
         .filter(|(id, _)| !takeover.down.contains(id));
     let nodes: BTreeMap<_, _> = stay.map(|(id, node)| (*id, node.clone())).collect();
     let forced = Membership::new(takeover.voters(own), nodes).map_err(refused)?;

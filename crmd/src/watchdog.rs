@@ -68,6 +68,13 @@ impl Watchdog {
                 tracing::info!("the watchdog {path} is running, with a time-out of {timeout_s} s");
                 self.device = Some(device);
             }
+            Err(error) if error.kind() == io::ErrorKind::ResourceBusy => {
+                tracing::warn!(
+                    "another program has the watchdog {path}, so only a device can fence this node; if that program is sbd, \
+                     remove [watchdog] from systole.toml"
+                );
+                self.again_ms = now_ms + AGAIN_MS;
+            }
             Err(error) => {
                 tracing::error!(
                     "cannot use the watchdog {path}: {error}; only a device can fence this node"

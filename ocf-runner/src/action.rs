@@ -80,7 +80,7 @@ impl Status {
 
 impl Outcome {
     /// The outcome of an operation that never ran.
-    pub(crate) fn not_run(status: Status, code: OcfCode, reason: impl Into<String>) -> Self {
+    pub fn not_run(status: Status, code: OcfCode, reason: impl Into<String>) -> Self {
         Self {
             status,
             rc: code.number(),

@@ -17,15 +17,15 @@ pub enum OcfCode {
     ErrInstalled,
     /// 6: the configuration is wrong everywhere.
     ErrConfigured,
-    /// 7: it is stopped cleanly.
+    /// 7: the resource is stopped cleanly.
     NotRunning,
-    /// 8: it is running and promoted.
+    /// 8: the resource is running and promoted.
     RunningPromoted,
-    /// 9: it is promoted and has failed.
+    /// 9: the resource is promoted and has failed.
     FailedPromoted,
-    /// 190: it is running, but may fail soon.
+    /// 190: the resource is running, but may fail soon.
     Degraded,
-    /// 191: it is running and promoted, but may fail soon.
+    /// 191: the resource is running and promoted, but may fail soon.
     DegradedPromoted,
 }
 

@@ -116,6 +116,11 @@ impl Runner {
         &self.config
     }
 
+    /// Returns the variables of every program that it starts, such as `PATH`.
+    pub fn common_environment(&self) -> Vec<(String, String)> {
+        environment::common(&self.config)
+    }
+
     /// Runs one operation until it ends or times out. As soon as the agent's process exists, `on_spawn` is called
     /// once, with the process group and a handle to cancel it. It is not called if nothing could be started.
     pub async fn run(&self, action: &Action, on_spawn: impl FnOnce(&Group, Canceller)) -> Outcome {
@@ -172,13 +177,7 @@ impl Runner {
     ) -> Outcome {
         let started_wall_s = wall_s();
         let mut outcome = match self.program(action) {
-            Ok((agent, program)) => {
-                if let Agent::Systemd(unit) = &agent {
-                    // If this fails, systemd's answer to the operation itself is more informative.
-                    let _ = systemd::protect_unit(&action.operation, unit);
-                }
-                self.execute(action, &agent, program, on_spawn).await
-            }
+            Ok((agent, program)) => self.execute(action, &agent, program, on_spawn).await,
             Err(outcome) => *outcome,
         };
         outcome.started_wall_s = started_wall_s;
@@ -269,8 +268,7 @@ impl Runner {
                 Program::new(path).arg(argument)
             }
             Agent::Systemd(unit) => {
-                systemd::program(&self.config.systemctl, &action.operation, unit)
-                    .ok_or_else(unsupported)?
+                systemd::program(&self.config.systemctl, action, unit).ok_or_else(unsupported)?
             }
         };
         let mut program = self.prepare(action, program);
@@ -321,7 +319,7 @@ impl Runner {
         program: Program,
         on_spawn: impl FnOnce(&Group, Canceller),
     ) -> Outcome {
-        let running = match program.spawn() {
+        let running = match program.start().await {
             Ok(running) => running,
             Err(error) => return spawn_failed(&error),
         };
@@ -346,6 +344,9 @@ fn spawn_failed(error: &SpawnError) -> Outcome {
 
 /// Explains why the kernel does not run a script that exists. Its own error names the wrong thing, or nothing.
 fn script_mistake(error: &SpawnError) -> Option<String> {
+    if error.is_shortage() {
+        return None;
+    }
     let text = fs::read(&error.program).ok()?;
     let first = text.split(|byte| *byte == b'\n').next()?;
     let first = String::from_utf8_lossy(first);

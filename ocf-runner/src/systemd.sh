@@ -1,7 +1,8 @@
-# Runs one operation on a systemd unit: $0 systemctl, $1 start|stop|reload|monitor, $2 the unit.
+# Runs one operation on a systemd unit: $0 systemctl, $1 start|stop|reload|monitor|adopt, $2 the unit.
 # The caller's timeout ends it. The last line on standard error is shown to users as the reason.
 export LC_ALL=C
 unit=$2
+drop_in=/run/systemd/system/$unit.d/50-systole.conf
 
 # Calls systemctl until systemd answers; the result is in $said and $code. While systemd re-executes itself (on every
 # upgrade of its package), connections are lost, which says nothing about the unit.
@@ -21,8 +22,125 @@ ask() {
 	done
 }
 
+# Asks for the state of the unit, or of the unit $1.
 look() {
-	ask show --property=LoadState,ActiveState,Type,Result,ExecMainStatus,DropInPaths,NeedDaemonReload -- "$unit"
+	ask show --property=LoadState,ActiveState,Type,Result,ExecMainStatus,DropInPaths,NeedDaemonReload,Job \
+		--property=ControlGroup,KillMode,ExecMainPID,ConsistsOf,BoundBy -- "${1:-$unit}"
+}
+
+# Sets $value to the property $1 of the last answer.
+property() {
+	value=$line$said
+	case $value in
+	*"$line$1="*) value=${value#*"$line$1="}; value=${value%%"$line"*} ;;
+	*) value= ;;
+	esac
+}
+
+# Prints the units in the value of a property. systemctl quotes a name that has a backslash, and doubles that.
+names() {
+	printf '%s\n' "$1" | sed 's/"//g; s/\\\\/\\/g'
+}
+
+is_down() {
+	case $said in *ActiveState=inactive*|*ActiveState=failed*) return 0 ;; esac
+	return 1
+}
+
+has_job() {
+	case $said in *Job=[1-9]*) return 0 ;; esac
+	return 1
+}
+
+# Whether the unit of the last answer has processes that a stop should have ended; their ids are in $left. systemd gives
+# up on them when its own timeout has passed, and calls the unit failed or inactive (safety.md, 38).
+has_processes() {
+	left= wanted='[0-9]*'
+	case $said in
+	# Such a unit leaves all but its main process running on purpose, as sshd does with its sessions.
+	*KillMode=process*|*KillMode=none*) property ExecMainPID; wanted=$value ;;
+	*ExecMainPID=*|*ActiveState=failed*) ;;
+	# It is no service. A mount may have started helpers that serve other mounts too.
+	*) return 1 ;;
+	esac
+	property ControlGroup
+	[ -n "$value" ] || return 1
+	for root in /sys/fs/cgroup/unified /sys/fs/cgroup/systemd /sys/fs/cgroup; do
+		[ -d "$root$value" ] || continue
+		left=$(find "$root$value" -name cgroup.procs -exec grep -hx "$wanted" {} + 2>/dev/null | paste -sd ' ' -)
+		break
+	done
+	[ -n "$left" ]
+}
+
+# Waits until nothing is left of the unit $1, for which a stop has been ordered.
+drain() {
+	while :; do
+		look "$1"
+		if is_down; then
+			has_processes || return 0
+			echo "systemd has given up stopping $1, but its processes still run: $left" >&2
+		else
+			has_job || return 0
+			echo "waiting for systemd to stop $1" >&2
+		fi
+		sleep 0.2
+	done
+}
+
+# systemd stops the units that are PartOf= this one or BindsTo= it, and theirs in turn, but does not wait for them.
+drain_parts() {
+	property ConsistsOf
+	parts=$value
+	property BoundBy
+	for part in $(names "$parts") $(names "$value"); do
+		case " $unit ${drained-} " in *" $part "*) continue ;; esac
+		drained="${drained-} $part"
+		# A part that is a resource has a stop of its own.
+		[ ! -e "/run/systemd/system/$part.d/${drop_in##*/}" ] || continue
+		drain "$part"
+		drain_parts
+	done
+}
+
+# Whether the unit is ordered after the cluster, directly or through other units.
+follows_cluster() {
+	ask show --property=After --value -- "$unit"
+	earlier=" $(names "$said") " seen=' shutdown.target ' found=systole.service
+	while :; do
+		set --
+		for name in $found; do
+			case $earlier in *" $name "*) return 0 ;; esac
+			case $seen in *" $name "*) ;; *) seen="$seen$name "; set -- "$@" "$name" ;; esac
+		done
+		[ $# -gt 0 ] || return 1
+		ask show --property=Before --value -- "$@"
+		[ "$code" = 0 ] || return 1
+		found=$(names "$said")
+	done
+}
+
+# Writes the settings by which systemd leaves the unit to the cluster: it neither restarts the unit, nor stops it at
+# shutdown while the cluster runs. Units stop in the reverse of their order. If that order would form a cycle, which
+# systemd may break by not stopping the cluster, the unit is taken out of the shutdown instead.
+protect() {
+	# Without systemd, the directory would make programs think that it runs.
+	[ -d /run/systemd/system ] || return 0
+	settings="[Unit]${line}Before=systole.service"
+	! follows_cluster || settings="[Unit]${line}DefaultDependencies=no"
+	case $unit in *.service) settings="$settings${line}[Service]${line}Restart=no" ;; esac
+	[ "$(cat "$drop_in" 2>/dev/null)" != "$settings" ] || return 0
+	# Under the daemon's umask, systemd would warn of the file's mode whenever it loads the unit.
+	(umask 022; mkdir -p "${drop_in%/*}" && echo "$settings" >"$drop_in")
+}
+
+# Protects a running unit that somebody else has started. A reload can take longer than a monitor may, so the monitor
+# does not wait for it. With the lock, one reload serves all units that are found together.
+adopt() {
+	case $said in *"${drop_in##*/}"*) [ ! -e "$drop_in" ] || return 0 ;; esac
+	protect
+	[ -e "$drop_in" ] || return 0
+	(flock -w 60 9 && renew yes) 9</run/systemd/system >/dev/null 2>&1 &
 }
 
 # Waits until the unit is no longer starting or stopping.
@@ -31,7 +149,9 @@ settle() {
 		look
 		case $said in
 		*ActiveState=activating*|*ActiveState=deactivating*) echo "the unit is still starting or stopping: $(state)" >&2 ;;
-		*) return ;;
+		*)
+			is_down && has_job || return 0
+			echo 'the unit is waiting for its turn to start' >&2 ;;
 		esac
 		sleep 0.2
 	done
@@ -45,7 +165,7 @@ state() {
 renew() {
 	look
 	known=no
-	case $said in *50-systole.conf*) known=yes ;; esac
+	case $said in *"${drop_in##*/}"*) known=yes ;; esac
 	case $known,$said in
 	"$1",*NeedDaemonReload=yes*) ;;
 	"$1",*) return ;;
@@ -57,8 +177,7 @@ renew() {
 # Whether systemd is about to stop the cluster, as when the host shuts down.
 cluster_ends() {
 	ask show --property=Job -- systole.service
-	case $said in *Job=[1-9]*) return 0 ;; esac
-	return 1
+	has_job
 }
 
 # Runs a systemd job, and repeats it if somebody else's job for the unit cancelled it.
@@ -83,14 +202,25 @@ line='
 '
 systemctl=$0
 case $1 in
-monitor)
+monitor|adopt)
 	settle
-	echo "$said"
-	exit "$code" ;;
+	printf '%s\n' "$said"
+	[ "$code" = 0 ] || exit "$code"
+	if ! is_down; then
+		[ "$1" = monitor ] || adopt
+	elif has_processes; then
+		echo "Left=$left"
+		echo "its processes still run: $left" >&2
+	fi ;;
 start)
+	protect
 	renew yes
 	job start
 	[ "$code" = 0 ] || fail
+	# Only now has systemd loaded the units that this one pulls in, with their order.
+	before=$settings
+	protect
+	[ "$settings" = "$before" ] || renew yes
 	settle
 	# Units of these types count as started once they are executed, even if they fail right away.
 	case $said in
@@ -104,6 +234,7 @@ start)
 	esac
 	exit 1 ;;
 stop)
+	rm -f "$drop_in"
 	# While systemd is stopping the cluster, it holds back the stop of a unit that it knows as the cluster's. Only then
 	# is a reload worth its time, which is seconds on a small machine. That may also begin just after this look.
 	if cluster_ends; then
@@ -116,9 +247,11 @@ stop)
 		job stop
 		why=$said why_code=$code
 		look
-		case $said in
-		*ActiveState=inactive*|*ActiveState=failed*) exit 0 ;;
-		esac
+		if is_down; then
+			drain_parts
+			drain "$unit"
+			! is_down || exit 0
+		fi
 		said=$why code=$why_code
 		[ "$code" = 0 ] || fail
 		# Somebody started it again.

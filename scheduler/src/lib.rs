@@ -1,6 +1,6 @@
 //! Decides where every resource runs: a pure function from a CIB and a time to a transition graph.
 //!
-//! There is no clock and no I/O. Decisions are the same as Pacemaker's. [`schedule`] is the entry point; [`run`] also
+//! There is no clock and no I/O. Decisions are the same as Pacemaker's. [`schedule`] is the entry point; [`run()`] also
 //! returns what reports and simulations need.
 //!
 //! The folders are layers, in the order in which a decision is made: the meaning of values (`value`), the tables of a
@@ -30,7 +30,7 @@ pub use plan::{
     lint::lint,
     report::{Planned, PlannedAction},
 };
-pub use read::status::is_in_membership;
+pub use read::status::{PROBES_WAIT, is_in_membership};
 pub use run::{Run, RunOptions, run, run_with};
 pub use simulate::{Executed, Failing, Step, count_failure, simulate, simulate_with, updated};
 pub use value::{
@@ -42,7 +42,7 @@ pub use view::Reading;
 
 use cib::Element;
 use graph::Graph;
-pub use plan::stuck::Stuck;
+pub use plan::stuck::{SERVICE, Stuck};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What one run decided, and why.

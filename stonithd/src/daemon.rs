@@ -4,14 +4,16 @@ use crate::{
     check,
     configuration::{self, Latest},
     driver::{Driver, Event},
-    leftovers::{self, PendingPowerOn},
+    leftovers,
     machine::Machine,
     peers::Peers,
+    pending_power_on::{DISK, PendingPowerOn},
     secrets::parameters::{self, Revealing},
     service::{Callers, Service},
     turns::{InTurn, Turns},
     unfinished,
 };
+use process::threads::ThreadPool;
 use proto::fencing::fencing_server::FencingServer;
 use std::{sync::Arc, time::Duration};
 use stonithd_core::{Fencer, Input, Settings};
@@ -69,7 +71,7 @@ impl Daemon {
         let mark = leftovers::mark(&config.paths.run_dir)?;
         // These have to be found before this run starts agents of its own.
         let left = leftovers::agents(&mark);
-        let daemon = Self::start_on(Machine::marking(&mark), config).await?;
+        let daemon = Self::start_with(Machine::marking(&mark), config, Some(&DISK)).await?;
         tokio::spawn(leftovers::end(left));
         Ok(daemon)
     }
@@ -78,7 +80,15 @@ impl Daemon {
     ///
     /// # Errors
     /// As [`Self::start`].
-    pub async fn start_on(mut machine: Machine, config: &Config) -> Result<Self, StartError> {
+    pub async fn start_on(machine: Machine, config: &Config) -> Result<Self, StartError> {
+        Self::start_with(machine, config, None).await
+    }
+
+    async fn start_with(
+        mut machine: Machine,
+        config: &Config,
+        disk: Option<&'static ThreadPool>,
+    ) -> Result<Self, StartError> {
         let life = life::begin(&config.paths.state_dir, &config.paths.run_dir)?;
         let lock = lock::acquire(&config.paths.lock_file("stonithd"))?;
         let identity = Identity::load(
@@ -122,7 +132,7 @@ impl Daemon {
         });
         let peers = Peers::new(connector, &config.node.name, members.clone());
         let fencer = Fencer::new(&config.node.name, Settings::default());
-        let pending_power_on = PendingPowerOn::new(&config.paths.run_dir);
+        let pending_power_on = PendingPowerOn::new(&config.paths, disk);
         let left = pending_power_on.read();
         let driver = Driver::new(
             fencer,
@@ -134,8 +144,9 @@ impl Daemon {
         );
         let latest = Latest::new();
         configuration::from_files(config, &latest, &events);
+        let lines = left.iter().flat_map(|left| left.lines.clone()).collect();
         // Sending cannot fail: the driver, which receives the events, still exists here.
-        let _ = events.send(Event::Input(Input::LeftOff(left.clone())));
+        let _ = events.send(Event::Input(Input::LeftOff(lines)));
         let service = Service {
             callers: Callers::Local,
             members: members.clone(),

@@ -1,9 +1,9 @@
 //! Drives the core: feeds it events with the current time and carries out its commands. It makes no decisions.
 
 use crate::{
-    leftovers::PendingPowerOn,
     machine::{Clock, Machine, Plugin},
     peers::Peers,
+    pending_power_on::PendingPowerOn,
     turns::Turns,
 };
 use futures::{StreamExt, future::join_all, stream::FuturesUnordered};
@@ -44,6 +44,13 @@ pub(crate) enum Event {
     Register {
         registration: Registration,
         reply: oneshot::Sender<Result<(), String>>,
+    },
+    /// A node that an earlier run left off is not to be switched on.
+    StaysOff(String),
+    /// Asks for the login of each device that is not banned from this node, even if it is paused. Those in service come first.
+    Logins {
+        timeout_ms: u64,
+        reply: oneshot::Sender<Vec<Call>>,
     },
     /// Asks for all devices.
     Devices(oneshot::Sender<Vec<Device>>),
@@ -192,7 +199,20 @@ impl Driver {
                 }
                 let _ = reply.send(answer);
             }
+            Event::StaysOff(target) => self.fencer.stays_off(&target),
             // If the receiver of a reply is gone, the reply is dropped.
+            Event::Logins { timeout_ms, reply } => {
+                let allowed = self
+                    .fencer
+                    .devices()
+                    .filter(|d| self.fencer.is_allowed_here(d));
+                let mut devices: Vec<_> = allowed.collect();
+                devices.sort_by_key(|d| !self.fencer.runs_here(d));
+                let calls = devices
+                    .iter()
+                    .map(|d| d.call(Verb::Monitor, "", timeout_ms));
+                let _ = reply.send(calls.collect());
+            }
             Event::Devices(reply) => {
                 let devices = self.fencer.devices().map(|d| self.describe(d)).collect();
                 let _ = reply.send(devices);

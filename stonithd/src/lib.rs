@@ -11,6 +11,7 @@ mod hardware;
 mod leftovers;
 pub mod machine;
 mod peers;
+mod pending_power_on;
 mod relayed;
 mod secrets;
 mod service;
@@ -53,12 +54,8 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
         }
     };
     transport::log::to_stderr();
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(2)
-        .max_blocking_threads(4)
-        .enable_all()
-        .build();
-    let runtime = match runtime {
+    process::memory::protect();
+    let runtime = match start_threads() {
         Ok(runtime) => runtime,
         Err(error) => {
             tracing::error!(%error, "cannot start threads");
@@ -68,6 +65,17 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
     let code = runtime.block_on(run(arguments));
     runtime.shutdown_timeout(Duration::from_millis(200));
     code
+}
+
+/// Starts every thread that fencing needs. The runtime's blocking threads only look up the host names of devices.
+fn start_threads() -> std::io::Result<tokio::runtime::Runtime> {
+    let mut builder = tokio::runtime::Builder::new_multi_thread();
+    builder.worker_threads(2).max_blocking_threads(64);
+    let runtime = process::threads::runtime(builder.enable_all())?;
+    stonithd_plugins::reserve_threads()?;
+    transport::local::reserve_threads()?;
+    pending_power_on::DISK.reserve(1)?;
+    Ok(runtime)
 }
 
 async fn run(arguments: Arguments) -> ExitCode {

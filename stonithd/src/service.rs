@@ -41,6 +41,10 @@ use transport::{
 /// Default time-out of a fencing request from a person.
 const DEFAULT_ASK_TIMEOUT_MS: u64 = 120_000;
 
+/// The longest wait for further devices and levels. A request's time-out is that of one device, and crmd answers by itself when
+/// none is being tried any more.
+const FURTHER_DEVICES_MS: u64 = 3_600_000;
+
 /// Time for crmd's answer to arrive, on top of the operation's own time-out.
 const ANSWER_MARGIN_MS: u64 = 2_000;
 
@@ -180,21 +184,23 @@ impl Service {
             timeout_ms,
             reply,
         });
-        found.await?.ok_or_else(|| {
-            Status::not_found(format!("{} has no fence device '{named}'", self.node))
-        })
+        found.await?.ok_or_else(|| self.no_such_device(&named))
     }
 
-    /// Returns the device whose login can route failover addresses.
-    async fn routing_device(&self, named: String) -> Result<String, Status> {
+    fn no_such_device(&self, named: &str) -> Status {
+        Status::not_found(format!("{} has no fence device '{named}'", self.node))
+    }
+
+    /// Returns the login that routes failover addresses. A pause of fencing does not stop routing.
+    async fn routing_login(&self, named: &str, timeout_ms: u64) -> Result<Call, Status> {
+        let logins = self.get(|reply| Event::Logins { timeout_ms, reply });
+        let mut logins = logins.await?.into_iter();
         if !named.is_empty() {
-            return Ok(named);
+            let login = logins.find(|login| login.device == named);
+            return login.ok_or_else(|| self.no_such_device(named));
         }
-        let devices = self.get(Event::Devices).await?;
-        let mut able = devices
-            .into_iter()
-            .filter(|d| d.runs_here && routing().contains(&&*d.plugin));
-        able.next().map(|d| d.id).ok_or_else(|| {
+        let login = logins.find(|login| routing().contains(&&*login.kind));
+        login.ok_or_else(|| {
             Status::failed_precondition(format!(
                 "no fence device of type {} is configured for {}: its login is needed to route addresses",
                 routing().join(" or "),
@@ -209,13 +215,17 @@ impl Service {
             some => some,
         };
         let request = core_request(&ask, timeout_ms, caller)?;
+        let margin_ms = match request {
+            CoreRequest::Fence { .. } => FURTHER_DEVICES_MS,
+            _ => ANSWER_MARGIN_MS,
+        };
         let request = serde_json::to_vec(&request).map_err(|e| Status::internal(e.to_string()))?;
         let channel = self.crmd.connect().await.map_err(|e| {
             Status::unavailable(format!("{e}; stonithd needs crmd for this request"))
         })?;
         let call = CallRequest {
             request,
-            timeout_ms: timeout_ms.saturating_add(ANSWER_MARGIN_MS),
+            timeout_ms: timeout_ms.saturating_add(margin_ms),
             ..CallRequest::default()
         };
         let limit = Duration::from_millis(call.timeout_ms.saturating_add(ANSWER_MARGIN_MS));
@@ -540,8 +550,7 @@ impl Fencing for Service {
             to => Some(read(to)?),
         };
         let address = read(&address)?;
-        let device = self.routing_device(device).await?;
-        let (call, _) = self.monitor_call(device, timeout_ms).await?;
+        let call = self.routing_login(&device, timeout_ms).await?;
         let server = self.plugin.route(&call, &Route { address, to }).await;
         let server = server.map_err(Status::unavailable)?;
         Ok(Response::new(RouteReply { server }))

@@ -9,13 +9,13 @@ mod system;
 mod tree;
 
 use clap::Parser;
-use client::{Failure, exit};
+use client::{Failure, exit, output::print};
 use plan::Plan;
 use record::Record;
+use serde_json::json;
 use std::{
     ffi::OsString,
     fmt::Display,
-    io::{self, Write as _},
     path::{Component, Path, PathBuf},
     process::ExitCode,
 };
@@ -49,6 +49,9 @@ pub(crate) struct Arguments {
     /// Remove what was installed and has not been changed since. Users, configuration and data stay.
     #[arg(long)]
     undo: bool,
+    /// Print one JSON object, also after an error.
+    #[arg(long)]
+    json: bool,
 }
 
 /// The program.
@@ -59,25 +62,54 @@ pub(crate) fn main(args: Vec<OsString>) -> ExitCode {
     };
     // Every user reads these files, whatever the caller's umask is.
     rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o022));
-    match arguments.run() {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(failure) => {
-            eprintln!("systole install: {}", failure.text);
-            failure.code.into()
+    let mut outcome = Outcome::default();
+    let failure = arguments.run(&mut outcome).err();
+    if arguments.json {
+        let mut fields =
+            json!({"changed": outcome.differs && !arguments.dry_run, "messages": outcome.lines});
+        if arguments.dry_run {
+            fields["would_change"] = json!(outcome.differs);
         }
+        if let Some(failure) = &failure {
+            fields["error"] = json!(failure.text);
+        }
+        print(&format!("{fields:#}\n"));
+    } else {
+        outcome
+            .lines
+            .iter()
+            .for_each(|line| print(&format!("{line}\n")));
+        if let Some(failure) = &failure {
+            eprintln!("systole install: {}", failure.text);
+        }
+    }
+    failure.map_or(exit::OK, |failure| failure.code).into()
+}
+
+/// What is printed at the end, so that a closed standard output cannot interrupt an installation.
+#[derive(Default)]
+struct Outcome {
+    /// Whether any file had to change.
+    differs: bool,
+    lines: Vec<String>,
+}
+
+impl Outcome {
+    fn say(&mut self, line: impl Display) {
+        self.lines.push(line.to_string());
     }
 }
 
 impl Arguments {
-    fn run(&self) -> Result<(), Failure> {
+    fn run(&self, outcome: &mut Outcome) -> Result<(), Failure> {
         let tree = self.tree()?;
         if self.is_system() && !self.dry_run && !rustix::process::geteuid().is_root() {
             let text = format!("only root can change {USR}: use sudo, or another --prefix");
             return Err(Failure::new(exit::INSUFFICIENT_PRIVILEGE, text));
         }
         match self.undo {
-            true => self.undo(&tree),
-            false => self.install(&tree),
+            true => self.undo(&tree, outcome),
+            false => self.install(&tree, outcome),
         }
     }
 
@@ -97,7 +129,7 @@ impl Arguments {
         self.prefix == Path::new(USR) && !is_staged && self.export.is_none()
     }
 
-    fn install(&self, tree: &Tree) -> Result<(), Failure> {
+    fn install(&self, tree: &Tree, outcome: &mut Outcome) -> Result<(), Failure> {
         let is_recorded = self.export.is_none();
         let record = match is_recorded {
             true => Record::load(tree)?,
@@ -110,13 +142,18 @@ impl Arguments {
             refuse_to_replace(plan.in_the_way())?;
             self.refuse_to_hide_pacemaker(is_first)?;
         }
-        self.carry_out(&plan)?;
+        self.carry_out(&plan, outcome)?;
         if self.is_system() {
-            system::set_up(is_first, self.dry_run)?;
+            system::set_up(is_first, self.dry_run, outcome)?;
         }
-        if !self.dry_run {
-            say(format_args!("Installed in {}.", tree.dir().display()));
-            self.say_what_is_next(is_first);
+        if !self.dry_run && !outcome.differs {
+            outcome.say(format_args!(
+                "Installed in {} already: unchanged.",
+                tree.dir().display()
+            ));
+        } else if !self.dry_run {
+            outcome.say(format_args!("Installed in {}.", tree.dir().display()));
+            self.say_what_is_next(is_first, outcome);
         }
         Ok(())
     }
@@ -137,18 +174,18 @@ impl Arguments {
         Err(Failure::new(exit::EXISTS, text))
     }
 
-    fn say_what_is_next(&self, is_first: bool) {
+    fn say_what_is_next(&self, is_first: bool, outcome: &mut Outcome) {
         if self.is_system() {
-            say(match is_first {
+            outcome.say(match is_first {
                 true => {
-                    "Next: `systole cluster init`, or the command from `systole cluster token` on a member."
+                    "Next: `systole cluster setup NAME NODE…`, `systole cluster init`, or the command from `systole cluster token` on a member."
                 }
                 false => {
                     "If this node is running, switch to this version with `systole cluster restart`."
                 }
             });
         } else if self.root.is_none() && self.export.is_none() {
-            say(format_args!(
+            outcome.say(format_args!(
                 "No user was created and no unit enabled. To run a node from here, put {0}/sbin into PATH, and link \
                  {0}/lib/ocf/resource.d/systole into {USR}/lib/ocf/resource.d.",
                 self.prefix.display()
@@ -156,7 +193,7 @@ impl Arguments {
         }
     }
 
-    fn undo(&self, tree: &Tree) -> Result<(), Failure> {
+    fn undo(&self, tree: &Tree, outcome: &mut Outcome) -> Result<(), Failure> {
         let dir = tree.dir().display();
         let record = Record::load(tree)?.ok_or_else(|| {
             let text = format!("`systole install` has installed nothing in {dir}");
@@ -164,20 +201,21 @@ impl Arguments {
         })?;
         let plan = Plan::undo(tree, record)?;
         if self.is_system() {
-            system::take_down(self.dry_run)?;
+            system::take_down(self.dry_run, outcome)?;
         }
-        self.carry_out(&plan)?;
+        self.carry_out(&plan, outcome)?;
         if self.is_system() {
-            system::reload(self.dry_run)?;
+            system::reload(self.dry_run, outcome)?;
         }
         if !self.dry_run {
-            say(format_args!("Removed from {dir}."));
+            outcome.say(format_args!("Removed from {dir}."));
         }
         Ok(())
     }
 
-    fn carry_out(&self, plan: &Plan<'_>) -> Result<(), Failure> {
-        plan.lines(self.dry_run).for_each(say);
+    fn carry_out(&self, plan: &Plan<'_>, outcome: &mut Outcome) -> Result<(), Failure> {
+        outcome.differs = plan.lines(true).next().is_some();
+        outcome.lines.extend(plan.lines(self.dry_run));
         match self.dry_run {
             true => Ok(()),
             false => plan.carry_out(),
@@ -216,9 +254,4 @@ fn prefix(text: &str) -> Result<PathBuf, &'static str> {
 
 fn below(root: &Path, absolute: &Path) -> PathBuf {
     root.join(absolute.strip_prefix("/").unwrap_or(absolute))
-}
-
-fn say(line: impl Display) {
-    // A closed standard output must not interrupt an installation.
-    let _ = writeln!(io::stdout(), "{line}");
 }

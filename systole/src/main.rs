@@ -7,9 +7,11 @@ extern crate anstream;
 
 mod install;
 mod manual;
+#[cfg(test)]
+mod reference;
 
 use commands::{
-    availability, cluster, compare, config, fence, migrate, node, ocf, service, watch, web,
+    availability, cluster, compare, config, fence, migrate, node, ocf, service, version, watch, web,
 };
 use diagnosis::{explain, history, status};
 use std::{ffi::OsString, io::Write, path::Path, process::ExitCode};
@@ -43,11 +45,25 @@ const SUBCOMMANDS: Applets = &[
     ("manual", manual::main, "write man pages and completions, for packages"),
     ("migrate", migrate::main, "convert the configuration of Pacemaker or Heartbeat"),
     ("node", node::main, "put a node into standby or maintenance; reboot one after the other"),
-    ("service", service::main, "add, list, move, start, stop and remove services, without XML"),
+    ("service", service::main, "add, change, list, move, start, stop and remove services, without XML"),
     ("status", status::main, "show the state of the cluster, problems and what to do"),
     ("supervise", cluster::supervisor::main, "keep both daemons running (started by systemd)"),
     ("watch", watch::main, "show the cluster live in this terminal"),
     ("web", web::main, "serve the web page (started by supervise)"),
+];
+
+/// The sections of the help, the most needed first. A subcommand that is not named here comes under "Other commands".
+const TASKS: [(&str, &[&str]); 4] = [
+    (
+        "Everyday work",
+        &["status", "service", "node", "config", "watch"],
+    ),
+    (
+        "Finding out why",
+        &["explain", "history", "availability", "compare"],
+    ),
+    ("Setting up", &["install", "cluster", "fence", "migrate"]),
+    ("Trying it out", &["demo", "drill", "lab", "bench"]),
 ];
 
 /// Programs with a name of their own. An installation has a link for each.
@@ -97,6 +113,9 @@ fn main() -> ExitCode {
 
 fn run() -> ExitCode {
     process::close_files_on_exec();
+    if let Some(commit) = option_env!("SYSTOLE_COMMIT").filter(|commit| !commit.is_empty()) {
+        version::set_commit(commit);
+    }
     client::time::take_zone_of_this_machine();
     let mut args: Vec<OsString> = std::env::args_os().collect();
     let called = args.first().map(base_name).unwrap_or_default();
@@ -111,7 +130,7 @@ fn run() -> ExitCode {
     let named = args.get(1).map(base_name).unwrap_or_default();
     match find(&named) {
         Some(applet) => applet(args.split_off(2)),
-        None if matches!(&*named, "--version" | "-V") => version(),
+        None if matches!(&*named, "--version" | "-V") => version::main(),
         None if named == "help" => help(args.split_off(2)),
         None => usage(&named),
     }
@@ -151,18 +170,19 @@ fn find(name: &str) -> Option<Applet> {
         .map(|(_, applet, _)| *applet)
 }
 
-fn version() -> ExitCode {
-    // Ignore a closed standard output.
-    let _ = writeln!(std::io::stdout(), "systole {}", env!("CARGO_PKG_VERSION"));
-    ExitCode::SUCCESS
-}
-
 /// Prints the help: on standard output if requested, on standard error after a mistake.
 fn usage(named: &str) -> ExitCode {
     let asked_for_help = matches!(named, "" | "help" | "-h" | "--help");
     let mut text =
         String::from("Usage: systole COMMAND [ARGUMENTS]\n       systole help COMMAND\n");
-    for (title, applets) in [("Commands", SUBCOMMANDS), ("Programs", PROGRAMS)] {
+    let mut others = SUBCOMMANDS.to_vec();
+    let mut take = |name: &&str| others.extract_if(.., |(known, ..)| known == name).next();
+    let tasks =
+        TASKS.map(|(title, names)| (title, Vec::from_iter(names.iter().filter_map(&mut take))));
+    for (title, applets) in tasks
+        .into_iter()
+        .chain([("Other commands", others), ("Programs", PROGRAMS.to_vec())])
+    {
         text.push_str(&format!("\n{title}:\n"));
         for (name, _, what) in applets {
             text.push_str(&format!("  {name:<20} {what}\n"));

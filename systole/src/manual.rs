@@ -104,10 +104,7 @@ pub(crate) fn main(args: Vec<OsString>) -> ExitCode {
 /// Returns all man pages and completions.
 pub(crate) fn files() -> io::Result<Files> {
     let mut files = Files::new();
-    let programs = OF_PROGRAMS
-        .iter()
-        .map(|(name, of)| (*name, of().name(*name)));
-    for (name, command) in [("systole", front())].into_iter().chain(programs) {
+    for (name, command) in [("systole", front())].into_iter().chain(programs()) {
         page_with_subcommands(&mut files, name, &command)?;
         complete(&mut files, name, command);
     }
@@ -125,8 +122,15 @@ fn write_all(usr: &Path) -> io::Result<()> {
     Ok(())
 }
 
+/// The programs that have a name of their own.
+pub(crate) fn programs() -> impl Iterator<Item = (&'static str, Command)> {
+    OF_PROGRAMS
+        .iter()
+        .map(|(name, of)| (*name, of().name(*name)))
+}
+
 /// The command `systole` with all its subcommands.
-fn front() -> Command {
+pub(crate) fn front() -> Command {
     let words = SUBCOMMANDS.iter().map(|(name, _, about)| {
         let definition = OF_WORDS.iter().find(|(word, _)| word == name);
         let command = definition.map_or_else(|| Command::new(*name), |(_, of)| of().name(*name));

@@ -19,7 +19,10 @@ use std::{
     os::unix::fs::{PermissionsExt, symlink},
     path::Path,
     process::Command,
-    sync::{Arc, Mutex},
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicU32, Ordering},
+    },
     thread::{self, JoinHandle, sleep},
     time::{Duration, Instant},
 };
@@ -95,7 +98,10 @@ impl Hosts {
         }
         let lab = Arc::new(CommandLab::up(program, &["--bare", "--guests", "1"]));
         let shared = lab.dir().join("shared");
-        let groups = format!("systole-test-{}", std::process::id());
+        // Several tests of one process may have hosts at the same time.
+        static LABS: AtomicU32 = AtomicU32::new(0);
+        let number = LABS.fetch_add(1, Ordering::Relaxed);
+        let groups = format!("systole-test-{}-{number}", std::process::id());
         fs::write(shared.join("groups"), &groups).unwrap();
         put(&shared.join("host.sh"), BOOT.as_bytes(), 0o755);
         package(&shared.join("pkg"), program);
@@ -304,6 +310,10 @@ fn package(at: &Path, program: &Path) {
         "stonithd",
     ] {
         symlink("systole", sbin.join(tool)).unwrap();
+    }
+    // On Debian these belong to systemd-sysv, which the machine need not have.
+    for command in ["poweroff", "reboot"] {
+        symlink("../bin/systemctl", sbin.join(command)).unwrap();
     }
     let parts = [
         (

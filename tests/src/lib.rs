@@ -5,6 +5,7 @@
 //! which `cargo xtask test` counts.
 
 pub mod cluster;
+pub mod debian;
 pub mod hosts;
 pub mod reader;
 pub mod sshd;

@@ -91,9 +91,14 @@ pub enum Pretends {
     Node,
 }
 
+/// Returns the path of the server: `SYSTOLE_SSHD`, which labs use too, or else the installed one.
+pub fn program() -> String {
+    std::env::var("SYSTOLE_SSHD").unwrap_or_else(|_| SSHD.to_owned())
+}
+
 /// Returns whether an OpenSSH server and client are installed, and prints what is missing.
 pub fn is_installed(test: &str) -> bool {
-    let missing = [SSHD, "/usr/bin/ssh", "/usr/bin/ssh-keygen"];
+    let missing = [&*program(), "/usr/bin/ssh", "/usr/bin/ssh-keygen"];
     let missing: Vec<&str> = missing
         .into_iter()
         .filter(|p| !Path::new(p).is_file())
@@ -122,7 +127,7 @@ impl Sshd {
         // Debian's sshd needs this directory, however it is started.
         let _ = fs::create_dir_all("/run/sshd");
         let log = File::create(dir.path().join("log")).unwrap();
-        let child = Command::new(SSHD)
+        let child = Command::new(program())
             .args(["-D", "-e", "-f"])
             .arg(dir.path().join("config"))
             .stdin(Stdio::null())

@@ -3,12 +3,18 @@
 use crate::{
     boundaries, floors, packages,
     programs::{BUILD, Simulators, executable},
+    rpm,
     run::{self, Show, cargo},
     simulate::{self, ShellArgs, SimArgs},
+    sshd,
     tally::Tally,
     testing::{Kind, Tests},
 };
-use std::{process::ExitCode, thread, time::Duration};
+use std::{
+    process::{Command, ExitCode},
+    thread,
+    time::Duration,
+};
 
 const QUICK: Duration = Duration::from_secs(120);
 
@@ -23,11 +29,19 @@ pub fn verify(mut tally: Tally) -> Tally {
     tally
 }
 
-/// Does what [`verify`] does, and runs the tests with daemons and a sample of simulated clusters.
-pub fn test(mut tally: Tally) -> Tally {
+/// Gets the programs that tests need, and checks what needs no compiler.
+pub fn prepare(mut tally: Tally) -> Tally {
     tally.group("packages");
     packages::install(packages::TOOLS, &mut tally);
+    sshd::provide(&mut tally);
     form(&mut tally);
+    other_languages(&mut tally);
+    tally
+}
+
+/// Does what [`verify`] does, and runs the tests with daemons and a sample of simulated clusters.
+pub fn test(tally: Tally) -> Tally {
+    let mut tally = prepare(tally);
     let Some(tests) = Tests::plain(&mut tally) else {
         return tally;
     };
@@ -42,7 +56,10 @@ pub fn test(mut tally: Tally) -> Tally {
         tally.group("tests with daemons; meanwhile:");
         tests.run(
             Kind::Needy,
-            &[("SYSTOLE_BIN", &executable("test"))],
+            &[
+                ("SYSTOLE_BIN", &executable("test")),
+                ("SYSTOLE_SSHD", &sshd::program()),
+            ],
             &mut tally,
         );
         tally.end_group();
@@ -67,6 +84,21 @@ fn form(tally: &mut Tally) {
     fuzz.arg(run::root().join("tests/fuzz/Cargo.toml"));
     let fuzz = run::run(&mut fuzz, Show::OnlyFailure, QUICK);
     tally.check("the lock file of the fuzz targets", fuzz.ok);
+}
+
+/// Lints the Ansible role, the RPM's spec file and the hosted workflow.
+fn other_languages(tally: &mut Tally) {
+    tally.group("lints of other languages");
+    let mut ansible = Command::new("ansible-lint");
+    ansible.args([
+        "--offline",
+        "--strict",
+        "--profile=production",
+        "packaging/ansible/systole",
+    ]);
+    tally.linter(ansible.env("LC_ALL", "C.UTF-8"));
+    rpm::lint_spec(tally);
+    tally.linter(Command::new("actionlint").arg(".github/workflows/ci.yml"));
 }
 
 fn lints(tally: &mut Tally) {

@@ -3,7 +3,7 @@
 mod trial;
 
 use crate::{
-    dist,
+    dist::{self, Compression, put},
     programs::{self, executable},
     run::{self, Show},
     tally::Tally,
@@ -11,13 +11,13 @@ use crate::{
 use clap::Args;
 use std::{
     fs, io,
-    os::unix::fs::PermissionsExt,
     path::{Path, PathBuf},
     process::{Command, ExitCode},
     time::Duration,
 };
 
 pub use trial::few;
+pub(crate) use trial::try_all;
 
 const DEADLINE: Duration = Duration::from_secs(5 * 60);
 
@@ -65,26 +65,25 @@ pub fn deb(args: &DebArgs) -> ExitCode {
         return ExitCode::SUCCESS;
     }
     let mut tally = Tally::default();
-    trial::try_it(&program, &mut tally);
+    trial::try_it(&program, "deb", trial::DEBIAN_12, &mut tally);
     tally.finish()
 }
 
 /// Creates a package with an existing program, and returns its file name.
 pub fn package(dir: &Path, program: &Path, revision: u32) -> io::Result<PathBuf> {
+    package_with(dir, program, revision, Compression::Xz)
+}
+
+fn package_with(
+    dir: &Path,
+    program: &Path,
+    revision: u32,
+    compression: Compression,
+) -> io::Result<PathBuf> {
     fs::create_dir_all(dir)?;
-    let root = run::target().join("deb");
-    if root.exists() {
-        fs::remove_dir_all(&root)?;
-    }
-    dist::lay_out(&root.join("usr"), program)?;
+    let root = dist::empty_folder("deb")?;
+    dist::lay_out_package(&root.join("usr"), program)?;
     let source = run::root().join("packaging/debian");
-    let doc = root.join("usr/share/doc/systole");
-    put(&run::root().join("LICENSE"), &doc.join("copyright"), 0o644)?;
-    put(
-        &run::root().join("CHANGELOG.md"),
-        &doc.join("changelog"),
-        0o644,
-    )?;
     let setting = "etc/needrestart/conf.d/systole.conf";
     put(&source.join("needrestart.conf"), &root.join(setting), 0o644)?;
 
@@ -93,13 +92,13 @@ pub fn package(dir: &Path, program: &Path, revision: u32) -> io::Result<PathBuf>
         put(&source.join(script), &control.join(script), 0o755)?;
     }
     fs::write(control.join("conffiles"), format!("/{setting}\n"))?;
-    let version = format!("{}-{revision}", env!("CARGO_PKG_VERSION"));
-    let architecture = said(Command::new("dpkg").arg("--print-architecture"))?;
+    let version = format!("{}-{revision}", dist::VERSION);
+    let architecture = run::output(Command::new("dpkg").arg("--print-architecture"))?;
     let values = [
         ("@VERSION@", version.clone()),
         ("@ARCHITECTURE@", architecture.clone()),
         ("@SIZE_KIB@", (size(&root)? / 1024).to_string()),
-        ("@LIBC@", libc_of(&fs::read(program)?)),
+        ("@LIBC@", format!("2.{}", libc_minor(&fs::read(program)?))),
     ];
     let text = fs::read_to_string(source.join("control"))?;
     let filled = values
@@ -109,25 +108,16 @@ pub fn package(dir: &Path, program: &Path, revision: u32) -> io::Result<PathBuf>
 
     let package = dir.join(format!("systole_{version}_{architecture}.deb"));
     let mut build = Command::new("dpkg-deb");
-    build.args(["--root-owner-group", "-Zxz", "-z3", "--build"]);
+    build.args(match compression {
+        Compression::Xz => ["-Zxz", "-z3"],
+        Compression::None => ["-Znone", "-z0"],
+    });
+    build.args(["--root-owner-group", "--build"]);
     let built = run::run(build.arg(&root).arg(&package), Show::OnlyFailure, DEADLINE);
     match built.ok {
         true => Ok(package),
         false => Err(io::Error::other("dpkg-deb failed")),
     }
-}
-
-fn put(from: &Path, to: &Path, mode: u32) -> io::Result<()> {
-    if let Some(parent) = to.parent() {
-        fs::create_dir_all(parent)?;
-    }
-    fs::copy(from, to)?;
-    fs::set_permissions(to, fs::Permissions::from_mode(mode))
-}
-
-fn said(command: &mut Command) -> io::Result<String> {
-    let output = command.output()?;
-    Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned())
 }
 
 /// Returns the size of all files below a directory, in bytes.
@@ -143,8 +133,8 @@ fn size(dir: &Path) -> io::Result<u64> {
     Ok(bytes)
 }
 
-/// Returns the version of the C library that a program needs: the newest one in its symbols (`GLIBC_2.34`).
-fn libc_of(program: &[u8]) -> String {
+/// Returns the minor version of the C library that a program needs: the newest one in its symbols (`GLIBC_2.34`).
+pub(crate) fn libc_minor(program: &[u8]) -> u32 {
     const MARK: &[u8] = b"GLIBC_2.";
     let named = program.windows(MARK.len()).enumerate();
     let named = named.filter(|(_, bytes)| *bytes == MARK);
@@ -153,7 +143,7 @@ fn libc_of(program: &[u8]) -> String {
         let digits = digits.take_while(|b| b.is_ascii_digit()).copied().collect();
         String::from_utf8(digits).ok()?.parse::<u32>().ok()
     });
-    format!("2.{}", minor.max().unwrap_or(31))
+    minor.max().unwrap_or(31)
 }
 
 #[cfg(test)]
@@ -161,6 +151,6 @@ mod tests {
     #[test]
     fn the_newest_symbol_counts() {
         let program = b"\0GLIBC_2.2.5\0x\0GLIBC_2.34\0GLIBC_2.17\0GLIBC_2.";
-        assert_eq!(super::libc_of(program), "2.34");
+        assert_eq!(super::libc_minor(program), 34);
     }
 }

@@ -1,12 +1,24 @@
 //! `dist DIR`: creates the files of an installation.
 
-use crate::programs::{self, executable};
+use crate::{
+    programs::{self, executable},
+    run,
+};
 use std::{
     fs, io,
     os::unix::fs::PermissionsExt,
-    path::Path,
+    path::{Path, PathBuf},
     process::{Command, ExitCode},
 };
+
+pub(crate) const VERSION: &str = env!("CARGO_PKG_VERSION");
+
+/// Whether a package is compressed, which takes most of the time and is of no use in a trial.
+#[derive(Clone, Copy)]
+pub(crate) enum Compression {
+    Xz,
+    None,
+}
 
 /// Builds the executable and creates an installation below `dir`, with links, agents, units and examples.
 pub fn dist(dir: &Path, profile: &str) -> ExitCode {
@@ -38,6 +50,37 @@ pub fn lay_out(dir: &Path, executable: &Path) -> io::Result<()> {
             String::from_utf8_lossy(&ended.stderr).trim(),
         )),
     }
+}
+
+/// Writes what every kind of package has below its prefix: an installation, the licence and the changelog.
+pub(crate) fn lay_out_package(dir: &Path, executable: &Path) -> io::Result<()> {
+    lay_out(dir, executable)?;
+    for (from, to) in [("LICENSE", "copyright"), ("CHANGELOG.md", "changelog")] {
+        put(
+            &run::root().join(from),
+            &dir.join("share/doc/systole").join(to),
+            0o644,
+        )?;
+    }
+    Ok(())
+}
+
+/// Returns the absolute path of a folder below `target`, without what an earlier run has left there.
+pub(crate) fn empty_folder(name: &str) -> io::Result<PathBuf> {
+    let dir = run::target().join(name);
+    if dir.exists() {
+        fs::remove_dir_all(&dir)?;
+    }
+    fs::create_dir_all(&dir)?;
+    dir.canonicalize()
+}
+
+pub(crate) fn put(from: &Path, to: &Path, mode: u32) -> io::Result<()> {
+    if let Some(parent) = to.parent() {
+        fs::create_dir_all(parent)?;
+    }
+    fs::copy(from, to)?;
+    fs::set_permissions(to, fs::Permissions::from_mode(mode))
 }
 
 /// Lets everybody run a file.

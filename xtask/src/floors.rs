@@ -21,7 +21,7 @@ const CRATES: &[(&str, &[&str])] = &[
     ),
     (
         "crmd/core",
-        &["broken", "protocol", "member", "lead", "node"],
+        &["broken", "invariant", "protocol", "member", "lead", "node"],
     ),
 ];
 

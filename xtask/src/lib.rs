@@ -3,14 +3,19 @@
 //! They run other programs, count the results and end with a summary line. Something that did not run must never count as passed:
 //! whatever cannot run here is listed as skipped, with the reason.
 
+pub mod audit;
 mod boundaries;
 pub mod checks;
 pub mod deb;
 pub mod dist;
 mod floors;
+pub mod last_release;
 pub mod packages;
 pub mod programs;
+pub mod release;
+mod rpm;
 pub mod run;
 pub mod simulate;
+mod sshd;
 pub mod tally;
 pub mod testing;

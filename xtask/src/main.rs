@@ -2,13 +2,13 @@
 
 use clap::{Parser, Subcommand};
 use std::{ffi::OsString, os::unix::process::CommandExt, path::PathBuf, process::ExitCode};
-use xtask::{checks, deb, dist, programs::Simulators, run, simulate, tally::Tally};
+use xtask::{audit, checks, deb, dist, programs::Simulators, release, run, simulate, tally::Tally};
 
 #[derive(Parser)]
 #[command(
     name = "cargo xtask",
     about = "The project's commands",
-    after_help = "Long suites, each with its own --help: soak, machines, conformance, differential, beside, days, clients, fuzz, bench"
+    after_help = "Long suites, each with its own --help: soak, machines, conformance, differential, beside, storms, days, clients, fuzz, bench"
 )]
 struct Args {
     #[command(subcommand)]
@@ -21,6 +21,8 @@ enum Task {
     Verify,
     /// Run `verify`, the tests with daemons and some simulated clusters, as CI does.
     Test,
+    /// Only get the programs that `test` needs (as root), and check what needs no compiler.
+    Prepare,
     /// Fix format and lints.
     Fix,
     /// Run simulated clusters under seeded faults.
@@ -39,6 +41,10 @@ enum Task {
     },
     /// Create a Debian package.
     Deb(deb::DebArgs),
+    /// Check the licences of dependencies, rustdoc, and the public interface against that of the last release.
+    Audit,
+    /// Run `audit`, and create a Debian package, an RPM package and a tarball with checksums.
+    Release(release::ReleaseArgs),
     #[command(external_subcommand)]
     Suite(Vec<OsString>),
 }
@@ -52,12 +58,15 @@ fn main() -> ExitCode {
     match Args::parse().command {
         Task::Verify => checks::verify(tally).finish(),
         Task::Test => checks::test(tally).finish(),
+        Task::Prepare => checks::prepare(tally).finish(),
         Task::Fix => checks::fix(),
         Task::Sim(args) => simulate::sim(&args, Simulators::Optimised, tally).finish(),
         Task::SimShell(args) => simulate::sim_shell(&args, Simulators::Optimised, tally).finish(),
         Task::Linearizability => simulate::linearizability(tally).finish(),
         Task::Dist { dir, profile } => dist::dist(&dir, &profile),
         Task::Deb(args) => deb::deb(&args),
+        Task::Audit => audit::audit(tally).finish(),
+        Task::Release(args) => release::release(&args, tally).finish(),
         Task::Suite(words) => {
             let mut suites = run::cargo(&["run", "--quiet", "--locked", "-p", "suites", "--"]);
             eprintln!("xtask: cannot start cargo: {}", suites.args(words).exec());

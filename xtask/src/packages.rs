@@ -10,16 +10,20 @@ const DEADLINE: Duration = Duration::from_secs(20 * 60);
 
 /// What `test` installs: tools and agents, none of which listens on a port.
 pub const TOOLS: &[&str] = &[
+    "ansible-lint",
     "curl",
     "faketime",
     "fence-agents",
     "ipmitool",
     "iproute2",
     "iputils-ping",
+    "libxml2-utils",
     "nftables",
     "openipmi",
+    "openssh-client",
     "procps",
     "resource-agents",
+    "rpmlint",
 ];
 
 /// Installs those that are missing, as root on Debian, and says so first. Tests that miss one are skipped.
@@ -29,23 +33,30 @@ pub fn install(packages: &[&str], tally: &mut Tally) {
         return;
     }
     let names = missing.join(" ");
-    if !run::is_root() || !run::exists("apt-get") {
+    if !can_install() {
         return println!("Some tests will be skipped without these Debian packages: {names}");
     }
     println!("Installing these Debian packages, without starting their services: {names}");
-    let update = ["apt-get", "-qq", "update"];
-    let install = ["apt-get", "-qq", "-y", "--no-install-recommends", "install"];
-    let _ = run::run(&mut apt(&update, &[]), Show::OnlyFailure, DEADLINE);
-    let done = run::run(&mut apt(&install, &missing), Show::OnlyFailure, DEADLINE);
+    update();
+    let done = run::run(apt(&["install"]).args(missing), Show::OnlyFailure, DEADLINE);
     tally.check("the packages are installed", done.ok);
 }
 
-fn apt(command: &[&str], more: &[&str]) -> Command {
+pub(crate) fn can_install() -> bool {
+    run::is_root() && run::exists("apt-get")
+}
+
+/// Fetches the lists of packages. If that fails, the old ones may do.
+pub(crate) fn update() {
+    run::run(&mut apt(&["update"]), Show::OnlyFailure, DEADLINE);
+}
+
+pub(crate) fn apt(args: &[&str]) -> Command {
     let mut apt = Command::new("env");
     // With this setting the services of the packages do not start.
     apt.args(["DEBIAN_FRONTEND=noninteractive", "SYSTEMD_OFFLINE=1"])
-        .args(command)
-        .args(more);
+        .args(["apt-get", "-qq", "-y", "-oAPT::Install-Recommends=false"])
+        .args(args);
     apt
 }
 

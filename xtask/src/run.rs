@@ -1,7 +1,7 @@
 //! Runs other programs with a deadline and captures their output.
 
 use std::{
-    io::{BufRead, BufReader, Read},
+    io::{self, BufRead, BufReader, Read},
     os::unix::process::CommandExt,
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
@@ -63,6 +63,25 @@ pub fn run(command: &mut Command, show: Show, deadline: Duration) -> Outcome {
 /// Like [`run`], but prints nothing at all.
 pub fn quietly(command: &mut Command, deadline: Duration) -> Outcome {
     start(command, Show::Nothing, deadline)
+}
+
+/// Runs a program that ends by itself, and returns its standard output without the last line break. An error has its message.
+pub(crate) fn output(command: &mut Command) -> io::Result<String> {
+    let reason = match command.output() {
+        Ok(ended) if ended.status.success() => {
+            return Ok(String::from_utf8_lossy(&ended.stdout).trim_end().to_owned());
+        }
+        Ok(ended) => format!(
+            "{}: {}",
+            ended.status,
+            String::from_utf8_lossy(&ended.stderr).trim()
+        ),
+        Err(error) => error.to_string(),
+    };
+    Err(io::Error::other(format!(
+        "`{}`: {reason}",
+        in_words(command)
+    )))
 }
 
 /// Returns the same program and arguments, to be run with the lowest priority.

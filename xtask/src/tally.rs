@@ -1,14 +1,18 @@
 //! Counts what ran, what failed, and what was skipped and why.
 
-use crate::run::Outcome;
+use crate::run::{self, Outcome, Show};
 use std::{
-    process::ExitCode,
+    io,
+    path::PathBuf,
+    process::{Command, ExitCode},
     time::{Duration, Instant},
 };
 
 /// How much of a panic is repeated at the end: lines, and characters of each.
 const PANIC_LINES: usize = 8;
 const PANIC_WIDTH: usize = 300;
+
+const LINTER_DEADLINE: Duration = Duration::from_secs(10 * 60);
 
 /// The counters behind the last line of `verify` and `test`.
 #[derive(Default)]
@@ -59,6 +63,27 @@ impl Tally {
             self.failures.push(name.to_owned());
         }
         println!("{} {name}", if ok { "ok    " } else { "FAILED" });
+    }
+
+    /// Records whether a file could be made, and returns it.
+    pub(crate) fn made(&mut self, what: &str, file: io::Result<PathBuf>) -> Option<PathBuf> {
+        match &file {
+            Ok(file) => self.check(&format!("{what}: {}", file.display()), true),
+            Err(error) => self.check(&format!("{what}: {error}"), false),
+        }
+        file.ok()
+    }
+
+    /// Runs a linter and records its verdict. One that is not installed is skipped.
+    pub(crate) fn linter(&mut self, command: &mut Command) {
+        let name = command.get_program().to_string_lossy().into_owned();
+        match run::exists(&name) {
+            true => self.check(
+                &name,
+                run::run(command, Show::OnlyFailure, LINTER_DEADLINE).ok,
+            ),
+            false => self.skip(&format!("{name}: it is not installed")),
+        }
     }
 
     /// Records something that could not run here, and the reason.

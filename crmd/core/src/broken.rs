@@ -1,6 +1,6 @@
 //! Safety rules that a simulation can switch off, one per run, to prove that the checkers notice.
 //!
-//! A rule can be switched off only with the feature `breakages`, which only the simulators enable. Without it [`is`] is
+//! A rule can be switched off only with the feature `breakages`, which only the simulators enable. Without it `is` is
 //! the constant `false`, and the broken variants are compiled out.
 
 #[cfg(any(test, feature = "breakages"))]
@@ -84,6 +84,12 @@ breakages! {
     HearsayIsIgnored,
     /// A device whose target has kept running is fired again.
     MiswiredIsFiredAgain,
+    /// A majority of the members goes on without its voters, and does not fence them.
+    AbsentAreNotFenced,
+    /// Voters that have booted serve although they are a minority of the members.
+    MinorityServesAfterABoot,
+    /// A message on a shared disk counts although its target does not run sbd.
+    UnreadMessageIsProof,
 }
 
 #[cfg(any(test, feature = "breakages"))]

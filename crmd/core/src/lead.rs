@@ -15,20 +15,29 @@ mod devices;
 mod dispatch;
 mod doubts;
 mod expired_constraints;
+mod expired_tickets;
 mod feature_level;
 mod fencing;
+mod full_stop;
 mod leaving;
+mod orders;
 mod pauses;
+mod planner;
 mod preference;
+mod proposals;
+mod queries;
 mod relay;
+mod stale_data;
 mod tolerance;
+mod voters;
 mod work;
 
 pub(crate) use coordinator::Coordinator;
 pub(crate) use work::Origin;
 
 use crate::{
-    command::ProposalId,
+    attributes::DOUBTS,
+    command::{ProposalId, Severity},
     entry::Entry,
     ids::{NodeName, Term},
     input::ProposeError,
@@ -36,13 +45,13 @@ use crate::{
     membership::Event,
     message::Message,
 };
-use coordinator::Purpose;
+use proposals::Purpose;
 use std::collections::BTreeSet;
 
 /// Delay before something that Raft did not commit is proposed again.
 const RETRY_MS: u64 = 1_000;
 
-/// This node in its role as coordinator: its member state and the state it keeps for its term.
+/// This node in its role as coordinator: it connects the parts of the member with those of the term.
 pub(crate) struct Lead<'a> {
     term: Term,
     local: &'a mut Local,
@@ -60,8 +69,8 @@ impl<'a> Lead<'a> {
 impl Lead<'_> {
     /// Starts a new term: resumes what an earlier coordinator had begun, and queries every member.
     pub(crate) fn begin(&mut self) {
-        self.adopt_intents();
-        for node in std::mem::take(&mut self.local.takeover.given_up) {
+        self.c.fencing.adopt_intents(self.local, &self.local.late);
+        for node in self.local.takeover.take_given_up() {
             self.unlist(&node);
         }
         self.ask_due();
@@ -74,18 +83,25 @@ impl Lead<'_> {
         if !self.local.may_coordinate() {
             return self.abdicate();
         }
-        self.c.quorum_since_ms.get_or_insert(self.local.ms());
+        self.c.fencing.note_quorum(self.local.ms());
         self.unanswering();
         self.local.ask_lost_hosts();
         self.settle();
         self.hand_over_if_better();
         self.lives();
-        self.voters();
+        self.c.full_stop.step(self.local);
+        if !self.c.full_stop.is_on(self.local) {
+            self.c
+                .voters
+                .step(&self.local.facts, &self.local.power, &mut self.local.out);
+        }
         self.raise_level();
         self.record_addresses();
         self.tolerance_step();
         self.nodes_section();
+        self.hold_promotions();
         self.watchdogs();
+        self.commit_sbd_daemons();
         self.pump_changes();
         self.pump_cleanups();
         self.resend_orders();
@@ -98,7 +114,8 @@ impl Lead<'_> {
         self.dispatch();
         self.report_end_of_transition();
         self.leavers();
-        self.tell_doubts();
+        let doubts = self.c.doubts.publish(self.local);
+        self.local.set_attribute(DOUBTS, doubts);
         self.commit_lessons();
         self.prefer();
         self.answer_waiters();
@@ -109,8 +126,13 @@ impl Lead<'_> {
     fn abdicate(&mut self) {
         if self.local.ms() >= self.c.abdication_ms(self.local) {
             let voters = self.local.voter_names();
-            self.local
-                .hand_over(&voters, "it leads but hears no majority");
+            let (facts, out) = (&self.local.facts, &mut self.local.out);
+            let why = if facts.runs_on_cut_off(facts.me()) {
+                "it has been fenced"
+            } else {
+                "it leads but hears no majority"
+            };
+            self.local.handed_over.ask(facts, &voters, why, out);
         }
     }
 
@@ -119,7 +141,7 @@ impl Lead<'_> {
         if !self.local.state.members.contains_key(self.local.me()) && self.once("", "member") {
             self.raise_level();
             let member = self.local.identity.member.clone();
-            self.local.propose(Entry::MemberAdded(member));
+            self.propose(Entry::MemberAdded(member));
         }
     }
 
@@ -131,19 +153,14 @@ impl Lead<'_> {
     /// The same with another interval.
     fn every(&mut self, node: &str, what: &'static str, pause_ms: u64) -> bool {
         let ms = self.local.ms();
-        let until = self.c.proposed.entry((node.into(), what)).or_insert(0);
-        if *until > ms {
-            return false;
-        }
-        *until = ms + pause_ms;
-        true
+        self.c.proposals.is_due(ms, node, what, pause_ms)
     }
 
     /// Hands the leadership to a node that hears more members (safety.md, 4), or away from this one while it is leaving
     /// or its disk fails (safety.md, 5).
     fn hand_over_if_better(&mut self) {
         let ms = self.local.ms();
-        let cannot_fence = self.c.cannot_fence;
+        let cannot_fence = self.c.fencing.cannot_fence();
         let unfit = if self.local.is_leaving(self.local.me()) {
             Some("it is leaving")
         } else if self.local.storage_fails(self.local.me()) {
@@ -154,15 +171,19 @@ impl Lead<'_> {
             cannot_fence.then_some("its fencing daemon does not answer")
         };
         if let Some(why) = unfit {
-            return self.local.hand_over(&self.successors(), why);
+            let successors = self.successors();
+            let (facts, out) = (&self.local.facts, &mut self.local.out);
+            return self.local.handed_over.ask(facts, &successors, why, out);
         }
         let better = self
             .local
             .membership
             .better_placed(ms, || self.successors());
         let better = better.into_iter().collect();
+        let (facts, out) = (&self.local.facts, &mut self.local.out);
         self.local
-            .hand_over(&better, "it does not hear every member");
+            .handed_over
+            .ask(facts, &better, "it does not hear every member", out);
     }
 
     /// The other voters that are fit to lead.
@@ -181,6 +202,14 @@ impl Lead<'_> {
             (h ^ u32::from(b)).wrapping_mul(0x0100_0193)
         });
         format!("{name:08x}-0000-4000-8000-{:012x}", self.term)
+    }
+
+    fn log(&mut self, severity: Severity, text: String) {
+        self.local.out.log(severity, text);
+    }
+
+    fn propose(&mut self, entry: Entry) -> ProposalId {
+        self.local.out.propose(entry)
     }
 }
 
@@ -229,9 +258,9 @@ impl Lead<'_> {
     /// Handles a committed entry.
     pub(crate) fn applied(&mut self, entry: &Entry) {
         let now_ms = self.local.ms();
-        let c = &mut *self.c;
         match entry {
             Entry::Blank
+            | Entry::Continued(_)
             | Entry::FeatureLevel { .. }
             | Entry::FenceTook(_)
             | Entry::FencingSeen { .. }
@@ -244,14 +273,20 @@ impl Lead<'_> {
             | Entry::TokenMade { .. }
             | Entry::TokenUsed { .. } => {}
             Entry::Tolerance { .. } => {
-                c.proposed.remove(&("".into(), "tolerance"));
+                self.c.proposals.committed("", "tolerance");
+            }
+            Entry::Sbd { node, .. } => {
+                self.c.proposals.committed(node, "sbd");
             }
             Entry::Watchdog { node, .. } => {
-                c.proposed.remove(&(node.clone(), "watchdog"));
+                self.c.proposals.committed(node, "watchdog");
             }
-            Entry::Cib { .. } => c.dirty("the configuration changed"),
+            Entry::Cib { .. } | Entry::PromotionsHeld => {
+                self.c.proposals.committed("", "stale data");
+                self.c.dirty("the configuration changed");
+            }
             Entry::MemberAdded(member) => {
-                c.proposed.remove(&("".into(), "member"));
+                self.c.proposals.committed("", "member");
                 let node = member.node.clone();
                 if node != *self.local.me() {
                     self.ask(&node);
@@ -259,24 +294,25 @@ impl Lead<'_> {
                 self.c.dirty("a member was added");
             }
             Entry::MemberRemoved { node } => {
-                self.local.others.forget(node);
+                self.local.facts.others.forget(node);
                 self.unlist(node);
                 self.c.dirty("a member was removed");
             }
             Entry::Admitted { node, .. } => {
-                c.proposed.remove(&(node.clone(), "admit"));
-                c.back.remove(node);
-                // A device that has accepted a command may still execute it and hit the node again: keep the delay in
-                // that case.
-                c.backoff
-                    .retain(|n, (_, next_ms)| n != node || *next_ms > now_ms);
-                c.dirty("a member was admitted");
+                self.c.proposals.committed(node, "admit");
+                self.c.admissions.forget(node);
+                self.c.backoff.admitted(now_ms, node);
+                self.c.dirty("a member was admitted");
             }
             Entry::Left { node, .. } => {
-                c.proposed.remove(&(node.clone(), "left"));
-                c.dirty("a member has left");
+                self.c.proposals.committed(node, "left");
+                self.c.dirty("a member has left");
             }
-            Entry::FenceIntent { intent, .. } => self.intent_committed(&intent.clone()),
+            Entry::FenceIntent { intent, .. } => {
+                self.c
+                    .fencing
+                    .intent_committed(self.local, &self.local.late, &intent.clone())
+            }
             Entry::FenceResult { .. } => self.result_committed(entry),
             Entry::FenceCalledOff {
                 intent,
@@ -289,7 +325,7 @@ impl Lead<'_> {
     }
 
     pub(crate) fn proposed(&mut self, proposal: ProposalId, result: Result<u64, ProposeError>) {
-        let Some(purpose) = self.c.purposes.remove(&proposal) else {
+        let Some(purpose) = self.c.proposals.answered(proposal) else {
             return;
         };
         match (purpose, result) {

@@ -11,6 +11,7 @@
 //! does), `lead` (what only the coordinator does) and `node` (routes every input to the parts that handle it).
 
 pub mod broken;
+mod invariant;
 mod lead;
 mod member;
 mod node;
@@ -23,13 +24,13 @@ pub use member::{
 };
 pub use node::Node;
 pub use protocol::{
-    agents, command, entry, ids, input, journal, level, message, pause, record, request, settings,
-    software, tolerance, view,
+    agents, command, entry, generation, ids, input, journal, level, message, pause, record,
+    request, settings, software, tolerance, view,
 };
 use protocol::{attributes, cause};
 
 // Short paths: every module is reached as `crate::NAME`, whichever layer it is in.
 use member::{
     document, evaluate, executor, history, membership, promotions, recent,
-    recovery_without_fencing, requests, status, transition,
+    recovery_without_fencing, status, transition,
 };

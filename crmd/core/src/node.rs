@@ -4,12 +4,14 @@ mod quarantine;
 mod requests;
 
 use crate::{
+    attributes::SBD,
     broken::{self, Breakage},
     command::{Command, RunId, Severity},
     entry::{self, Entry, Member},
     evaluate, history,
-    ids::{Index, NodeName, Now, Term},
+    ids::{Index, NodeName, Now, RaftId, Term},
     input::{FenceOutcome, Input},
+    invariant::ensure,
     journal::JournalRecord,
     lead::{Coordinator, Lead},
     level::Level,
@@ -22,7 +24,7 @@ use crate::{
     status::StatusUpdate,
     view::NodeView,
 };
-use cib::Element;
+use cib::{Element, fencing::Action};
 use scheduler::Decision;
 use std::collections::BTreeMap;
 
@@ -54,7 +56,7 @@ impl Node {
     /// Makes this core announce no higher feature level than this, as an older program does. For tests and simulators;
     /// call it before any input.
     pub fn support_only(&mut self, level: Level) {
-        self.local.supports = level;
+        self.local.facts.supports = level;
     }
 
     /// Resumes what an earlier incarnation in the same life was doing. Call once, before any input.
@@ -68,9 +70,9 @@ impl Node {
     /// # Errors
     /// If the snapshot cannot be read; nothing is changed then.
     pub fn install_snapshot(&mut self, snapshot: &[u8]) -> Result<(), SnapshotError> {
-        self.local.state = Replicated::restore(snapshot)?;
+        self.local.facts.state = Replicated::restore(snapshot)?;
         self.due_ms = None;
-        self.local.quarantine_reported = false;
+        self.local.quarantine.end();
         self.local.trust();
         self.local.take_tolerance();
         self.local.peers_changed();
@@ -93,25 +95,30 @@ impl Node {
 
     /// Handles one input.
     pub fn handle(&mut self, now: Now, input: Input) {
-        self.local.now = now;
+        self.local.facts.now = now;
         if self.local.notice_step() {
             self.mark_dirty("the wall clock was set");
         }
-        if let Some(gap_ms) = self.local.membership.notice_gap(now.mono_ms) {
+        if let Some(gap_ms) = self.local.facts.membership.notice_gap(now.mono_ms) {
             self.slept(gap_ms);
         }
         // The lease may have expired while no input came: check it before handling this one.
         let lease = self.local.has_lease();
         if !broken::is(Breakage::LeaseOutlivesAPause) {
-            self.local.executor.set_lease(
-                self.local.now,
-                lease,
-                &mut self.local.own,
-                &mut self.local.out,
-            );
+            self.local.set_lease(lease);
         }
-        let is_routine = lease && self.is_routine(&input);
+        let is_routine =
+            lease && (self.is_routine(&input) || matches!(input, Input::LogEnds { .. }));
         self.take(input);
+        // Raft reports a new leader only when it has stored the term, which a hanging disk prevents.
+        if self.local.storage_trouble.is_some()
+            && self
+                .local
+                .leads
+                .is_some_and(|term| term < self.local.executor.term())
+        {
+            self.step_down();
+        }
         if is_routine
             && self.local.out.is_empty()
             && !self.local.membership.is_beat_due(now.mono_ms)
@@ -120,6 +127,19 @@ impl Node {
         }
         self.progress();
         self.due_ms = self.next_deadline();
+    }
+
+    /// Checks what holds after every input. For tests and simulators.
+    ///
+    /// # Errors
+    /// The first invariant that does not hold, as a sentence.
+    pub fn check_invariants(&self) -> Result<(), &'static str> {
+        self.local.check()?;
+        if let Some(coordinator) = &self.coordinator {
+            coordinator.check(&self.local)?;
+        }
+        let holds = self.local.leads == self.coordinates().then_some(self.led);
+        ensure(holds, "a coordinator's state lasts as long as its term")
     }
 
     /// Whether an input is a heartbeat without news while nothing is due. Most inputs are. They only extend leases and
@@ -134,14 +154,14 @@ impl Node {
         };
         let ms = self.local.ms();
         self.due_ms.is_some_and(|due_ms| ms < due_ms)
-            && self.local.showing.appearance.quorate
+            && self.local.showing.is_quorate()
             && self.local.membership.is_repetition(ms, from, beat)
             && (self.coordinator.is_none() || self.local.may_coordinate())
     }
 
     /// Returns the next command to execute, oldest first. `None`: wait for an input or the deadline.
     pub fn poll_command(&mut self) -> Option<Command> {
-        self.local.ready.pop_front()
+        self.local.out.pop_ready()
     }
 
     /// When [`Input::Tick`] is due, in milliseconds of the monotonic clock.
@@ -150,27 +170,24 @@ impl Node {
     }
 
     fn next_deadline(&self) -> Option<u64> {
+        let local = &self.local;
+        let patience_ms = local.startup.patience_ms(local);
         let deadlines = [
-            Some(
-                self.local
-                    .membership
-                    .deadline(self.local.ms(), self.local.patience_ms()),
-            ),
-            self.local.executor.deadline(),
-            self.local.requests.deadline(),
-            self.local.dampened.deadline(),
-            self.local.isolated_deadline(),
-            self.local.unseen_deadline(),
-            self.local.departures_deadline(),
-            self.local.takeover_deadline(),
-            self.local.power_deadline(),
-            self.local.pause_deadline(),
-            self.local.rehearsal_deadline(),
-            self.local.quarantine_deadline(),
-            self.local.showing.deadline(),
-            self.coordinator
-                .as_ref()
-                .and_then(|c| c.deadline(&self.local)),
+            Some(local.membership.deadline(local.ms(), patience_ms)),
+            local.executor.deadline(),
+            local.requests.deadline(),
+            local.dampened.deadline(),
+            local.isolated.deadline(local, &local.takeover),
+            local.probes.deadline(local),
+            local.departures_deadline(),
+            local.takeover.deadline(local, &local.power),
+            local.power.deadline(local),
+            local.wiring.messages.deadline(),
+            local.pause_deadline(),
+            local.forecast.deadline(local),
+            local.quarantine.deadline(local),
+            local.showing.deadline(),
+            self.coordinator.as_ref().and_then(|c| c.deadline(local)),
         ];
         deadlines.into_iter().flatten().min()
     }
@@ -178,17 +195,27 @@ impl Node {
     fn take(&mut self, input: Input) {
         match input {
             Input::Tick => {}
+            Input::LogEnds { term, index } => self.local.facts.raft.log_end = (term, index),
+            Input::SetAside { patches } => self.local.regroup.reconciler.set_patches(patches),
             Input::Received { from, message } => self.received(&from, message),
             Input::Greeted {
                 from,
                 daemon,
                 member,
-            } => self.local.greeted(from, daemon, member),
+            } => {
+                let (facts, out) = (&self.local.facts, &mut self.local.out);
+                if self
+                    .local
+                    .greetings
+                    .greeted(facts, from, daemon, member, out)
+                {
+                    self.local.facts.membership.hurry(self.local.ms());
+                }
+            }
             Input::LinkClosed { peer } => {
                 let ms = self.local.ms();
-                self.local
-                    .membership
-                    .link_closed(ms, &peer, &mut self.local.out);
+                let (facts, out) = (&mut self.local.facts, &mut self.local.out);
+                facts.membership.link_closed(ms, &peer, out);
             }
             Input::LogIsDistrusted => self.local.distrust(),
             Input::LogsDiverged => {
@@ -198,10 +225,8 @@ impl Node {
             Input::Disowned { by } => self.local.disowned(&by),
             Input::HostProbed { peer, finding } => {
                 let ms = self.local.ms();
-                let event = self
-                    .local
-                    .membership
-                    .probed(ms, &peer, finding, &mut self.local.out);
+                let (facts, out) = (&mut self.local.facts, &mut self.local.out);
+                let event = facts.membership.probed(ms, &peer, finding, out);
                 self.member_events(event.into_iter().collect());
             }
             Input::PowerSaid { peer, said } => {
@@ -211,18 +236,18 @@ impl Node {
             Input::Leader { term, leader } => self.leader(term, leader),
             Input::LeaderReady { term } => self.lead(term),
             Input::RaftMembers { voters, learners } => {
-                self.local.raft.voters = voters;
-                self.local.raft.learners = learners;
-                self.local.membership.hurry(self.local.now.mono_ms);
+                self.local.facts.raft.voters = voters;
+                self.local.facts.raft.learners = learners;
+                self.local.facts.membership.hurry(self.local.now.mono_ms);
                 self.local.rehearse_if_halved();
                 if let Some(mut lead) = self.leading() {
                     lead.voters_changed();
                 }
             }
-            Input::VotersInLog { voters } => self.local.raft.in_log = voters,
+            Input::VotersInLog { voters } => self.local.facts.raft.in_log = voters,
             Input::SnapshotInstalled { snapshot, index } => {
                 if let Err(error) = self.install_snapshot(&snapshot) {
-                    self.local.log(
+                    self.local.out.log(
                         Severity::Error,
                         format!("cannot install the snapshot up to log index {index}: {error}; this node falls behind"),
                     );
@@ -230,40 +255,54 @@ impl Node {
             }
             Input::Applied { index, entry } => self.applied(index, &entry),
             Input::Proposed { proposal, result } => {
-                self.local.concerns.answered(proposal);
+                self.local.out.answered(proposal);
                 if let Some(mut lead) = self.leading() {
                     lead.proposed(proposal, result);
                 }
             }
             Input::Scheduled { run, decision } => self.scheduled(run, *decision),
             Input::AgentDeclares { agent, declared } => {
-                self.local.executor.declared(agent, declared)
+                self.local.facts.executor.declared(agent, declared)
             }
             Input::AgentDone { exec, outcome } => {
                 let mut outcome = self.local.by_present_clock(outcome);
                 outcome.reason = cib::text::one_line(&outcome.reason);
-                self.local.executor.agent_done(
-                    self.local.now,
-                    exec,
-                    &outcome,
-                    &mut self.local.own,
-                    &mut self.local.out,
-                );
+                let (facts, out) = (&mut self.local.facts, &mut self.local.out);
+                facts
+                    .executor
+                    .agent_done(facts.now, exec, &outcome, &mut facts.own, out);
             }
-            Input::FenceDone { intent, outcome } => self.fence_done(intent, outcome),
+            Input::FenceDone { intent, outcome } => {
+                match self
+                    .local
+                    .wiring
+                    .messages
+                    .weigh(&self.local.facts, &intent, outcome)
+                {
+                    Ok(outcome) => self.fence_done(intent, outcome),
+                    Err(wait_ms) => self.fence_goes_on(&intent, 2 * wait_ms),
+                }
+            }
+            Input::Sbd(daemon) => self.local.set_attribute(
+                SBD,
+                daemon.and_then(|daemon| serde_json::to_string(&daemon).ok()),
+            ),
             Input::FenceGoesOn { intent, within_ms } => self.fence_goes_on(&intent, within_ms),
             Input::Client { client, request } => self.client(client, request),
             Input::ClientGone { client } => self.client_gone(client),
             Input::Restarting => self.local.say_restarting(),
-            Input::WatchdogRuns => self.local.watchdog.runs = true,
-            Input::Load(load) => self.local.membership.load = load,
+            Input::WatchdogRuns => self.local.watchdog.started(),
+            Input::Load(load) => self.local.facts.membership.load = load,
             Input::Storage { trouble } => self.local.storage_is(trouble),
         }
     }
 
     fn received(&mut self, from: &NodeName, message: Message) {
+        if !self.local.regroup.admits(&self.local.facts, from, &message) {
+            return;
+        }
         if !matches!(message, Message::Beat(_)) {
-            let (ms, membership) = (self.local.now.mono_ms, &mut self.local.membership);
+            let (ms, membership) = (self.local.now.mono_ms, &mut self.local.facts.membership);
             membership.note_silence(ms, from, &mut self.local.out);
             membership.message_from(ms, from);
         }
@@ -274,7 +313,7 @@ impl Node {
                 to,
                 changes,
             } => {
-                let taken = self.local.others.delta(from, &before, &to, changes);
+                let taken = self.local.facts.others.delta(from, &before, &to, changes);
                 self.status_taken(from, taken, false);
             }
             Message::StatusFull(status) => {
@@ -289,15 +328,20 @@ impl Node {
                 }
             }
             Message::StatusPull => {
-                let full = Message::StatusFull(self.local.own.full());
-                self.local.send(from, full);
+                let full = Message::StatusFull(self.local.facts.own.full());
+                self.local.out.send(from, full);
             }
             Message::Ask { term, next_order } => self.local.asked(from, term, next_order),
             Message::Forward {
                 request_id,
                 request,
                 ..
-            } if self.local.is_untrusted() => self.local.repair(request_id, &request),
+            } if self.local.is_untrusted() => self.local.quarantine.repair(
+                &self.local.facts,
+                request_id,
+                &request,
+                &mut self.local.out,
+            ),
             Message::Answer { .. }
             | Message::OrderTaken { .. }
             | Message::OrderRefused { .. }
@@ -313,7 +357,7 @@ impl Node {
                     matches!(order.kind, OrderKind::Leave) && life == self.local.identity.life;
                 let wanted = self.local.is_leaving(self.local.me());
                 let holds = self.local.order(from, term, &life, order);
-                self.local.exiting |= leave && wanted && holds;
+                self.local.facts.exiting |= leave && wanted && holds;
             }
             Message::ForwardReply { id, response } => {
                 // A reply from anyone but the coordinator asked last is ignored; the request is sent again anyway.
@@ -322,19 +366,27 @@ impl Node {
                 }
             }
             Message::Down(proof) => self.local.proof_received(from, proof),
-            Message::WhenHeard { node } => self.local.say_when_heard(from, node),
+            Message::WhenHeard { node } => self.local.out.send(from, self.local.when_heard(node)),
             Message::LastHeard {
                 node,
                 life_number,
                 silent_ms,
-            } => self.local.last_heard(from, &node, life_number, silent_ms),
+            } => self.local.facts.hearsay.last_heard(
+                self.local.ms(),
+                from,
+                &node,
+                life_number,
+                silent_ms,
+            ),
+            Message::Position(_) => {}
             Message::StatePull => self.state_pulled(from),
             Message::State { snapshot } => self.state_received(from, &snapshot),
             Message::Restarting { back_in_ms } => {
-                let event =
-                    self.local
-                        .membership
-                        .restarting(self.local.now.mono_ms, from, back_in_ms);
+                let event = self.local.facts.membership.restarting(
+                    self.local.now.mono_ms,
+                    from,
+                    back_in_ms,
+                );
                 self.member_events(event.into_iter().collect());
             }
         }
@@ -344,32 +396,36 @@ impl Node {
         let ended = self.local.state.members.get(from).map_or(0, |m| m.ended);
         self.local.hears_leader(from, &beat, ended);
         self.local.hears_ended_life(from, &beat, ended);
-        self.local.time_heartbeat(from, &beat);
-        self.local.check_greeting(from, &beat);
+        self.local
+            .stopwatch
+            .time_heartbeat(&self.local.facts, from, &beat);
+        let (facts, out) = (&self.local.facts, &mut self.local.out);
+        self.local.greetings.check_greeting(facts, from, &beat, out);
         let (stamp, first_echo) = (beat.stamp.clone(), beat.echo_ms.is_none());
         let ms = self.local.ms();
-        self.local.clocks.hear(ms, from, &beat);
-        let events = self
-            .local
-            .membership
-            .beat(ms, from, beat, ended, &mut self.local.out);
+        self.local.facts.clocks.hear(ms, from, &beat);
+        let (facts, out) = (&mut self.local.facts, &mut self.local.out);
+        let events = facts.membership.beat(ms, from, beat, ended, out);
         if first_echo || !events.is_empty() {
             let content = self.local.beat_content();
-            self.local
-                .membership
-                .beat_to(ms, from, &content, &mut self.local.out);
+            let (facts, out) = (&mut self.local.facts, &mut self.local.out);
+            facts.membership.beat_to(ms, from, &content, out);
         }
         self.member_events(events);
-        let peer = self.local.membership.peer(from);
+        let peer = self.local.facts.membership.peer(from);
         let identity = peer.and_then(|p| p.identity.as_ref());
         if let Some(present) = identity.filter(|i| i.life == stamp.life) {
-            self.local.others.keep_life(from, &stamp.life);
+            self.local.facts.others.keep_life(from, &stamp.life);
             if present.incarnation == stamp.incarnation {
-                self.local.others.keep_run(from, &stamp);
+                self.local.facts.others.keep_run(from, &stamp);
             }
         }
-        if self.local.others.is_behind(from, &stamp)
-            && (!self.local.is_too_new(from, &stamp) || self.local.lacks_position(from, &stamp))
+        if self.local.facts.others.is_behind(from, &stamp)
+            && (!self.local.is_too_new(from, &stamp)
+                || self
+                    .local
+                    .takeover
+                    .lacks_position(&self.local.facts, from, &stamp))
         {
             self.local.pull_status(from);
         }
@@ -380,7 +436,7 @@ impl Node {
             StatusUpdate::Nothing => {}
             StatusUpdate::Gap => self.local.pull_status(from),
             StatusUpdate::Changed(changes) => {
-                self.local.showing.is_stale = true;
+                self.local.showing.outdate();
                 self.status_changed(from, &changes, whole);
             }
         }
@@ -403,7 +459,7 @@ impl Node {
         let outlives = self.local.kept_until(entry);
         self.local.date(entry);
         let was_quarantined = self.local.state.quarantined.is_some();
-        let configuration = self.local.state.apply(index, entry);
+        let configuration = self.local.facts.state.apply(index, entry);
         let is_repaired = was_quarantined && self.local.state.quarantined.is_none();
         if configuration {
             self.local.configuration_changed();
@@ -411,12 +467,15 @@ impl Node {
         if matches!(entry, Entry::Left { .. } | Entry::Admitted { .. }) {
             self.local.note_who_left();
         }
-        self.local.blamed.forgive(entry);
+        self.local.wiring.forgive(entry);
         self.local.time_fencing(entry);
         self.local.log_records(entry);
         if !known {
-            self.local.note_reset(entry);
-            self.local.alert_applied(entry);
+            self.local.boots.note_reset(&self.local.facts, entry);
+            let (facts, out) = (&self.local.facts, &mut self.local.out);
+            self.local
+                .alerts
+                .applied(facts, entry, &mut self.local.counters, out);
         }
         match entry {
             Entry::MemberAdded(_) | Entry::MemberRemoved { .. } => self.local.peers_changed(),
@@ -431,8 +490,8 @@ impl Node {
                 && self.local.raft.has_started()
                 && self.local.fencing_date_s(intent, *deadline_s) > self.local.now.wall_s =>
             {
-                let text = entry::intent_line(target, action, origin);
-                self.local.log(Severity::Warning, text);
+                let text = entry::intent_line(target, Action::of(action), origin);
+                self.local.out.log(Severity::Warning, text);
             }
             Entry::FenceResult { target, .. } => {
                 self.life_ended(target);
@@ -447,20 +506,13 @@ impl Node {
                 let is_news = self.local.leads.is_none() && self.local.raft.has_started();
                 if is_news && self.local.is_present(node) {
                     let text = format!("{node} has stopped all resources and is leaving");
-                    self.local.log(Severity::Info, text);
+                    self.local.out.log(Severity::Info, text);
                 }
             }
             _ => {}
         }
-        if let Some(reason) = &self.local.state.quarantined
-            && !self.local.quarantine_reported
-        {
-            self.local.quarantine_reported = true;
-            let text = format!(
-                "quarantined: {reason}; this node no longer trusts its copy of the configuration: its resources keep \
-                 running, but it decides nothing until it has the coordinator's copy"
-            );
-            self.local.log(Severity::Error, text);
+        let (facts, out) = (&self.local.facts, &mut self.local.out);
+        if self.local.quarantine.report(facts, out) {
             // Anything it proposed now would be based on a document that differs from everybody else's.
             self.quarantine_step();
         }
@@ -486,7 +538,8 @@ impl Node {
             if let Some(mut lead) = self.leading() {
                 lead.fail_orders_to(target, "its current life has ended");
             }
-            self.local.alert_is_member(target, false);
+            let (facts, out) = (&self.local.facts, &mut self.local.out);
+            self.local.alerts.membership(facts, target, false, out);
         } else if target != self.local.me()
             && let Some(mut lead) = self.leading()
         {
@@ -498,22 +551,20 @@ impl Node {
     /// Erases the status of ended lives. Resources that such a life was migrating here are probed for.
     fn erase_ended_lives(&mut self, node: &NodeName, ended: u64) {
         self.local.note_lost_promotions(node, ended);
-        let moved = self.local.others.erase_ended_lives(node, ended);
+        let moved = self.local.facts.others.erase_ended_lives(node, ended);
         if !moved.is_empty() {
             self.mark_dirty("a resource that it was migrating may have arrived");
         }
         let here = moved.into_iter().filter(|(_, to)| to == self.local.me());
         for (resource, _) in here.collect::<Vec<_>>() {
-            self.local
-                .executor
-                .source_ended(&resource, &mut self.local.out);
+            let (facts, out) = (&mut self.local.facts, &mut self.local.out);
+            facts.executor.source_ended(&resource, out);
             let history = self.local.own.status().resources.get(&resource);
             if history
                 .is_some_and(|h| !scheduler::history::is_running(h) && !history::is_pending(h))
             {
-                self.local
-                    .own
-                    .set_resource(&resource, None, &mut self.local.out);
+                let (facts, out) = (&mut self.local.facts, &mut self.local.out);
+                facts.own.set_resource(&resource, None, out);
             }
         }
     }
@@ -524,7 +575,7 @@ impl Node {
         }
         if self.local.is_untrusted() {
             // Its copy of the configuration is not trusted: another node must lead.
-            self.local.declined = term;
+            self.local.quarantine.decline(term);
             return self.local.hand_over_in_quarantine();
         }
         if self.led == term {
@@ -534,30 +585,30 @@ impl Node {
                 "{} has already led in term {term}: starting a new election",
                 self.name()
             );
-            self.local.log(Severity::Info, text);
+            self.local.out.log(Severity::Info, text);
             self.local.out.push(Command::Campaign);
             return;
         }
-        if !self.local.executor.adopt(term, &mut self.local.out) {
+        if !self.local.facts.executor.adopt(term, &mut self.local.out) {
             return;
         }
         self.led = term;
         let ms = self.local.ms();
         let me = self.local.me().clone();
         let coordinator = Coordinator::new(&self.local);
-        self.local.obeyed = Some((term, me.clone()));
-        self.local.membership.restart_silence_clocks(ms);
+        self.local.facts.obeyed = Some((term, me.clone()));
+        self.local.facts.membership.restart_silence_clocks(ms);
         self.local.wait_for_late_nodes();
-        self.local.membership.hurry(ms);
+        self.local.facts.membership.hurry(ms);
         // The status that an earlier run of this daemon kept may be of a machine that has been replaced since.
-        for (name, member) in &self.local.state.members {
+        for (name, member) in &self.local.facts.state.members {
             if let (None, Some(life)) = (self.local.identity_of(name), &member.admitted) {
-                self.local.others.keep_life(name, life);
+                self.local.facts.others.keep_life(name, life);
             }
         }
         self.coordinator = Some(coordinator);
-        self.local.leads = Some(term);
-        self.local.log(
+        self.local.facts.leads = Some(term);
+        self.local.out.log(
             Severity::Info,
             format!("{me} coordinates in term {term}: asking every member first"),
         );
@@ -573,26 +624,35 @@ impl Node {
 
     pub(crate) fn step_down(&mut self) {
         self.local.keep_own_lease();
-        self.local.membership.expect_no_answers();
-        self.local.concerns.leads_no_more();
-        if let (Some(c), Some(term)) = (self.coordinator.take(), self.local.leads.take()) {
-            self.local.late_outcomes.extend(c.proven());
-            self.local.late_shots.extend(c.fired());
+        self.local.facts.membership.expect_no_answers();
+        self.local.out.leads_no_more();
+        if let (Some(c), Some(term)) = (self.coordinator.take(), self.local.facts.leads.take()) {
+            self.local
+                .late
+                .inherit(c.fencing.proven(), c.fencing.fired());
             let text = format!(
                 "{} is no longer the coordinator (term {term})",
                 self.local.me()
             );
-            self.local.log(Severity::Info, text);
+            self.local.out.log(Severity::Info, text);
         }
     }
 
     fn leader(&mut self, term: Term, leader: Option<NodeName>) {
-        self.local.raft.term = term;
+        self.local.facts.raft.term = term;
         let mine = leader.as_ref() == Some(&self.local.identity.node);
-        self.local.raft.leader = leader;
+        self.local.facts.raft.leader = leader;
         let keeps = mine && self.local.leads == Some(term);
         if self.coordinator.is_some() && !keeps {
             self.step_down();
+        }
+        if self
+            .local
+            .facts
+            .executor
+            .enter_generation(term, &mut self.local.out)
+        {
+            self.local.facts.obeyed = None;
         }
     }
 
@@ -609,7 +669,7 @@ impl Node {
 
     fn scheduled(&mut self, run: RunId, decision: Decision) {
         let own =
-            self.local.isolated_scheduled(run, &decision) || self.local.rehearsed(run, &decision);
+            self.local.isolated.scheduled(run, &decision) || self.local.rehearsed(run, &decision);
         if let Some(mut lead) = self.leading().filter(|_| !own) {
             lead.scheduled(run, decision);
         }
@@ -618,9 +678,10 @@ impl Node {
     /// Waits longer for the outcome of a fencing, in whichever role this node has ordered it.
     fn fence_goes_on(&mut self, intent: &str, within_ms: u64) {
         let until_ms = self.local.ms().saturating_add(within_ms);
-        self.local.shot_goes_on(intent, until_ms);
-        if let Some(mut lead) = self.leading() {
-            lead.fence_goes_on(intent, until_ms);
+        self.local.facts.shots.goes_on(intent, until_ms);
+        self.local.late.goes_on(intent, until_ms);
+        if let Some(c) = &mut self.coordinator {
+            c.fencing.goes_on(intent, until_ms);
         }
     }
 
@@ -631,13 +692,13 @@ impl Node {
         | FenceOutcome::Unreachable { reason: said }
         | FenceOutcome::Failed { reason: said }) = &mut outcome;
         *said = cib::text::one_line(said);
-        if self.local.shot_done(&intent, &outcome) {
+        if self.local.absent_fenced(&intent, &outcome) || self.local.shot_done(&intent, &outcome) {
             return;
         }
         if let Some(mut lead) = self.leading() {
             lead.fence_done(&intent, outcome);
         } else {
-            self.local.keep_outcome(&intent, outcome);
+            self.local.late.keep(&intent, outcome);
         }
     }
 
@@ -649,49 +710,51 @@ impl Node {
     }
 
     fn slept(&mut self, gap_ms: u64) {
-        self.local.woke_ms = self.local.now.mono_ms;
+        self.local.facts.woke_ms = self.local.now.mono_ms;
         let text = format!(
             "{}: this daemon was suspended for {gap_ms} ms: discarding queued orders, checking for a quorum first",
             self.local.identity.node
         );
-        self.local.log(Severity::Warning, text);
-        self.local.executor.drop_queued("the node was suspended");
-        self.local.membership.hurry(self.local.now.mono_ms);
+        self.local.out.log(Severity::Warning, text);
+        self.local
+            .facts
+            .executor
+            .drop_queued("the node was suspended");
+        self.local.facts.membership.hurry(self.local.now.mono_ms);
         self.mark_dirty("this node was suspended");
     }
 
     /// Performs everything that can be done now, until nothing more follows from it.
     fn progress(&mut self) {
         let ms = self.local.ms();
-        let events = self
-            .local
-            .membership
-            .tick(ms, self.local.patience_ms(), &mut self.local.out);
+        let patience_ms = self.local.startup.patience_ms(&self.local);
+        let (facts, out) = (&mut self.local.facts, &mut self.local.out);
+        let events = facts.membership.tick(ms, patience_ms, out);
         self.member_events(events);
         // Before anything is started under a new lease.
         self.local.keep_own_lease();
+        while let Some((intent, outcome)) = self.local.wiring.messages.take_due(ms) {
+            self.fence_done(intent, outcome);
+        }
+        self.local.regroup_step();
         self.local.watchdog_step();
         self.local.tell_clock();
         self.local.note_catching_up();
         self.local.tell_supported_level();
         self.local.tell_tolerance();
         self.local.wiring_step();
-        self.local.follow_greetings();
         self.local
-            .executor
-            .tick(self.local.now, &mut self.local.own, &mut self.local.out);
+            .greetings
+            .step(&self.local.facts, &mut self.local.out);
+        let (facts, out) = (&mut self.local.facts, &mut self.local.out);
+        facts.executor.tick(facts.now, &mut facts.own, out);
         self.dampened_tick();
         self.requests_tick();
         self.quarantine_step();
         for _ in 0..ROUNDS {
             self.local.keep_own_lease();
             let lease = self.local.has_lease();
-            self.local.executor.set_lease(
-                self.local.now,
-                lease,
-                &mut self.local.own,
-                &mut self.local.out,
-            );
+            self.local.set_lease(lease);
             match self.leading() {
                 Some(mut lead) => lead.coordinate(),
                 None => self.local.drop_old_doubts(),
@@ -699,8 +762,10 @@ impl Node {
             // Not before: what was found out since must first lead to another decision.
             self.local.tell_unseen();
             self.local.departures_step();
-            self.local.power_step();
+            let (facts, out) = (&self.local.facts, &mut self.local.out);
+            self.local.power.step(facts, out);
             self.local.takeover_step();
+            self.local.hung_disk_step();
             self.local.isolated_step();
             self.local.forecast_no_quorum();
             self.local.tell_unheard();
@@ -715,9 +780,12 @@ impl Node {
         self.local.alert_operations();
         if self.local.has_lease() {
             let me = self.local.me().clone();
-            self.local.alert_is_member(&me, true);
+            let (facts, out) = (&self.local.facts, &mut self.local.out);
+            self.local.alerts.membership(facts, &me, true, out);
         }
-        self.local.show();
+        let has_news = std::mem::take(&mut self.local.facts.membership.has_news);
+        let (facts, out) = (&self.local.facts, &mut self.local.out);
+        self.local.showing.show(facts, has_news, out);
         self.local.leave_if_done();
         self.local.flush();
     }
@@ -725,8 +793,8 @@ impl Node {
     /// Sends what changed here to every member and to this node's own coordinator role. Returns whether there was
     /// anything to send.
     fn publish(&mut self) -> bool {
-        let delta = self.local.own.publish();
-        let messages = self.local.executor.take_messages();
+        let delta = self.local.facts.own.publish();
+        let messages = self.local.facts.executor.take_messages();
         let any = delta.is_some() || !messages.is_empty();
         if let Some(delta) = delta {
             let lost = |r: Reach| matches!(r, Reach::Lost { .. });
@@ -737,9 +805,9 @@ impl Node {
                 .filter(|(_, p)| !lost(p.reach));
             let peers: Vec<NodeName> = peers.map(|(n, _)| n.clone()).collect();
             for peer in peers {
-                self.local.send(&peer, delta.clone());
+                self.local.out.send(&peer, delta.clone());
             }
-            self.local.showing.is_stale = true;
+            self.local.showing.outdate();
             if let Message::StatusDelta { changes, .. } = delta {
                 let me = self.local.identity.node.clone();
                 self.status_changed(&me, &changes, false);
@@ -749,7 +817,7 @@ impl Node {
             if to == self.local.identity.node {
                 self.received(&to, message);
             } else {
-                self.local.send(&to, message);
+                self.local.out.send(&to, message);
             }
         }
         any
@@ -773,6 +841,12 @@ impl Node {
         self.coordinator.is_some()
     }
 
+    /// The only member whose vote request may reach Raft from another generation. Ask after every input.
+    #[must_use]
+    pub fn supported_founder(&self) -> Option<RaftId> {
+        self.local.regroup.ballot.founder(&self.local)
+    }
+
     /// The replicated state, serialised for a snapshot.
     pub fn snapshot(&self) -> Vec<u8> {
         self.local.state.snapshot()
@@ -792,14 +866,15 @@ impl Node {
     /// them for `ChangeVoters`.
     pub fn members(&self) -> Vec<Member> {
         let names = self.local.state.members.keys();
-        let members = names.filter_map(|node| self.local.to_call(node));
+        let members =
+            names.filter_map(|node| self.local.greetings.to_call(&self.local.facts, node));
         members.cloned().collect()
     }
 
     /// A number that changes whenever a greeting has changed [`Self::members`].
     #[must_use]
     pub fn address_changes(&self) -> u64 {
-        self.local.greetings.changes
+        self.local.greetings.changes()
     }
 
     /// The version of the configuration.
@@ -824,7 +899,7 @@ impl Node {
                 .as_ref()
                 .is_some_and(|c| c.is_idle(&self.local)),
             alone: self.local.alone_state(),
-            takeover: self.local.takeover_view(),
+            takeover: self.local.takeover.view(&self.local.facts),
             is_last: self.local.is_last() && !crate::document::has_unfencing(&self.local.state.cib),
             relies_on_watchdogs: self.local.relies_on_watchdogs(),
             pauses: self.local.pause_views(),
@@ -832,6 +907,8 @@ impl Node {
             intents: self.local.state.targets(),
             concerns: self.local.known_concerns(),
             stall_tolerance_ms: self.local.membership.tolerance_ms(),
+            continues_without_voters: Some(self.local.state.continues()),
+            positions: self.local.state.positions(),
             feature_level: Some(self.local.state.level().number()),
             members: self
                 .local

@@ -5,6 +5,7 @@ pub(crate) mod attributes;
 pub(crate) mod cause;
 pub mod command;
 pub mod entry;
+pub mod generation;
 pub mod ids;
 pub mod input;
 pub mod journal;

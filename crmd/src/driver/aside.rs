@@ -4,16 +4,10 @@
 //!
 //! Must never hide a core that hangs for longer than [`VOUCH`].
 
-use crate::{events::Event, links::Links, realtime};
+use crate::{events::Event, links::Links, realtime, threads};
 use crmd_core::{entry::Entry, input::Input, message::Message, request::Request};
-use std::{
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
-use tokio::{
-    sync::oneshot,
-    time::{Instant, timeout},
-};
+use std::time::Duration;
+use tokio::time::{Instant, timeout};
 
 /// How long beats are repeated for one input.
 const VOUCH: Duration = Duration::from_secs(30);
@@ -38,21 +32,10 @@ pub(super) async fn run<T: Send + 'static>(
     links: &Links,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Option<T> {
-    let (done, mut result) = oneshot::channel();
-    let job = Arc::new(Mutex::new(Some(move || drop(done.send(work())))));
-    let run = move || {
-        let job = job.lock().unwrap_or_else(PoisonError::into_inner).take();
-        job.into_iter().for_each(|job| job());
-    };
-    let in_thread = run.clone();
-    let thread = std::thread::Builder::new().name("core".to_owned());
-    let started = thread.stack_size(8 * 1024 * 1024).spawn(move || {
+    let mut result = threads::CORE.run(move || {
         realtime::thread();
-        in_thread();
+        work()
     });
-    if started.is_err() {
-        run();
-    }
     let began = Instant::now();
     loop {
         if let Ok(result) = timeout(links.repeat_interval(), &mut result).await {

@@ -41,6 +41,12 @@ pub(super) enum Write {
         json: Vec<u8>,
         done: Option<Done>,
     },
+    /// Removes everything, and stores these instead.
+    Replace {
+        entries: Vec<(u64, Vec<u8>)>,
+        values: Vec<(&'static str, Vec<u8>)>,
+        done: Done,
+    },
     /// Removes entries from this index on.
     Truncate { from: u64, done: Done },
     /// Removes entries up to this index, and records the position (JSON of the log id).
@@ -257,6 +263,20 @@ fn put(transaction: &WriteTransaction, write: &Write) -> Result<(), redb::Error>
         Write::Value { name, json, .. } => {
             values.insert(*name, json.as_slice())?;
         }
+        Write::Replace {
+            entries,
+            values: named,
+            ..
+        } => {
+            table.retain(|_, _| false)?;
+            values.retain(|_, _| false)?;
+            for (index, json) in entries {
+                table.insert(*index, json.as_slice())?;
+            }
+            for (name, json) in named {
+                values.insert(*name, json.as_slice())?;
+            }
+        }
         Write::Truncate { from, .. } => table.retain_in(*from.., |_, _| false)?,
         Write::Purge { upto, json, .. } => {
             table.retain_in(..=*upto, |_, _| false)?;
@@ -299,6 +319,7 @@ fn report(write: Write, result: &Result<(), String>) {
         Write::Value {
             done: Some(done), ..
         }
+        | Write::Replace { done, .. }
         | Write::Truncate { done, .. }
         | Write::Purge { done, .. }
         | Write::Snapshot { done, .. } => {

@@ -14,6 +14,23 @@ use crmd_core::metrics::Figures;
 use std::{collections::BTreeMap, sync::atomic::Ordering};
 use tokio::sync::oneshot;
 
+/// The labels of counters. Every series exists from the start, because Prometheus sees no increase in one that begins at 1.
+const OPERATIONS: [&str; 10] = [
+    "start",
+    "stop",
+    "monitor",
+    "promote",
+    "demote",
+    "notify",
+    "reload",
+    "reload-agent",
+    "migrate_to",
+    "migrate_from",
+];
+const OPERATION_RESULTS: [&str; 4] = ["ok", "failed", "timed-out", "cancelled"];
+const FENCING_ACTIONS: [&str; 3] = ["reboot", "off", "on"];
+const FENCING_RESULTS: [&str; 3] = ["confirmed", "unconfirmed", "failed"];
+
 /// Returns all current figures; `None` if the daemon is stopping.
 pub(super) async fn all(sources: &Sources) -> Option<String> {
     let (reply, answer) = oneshot::channel();
@@ -36,8 +53,37 @@ pub(super) async fn all(sources: &Sources) -> Option<String> {
     storage(&mut text, &figures);
     links(&mut text, &sources.links.states());
     failed_calls(&mut text, sources.links.failed_calls());
-    alerts(&mut text, &sources.alerts.counts());
+    let mut counts = sources.alerts.counts();
+    for alert in configured_alerts(&sources.published.borrow().document) {
+        counts.entry(alert.to_owned()).or_default();
+    }
+    alerts(&mut text, &counts);
     Some(text.finish())
+}
+
+fn configured_alerts(document: &cib::Element) -> impl Iterator<Item = &str> {
+    let section = document
+        .child("configuration")
+        .and_then(|c| c.child("alerts"));
+    section
+        .into_iter()
+        .flat_map(cib::Element::children)
+        .filter_map(cib::Element::id)
+}
+
+/// Adds a zero for each pair of an action and a result that has not occurred.
+fn with_zeros<T: Clone + Default>(
+    counts: &BTreeMap<(String, &'static str), T>,
+    actions: &[&str],
+    results: &[&'static str],
+) -> BTreeMap<(String, &'static str), T> {
+    let mut all = counts.clone();
+    for action in actions {
+        for result in results {
+            all.entry(((*action).to_owned(), result)).or_default();
+        }
+    }
+    all
 }
 
 fn failed_calls(text: &mut Text, counts: &FailedCalls) {
@@ -128,12 +174,13 @@ fn resources(text: &mut Text, figures: &Figures) {
 }
 
 fn work(text: &mut Text, figures: &Figures) {
+    let operations = with_zeros(&figures.operations, &OPERATIONS, &OPERATION_RESULTS);
     text.figure(
         "systole_operations_total",
         Kind::Counter,
         "Resource operations executed on this node since its daemon started, by result (ok, failed, timed-out, cancelled).",
     );
-    for ((operation, result), executions) in &figures.operations {
+    for ((operation, result), executions) in &operations {
         let labels = [("operation", operation.as_str()), ("result", result)];
         text.sample(&labels, executions.count);
     }
@@ -142,7 +189,7 @@ fn work(text: &mut Text, figures: &Figures) {
         Kind::Summary,
         "Duration of resource operations on this node, by result.",
     );
-    for ((operation, result), executions) in &figures.operations {
+    for ((operation, result), executions) in &operations {
         let labels = [("operation", operation.as_str()), ("result", result)];
         #[allow(clippy::cast_precision_loss)] // milliseconds of work
         let total_s = executions.total_ms as f64 / 1000.0;
@@ -168,7 +215,9 @@ fn fencing(text: &mut Text, figures: &Figures) {
         Kind::Counter,
         "Cluster-wide fencing operations since this daemon started, by action and result (confirmed, unconfirmed, failed).",
     );
-    for ((action, result), count) in &figures.fencing {
+    for ((action, result), count) in
+        &with_zeros(&figures.fencing, &FENCING_ACTIONS, &FENCING_RESULTS)
+    {
         text.sample(&[("action", action), ("result", result)], count);
     }
     text.figure(

@@ -315,6 +315,9 @@ impl Keeper {
             .wire
             .open(&self.node.node, address, self.node.ports.crmd)
             .await;
+        self.reporter
+            .rejections
+            .note(address, connection.as_ref().err());
         match &connection {
             Ok(_) => self.reporter.opened(),
             Err(WireError::Connect(ConnectError::Refused { .. })) => self.reporter.refused(),

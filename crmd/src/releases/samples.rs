@@ -22,15 +22,10 @@ use transport::{config::Config, members::List};
 /// Variants that the last release cannot decode. Each may be proposed or sent only once the cluster's feature level
 /// allows it (`crmd_core::level`).
 const BEHIND_A_LEVEL: &[Variant] = &[
-    ("Entry", "FeatureLevel"),
-    ("Entry", "FenceTook"),
-    ("Entry", "MemberMoved"),
-    ("Entry", "Miswired"),
-    ("Entry", "Tolerance"),
-    ("Message", "LastHeard"),
-    ("Message", "WhenHeard"),
-    ("PauseChange", "Drops"),
-    ("Request", "CancelFencing"),
+    ("Entry", "Continued"),
+    ("Entry", "PromotionsHeld"),
+    ("Entry", "Sbd"),
+    ("Message", "Position"),
 ];
 
 /// A type that is stored or sent.

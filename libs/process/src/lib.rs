@@ -5,15 +5,20 @@
 //! keep the output open, never keeps more output than asked for, and never signals a process group
 //! whose id may have been reused.
 //!
-//! [`leftover`] finds and ends what an earlier run of the same daemon left running.
+//! [`leftover`] finds and ends what an earlier run of the same daemon left running. [`threads`], [`memory`] and [`shortage`]
+//! keep a daemon working on a host that has run out of something.
 
 mod capture;
 mod inheritance;
 pub mod leftover;
+pub mod memory;
 mod procfs;
+pub mod remains;
 mod running_time;
 pub mod shell;
+pub mod shortage;
 mod supervise;
+pub mod threads;
 
 pub use capture::Captured;
 pub use inheritance::close_files_on_exec;
@@ -25,7 +30,7 @@ use std::{
     io,
     os::unix::process::CommandExt,
     path::{Path, PathBuf},
-    process::{Command, Stdio},
+    process::{Child, Command, Stdio},
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -67,6 +72,11 @@ pub struct SpawnError {
 }
 
 impl SpawnError {
+    /// Returns whether the host is out of processes, descriptors or memory.
+    pub fn is_shortage(&self) -> bool {
+        shortage::is_shortage(&self.source)
+    }
+
     /// Returns whether the program (or the interpreter in its first line) does not exist or may not be executed.
     pub fn is_not_installed(&self) -> bool {
         matches!(
@@ -203,7 +213,31 @@ impl Program {
     /// The program cannot be executed, or the system is out of processes or descriptors.
     pub fn spawn(self) -> Result<Running, SpawnError> {
         let program = self.path.clone();
-        self.try_spawn()
+        let started = Instant::now();
+        self.child()
+            .and_then(|child| self.supervise(child, started))
+            .map_err(|source| SpawnError { program, source })
+    }
+
+    /// As [`Program::spawn`], but waits for up to half of the deadline while the host is out of processes, descriptors or
+    /// memory. The wait counts against the deadline.
+    ///
+    /// # Errors
+    /// As [`Program::spawn`].
+    pub async fn start(mut self) -> Result<Running, SpawnError> {
+        let (program, started) = (self.path.clone(), Instant::now());
+        let patience = self.deadline.unwrap_or_default() / 2;
+        let mut child = self.child();
+        while child.as_ref().is_err_and(shortage::is_shortage) {
+            tokio::time::sleep(shortage::RETRY.min(patience)).await;
+            if started.elapsed() >= patience {
+                break;
+            }
+            self.deadline = Some((2 * patience).saturating_sub(started.elapsed()));
+            child = self.child();
+        }
+        child
+            .and_then(|child| self.supervise(child, started))
             .map_err(|source| SpawnError { program, source })
     }
 
@@ -213,15 +247,19 @@ impl Program {
     /// As [`Program::spawn`].
     pub async fn run(self) -> Result<Finished, SpawnError> {
         let program = self.path.clone();
-        self.spawn()?
+        self.start()
+            .await?
             .wait()
             .await
             .map_err(|source| SpawnError { program, source })
     }
 
-    fn try_spawn(self) -> io::Result<Running> {
-        let started = Instant::now();
-        let mut child = self.command().spawn()?;
+    fn child(&self) -> io::Result<Child> {
+        let mut command = self.command();
+        memory::unprotected(|| command.spawn())
+    }
+
+    fn supervise(self, mut child: Child, started: Instant) -> io::Result<Running> {
         let pgid = child.id() as i32;
         let group = Group {
             pgid,

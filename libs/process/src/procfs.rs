@@ -13,6 +13,8 @@ const EMPTY_LOOKS: u32 = 100;
 const ENVIRONMENT_BYTES: usize = 128 << 10;
 /// Pause between two such reads.
 const BETWEEN_LOOKS: Duration = Duration::from_millis(1);
+/// `PF_KTHREAD` in the flags of a process.
+const KERNEL_THREAD: u32 = 0x0020_0000;
 
 /// The fields of `/proc/PID/stat` that we need.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,13 +24,16 @@ pub(crate) struct Stat {
     pub(crate) parent: i32,
     pub(crate) group: i32,
     pub(crate) session: i32,
+    pub(crate) is_kernel_thread: bool,
+    threads: u32,
     pub(crate) start_time: u64,
 }
 
 impl Stat {
-    /// Returns whether the process has ended, even if its parent has not reaped it yet.
+    /// Returns whether the process has ended, even if its parent has not reaped it yet. The state is only that of the
+    /// first thread; another may still hang in a write.
     pub(crate) fn is_dead(&self) -> bool {
-        matches!(self.state, 'Z' | 'X')
+        matches!(self.state, 'Z' | 'X') && self.threads <= 1
     }
 }
 
@@ -125,6 +130,8 @@ fn parse(pid: i32, text: &str) -> Option<Stat> {
         parent: fields.get(1)?.parse().ok()?,
         group: fields.get(2)?.parse().ok()?,
         session: fields.get(3)?.parse().ok()?,
+        is_kernel_thread: fields.get(6)?.parse::<u32>().ok()? & KERNEL_THREAD != 0,
+        threads: fields.get(17)?.parse().ok()?,
         start_time: fields.get(19)?.parse().ok()?,
     })
 }
@@ -144,9 +151,19 @@ mod tests {
                 parent: 1,
                 group: 7,
                 session: 3,
+                is_kernel_thread: false,
+                threads: 1,
                 start_time: 4711
             })
         );
+    }
+
+    #[test]
+    fn a_process_lives_until_its_last_thread_ends() {
+        let zombie =
+            |threads| format!("7 (a) Z 1 7 3 0 -1 0 0 0 0 0 0 0 0 0 20 0 {threads} 0 4711");
+        assert!(parse(7, &zombie(1)).unwrap().is_dead());
+        assert!(!parse(7, &zombie(2)).unwrap().is_dead());
     }
 
     #[test]

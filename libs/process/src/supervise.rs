@@ -3,7 +3,7 @@
 use crate::{End, Finished, capture::Stream, procfs};
 use rustix::process::{
     Pid, PidfdFlags, Signal, WaitId, WaitIdOptions, WaitIdStatus, kill_process_group, pidfd_open,
-    waitid,
+    pidfd_send_signal, waitid,
 };
 use std::{
     future::pending,
@@ -45,6 +45,11 @@ impl PidFd {
         if self.0.readable().await.is_err() {
             pending().await
         }
+    }
+
+    pub(crate) fn signal(&self, signal: Signal) {
+        // Whoever needs the process to end looks whether it has.
+        let _ = pidfd_send_signal(&self.0, signal);
     }
 
     fn status(&self, options: WaitIdOptions) -> Option<WaitIdStatus> {

@@ -28,9 +28,16 @@ pub mod join {
     include!("generated/systole.join.v1.rs");
 }
 
+/// Work on nodes: from a tool to the daemon of its own node, and from there to the others.
+pub mod tasks {
+    pub use prost::Message;
+
+    include!("generated/systole.tasks.v1.rs");
+}
+
 /// Version of the wire protocol. Members with different versions refuse each other.
 pub const PROTOCOL_VERSION: u32 = 1;
 
 /// Feature level of this program (see `Hello.feature_level`). The cluster uses the highest level that
 /// every member supports.
-pub const FEATURE_LEVEL: u32 = 2;
+pub const FEATURE_LEVEL: u32 = 3;

@@ -197,7 +197,8 @@ fn spawn(name: &'static str, config: &Path) -> io::Result<Child> {
     for variable in ["NOTIFY_SOCKET", "WATCHDOG_USEC", "WATCHDOG_PID"] {
         command.env_remove(variable);
     }
-    Command::from(command).spawn()
+    // crmd and stonithd protect themselves; the web page stays an ordinary process.
+    process::memory::unprotected(|| Command::from(command).spawn())
 }
 
 /// The link of that name next to this program, so that `ps` shows the daemon's name. If there is none, this program.

@@ -70,6 +70,7 @@ pub fn run(path: &Path, leave: impl Leave) -> Result<(), Box<dyn std::error::Err
     let config = Config::load(&path)?;
     durable::create_dir(&config.paths.run_dir, 0o755)?;
     let _alone = lock::acquire(&config.paths.lock_file(SUPERVISOR))?;
+    process::memory::protect();
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
@@ -101,7 +102,7 @@ async fn supervise(config: Config, path: PathBuf, leave: impl Leave) -> std::io:
             SignalRequest::Again => wake.send_replace(()),
             SignalRequest::Renew => error!(
                 "cannot switch to the installed program: {}; continuing with this one",
-                renew()
+                process::memory::unprotected(renew)
             ),
             SignalRequest::End => break,
             SignalRequest::Leave(signal) => {

@@ -53,7 +53,7 @@ pub struct Config {
     /// Files and directories.
     #[serde(default)]
     pub paths: Paths,
-    /// Members known when the file was written; the log has the current ones.
+    /// Where to look for members that are not found at their recorded addresses. The current list is in the replicated log.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub members: Vec<Member>,
     /// Time-outs.
@@ -80,7 +80,7 @@ pub struct Config {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Cluster {
-    /// Its name, for people.
+    /// The name of the cluster.
     pub name: String,
     /// Its id, created by `systole cluster init`. It never changes and is part of every certificate.
     pub id: String,
@@ -92,7 +92,7 @@ pub struct Cluster {
 pub struct Node {
     /// Its name: the `uname` of its `<node>` and the name in its certificate.
     pub name: String,
-    /// Its Raft id, which is never reused.
+    /// Its id in the replicated log. The cluster assigns it, and never reuses it.
     pub raft_id: u64,
     /// One address per link, in the same order on every node.
     pub addresses: Vec<IpAddr>,
@@ -105,13 +105,13 @@ pub struct Node {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Ports {
-    /// crmd, mutual TLS.
+    /// The port of the node daemon, with mutual TLS.
     pub crmd: u16,
-    /// stonithd, mutual TLS.
+    /// The port of the fencing daemon, with mutual TLS.
     pub stonithd: u16,
     /// Joining nodes: TLS with only the server's certificate, and a token.
     pub join: u16,
-    /// The supervisor's witness port: plain TCP connections, accepted and closed at once.
+    /// The port on which the supervisor shows that the host is alive. It closes every connection at once.
     pub witness: u16,
 }
 
@@ -130,17 +130,17 @@ impl Default for Ports {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Paths {
-    /// `ca.crt`, `node.crt`, `node.key`, and `ca.key` on every member but a witness.
+    /// For keys and certificates: `ca.crt`, `node.crt`, `node.key`, and `ca.key` on every member but a witness.
     pub identity_dir: PathBuf,
     /// For files that must survive a reboot: `raft.redb`, `cib.xml`, the boot counter.
     pub state_dir: PathBuf,
-    /// For files that must not: sockets, locks, the journal of running agents.
+    /// For files that must not survive a reboot: sockets, locks, the journal of running agents.
     pub run_dir: PathBuf,
     /// Logs of daemons started without systemd.
     pub log_dir: PathBuf,
     /// `OCF_ROOT` of the resource agents.
     pub ocf_root: PathBuf,
-    /// Directories searched for resource agents before those under `ocf_root`.
+    /// Directories searched for resource agents after those under `ocf_root`.
     pub agents_dirs: Vec<PathBuf>,
 }
 
@@ -223,7 +223,7 @@ impl Paths {
 pub struct Member {
     /// Its name.
     pub node: String,
-    /// Its Raft id.
+    /// Its id in the replicated log.
     pub raft_id: u64,
     /// One address per link.
     pub addresses: Vec<IpAddr>,

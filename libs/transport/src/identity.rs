@@ -154,6 +154,22 @@ pub fn keeper(dir: &Path) -> Option<String> {
     unit.as_str().ok().map(str::to_owned)
 }
 
+/// Returns whom the node's certificate names, and the fingerprints of the authorities that the node trusts. No key is read, so
+/// any user can ask.
+///
+/// # Errors
+/// A certificate is unusable.
+pub fn public_part(dir: &Path) -> Result<(Named, Vec<String>), IdentityError> {
+    let (path, ca_path) = (
+        dir.join(files::NODE_CERTIFICATE),
+        dir.join(files::CA_CERTIFICATE),
+    );
+    let own =
+        named(&certificate_in(&path, &read(&path)?)?).map_err(|reason| unusable(&path, reason))?;
+    let trusted = certificates_in(&ca_path, &read(&ca_path)?)?;
+    Ok((own, trusted.iter().map(|ca| fingerprint(ca)).collect()))
+}
+
 /// Writes `ca.key` durably, readable only by root.
 pub(crate) fn save_authority_key(dir: &Path, key_pem: &str) -> Result<(), IdentityError> {
     durable::write(&dir.join(files::CA_KEY), key_pem.as_bytes(), 0o600)?;

@@ -13,39 +13,35 @@
 //! ```
 
 mod connector;
+mod places;
+mod users;
 
 use crate::{durable::FileError, log::Throttle};
 pub use connector::{LocalConnector, LocalSockets, Pipe, connect, kernel};
-use nix::unistd::{Gid, Group, Uid, User, chown, getgrouplist};
+use nix::unistd::{Gid, Group, Uid, chown};
+use places::Places;
 use std::{
-    collections::BTreeMap,
-    ffi::CString,
     io,
     os::unix::fs::{FileTypeExt, PermissionsExt},
     path::{Path, PathBuf},
     pin::Pin,
-    sync::Arc,
     task::{Context, Poll},
     time::Duration,
 };
 use tokio::{
     io::{AsyncRead, AsyncWrite, ReadBuf},
     net::{UnixListener, UnixStream},
-    sync::{OwnedSemaphorePermit, Semaphore, mpsc},
+    sync::{OwnedSemaphorePermit, mpsc},
     task::JoinSet,
-    time::{sleep, timeout},
+    time::sleep,
 };
 use tonic::{Extensions, Status, transport::server::Connected};
 use tracing::warn;
+pub use users::reserve_threads;
+use users::{Topic, in_group};
 
 /// Members of this group have the same rights as root (as with Pacemaker).
 pub const GROUP: &str = "haclient";
-
-/// Time limit for looking up a caller's groups (they may come from the network).
-const GROUPS_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// Maximum number of open connections of each user but root and the daemon's own.
-const CONNECTIONS_EACH: usize = 64;
 
 /// Why a socket cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -103,10 +99,13 @@ pub fn authorise(caller: &Caller) -> Result<(), Status> {
     if is_free(caller) || caller.in_group {
         return Ok(());
     }
+    if let Some(text) = users::why_unknown(caller.uid) {
+        return Err(Status::permission_denied(text));
+    }
     let own = Uid::effective().as_raw();
     Err(Status::permission_denied(format!(
         "user {} is not allowed: only root, user {own} and members of group {GROUP} may use this socket",
-        user_name(caller.uid)
+        users::describe(caller.uid)
     )))
 }
 
@@ -116,20 +115,17 @@ pub fn is_free(caller: &Caller) -> bool {
     caller.uid == 0 || caller.uid == Uid::effective().as_raw()
 }
 
-/// Returns the names of a caller's user and of that user's groups.
+/// Returns the names of a caller's user and of that user's groups. Root is not looked up: agents call as root, and must not
+/// wait for a directory server.
 ///
 /// # Errors
 /// PERMISSION_DENIED if the system cannot look them up.
 pub async fn names(caller: Caller) -> Result<(String, Vec<String>), Status> {
-    let asked = tokio::task::spawn_blocking(move || {
-        let user = User::from_uid(Uid::from_raw(caller.uid)).ok().flatten()?;
-        let name = CString::new(user.name.clone()).ok()?;
-        let groups = getgrouplist(&name, user.gid).ok()?;
-        let names = groups.into_iter().filter_map(|g| Group::from_gid(g).ok()?);
-        Some((user.name, names.map(|g| g.name).collect()))
-    });
-    match timeout(GROUPS_TIMEOUT, asked).await {
-        Ok(Ok(Some(names))) => Ok(names),
+    if caller.uid == 0 {
+        return Ok(("root".to_owned(), vec!["root".to_owned()]));
+    }
+    match users::look_up(caller.uid, Topic::Names, move || users::names(caller.uid)).await {
+        Some(Some(names)) => Ok(names),
         _ => Err(Status::permission_denied(format!(
             "cannot look up user {} on this host, which is necessary because access control lists are in force",
             caller.uid
@@ -149,33 +145,9 @@ pub fn caller(extensions: &Extensions) -> Result<Caller, Status> {
     Ok(*caller)
 }
 
-fn user_name(uid: u32) -> String {
-    match User::from_uid(Uid::from_raw(uid)) {
-        Ok(Some(user)) => format!("{} ({uid})", user.name),
-        _ => uid.to_string(),
-    }
-}
-
 /// Returns the id of the group whose members may use the daemons.
 pub(crate) fn group_id() -> Option<Gid> {
     Group::from_name(GROUP).ok().flatten().map(|g| g.gid)
-}
-
-/// Returns whether a user is in the group. Blocks while it queries the system's user database.
-fn in_group(uid: u32, gid: u32) -> bool {
-    let Some(group) = group_id() else {
-        return false;
-    };
-    if gid == group.as_raw() {
-        return true;
-    }
-    let Ok(Some(user)) = User::from_uid(Uid::from_raw(uid)) else {
-        return false;
-    };
-    let Ok(name) = CString::new(user.name) else {
-        return false;
-    };
-    getgrouplist(&name, user.gid).is_ok_and(|groups| groups.contains(&group))
 }
 
 /// Yields accepted connections with their callers, for tonic's `serve_with_incoming`.
@@ -216,7 +188,7 @@ impl LocalListener {
         }
         let (sender, incoming) = mpsc::channel(16);
         let mut accepting = JoinSet::new();
-        accepting.spawn(accept(listener, sender));
+        accepting.spawn(accept(listener, Places::at(path), sender));
         Ok(Self {
             incoming,
             _accepting: accepting,
@@ -231,6 +203,12 @@ impl tokio_stream::Stream for LocalListener {
         self.incoming.poll_recv(cx).map(|stream| stream.map(Ok))
     }
 }
+
+/// The kind of concern by which crmd says that a member answers, but does not accept this node.
+pub const REJECTED: &str = "rejected";
+
+/// The header with which crmd marks a document of which access control lists hide a part.
+pub const PARTIAL_VIEW: &str = "systole-partial-view";
 
 /// Removes a socket left by a daemon that has ended, but nothing else.
 fn clear(path: &Path) -> Result<(), LocalError> {
@@ -251,8 +229,7 @@ fn clear(path: &Path) -> Result<(), LocalError> {
     }
 }
 
-async fn accept(listener: UnixListener, sender: mpsc::Sender<LocalStream>) {
-    let mut places = BTreeMap::new();
+async fn accept(listener: UnixListener, mut places: Places, sender: mpsc::Sender<LocalStream>) {
     let log = Throttle::default();
     loop {
         let accepted = listener.accept().await;
@@ -274,10 +251,7 @@ async fn accept(listener: UnixListener, sender: mpsc::Sender<LocalStream>) {
 }
 
 /// Identifies the caller and finds it a place.
-fn admitted(
-    inner: UnixStream,
-    places: &mut BTreeMap<u32, Arc<Semaphore>>,
-) -> Result<LocalStream, String> {
+fn admitted(inner: UnixStream, places: &mut Places) -> Result<LocalStream, String> {
     let credentials = inner.peer_cred();
     let credentials =
         credentials.map_err(|e| format!("cannot get the caller's credentials: {e}"))?;
@@ -288,13 +262,8 @@ fn admitted(
         in_group: false,
     };
     let mut stream = LocalStream::new(Box::new(inner), caller);
-    if !is_free(&caller) {
-        let full = |_| format!("user {}: too many connections are open", caller.uid);
-        let own = places
-            .entry(caller.uid)
-            .or_insert_with(|| Arc::new(Semaphore::new(CONNECTIONS_EACH)));
-        stream._place = Some(own.clone().try_acquire_owned().map_err(full)?);
-    }
+    let full = || format!("user {}: too many connections are open", caller.uid);
+    stream._place = places.take(&caller).ok_or_else(full)?;
     Ok(stream)
 }
 
@@ -302,8 +271,8 @@ fn admitted(
 async fn with_group(mut stream: LocalStream) -> LocalStream {
     let Caller { uid, gid, .. } = stream.caller;
     if !is_free(&stream.caller) {
-        let asked = tokio::task::spawn_blocking(move || in_group(uid, gid));
-        stream.caller.in_group = matches!(timeout(GROUPS_TIMEOUT, asked).await, Ok(Ok(true)));
+        let answer = users::look_up(uid, Topic::Membership, move || in_group(uid, gid)).await;
+        stream.caller.in_group = answer == Some(true);
     }
     stream
 }
@@ -313,7 +282,7 @@ async fn with_group(mut stream: LocalStream) -> LocalStream {
 pub struct LocalStream {
     inner: Box<dyn Pipe>,
     caller: Caller,
-    _place: Option<OwnedSemaphorePermit>,
+    _place: Vec<OwnedSemaphorePermit>,
 }
 
 impl LocalStream {
@@ -323,7 +292,7 @@ impl LocalStream {
         Self {
             inner,
             caller,
-            _place: None,
+            _place: Vec::new(),
         }
     }
 }

@@ -119,10 +119,12 @@ fn try_lock(file: &File, path: &Path, how: FlockOperation) -> Result<bool, FileE
     }
 }
 
+/// Overwrites the last holder's id, which needs no room on a full file system.
 fn write_pid(file: &mut File) -> io::Result<()> {
-    file.set_len(0)?;
+    let line = format!("{}\n", std::process::id());
     file.rewind()?;
-    writeln!(file, "{}", std::process::id())
+    file.write_all(line.as_bytes())?;
+    file.set_len(line.len() as u64)
 }
 
 fn written_pid(file: &mut File) -> Option<u32> {

@@ -6,7 +6,7 @@ use nix::{
     sys::signal::{Signal, kill},
     unistd::Pid,
 };
-use std::{fs, time::Duration};
+use std::{fs, path::Path, time::Duration};
 use tokio::time::sleep;
 
 /// Background jobs of a start have ended after this time: IPaddr announces its address for five seconds.
@@ -116,8 +116,10 @@ impl Trial<'_> {
         let check = "without its state and pid files, a stop still stops it, or fails";
         let before = self.snapshot();
         self.call("start").await;
-        let files = self.snapshot().new_files(&before);
+        let mut files = self.snapshot().new_files(&before);
         let lasting = self.lasting(&before).await;
+        let start = self.subject.calls.get("start");
+        files.retain(|file| start.is_some_and(|start| is_of_resource(file, start, &lasting)));
         if files.is_empty() || lasting.is_empty() {
             self.skipped(check, "it has no running process, or no state files");
             return self.clear(&before).await;
@@ -146,5 +148,50 @@ impl Trial<'_> {
             }
         }
         self.clear(&before).await;
+    }
+}
+
+/// Other programs create files in `/run` at the same time. A file counts as the resource's if a parameter names it, if it is named
+/// after the resource, or if it holds the id of one of the resource's processes.
+fn is_of_resource(file: &Path, start: &crate::Action, pids: &[i32]) -> bool {
+    let name = file.file_name().unwrap_or_default().to_string_lossy();
+    let words = |text: &str| format!("-{}-", text.replace(['.', '_'], "-"));
+    let pid = || {
+        fs::read_to_string(file)
+            .ok()?
+            .split_whitespace()
+            .next()?
+            .parse()
+            .ok()
+    };
+    start
+        .parameters
+        .values()
+        .any(|value| Path::new(value) == file)
+        || words(&name).contains(&words(&start.resource))
+        || file.is_file() && pid().is_some_and(|pid| pids.contains(&pid))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_files_of_other_programs_are_not_the_resources() {
+        let dir = tempfile::tempdir().unwrap();
+        let start = crate::Action {
+            resource: "db".to_owned(),
+            ..Default::default()
+        };
+        let found = [
+            ("Dummy-db.state", ""),
+            ("server.pid", "7\n"),
+            ("dbus.pid", "8\n"),
+        ]
+        .map(|(name, text)| {
+            fs::write(dir.path().join(name), text).unwrap();
+            is_of_resource(&dir.path().join(name), &start, &[7])
+        });
+        assert_eq!(found, [true, true, false]);
     }
 }

@@ -167,6 +167,8 @@ fn check_resource(c: &mut Cluster, rsc: RscIx, node: NodeIx, xml: &Element) -> b
         if interval_ms > 0 && (c.rscs[rsc].is_in_maintenance() || c.nodes[node].maintenance) {
             schedule_cancel(c, rsc, node, op, name, interval_ms);
             changed = true;
+        } else if interval_ms > 0 && !c.rscs[rsc].managed && is_superseded(op, xml) {
+            // The failures of an unmanaged resource are not cleared, so this entry keeps its old parameters for ever.
         } else if (interval_ms > 0
             || matches!(
                 name,
@@ -182,6 +184,14 @@ fn check_resource(c: &mut Cluster, rsc: RscIx, node: NodeIx, xml: &Element) -> b
         }
     }
     changed
+}
+
+/// Whether a history has a later call of the same recurring operation.
+fn is_superseded(op: &Element, history: &Element) -> bool {
+    let call = |op: &Element| op.attr("call-id").and_then(cib::value::integer);
+    history
+        .children()
+        .any(|other| interval_ms(other) == interval_ms(op) && call(other) > call(op))
 }
 
 fn agent_changed(c: &Cluster, rsc: RscIx, xml: &Element) -> bool {

@@ -55,14 +55,9 @@ fn internal_primitive(c: &mut Cluster, rsc: RscIx) {
             Task::Stop,
             ar::ORDERED | ar::PROMOTED_THEN_IMPLIES_FIRST,
         );
-        order_tasks(
-            c,
-            rsc,
-            Task::Start,
-            rsc,
-            Task::Promote,
-            ar::UNRUNNABLE_FIRST_BLOCKS,
-        );
+        // A promoted instance that is restarted is promoted again, as its monitor expects.
+        let again = ar::UNRUNNABLE_FIRST_BLOCKS | ar::FIRST_IMPLIES_THEN;
+        order_tasks(c, rsc, Task::Start, rsc, Task::Promote, again);
     }
     // Do not erase a history on a node where the resource is about to be probed.
     order_tasks(
@@ -532,7 +527,7 @@ fn primitive(c: &mut Cluster, rsc: RscIx) {
             MultiplyActive::StopStart => need_stop = true,
             MultiplyActive::StopUnexpected => {
                 need_stop = true;
-                c.rscs[rsc].due.stop_unexpected = true;
+                c.rscs[rsc].due.stop_unexpected = can_stay(c, rsc);
             }
             _ => {}
         }
@@ -570,6 +565,13 @@ fn primitive(c: &mut Cluster, rsc: RscIx) {
     if migrate && migration::possible(c, rsc, current) {
         migration::create(c, rsc, current);
     }
+}
+
+/// Whether the other copies of a resource can be stopped while the one on its planned node is left running.
+fn can_stay(c: &Cluster, rsc: RscIx) -> bool {
+    let r = &c.rscs[rsc];
+    let mut stops = r.actions_of(Task::Stop).map(|ix| &c.acts[ix]);
+    r.managed && !stops.any(|stop| !stop.optional && stop.node == r.assigned)
 }
 
 /// Creates the actions of a restart in place. They stay optional unless a restart is needed.

@@ -322,7 +322,9 @@ fn tell(
         }
     }
     let list = task.text();
-    if lists.lists.get(list).is_none_or(|l| l.is_empty()) {
+    // The stop of a clone is announced even if the stops of its instances are blocked. The list is then empty.
+    let is_stopping = task == Task::Stop && !c.acts[notices.post].optional;
+    if !is_stopping && lists.lists.get(list).is_none_or(|l| l.is_empty()) {
         return;
     }
     let (role, next_role) = (c.rscs[rsc].role, c.rscs[rsc].next_role);

@@ -64,7 +64,9 @@ fn existing(c: &Cluster, rsc: RscIx, op: &OpDef, node: NodeIx) -> Option<ActIx> 
 }
 
 fn active(c: &mut Cluster, rsc: RscIx, start: ActIx, node: NodeIx, op: &OpDef) {
-    let next = c.rscs[rsc].next_role;
+    let r = &c.rscs[rsc];
+    // Nothing promotes or demotes an unmanaged instance, whatever role its clone has chosen for it.
+    let next = if r.managed { r.next_role } else { r.role };
     let found = existing(c, rsc, op, node);
     let optional = found.is_some_and(|ix| !c.acts[ix].reschedule) && c.acts[start].optional;
     let fits = match op.role {

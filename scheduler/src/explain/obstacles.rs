@@ -399,16 +399,12 @@ pub(crate) fn compare(c: &Cluster, out: &mut Explanation) {
             continue;
         };
         let reason = if score < best {
-            let text = if best >= INFINITY {
-                format!("{name} has INFINITY, {} {}", row.node, show_score(score))
-            } else {
-                let more = best.saturating_sub(score);
-                format!(
-                    "{name} has {}, {more} more than {}",
-                    show_score(best),
-                    row.node
-                )
-            };
+            let text = format!(
+                "{name} scores {} and {} only {}",
+                show_score(best),
+                row.node,
+                show_score(score)
+            );
             Reason::new(Why::Outscored, text)
         } else if score == best {
             let text = format!(

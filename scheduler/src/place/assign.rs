@@ -316,6 +316,9 @@ pub(crate) fn assign_all(c: &mut Cluster) {
     }
     for rsc in order {
         if !(c.rscs[rsc].is_connection() && c.rscs[rsc].kind == Kind::Primitive) {
+            if let Some(entry) = utilization::cycle_entry(c, rsc) {
+                assign(c, entry, None, true);
+            }
             assign(c, rsc, None, true);
         }
     }

@@ -474,7 +474,8 @@ fn clone_as_primary(c: &mut Cluster, dependent: RscIx, clone: RscIx, ix: usize) 
             return promotable_to_priority(c, dependent, clone, ix);
         }
     }
-    if interleaves(c, col.dependent, clone) {
+    // An instance that is to keep away from a clone avoids all its instances, and not just one partner.
+    if col.score > 0 && interleaves(c, col.dependent, clone) {
         match instances::compatible(c, dependent, clone, Role::Unknown, false) {
             Some(instance) => apply(c, dependent, instance, ix, true),
             None if col.score >= INFINITY => {

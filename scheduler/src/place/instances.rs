@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 use crate::{
     ledger::{reasons, scores::add_node_score},
     model::{
-        Cluster, Kind, NodeIx, NodeTable, Role, RscIx,
+        Cluster, Kind, NodeIx, NodeTable, Role, Rsc, RscIx,
         causes::{Cause, InstanceBan},
         replicas,
     },
@@ -38,11 +38,44 @@ pub(crate) fn assign_clone(c: &mut Cluster, clone: RscIx, stop_if_fail: bool) {
     c.rscs[clone].children = instances.clone();
     let (max, per_node) = (c.rscs[clone].clone.max, c.rscs[clone].clone.node_max);
     assign_instances(c, clone, &instances, max, per_node);
+    undo_shuffle(c, clone);
     if c.rscs[clone].traits.promotable {
         promotion::set_roles(c, clone);
     }
     c.rscs[clone].placing.unassigned = false;
     c.rscs[clone].placing.assigning = false;
+}
+
+/// Leaves the instances of an anonymous clone where they are if they would only take each other's nodes. They cannot be told
+/// apart, so the next transition would find the same state and restart them again.
+fn undo_shuffle(c: &mut Cluster, clone: RscIx) {
+    let instances = c.rscs[clone].children.clone();
+    let all = || instances.iter().map(|instance| &c.rscs[*instance]);
+    let is_plain = |r: &Rsc| {
+        r.kind == Kind::Primitive && !r.has_failed() && !r.is_removed() && r.running_on.len() <= 1
+    };
+    if c.rscs[clone].traits.unique || !all().all(is_plain) {
+        return;
+    }
+    let mut current: Vec<NodeIx> = all()
+        .filter_map(|r| r.running_on.first().copied())
+        .collect();
+    let mut planned: Vec<NodeIx> = all().filter_map(|r| r.assigned).collect();
+    current.sort_unstable();
+    planned.sort_unstable();
+    if current != planned {
+        return;
+    }
+    let role = all()
+        .find(|r| r.managed && r.assigned.is_some())
+        .map(|r| r.next_role);
+    for instance in instances {
+        let here = c.rscs[instance].running_on.first().copied();
+        if let Some(role) = role.filter(|_| c.rscs[instance].assigned != here) {
+            c.rscs[instance].next_role = role;
+            place(c, instance, here, true, true);
+        }
+    }
 }
 
 /// Places up to `max` instances in the given order. An instance stays where it is if the distribution remains even.

@@ -1,6 +1,9 @@
 //! Utilization: the capacity of nodes and the needs of resources, for placement strategies that consider it.
 
-use std::{cmp::Ordering, collections::BTreeMap};
+use std::{
+    cmp::Ordering,
+    collections::{BTreeMap, BTreeSet},
+};
 
 use crate::{
     ledger::{reasons, scores},
@@ -84,6 +87,36 @@ pub(crate) fn sort_resources(c: &mut Cluster, order: &mut [RscIx]) {
         keys.insert(rsc, (c.rscs[rsc].priority, here, all));
     }
     order.sort_by(|a, b| keys.get(b).cmp(&keys.get(a)));
+}
+
+/// Returns the stopped resource with which placement must begin, if it forms a cycle of colocations with this active one.
+///
+/// Active resources are sorted first so that they keep their capacity. But the resource at which a cycle is entered is placed
+/// last, so the two would take the capacity from each other in turn.
+pub(crate) fn cycle_entry(c: &Cluster, rsc: RscIx) -> Option<RscIx> {
+    if !counts(c) || !c.rscs[rsc].placing.unassigned || c.rscs[rsc].running_on.is_empty() {
+        return None;
+    }
+    let primaries = |of: RscIx| {
+        let all = c.rscs[of]
+            .this_with
+            .iter()
+            .map(|ix| c.colocations[*ix].primary);
+        all.filter(|primary| c.rscs[*primary].placing.unassigned)
+    };
+    let mut seen = BTreeSet::new();
+    primaries(rsc)
+        .filter(|primary| c.rscs[*primary].running_on.is_empty())
+        .find(|primary| {
+            let mut open = vec![*primary];
+            while let Some(at) = open.pop() {
+                if at == rsc {
+                    return true;
+                }
+                open.extend(primaries(at).filter(|next| seen.insert(*next)));
+            }
+            false
+        })
 }
 
 /// Bans nodes that lack capacity for a resource and everything that must run with it. If no node has enough for all of

@@ -9,6 +9,9 @@ use crate::{
     value::names::base_name,
 };
 
+/// The meta attribute that names the service for which a template has made a resource.
+pub const SERVICE: &str = "systole-service";
+
 /// Something that waits for an administrator.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Stuck {
@@ -21,7 +24,7 @@ pub enum Stuck {
         /// A node on which it is active.
         node: String,
     },
-    /// A resource has failed and may not start anywhere, and its failures never expire.
+    /// A resource has failed and may not start anywhere, and no person has chosen that its failures expire.
     GivenUp {
         /// Its name, without an instance number.
         resource: String,
@@ -50,7 +53,8 @@ pub(crate) fn find(c: &Cluster) -> BTreeSet<Stuck> {
         }));
     }
     let failed = c.failed_ops.iter().map(|(rsc, ..)| &c.rscs[*rsc]);
-    let lasting = failed.filter(|r| r.failure_timeout_ms == 0 && is_wanted(r));
+    let is_reported = |r: &Rsc| r.failure_timeout_ms == 0 || r.meta.contains_key(SERVICE);
+    let lasting = failed.filter(|r| is_reported(r) && is_wanted(r));
     let mut nowhere: BTreeSet<&str> = lasting.map(|r| base_name(&r.id)).collect();
     if !nowhere.is_empty() {
         for r in primitives().filter(|r| r.assigned.is_some() || !r.managed) {

@@ -406,7 +406,10 @@ fn decided(a: &Element, b: &Element) -> Option<Ordering> {
     let ((number_a, maker_a), (number_b, maker_b)) = (transition(a)?, transition(b)?);
     let order = match maker_a == maker_b {
         true => number_a.cmp(&number_b),
-        false => term(maker_a)?.cmp(&term(maker_b)?),
+        false => {
+            let (a, b) = (term(maker_a)?, term(maker_b)?);
+            cib::term::same_generation(a, b).then(|| a.cmp(&b))?
+        }
     };
     let known = number_a >= 0 && number_b >= 0 && order.is_ne();
     let are_ours = term(maker_a).is_some() && term(maker_b).is_some();
@@ -463,12 +466,17 @@ fn process_recurring(
     start: i64,
     stop: i64,
 ) {
-    if start < stop || !c.nodes[node].online {
+    if !c.nodes[node].online {
         return;
     }
     for (at, entry) in entries.iter().enumerate() {
         let recurs = entry.interval_ms > 0 && entry.task == Task::Monitor;
-        let live = recurs && at as i64 >= start && entry.xml.get(word::OP_STATUS) != Some("-1");
+        // After a stop, only a monitor for the role `Stopped` is active.
+        let is_current = match start < stop {
+            true => at as i64 > stop && entry.target_rc == ocf::NOT_RUNNING,
+            false => at as i64 >= start,
+        };
+        let live = recurs && is_current && entry.xml.get(word::OP_STATUS) != Some("-1");
         if live {
             actions::action(c, rsc, Task::Monitor, entry.interval_ms, Some(node), true);
         }

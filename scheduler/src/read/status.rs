@@ -14,6 +14,9 @@ use crate::{
     value::{nvpairs, rules::Context, score},
 };
 
+/// The node attribute with which the cluster keeps probes away from a node that they get fenced after every boot.
+pub const PROBES_WAIT: &str = "systole-probes-wait";
+
 /// Reads `<status>`.
 pub(crate) fn unpack(c: &mut Cluster) {
     let cib = c.cib;
@@ -90,6 +93,7 @@ fn unpack_node_state(c: &mut Cluster, state: &Element) {
     read_modes(c, node);
     read_shutdown(c, node);
     let n = &mut c.nodes[node];
+    n.probes &= !(n.standby && n.attrs.contains_key(PROBES_WAIT));
     if n.attrs
         .get("resource-discovery-enabled")
         .is_some_and(|v| !score::is_true(Some(v)))

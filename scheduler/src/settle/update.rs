@@ -4,6 +4,8 @@
 //! long chain of orderings needs no deep recursion. Each action is updated a limited number of times, so that a cycle
 //! of orderings ends.
 
+use std::collections::BTreeSet;
+
 use cib::options::clone;
 
 use crate::{
@@ -93,6 +95,13 @@ pub(crate) struct Updater {
     stack: Vec<Step>,
     /// The current depth of nested updates.
     depth: u32,
+    /// Actions that were changed by something other than an edge of their own: by an edge of their group or clone, by a
+    /// colocation, or because their instance lost its node. The actions after them may not have been updated since.
+    changed_indirectly: BTreeSet<ActIx>,
+    /// Clones with an instance that is to start, each with an action that is required only if such a start can really run.
+    postponed: BTreeSet<(RscIx, ActIx)>,
+    /// Whether every edge has been applied, so that it is known which starts can run.
+    knows_runnable: bool,
 }
 
 impl Updater {
@@ -101,6 +110,45 @@ impl Updater {
         for act in c.acts.indices().rev() {
             self.update(c, act);
         }
+        self.follow_indirect_changes(c);
+        self.knows_runnable = true;
+        while let Some(due) = self
+            .postponed
+            .iter()
+            .copied()
+            .find(|(clone, _)| has_start(c, *clone, true))
+        {
+            self.postponed.remove(&due);
+            self.update(c, due.1);
+            self.follow_indirect_changes(c);
+        }
+    }
+
+    fn follow_indirect_changes(&mut self, c: &mut Cluster) {
+        while let Some(act) = self.changed_indirectly.pop_last() {
+            self.later_after(c, act);
+            self.later(act);
+            self.run(c);
+        }
+    }
+
+    /// Whether the start of a clone does not yet require the restart of an active resource after it. If its new instances turn
+    /// out to be blocked, the resource would otherwise be restarted by every transition.
+    fn postpones(&mut self, c: &Cluster, first: ActIx, then: ActIx) -> bool {
+        let (Some(clone), Some(dependent)) = (c.acts[first].rsc, c.acts[then].rsc) else {
+            return false;
+        };
+        let restarts = c.rscs[clone].kind == Kind::Clone
+            && flags::base_task(c, first) == Task::Start
+            && matches!(c.acts[then].task, Task::Start | Task::Promote)
+            && dependent != clone
+            && !is_parent(c, clone, dependent)
+            && !c.rscs[dependent].running_on.is_empty();
+        let postpones = restarts && !has_start(c, clone, self.knows_runnable);
+        if postpones {
+            self.postponed.insert((clone, then));
+        }
+        postpones
     }
 
     /// Prevents resources from starting if they must run with one that cannot start.
@@ -260,7 +308,8 @@ impl Updater {
             first = completion_of(c, first);
         }
         if first == original {
-            let ff = flags::of(c, first, then_node);
+            let mut ff = flags::of(c, first, then_node);
+            ff.optional = ff.optional || ff.runnable && self.postpones(c, first, then);
             let tf = flags::of(c, then, first_node);
             return self.apply_flags(c, first, then, ff, tf, at);
         }
@@ -407,6 +456,7 @@ impl Updater {
             .is_some_and(|r| c.rscs[r].parent.is_some());
         if changed.then && in_something {
             self.at_once(c, vec![edge.then]);
+            self.changed_indirectly.insert(edge.then);
         }
         changed
     }
@@ -469,8 +519,14 @@ impl Updater {
                 let must = edge
                     .kind
                     .intersects(ar::UNRUNNABLE_FIRST_BLOCKS | ar::FIRST_IMPLIES_THEN);
-                if must && !current {
-                    changed.then |= instances::give_up(c, then_instance);
+                if must && !current && instances::give_up(c, then_instance) {
+                    changed.then = true;
+                    let parts = c.rscs[then_instance]
+                        .children
+                        .iter()
+                        .chain([&then_instance]);
+                    self.changed_indirectly
+                        .extend(parts.flat_map(|part| &c.rscs[*part].actions));
                 }
                 continue;
             };
@@ -540,12 +596,24 @@ impl Updater {
                 actions::set_reason(c, act, &text, false);
                 self.block_dependents(c, act);
                 self.at_once(c, vec![act]);
+                self.changed_indirectly.insert(act);
             }
         }
         for at in 0..c.rscs[rsc].children.len() {
             self.mark_blocked(c, c.rscs[rsc].children[at], because, task);
         }
     }
+}
+
+/// Whether a primitive in a resource is active and must restart or move, or, `with_new`, is stopped and will really start.
+fn has_start(c: &Cluster, rsc: RscIx, with_new: bool) -> bool {
+    let r = &c.rscs[rsc];
+    if r.kind != Kind::Primitive {
+        return r.children.iter().any(|part| has_start(c, *part, with_new));
+    }
+    let mut required = r.actions_of(Task::Start).filter(|ix| !c.acts[*ix].optional);
+    let is_active = r.managed && !r.running_on.is_empty();
+    required.any(|ix| is_active || with_new && c.acts[ix].runnable)
 }
 
 /// Whether an edge within one primitive has no effect: neither end is required, and both can run.
@@ -601,6 +669,11 @@ fn apply(c: &mut Cluster, edge: Edge) -> Changed {
             if promoted && !c.acts[then].optional {
                 require(c, first, then);
                 keep_migratable_alike(c, first, then);
+                // An instance that cannot be demoted is not stopped, unless fencing implies the stop.
+                let (demote, stop) = (&c.acts[first], &c.acts[then]);
+                if !demote.runnable && !stop.pseudo && demote.node == stop.node {
+                    block(c, then, first);
+                }
             }
         }
         ar::UNMIGRATABLE_THEN_BLOCKS => {

@@ -14,6 +14,7 @@ mod observed_actions;
 mod observed_colocations;
 mod observed_instances;
 mod options;
+mod properties;
 mod purged;
 mod recorded;
 mod small;

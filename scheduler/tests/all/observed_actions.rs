@@ -316,7 +316,7 @@ fn what_is_older_than_a_promotion_under_way_is_not_cancelled() {
 }
 
 #[test]
-fn a_promoted_member_of_a_group_that_is_not_promoted_is_unpromoted() {
+fn an_unmanaged_member_of_a_group_is_monitored_in_the_role_that_it_has() {
     let monitors = |second: &str| {
         let promoted = history("a", STATEFUL, "promote", 0, &digest());
         let small = Small {
@@ -335,7 +335,8 @@ fn a_promoted_member_of_a_group_that_is_not_promoted_is_unpromoted() {
         small.graph().contains("a_monitor_10000")
     };
     assert!(monitors(""));
-    assert!(!monitors(&format!(r#"<primitive id="b" {STATEFUL}/>"#)));
+    // Here 2.1.5 takes the role of the group, and its monitor fails.
+    assert!(monitors(&format!(r#"<primitive id="b" {STATEFUL}/>"#)));
 }
 
 #[test]

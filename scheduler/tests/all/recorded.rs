@@ -11,7 +11,7 @@ use cib::Element;
 /// The number of graphs that must equal the recorded ones. Raise it when there are more; never lower it.
 const FLOOR: usize = 589;
 
-fn data() -> Option<PathBuf> {
+pub(crate) fn data() -> Option<PathBuf> {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared/pacemaker-scheduler");
     dir.is_dir().then_some(dir)
 }

@@ -8,6 +8,7 @@ use crate::{
 };
 use cib::{
     ByNode, dates,
+    fencing::Kind,
     options::{Setting, fencing, resource},
     value,
 };
@@ -22,11 +23,9 @@ const RESETTING_KINDS: &[&str] = &["hetzner-robot"];
 /// Device types that cut a node off from storage and only that node can undo, whatever `provides` says.
 const UNFENCING_KINDS: &[&str] = &["fence_scsi", "fence_mpath"];
 
-/// Part of the names of fence agents that switch nothing: they only decide whether the rest of their level may.
-const HEURISTICS: &str = "heuristic";
-
-/// Device types that switch nothing, and only notice that a node has gone down by itself.
-const OBSERVING_KINDS: &[&str] = &["fence_kdump"];
+/// The parameter of fence agents that says how they reboot, and its value for doing that in one step.
+const METHOD: &str = "method";
+const CYCLE: &str = "cycle";
 
 /// Actions that end with the node switched on.
 const RESETS: &[&str] = &["reboot", "reset", "cycle"];
@@ -141,8 +140,10 @@ pub struct Device {
     pub out: Option<OutOfService>,
     /// Nodes where it must not be used (location constraints with -INFINITY).
     pub banned_on: ByNode<()>,
-    /// It only checks whether the rest of its level may fence (meta attribute `condition`, or a heuristics agent).
-    is_condition: bool,
+    /// What it does to a node.
+    effect: Kind,
+    /// It is in the configuration, so crmd checks that a node would obey its message.
+    pub(crate) is_configured: bool,
     /// Set once the metadata of its type has been read.
     abilities: Option<Abilities>,
 }
@@ -173,7 +174,10 @@ impl Device {
         let mapped = ports.iter().map(|(name, _)| name.to_owned());
         let static_targets: ByNode<()> =
             listed.into_iter().chain(mapped).map(|n| (n, ())).collect();
+        let effect = Kind::of(kind, &parameters, meta);
         let host_check = match get(fencing::HOST_CHECK).to_lowercase().as_str() {
+            // Its list would lack every node that starts sbd later, and crmd knows which nodes run it.
+            "" if static_targets.is_empty() && effect == Kind::Message => HostCheck::Any,
             "" if static_targets.is_empty() => HostCheck::DynamicList,
             "" | "static-list" => HostCheck::StaticList,
             "dynamic-list" => HostCheck::DynamicList,
@@ -185,6 +189,7 @@ impl Device {
                 HostCheck::StaticList
             }
         };
+
         let device = Self {
             id: id.to_owned(),
             kind: kind.to_owned(),
@@ -199,10 +204,8 @@ impl Device {
                 || meta.get("provides").is_some_and(|p| p == "unfencing"),
             out: out_of_service(meta, &mut problems),
             banned_on: ByNode::default(),
-            is_condition: meta
-                .get("condition")
-                .and_then(|text| value::boolean(text))
-                .unwrap_or(kind.contains(HEURISTICS)),
+            effect,
+            is_configured: false,
             abilities: None,
             parameters,
         };
@@ -249,10 +252,11 @@ impl Device {
 
     /// What it proves by accepting an order, without a status check afterwards.
     pub(crate) fn unverified_grade(&self) -> Grade {
-        match (self.asks_the_node(), self.trusted && !self.is_condition) {
-            (true, _) => Grade::Asked,
-            (_, true) => Grade::AcknowledgedTrusted,
-            (_, false) => Grade::Acknowledged,
+        match self.effect {
+            _ if self.asks_the_node() => Grade::Asked,
+            Kind::Message if self.is_configured => Grade::VerifiedOff,
+            Kind::Power | Kind::Access if self.trusted => Grade::AcknowledgedTrusted,
+            _ => Grade::Acknowledged,
         }
     }
 
@@ -263,7 +267,10 @@ impl Device {
         if SSH_KINDS.contains(&self.kind.as_str()) {
             return self.asks_the_node() && !self.reboot_means_off();
         }
-        if RESETTING_KINDS.contains(&self.kind.as_str()) || is_heartbeats(&self.kind) {
+        if RESETTING_KINDS.contains(&self.kind.as_str())
+            || is_heartbeats(&self.kind)
+            || self.effect == Kind::Message
+        {
             return !self.reboot_means_off();
         }
         let is_asked_for = self.setting(&[Verb::Reboot], "action").is_some();
@@ -274,22 +281,28 @@ impl Device {
     /// access to storage must not be given back to a node that may still be running.
     pub(crate) fn reboot_means_off(&self) -> bool {
         // Older configurations say it with the agent's own parameter.
-        let older = self.parameters.get("action").filter(|a| *a == "off");
+        let older = self
+            .parameters
+            .get("action")
+            .filter(|a| *a == Verb::Off.word());
         let configured = fencing::REBOOT_ACTION.text(&self.parameters);
-        self.unfences
-            || configured.or(older.map(String::as_str)) == Some("off")
+        let guards = self.effect == Kind::Access || self.unfences && self.effect != Kind::Message;
+        guards
+            || configured.or(older.map(String::as_str)) == Some(Verb::Off.word())
             || !self.has(Verb::Reboot)
     }
 
     /// Whether a reboot never tells it "on".
     pub(crate) fn stays_off(&self) -> bool {
-        let gives_access = self.abilities.as_ref().is_some_and(|a| a.on_gives_access);
-        self.reboot_means_off() || gives_access || self.is_condition || !self.has(Verb::On)
+        let switches_nothing = matches!(self.effect, Kind::Evidence | Kind::Heuristic);
+        self.reboot_means_off() || self.gives_access() || switches_nothing || !self.has(Verb::On)
     }
 
     /// Whether it cannot keep a node off.
     pub(crate) fn only_resets(&self) -> bool {
-        let by_type = RESETTING_KINDS.contains(&self.kind.as_str()) || self.asks_the_node();
+        let by_type = RESETTING_KINDS.contains(&self.kind.as_str())
+            || self.asks_the_node()
+            || self.effect == Kind::Message;
         by_type || !self.has(Verb::Off) || RESETS.contains(&self.action(Verb::Off))
     }
 
@@ -297,17 +310,55 @@ impl Device {
     pub(crate) fn verifies(&self) -> bool {
         let tells =
             self.has(Verb::Status) && !ABOUT_THE_DEVICE.contains(&self.action(Verb::Status));
-        tells && !self.is_condition && !RESETS.contains(&self.action(Verb::Off))
+        tells && self.has_true_status() && !RESETS.contains(&self.action(Verb::Off))
+    }
+
+    /// What it does to a node.
+    #[must_use]
+    pub fn effect(&self) -> Kind {
+        self.effect
+    }
+
+    /// Whether a node needs its "on" before resources can start there.
+    pub(crate) fn gives_access(&self) -> bool {
+        self.unfences
+            || self.effect == Kind::Access
+            || self.abilities.as_ref().is_some_and(|a| a.on_gives_access)
+    }
+
+    /// Whether its status says anything about the node. That of a message only reads the message back.
+    pub(crate) fn has_true_status(&self) -> bool {
+        matches!(self.effect, Kind::Power | Kind::Access)
+    }
+
+    /// Whether it is told to reboot a machine in one step (`method=cycle`).
+    pub(crate) fn cycles(&self) -> bool {
+        let is_asked_for = self
+            .parameters
+            .get(METHOD)
+            .is_some_and(|method| method.eq_ignore_ascii_case(CYCLE));
+        is_asked_for && self.effect == Kind::Power && !self.reboot_means_off()
+    }
+
+    /// What the success of an order proves, without a status check afterwards.
+    pub(crate) fn grade_of(&self, order: Verb) -> Grade {
+        match (self.effect, order) {
+            (Kind::Evidence, Verb::Off | Verb::Reboot) => Grade::VerifiedOff,
+            (_, Verb::Reboot) if self.cycles() && !self.asks_the_node() => {
+                Grade::AcknowledgedTrusted
+            }
+            _ => self.unverified_grade(),
+        }
     }
 
     /// Whether it only checks whether the rest of its level may fence.
     pub(crate) fn is_condition(&self) -> bool {
-        self.is_condition
+        self.effect == Kind::Heuristic
     }
 
     /// Whether it stands between the node and neither power nor storage.
     pub(crate) fn cuts_nothing(&self) -> bool {
-        self.is_condition || self.asks_the_node() || OBSERVING_KINDS.contains(&self.kind.as_str())
+        matches!(self.effect, Kind::Evidence | Kind::Heuristic) || self.asks_the_node()
     }
 
     /// Whether its configuration rules a node out.
@@ -440,7 +491,11 @@ impl Device {
         self.parameters
             .iter()
             .filter(|(name, _)| !OURS.iter().any(|ours| name.starts_with(ours)))
-            .map(|(name, value)| (name.clone(), value.clone()))
+            .map(|(name, value)| match self.effect {
+                // Otherwise the agent takes a message that it finds for obeyed, and clears it at once.
+                Kind::Message if name == METHOD => (name.clone(), CYCLE.to_owned()),
+                _ => (name.clone(), value.clone()),
+            })
             .collect()
     }
 }

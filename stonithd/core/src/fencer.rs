@@ -3,6 +3,7 @@
 mod attempt;
 mod calls;
 mod debts;
+mod other_nodes;
 mod paths;
 mod plan;
 mod power;
@@ -22,7 +23,7 @@ use crate::{
     settings::Settings,
 };
 use calls::Calls;
-use cib::ByNode;
+use cib::{ByNode, fencing::Action};
 use debts::Debts;
 pub use paths::{DeviceChecks, FencingPath};
 pub use power::PowerSource;
@@ -121,7 +122,7 @@ impl Fencer {
             Input::MaySwitchOn(target) => self.may_switch_on(target),
             Input::Described { kind, abilities } => self.described(kind, abilities),
             Input::RefreshTargets => self.ask_for_lists(),
-            Input::TermSeen(term) => self.term = self.term.max(term),
+            Input::TermSeen(term) => self.term = cib::term::latest(self.term, term),
             Input::LifeSeen {
                 node,
                 raft_id,
@@ -160,7 +161,12 @@ impl Fencer {
 
     /// Whether a device may be used on this node now.
     pub fn runs_here(&self, device: &Device) -> bool {
-        !device.banned_on.contains(&self.node) && self.out_of_service(device).is_none()
+        self.is_allowed_here(device) && self.out_of_service(device).is_none()
+    }
+
+    /// Whether no constraint bans a device from this node.
+    pub fn is_allowed_here(&self, device: &Device) -> bool {
+        !device.banned_on.contains(&self.node)
     }
 
     /// Returns why a device is out of service on every node, or `None`.
@@ -334,7 +340,7 @@ impl Fencer {
     }
 
     fn check(&self, request: &Request) -> Result<(), String> {
-        if !matches!(request.action.as_str(), "reboot" | "off" | "on") {
+        if Action::parse(&request.action).is_none() {
             return Err(format!(
                 "'{}' is not a fencing action (reboot, off, on)",
                 request.action
@@ -358,7 +364,7 @@ impl Fencer {
     /// Returns the target's current life if it is newer than the one to fence: it must not be fenced.
     fn newer_life(&self, request: &Request) -> Option<u64> {
         let (_, seen) = *self.lives.get(&request.target)?;
-        let shoots = request.action != "on" && request.life_number > 0;
+        let shoots = request.action().fences() && request.life_number > 0;
         (shoots && seen > request.life_number).then_some(seen)
     }
 
@@ -452,6 +458,8 @@ impl Fencer {
             answered: false,
             offers: VecDeque::new(),
             device_nodes: BTreeMap::new(),
+            is_again: false,
+            failed_from: Default::default(),
             step: Step::Pause {
                 until_ms: starts_ms,
                 then: Next::Begin,

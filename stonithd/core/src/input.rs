@@ -1,6 +1,7 @@
 //! Inputs: everything that can happen to the core, as plain data.
 
 use crate::{abilities::Abilities, registrations::Registration};
+use cib::fencing::{Action, Purpose};
 use serde::{Deserialize, Serialize};
 
 /// Identifies a client that waits for a reply.
@@ -120,6 +121,16 @@ pub struct Request {
     pub origin: String,
     /// A random number, for `pcmk_delay_max`.
     pub random: u64,
+}
+
+impl Request {
+    pub(crate) fn action(&self) -> Action {
+        Action::of(&self.action)
+    }
+
+    pub(crate) fn purpose(&self) -> Option<Purpose> {
+        Purpose::of(self.whole_intent())
+    }
 }
 
 /// Result of a device's call.

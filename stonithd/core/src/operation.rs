@@ -39,6 +39,10 @@ pub(crate) struct Operation {
     pub(crate) offers: VecDeque<Offer>,
     /// Which node can use each device that is not used here.
     pub(crate) device_nodes: BTreeMap<String, String>,
+    /// The devices that have failed, each with the node that called it. `None` stands for all devices of that node.
+    pub(crate) failed_from: BTreeSet<(Option<String>, String)>,
+    /// The current attempt is an [`Attempt::Again`].
+    pub(crate) is_again: bool,
     pub(crate) step: Step,
 }
 
@@ -55,6 +59,8 @@ pub(crate) struct Unproven {
 pub(crate) enum Attempt {
     /// With all of these devices.
     Level(Vec<String>),
+    /// With a level that has failed; the device that failed is called by another node.
+    Again(Vec<String>),
     /// On any other node that can.
     Elsewhere,
     /// Ask a device again which nodes it can fence, and use it if it has the target.
@@ -184,6 +190,22 @@ impl Level {
 }
 
 impl Operation {
+    /// Whether a level is being tried for the first time. It then gets all its tries, even of a device that an earlier level shares.
+    pub(crate) fn is_first_try(&self) -> bool {
+        self.level.is_some() && !self.is_again && !self.answered
+    }
+
+    /// Whether a node is passed over for a device.
+    pub(crate) fn passes_over(&self, device: Option<&str>, node: &str) -> bool {
+        !self.is_first_try() && self.has_failed_from(device, node)
+    }
+
+    /// Whether a node has called a device in vain.
+    pub(crate) fn has_failed_from(&self, device: Option<&str>, node: &str) -> bool {
+        let mut failed = self.failed_from.iter();
+        failed.any(|(d, n)| n == node && d.as_deref() == device)
+    }
+
     /// Gives the next step until this time.
     pub(crate) fn allow_until(&mut self, until_ms: u64) {
         self.deadline_ms = until_ms.min(self.end_ms);

@@ -107,7 +107,8 @@ fn devices(
         let parameters = nvpairs(cib, "instance_attributes", primitive, template);
         let id = primitive.id().unwrap_or_default();
         let kind = attr("type").unwrap_or_default();
-        let (device, wrong) = Device::new(id, kind, parameters, &meta);
+        let (mut device, wrong) = Device::new(id, kind, parameters, &meta);
+        device.is_configured = true;
         problems.extend(wrong.into_iter().map(|text| problem(primitive, text)));
         devices.insert(id.to_owned(), device);
     }

@@ -3,17 +3,18 @@
 
 use super::{Declaration, Plugin, Until, declarations, failed, last_words};
 use crate::fault::Fault;
-use cib::{Element, value::boolean};
+use cib::{Element, fencing::Kind, value::boolean};
 use futures::future::BoxFuture;
 use process::{End, Finished, Program};
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::PathBuf,
+    pin::pin,
     sync::Arc,
     time::Duration,
 };
 use stonithd_core::{Abilities, Call, CallResult, Power, Verb};
-use tokio::sync::Mutex;
+use tokio::{sync::Mutex, time::sleep};
 
 /// Maximum output to keep, in bytes: lists of targets can be long.
 const CAPTURE: usize = 256 * 1024;
@@ -23,6 +24,10 @@ const STATUS_OFF: i32 = 2;
 
 /// Time-out for reading metadata ahead of a call.
 const METADATA_LIMIT: Duration = Duration::from_secs(20);
+
+/// Time-out for reading a message back, and the pause between two tries.
+const READ_BACK_LIMIT_MS: u64 = 5_000;
+const READ_BACK_PAUSE: Duration = Duration::from_millis(500);
 
 /// Value of a parameter that stands for the target, as if the parameter were not set.
 const DYNAMIC: &str = "dynamic";
@@ -105,6 +110,31 @@ impl Agents {
         Ok(result(call, &done))
     }
 
+    /// Runs an order that writes a message, and reads that back: sbd also succeeds if the disk refused the write. It is read while
+    /// the agent waits, because the target clears it when it has booted. The status fails if one of several disks does.
+    async fn send_message(&self, call: &Call) -> Result<CallResult, Fault> {
+        let status = Call {
+            verb: Verb::Status,
+            action: Verb::Status.word().to_owned(),
+            timeout_ms: READ_BACK_LIMIT_MS,
+            ..call.clone()
+        };
+        let says = async |power| self.run(&status).await == Ok(CallResult::Status(power));
+        let appears = async {
+            while !says(Power::Off).await {
+                sleep(READ_BACK_PAUSE).await;
+            }
+        };
+        let mut order = pin!(self.run(call));
+        tokio::select! {
+        () = appears => order.await,
+        result = &mut order => match result? {
+        CallResult::Done if says(Power::On).await => Ok(failed("the message is not on the disk: check that this node may write there")),
+        other => Ok(other),
+        },
+        }
+    }
+
     /// Returns an agent's metadata, which is read once; `None` if it does not come in time. An agent without metadata is
     /// assumed to support every action.
     async fn about(&self, kind: &str, path: &PathBuf, limit: Duration) -> Option<Arc<About>> {
@@ -133,7 +163,16 @@ impl Agents {
 
 impl Plugin for Agents {
     fn call<'a>(&'a self, call: &'a Call) -> BoxFuture<'a, CallResult> {
-        Box::pin(async move { self.run(call).await.unwrap_or_else(failed) })
+        Box::pin(async move {
+            let result = match (
+                Kind::of(&call.kind, &call.parameters, &BTreeMap::new()),
+                call.verb,
+            ) {
+                (Kind::Message, Verb::Reboot) => self.send_message(call).await,
+                _ => self.run(call).await,
+            };
+            result.unwrap_or_else(failed)
+        })
     }
 
     fn describe<'a>(&'a self, kind: &'a str) -> BoxFuture<'a, Option<Abilities>> {
@@ -335,6 +374,31 @@ esac
         assert_eq!(agents.describe("fence_ifmib").await.as_ref(), Some(&fabric));
         fabric.on_runs_on_target = true;
         assert_eq!(agents.describe("fence_scsi").await, Some(fabric));
+    }
+
+    #[tokio::test]
+    async fn a_message_must_reach_the_disk_and_an_agent_has_a_home() {
+        let dir = tempfile::TempDir::new().unwrap();
+        let path = dir.path().join("fence_sbd");
+        let script = AGENT
+            .replace("disable)", r#"reboot) echo >"$state"; test -n "$HOME""#)
+            .replace(r#""list""#, r#""reboot""#);
+        fs::write(&path, script).unwrap();
+        fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).unwrap();
+        let agents = Agents::new(vec![dir.path().into()]);
+        for (slot, said) in [
+            ("slot", "Done"),
+            ("missing/slot", "the message is not on the disk"),
+        ] {
+            let mut call = call(Verb::Reboot, "", dir.path().join(slot).to_str().unwrap());
+            call.kind = "fence_sbd".into();
+            let result = format!("{:?}", agents.call(&call).await);
+            assert!(result.contains(said), "{result}");
+        }
+        assert_eq!(
+            ["https_proxy", "NO_PROXY", "LD_PRELOAD"].map(crate::is_inherited),
+            [true, true, false]
+        );
     }
 
     #[tokio::test]

@@ -20,8 +20,11 @@ use std::{
 use stonithd_core::{Call, CallResult, Verb, is_heartbeats};
 use tokio::sync::Mutex;
 
-/// Directory of the plugins.
-const DIR: &str = "/usr/lib/stonith/plugins/external";
+/// Directory of the plugins on SUSE, and on Debian.
+const DIRS: [&str; 2] = [
+    "usr/lib64/stonith/plugins/external",
+    "usr/lib/stonith/plugins/external",
+];
 
 /// Directory of programs that they call by name (`ha_log.sh`).
 const HELPERS: &str = "/usr/share/cluster-glue";
@@ -50,13 +53,22 @@ pub(super) struct Heartbeat {
 
 type Names = BTreeMap<String, bool>;
 
+fn dir() -> PathBuf {
+    dir_below(Path::new("/"))
+}
+
+fn dir_below(root: &Path) -> PathBuf {
+    let [wide, usual] = DIRS.map(|dir| root.join(dir));
+    if wide.is_dir() { wide } else { usual }
+}
+
 /// Returns the device types of all installed Heartbeat plugins.
 pub fn installed() -> Vec<String> {
-    let files = fs::read_dir(DIR).into_iter().flatten().flatten();
+    let files = fs::read_dir(dir()).into_iter().flatten().flatten();
     let names = files.filter_map(|file| file.file_name().into_string().ok());
     let kinds = names.map(|name| format!("external/{name}"));
     kinds
-        .filter(|kind| is_heartbeats(kind) && find(Path::new(DIR), kind).is_ok())
+        .filter(|kind| is_heartbeats(kind) && find(&dir(), kind).is_ok())
         .collect()
 }
 
@@ -65,7 +77,7 @@ pub fn installed() -> Vec<String> {
 /// # Errors
 /// There is no plugin of that name, or it prints no metadata.
 pub async fn metadata(kind: &str, limit: Duration) -> Result<String, String> {
-    let path = find(Path::new(DIR), kind)?;
+    let path = find(&dir(), kind)?;
     let parameters = parameters(kind, &path, limit).await?;
     let [summary, text, site] = [
         said(kind, &path, "getinfo-devid", limit).await?,
@@ -100,7 +112,7 @@ pub async fn check(
     given: &BTreeMap<String, String>,
     limit: Duration,
 ) -> Result<Vec<ParameterError>, String> {
-    let path = find(Path::new(DIR), kind)?;
+    let path = find(&dir(), kind)?;
     let names = names(&parameters(kind, &path, limit).await?);
     Ok(wrong(kind, given, &names))
 }
@@ -237,7 +249,7 @@ fn is_variable(name: &str, known: &Names) -> bool {
 impl Heartbeat {
     pub(super) fn new() -> Self {
         Self {
-            dir: DIR.into(),
+            dir: dir(),
             known: Mutex::default(),
         }
     }
@@ -454,5 +466,17 @@ esac
         let said = wrong("external/thing", &given, &names);
         let said: Vec<&str> = said.iter().map(|w| w.parameter.as_str()).collect();
         assert_eq!(said, ["hostlist", "hostlst"]);
+    }
+
+    #[test]
+    fn the_plugins_may_be_below_lib64() {
+        let root = tempfile::tempdir().unwrap();
+        for lib in ["lib", "lib64"] {
+            let dir = root
+                .path()
+                .join(format!("usr/{lib}/stonith/plugins/external"));
+            fs::create_dir_all(&dir).unwrap();
+            assert_eq!(dir_below(root.path()), dir);
+        }
     }
 }

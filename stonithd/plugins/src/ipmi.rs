@@ -40,6 +40,8 @@ enum Order {
     Rehearse,
     /// Switch the power at once.
     Switch(Power),
+    /// Switch the power off and on in one step.
+    Cycle,
 }
 
 /// The IPMI plugin.
@@ -116,6 +118,14 @@ async fn run(call: &Call) -> Result<CallResult, Fault> {
         Verb::Status => target.status().await.map(CallResult::Status),
         Verb::Off => target.off().await.map(|()| CallResult::Done),
         Verb::On => target.on().await.map(|()| CallResult::Done),
+        Verb::Reboot
+            if call
+                .parameters
+                .get("method")
+                .is_some_and(|m| m.eq_ignore_ascii_case("cycle")) =>
+        {
+            target.cycle().await
+        }
         Verb::Reboot => target.reboot(call).await.map(|()| CallResult::Done),
         Verb::List => Ok(CallResult::Targets(call.known.keys().cloned().collect())),
         Verb::Monitor => {
@@ -185,6 +195,18 @@ impl Bmc<'_> {
             );
         }
         Ok(())
+    }
+
+    /// Cycles the power. A BMC refuses that for a machine that is off, so that state is reported instead.
+    async fn cycle(&self) -> Result<CallResult, Fault> {
+        sleep(Duration::from_millis(self.settings.delay_ms)).await;
+        match self.reach(Order::Status).await? {
+            (Power::Off, _) => Ok(CallResult::Status(Power::Off)),
+            (Power::On, address) => self
+                .ask(&address, Order::Cycle)
+                .await
+                .map(|_| CallResult::Done),
+        }
     }
 
     async fn becomes(&self, address: &str, wanted: Power) -> Result<(), Fault> {

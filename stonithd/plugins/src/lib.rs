@@ -29,6 +29,17 @@ use std::{
 };
 use stonithd_core::{Abilities, Call, CallResult, is_heartbeats};
 
+/// The threads of plugins whose libraries block. There may be one for every call, so that dead devices hold up no other.
+static THREADS: process::threads::ThreadPool = process::threads::ThreadPool::new("devices", 512);
+
+/// Starts the threads with which built-in devices keep working when the host can create no more.
+///
+/// # Errors
+/// The host cannot create a thread.
+pub fn reserve_threads() -> std::io::Result<()> {
+    THREADS.reserve(4)
+}
+
 /// Directories that contain fence agents.
 pub const AGENT_DIRS: &[&str] = &["/usr/sbin", "/usr/local/sbin"];
 
@@ -182,15 +193,37 @@ impl Plugin for Plugins {
 /// Prepares a program for a plugin, with a clean environment. The mark lets the next daemon find and end it: a late command could
 /// hit the node after its restart.
 fn program(path: impl AsRef<Path>, limit: Duration) -> Program {
-    Program::new(path)
+    let bare = Program::new(path)
         .mark(MARK.try_with(String::clone).unwrap_or_default())
-        .clear_env()
+        .clear_env();
+    // systemd gives a service no HOME. The agents for clouds find their credentials there.
+    let home = std::env::home_dir().map(|home| ("HOME".into(), home.into_os_string()));
+    let inherited = std::env::vars_os().filter(|(name, _)| name.to_str().is_some_and(is_inherited));
+    inherited
+        .chain(home)
+        .fold(bare, |program, (name, value)| program.env(name, value))
         .env("PATH", PATH)
         .env("LC_ALL", "C")
         // By this the fence agents know that the caller enforces time-outs, and switch off their own shorter ones.
         .env("PCMK_service", "pacemaker-fenced")
         .directory("/")
         .deadline(limit)
+}
+
+/// Whether agents get this variable of the daemon: it says how to reach a cloud, or how to log in there.
+fn is_inherited(name: &str) -> bool {
+    let prefixes = [
+        "AWS_",
+        "AZURE_",
+        "GOOGLE_",
+        "CLOUDSDK_",
+        "OS_",
+        "SSL_CERT_",
+        "KUBECONFIG",
+    ];
+    name.to_lowercase().ends_with("_proxy")
+        || name.ends_with("_CA_BUNDLE")
+        || prefixes.iter().any(|prefix| name.starts_with(prefix))
 }
 
 /// Turns a reason into a failed call.
@@ -274,10 +307,18 @@ mod tests {
         assert_eq!(plugins.call(&call).await, CallResult::Done);
         let seen = fs::read_to_string(seen).unwrap();
         // The shell adds PWD.
-        let mut seen: Vec<&str> = seen.lines().filter(|l| !l.starts_with("PWD")).collect();
+        let is_passed_on = |line: &str| line.split('=').next().is_some_and(is_inherited);
+        let mut seen: Vec<&str> = seen
+            .lines()
+            .filter(|l| !l.starts_with("PWD") && !is_passed_on(l))
+            .collect();
         seen.sort_unstable();
         let mark = format!("{}=of this daemon", process::MARK_VARIABLE);
         let service = "PCMK_service=pacemaker-fenced";
-        assert_eq!(seen, ["LC_ALL=C", &format!("PATH={PATH}"), service, &mark]);
+        let home = format!("HOME={}", std::env::home_dir().unwrap().display());
+        assert_eq!(
+            seen,
+            [&home, "LC_ALL=C", &format!("PATH={PATH}"), service, &mark]
+        );
     }
 }

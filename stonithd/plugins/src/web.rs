@@ -85,6 +85,11 @@ pub(super) struct Problem {
 }
 
 impl Problem {
+    /// Whether the service is busy or out of reach.
+    pub(super) fn is_passing(&self) -> bool {
+        self.fault.retry == Retry::Later
+    }
+
     /// Whether the request may have been carried out all the same.
     pub(super) fn leaves_open(&self) -> bool {
         self.fault.retry == Retry::IfHarmless

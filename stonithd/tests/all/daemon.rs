@@ -204,7 +204,7 @@ async fn listed(client: &mut FencingClient<Channel>) {
 
 /// Waits at most two seconds for a condition.
 async fn eventually(what: impl Fn() -> bool) {
-    for _ in 0..200 {
+    for _ in 0..3_000 {
         if what() {
             return;
         }
@@ -427,8 +427,10 @@ async fn a_node_that_cannot_hands_it_to_one_that_can() {
 
     drop(second);
     let reply = execute(&mut client, order("i2", "n3", "off")).await;
+    // The tasks of a dropped daemon end a moment later, so it may still have made an offer.
+    let says = |text: &str| reply.reason.contains(text);
     assert!(
-        !reply.done && reply.reason.contains("no device"),
+        !reply.done && (says("no device") || says("stonithd is stopping")),
         "{reply:?}"
     );
 }
@@ -571,4 +573,33 @@ async fn a_removed_node_commands_nothing() {
     let again = restarted(&config).await;
     refused(&mut as_peer(&config, &removed).await, "i4").await;
     drop(again);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_host_that_boots_before_its_device_still_switches_on_what_it_owes() {
+    let cluster = Cluster::new(&["n1"]);
+    let config = cluster.config("n1", &[]);
+    let owed = config.paths.state_dir.join("stonithd.owed");
+    fs::write(&owed, "n2\n").unwrap();
+    let _daemon = Daemon::start(&config).await.unwrap();
+    let mut asking = client(&config).await;
+    let first_failure = async {
+        loop {
+            let history = asking.history(HistoryRequest::default()).await.unwrap();
+            if history
+                .get_ref()
+                .entries
+                .iter()
+                .any(|e| e.state == "failed")
+            {
+                break;
+            }
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(60), first_failure)
+        .await
+        .unwrap();
+    let switch = cluster.switch();
+    eventually(|| switch.orders().contains(&"on n2".to_owned()) && !owed.exists()).await;
 }

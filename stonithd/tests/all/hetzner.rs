@@ -401,3 +401,29 @@ async fn ipv6_is_routed_from_subnet_to_subnet() {
     let routed = device.plugin.route(&call, &to("192.0.2.2")).await;
     assert!(routed.unwrap_err().contains("IPv6 address of the server"));
 }
+
+#[tokio::test]
+async fn an_address_moves_once_robot_can_be_reached_again() {
+    let service = StandIn::start().await;
+    let mut device = Device::robot(&service);
+    // A socket that does not listen refuses connections.
+    let socket = tokio::net::TcpSocket::new_v4().unwrap();
+    socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+    device.set("api", &format!("http://{}", socket.local_addr().unwrap()));
+    device.route("").await.unwrap_err();
+    let mut routing = std::pin::pin!(device.route("192.0.2.2"));
+    let early = tokio::time::timeout(Duration::from_millis(500), &mut routing).await;
+    assert!(early.is_err(), "it gave up: {early:?}");
+
+    let listener = socket.listen(8).unwrap();
+    let address = service.address.replace("http://", "");
+    tokio::spawn(async move {
+        while let Ok((mut asker, _)) = listener.accept().await {
+            let mut robot = tokio::net::TcpStream::connect(&address).await.unwrap();
+            tokio::spawn(
+                async move { tokio::io::copy_bidirectional(&mut asker, &mut robot).await },
+            );
+        }
+    });
+    assert_eq!(routing.await.unwrap(), "192.0.2.2");
+}

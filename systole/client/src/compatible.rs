@@ -6,6 +6,16 @@ pub const LIKE: &str = "3.0.2";
 /// The feature set of documents that we create (that of Pacemaker 3.0.2).
 pub const FEATURE_SET: &str = "3.20.5";
 
+/// Returns the answer to `--version` in XML.
+pub fn version() -> cib::Element {
+    cib::Element::new("version")
+        .with_attr("program", "Pacemaker")
+        .with_attr("version", LIKE)
+        .with_attr("author", "the Systole project")
+        .with_attr("build", concat!("Systole ", env!("CARGO_PKG_VERSION")))
+        .with_attr("features", "acls")
+}
+
 #[cfg(test)]
 mod tests {
     #[test]

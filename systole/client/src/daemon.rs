@@ -9,6 +9,7 @@ use crmd_core::{
 use proto::local::{
     CallRequest, QueryRequest, RecordedRequest, StateRequest, local_client::LocalClient,
 };
+use proto::tasks::{DispatchReply, DispatchRequest, Task, dispatcher_client::DispatcherClient};
 use recorder::{Answer, Question};
 use std::{
     future::Future,
@@ -194,7 +195,10 @@ fn status_code(code: Code) -> u8 {
 pub struct Daemon {
     runtime: Runtime,
     client: LocalClient<Channel>,
+    tasks: DispatcherClient<Channel>,
     config: Config,
+    /// Whether access control lists have hidden a part of the document that was read last.
+    pub(crate) is_partial: bool,
 }
 
 impl Daemon {
@@ -228,13 +232,17 @@ impl Daemon {
                 connected => break connected?,
             }
         };
+        let tasks =
+            DispatcherClient::new(channel.clone()).max_decoding_message_size(MAX_MESSAGE_BYTES);
         let client = LocalClient::new(channel)
             .max_decoding_message_size(MAX_MESSAGE_BYTES)
             .max_encoding_message_size(MAX_MESSAGE_BYTES);
         Ok(Self {
             runtime,
             client,
+            tasks,
             config,
+            is_partial: false,
         })
     }
 
@@ -277,10 +285,17 @@ impl Daemon {
     /// # Errors
     /// The expression is wrong, nothing matches, or the daemon does not answer.
     pub fn query(&mut self, xpath: &str) -> Result<Element, DaemonError> {
-        let answer = self.ask(true, |mut client| {
+        let (answer, is_partial) = self.ask(true, |mut client| {
             let xpath = xpath.to_owned();
-            async move { client.query(QueryRequest { xpath }).await }
+            async move {
+                let response = client.query(QueryRequest { xpath }).await?;
+                let is_partial = response
+                    .metadata()
+                    .contains_key(transport::local::PARTIAL_VIEW);
+                Ok(response.map(|answer| (answer, is_partial)))
+            }
         })?;
+        self.is_partial = is_partial;
         Element::parse(&answer.xml).map_err(|e| DaemonError::Answer(e.to_string()))
     }
 
@@ -307,6 +322,22 @@ impl Daemon {
             async move { client.recorded(RecordedRequest { question }).await }
         })?;
         serde_json::from_slice(&reply.answer).map_err(unreadable)
+    }
+
+    /// Has a task performed on these nodes, and returns the outcome on each.
+    ///
+    /// # Errors
+    /// This user may not request it, it cannot be recorded, or the daemon does not answer.
+    pub fn dispatch(&mut self, task: Task, nodes: &[String]) -> Result<DispatchReply, DaemonError> {
+        let request = DispatchRequest {
+            task: Some(task),
+            nodes: nodes.to_vec(),
+            origin: origin(),
+        };
+        self.ask(false, |_| {
+            let (mut tasks, request) = (self.tasks.clone(), request.clone());
+            async move { tasks.dispatch(request).await }
+        })
     }
 
     /// Sends a request and waits until it has taken effect, at most `limit` (`None`: the configuration's
@@ -346,7 +377,11 @@ pub fn origin() -> String {
     let known = nix::unistd::User::from_uid(uid).ok().flatten();
     let user = known.map_or_else(|| uid.to_string(), |user| user.name);
     let tool = std::env::args().next().unwrap_or_default();
-    let tool = tool.rsplit('/').next().unwrap_or_default().to_owned();
+    let tool = match tool.as_str() {
+        // That is how crmd starts this program.
+        "/proc/self/exe" => "systole",
+        path => path.rsplit('/').next().unwrap_or_default(),
+    };
     format!("{user}/{tool}")
 }
 

@@ -22,15 +22,15 @@ pub const IO: u8 = 74;
 pub const CONFIG: u8 = 78;
 /// Not connected to the daemon.
 pub const DISCONNECTED: u8 = 102;
-/// The update is older than the existing configuration.
+/// The update is older than the existing configuration, or conflicts with a change to it.
 pub const OLD: u8 = 103;
-/// It does not exist.
+/// The named resource, node or other item does not exist.
 pub const NO_SUCH: u8 = 105;
 /// There is no quorum.
-pub(crate) const QUORUM: u8 = 106;
+pub const QUORUM: u8 = 106;
 /// The operation is dangerous and was not forced.
 pub const UNSAFE: u8 = 107;
-/// It already exists.
+/// The item to be created already exists.
 pub const EXISTS: u8 = 108;
 /// Several items match where one is expected.
 pub const MULTIPLE: u8 = 109;
@@ -38,7 +38,7 @@ pub const MULTIPLE: u8 = 109;
 pub const EXPIRED: u8 = 110;
 /// The item in question is not yet in effect.
 pub const NOT_YET_IN_EFFECT: u8 = 111;
-/// It cannot be done under the current conditions.
+/// The request cannot be carried out under the current conditions.
 pub const UNSATISFIED: u8 = 113;
 /// The operation timed out.
 pub const TIMEOUT: u8 = 124;

@@ -140,13 +140,19 @@ impl Fencing {
         Ok(answer.into_inner().server)
     }
 
-    /// Orders a fencing action and waits for its result.
+    /// Orders a fencing action and waits for its result. The time-out is that of each device, so this waits for as long as the
+    /// daemon shows that it does not hang.
     pub fn ask(&mut self, ask: AskRequest) -> Result<FenceReply, DaemonError> {
-        // The daemon's own deadline comes first. This one is for a daemon that hangs.
-        let limit = Duration::from_millis(ask.timeout_ms) + ANSWER_LIMIT + ANSWER_LIMIT;
-        let answer = self.client.ask(limited(ask, limit));
-        let answer = self.runtime.block_on(answer).map_err(DaemonError::Status)?;
-        Ok(answer.into_inner())
+        let patience = Duration::from_millis(ask.timeout_ms) + ANSWER_LIMIT;
+        let mut client = self.client.clone();
+        let mut answer = std::pin::pin!(client.ask(ask));
+        loop {
+            let waiting = async { tokio::time::timeout(patience, &mut answer).await };
+            if let Ok(answer) = self.runtime.block_on(waiting) {
+                return Ok(answer.map_err(DaemonError::Status)?.into_inner());
+            }
+            self.devices()?;
+        }
     }
 }
 

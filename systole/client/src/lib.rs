@@ -20,6 +20,7 @@ pub mod names;
 pub mod nodes;
 pub mod options;
 pub mod output;
+pub mod report_file;
 pub mod resources;
 pub mod source;
 pub mod terminal;
@@ -28,4 +29,4 @@ mod tool;
 pub mod values;
 
 pub use failure::Failure;
-pub use tool::{CommonArguments, Tool, arguments, command_line, main};
+pub use tool::{CommonArguments, Tool, arguments, command_line, main, parse, report_parsing};

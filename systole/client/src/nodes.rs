@@ -1,6 +1,7 @@
 //! Lists the nodes of a configuration: cluster members, remote nodes and guests.
 
 use cib::{Element, options::resource, suggest};
+use crmd_core::request::UTILIZATION;
 
 /// The kind of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -160,6 +161,8 @@ fn remotes(document: &Element, known: &[Node]) -> Vec<Node> {
 }
 
 /// Returns the transient attributes of a node, in document order.
+///
+/// The names of capacities begin with [`UTILIZATION`].
 pub fn transient_attributes(document: &Element, node: &Node) -> Vec<(String, String)> {
     document
         .child("status")
@@ -167,8 +170,20 @@ pub fn transient_attributes(document: &Element, node: &Node) -> Vec<(String, Str
         .flat_map(|s| s.children_named("node_state"))
         .filter(|s| s.id() == Some(&node.id) || s.attr("uname") == Some(&node.name))
         .flat_map(|s| s.children_named("transient_attributes"))
-        .flat_map(Element::descendants)
-        .filter(|e| e.name() == "nvpair")
-        .filter_map(|p| Some((p.attr("name")?.to_owned(), p.attr("value")?.to_owned())))
+        .flat_map(Element::children)
+        .flat_map(|set| {
+            let prefix = if set.name() == "utilization" {
+                UTILIZATION
+            } else {
+                ""
+            };
+            let pairs = set.descendants().filter(|e| e.name() == "nvpair");
+            pairs.filter_map(move |p| {
+                Some((
+                    format!("{prefix}{}", p.attr("name")?),
+                    p.attr("value")?.to_owned(),
+                ))
+            })
+        })
         .collect()
 }

@@ -1,7 +1,10 @@
 //! The output of `--list-options`.
 
-use crate::output::Output;
-use cib::{Element, options::Setting};
+use crate::output::{Output, text_element};
+use cib::{
+    Element,
+    options::{Kind, Setting},
+};
 
 /// Writes a list of options with their defaults and descriptions.
 pub fn list(options: &[Setting], name: &str, all: bool, output: &mut Output) {
@@ -17,18 +20,25 @@ pub fn list(options: &[Setting], name: &str, all: bool, output: &mut Output) {
         if !option.default.is_empty() {
             content.set_attr("default", option.default);
         }
-        let about = || Element::new("shortdesc").with_attr("lang", "en");
-        let mut about = about();
-        about.push_node(cib::Node::Text(option.about.into()));
+        if let Kind::OneOf(words) = option.kind {
+            content.set_attr("type", "select");
+            for word in words {
+                content.push(Element::new("option").with_attr("value", word));
+            }
+        }
+        let about = |name| text_element(name, option.about).with_attr("lang", "en");
         let parameter = Element::new("parameter")
             .with_attr("name", option.name)
             .with_attr("advanced", if option.is_advanced { "1" } else { "0" })
-            .with_child(about)
+            .with_attr("generated", "0")
+            .with_child(about("longdesc"))
+            .with_child(about("shortdesc"))
             .with_child(content);
         parameters.push(parameter);
     }
     let agent = Element::new("resource-agent")
         .with_attr("name", name)
+        .with_child(text_element("version", "1.1"))
         .with_child(parameters);
     output.element(agent);
 }

@@ -50,11 +50,6 @@ impl OutputArguments {
             text_fancy: false,
         }
     }
-
-    /// Returns options for XML on standard output.
-    pub(super) fn xml() -> Self {
-        Self::of(true, None)
-    }
 }
 
 /// Prints text at once. Unlike `print!`, this does not panic if nobody reads it any more, as in `crm_mon --include=list | head -1`:
@@ -77,12 +72,13 @@ pub fn harmless(text: &str, is_terminal: bool) -> Cow<'_, str> {
     }
 }
 
-/// Like [`print`], for text with control characters of our own; returns whether somebody still reads the output.
+/// Like [`print()`], for text with control characters of our own; returns whether somebody still reads the output.
 pub fn print_if_read(text: &str) -> bool {
     let mut out = std::io::stdout().lock();
     match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
         Ok(()) => true,
         Err(error) if error.kind() == std::io::ErrorKind::BrokenPipe => false,
+        Err(error) if is_hang_up(&error) => false,
         Err(error) => {
             eprintln!("cannot write the output: {error}");
             std::process::exit(exit::IO.into());
@@ -90,8 +86,38 @@ pub fn print_if_read(text: &str) -> bool {
     }
 }
 
-/// Returns whether a command line that cannot be parsed asks for XML.
-pub(super) fn asks_for_xml(args: &[OsString]) -> bool {
+/// Whether a write has failed because the terminal is gone, as after a lost ssh session.
+fn is_hang_up(error: &std::io::Error) -> bool {
+    use rustix::{
+        fs::{FileType, fstat},
+        io::Errno,
+    };
+    Errno::from_io_error(error) == Some(Errno::IO)
+        && fstat(std::io::stdout())
+            .is_ok_and(|out| FileType::from_raw_mode(out.st_mode) == FileType::CharacterDevice)
+}
+
+/// Creates the output for a command line that has not been parsed: XML if it asks for that, on standard output.
+pub fn unparsed(tool: &'static str, args: &[OsString]) -> Output {
+    Output::new(tool, args, &OutputArguments::of(asks_for_xml(args), None))
+}
+
+/// Returns an element that contains only text.
+pub fn text_element(name: &str, text: &str) -> Element {
+    let mut element = Element::new(name);
+    element.push_node(Node::Text(text.into()));
+    element
+}
+
+/// Returns the general list of the XML output.
+pub fn list(name: &str, items: impl IntoIterator<Item = Element>) -> Element {
+    let list = Element::new("list").with_attr("name", name);
+    let list = items.into_iter().fold(list, Element::with_child);
+    let count = list.children().count();
+    list.with_attr("count", count.to_string())
+}
+
+fn asks_for_xml(args: &[OsString]) -> bool {
     let follows = |(a, b): (&OsString, &OsString)| a == "--output-as" && b == "xml";
     args.iter().any(|a| a == "--output-as=xml") || args.iter().zip(args.iter().skip(1)).any(follows)
 }

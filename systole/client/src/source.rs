@@ -86,7 +86,7 @@ impl Source {
     /// The document cannot be read.
     pub fn document_to_upgrade(&mut self) -> Result<Element, Failure> {
         match self {
-            Self::File(file) => visible(&read_file(file)?),
+            Self::File(file) => visible(&read_document(file)?),
             Self::Live(daemon) => daemon.document().map_err(of_daemon),
         }
     }
@@ -242,7 +242,7 @@ impl Source {
     ) -> Result<(), Failure> {
         match self {
             Self::File(file) => {
-                let edit = transient_edit(&read_file(file)?, node, name, value);
+                let edit = transient_edit(&read_document(file)?, node, name, value);
                 self.apply(&edit)
             }
             Self::Live(daemon) => {
@@ -289,6 +289,12 @@ impl Source {
             .ok_or_else(|| Failure::no_such(nodes::not_found(document, &name)))
     }
 
+    /// Returns the node on whose behalf an agent calls, or else the local node.
+    pub fn agents_node(&self) -> String {
+        let named = env::var(NODE_VARIABLE).ok().filter(|name| !name.is_empty());
+        named.unwrap_or_else(|| self.own_node())
+    }
+
     /// Returns the name of the local node: from the daemons' configuration; with a file, the name passed to the calling
     /// agent, else the host's name.
     pub fn own_node(&self) -> String {
@@ -316,6 +322,18 @@ impl Source {
         }
     }
 
+    /// Returns whether access control lists have hidden a part of the [document](Self::document) that was read last. What the
+    /// scheduler makes of such a document is not what the cluster does.
+    pub fn is_partial(&self) -> bool {
+        match self {
+            Self::Live(daemon) => daemon.is_partial,
+            Self::File(_) if file_user().is_empty() => false,
+            Self::File(file) => {
+                read_document(file).is_ok_and(|all| visible(&all).ok() != Some(all))
+            }
+        }
+    }
+
     /// Returns whether the configuration is a file.
     pub fn is_file(&self) -> bool {
         matches!(self, Self::File(_))
@@ -334,13 +352,19 @@ pub fn host_name() -> String {
 
 /// Returns the edit of the status section that sets or deletes a transient attribute.
 fn transient_edit(document: &Element, node: &Node, name: &str, value: Option<&str>) -> Operation {
-    let set_id = format!("status-{}", node.id);
+    let (kind, name) = crmd_core::request::set_and_name(name);
+    let set_id = match kind {
+        "utilization" => format!("{kind}-status-{}", node.id),
+        _ => format!("status-{}", node.id),
+    };
     let present = document
         .child("status")
         .into_iter()
         .flat_map(|s| s.children_named("node_state"))
         .filter(|s| s.id() == Some(&node.id) || s.attr("uname") == Some(&node.name))
         .flat_map(Element::descendants)
+        .filter(|set| set.name() == kind)
+        .flat_map(Element::children)
         .find(|e| e.name() == "nvpair" && e.attr("name") == Some(name));
     let id = present.and_then(Element::id).map_or_else(
         || format!("{set_id}-{}", names::sanitized(name)),
@@ -354,9 +378,7 @@ fn transient_edit(document: &Element, node: &Node, name: &str, value: Option<&st
         .with_attr("id", id)
         .with_attr("name", name)
         .with_attr("value", value);
-    let set = Element::new("instance_attributes")
-        .with_attr("id", set_id)
-        .with_child(pair);
+    let set = Element::new(kind).with_attr("id", set_id).with_child(pair);
     let transient = Element::new("transient_attributes")
         .with_attr("id", &node.id)
         .with_child(set);
@@ -447,6 +469,28 @@ pub fn read_file(file: &Path) -> Result<Element, Failure> {
         return read_standard_input();
     }
     read(store::read_bytes(file), &file.display().to_string())
+}
+
+/// Like [`read_file`], for a file that stands for a whole document; see [`as_document`].
+///
+/// # Errors
+/// The same as for [`read_file`].
+pub fn read_document(file: &Path) -> Result<Element, Failure> {
+    read_file(file).map(as_document)
+}
+
+/// Puts a bare `<configuration>`, as `systole config show` prints it, into a document. Anything else is returned as it is.
+pub fn as_document(root: Element) -> Element {
+    if root.name() != "configuration" {
+        return root;
+    }
+    Element::new("cib")
+        .with_attr("validate-with", cib::upgrade::TARGET.to_string())
+        .with_attr("admin_epoch", "0")
+        .with_attr("epoch", "0")
+        .with_attr("num_updates", "0")
+        .with_child(root)
+        .with_child(Element::new("status"))
 }
 
 /// Makes a document of a file's bytes, unless it is beyond a limit.
@@ -583,7 +627,8 @@ fn check_rights(old: &Element, new: &Element) -> Result<(), Failure> {
 }
 
 fn change_file(file: &Path, operation: &Operation) -> Result<(), ChangeError> {
-    let old = read_file(file)?;
+    let stored = read_file(file)?;
+    let old = as_document(stored.clone());
     let new = edit::apply(&old, operation).map_err(of_edit)?;
     if new == old {
         return Ok(());
@@ -596,7 +641,9 @@ fn change_file(file: &Path, operation: &Operation) -> Result<(), ChangeError> {
     if !problems.is_empty() {
         return Err(ChangeError::Invalid(problems));
     }
-    write_file(file, &new.to_xml()).map_err(ChangeError::Other)
+    // A file that is only a configuration stays one.
+    let same_form = new.child(stored.name()).unwrap_or(&new);
+    write_file(file, &same_form.to_xml()).map_err(ChangeError::Other)
 }
 
 /// Writes a whole file or leaves it unchanged. An existing file is overwritten in place, because other programs may

@@ -37,7 +37,7 @@ pub trait Tool: clap::Parser {
 
 /// Runs a tool from its command line to its exit code.
 pub fn main<T: Tool>(args: Vec<OsString>) -> ExitCode {
-    match parse::<T>(&args) {
+    match parse::<T>(T::NAME, &args) {
         Ok(tool) => {
             let mut output = Output::new(T::NAME, &args, &tool.common().output);
             let result = tool.run(&mut output);
@@ -47,7 +47,8 @@ pub fn main<T: Tool>(args: Vec<OsString>) -> ExitCode {
     }
 }
 
-/// Parses a tool's command line; prints an error (or help) and returns it as an exit code.
+/// Parses a tool's command line; prints an error (or help) and returns it as an exit code. With `--json`, the error is
+/// also the field `error` on standard output.
 ///
 /// # Errors
 /// The exit code to end with.
@@ -55,6 +56,12 @@ pub fn arguments<A: clap::Parser>(tool: &str, args: Vec<OsString>) -> Result<A, 
     A::try_parse_from(command_line(tool, &args)).map_err(|error| {
         // If standard output is closed, nothing can be done about it.
         let _ = error.print();
+        if error.use_stderr() && args.iter().any(|word| word == "--json") {
+            let text = error.to_string();
+            let reason = text.split("\n\n").next().unwrap_or_default();
+            let fields = serde_json::json!({"error": reason.trim_start_matches("error: ")});
+            output::print(&format!("{fields:#}\n"));
+        }
         let code = if error.use_stderr() {
             exit::USAGE
         } else {
@@ -74,24 +81,31 @@ pub fn command_line(tool: &str, args: &[OsString]) -> Vec<OsString> {
     std::iter::once(tool.into()).chain(all).collect()
 }
 
-/// Parses a command line. Reports errors in the output format that was requested.
-fn parse<T: Tool>(args: &[OsString]) -> Result<T, ExitCode> {
-    T::try_parse_from(command_line(T::NAME, args)).map_err(|error| {
-        let wants_xml = output::asks_for_xml(args);
-        if wants_xml && error.use_stderr() {
-            let output = Output::new(T::NAME, args, &OutputArguments::xml());
-            let text = error.to_string();
-            let reason = text.lines().next().unwrap_or_default();
-            let reason = reason.trim_start_matches("error: ");
-            return output.finish(Err(Failure::usage(reason)));
-        }
-        // If standard output is closed, nothing can be done about it.
-        let _ = error.print();
-        let code = if error.use_stderr() {
-            exit::USAGE
-        } else {
-            exit::OK
-        };
-        code.into()
-    })
+/// Parses the command line of a tool that has `--output-as`. Reports errors in the format that was requested.
+///
+/// # Errors
+/// The exit code to end with.
+pub fn parse<A: clap::Parser>(tool: &'static str, args: &[OsString]) -> Result<A, ExitCode> {
+    A::try_parse_from(command_line(tool, args)).map_err(|error| report_parsing(tool, args, &error))
+}
+
+/// Prints a usage error, the help or the version, in the format that was requested, and returns the exit code.
+pub fn report_parsing(tool: &'static str, args: &[OsString], error: &clap::Error) -> ExitCode {
+    let mut output = output::unparsed(tool, args);
+    if output.is_xml() && error.kind() == clap::error::ErrorKind::DisplayVersion {
+        output.element(crate::compatible::version());
+        return output.finish(Ok(exit::OK));
+    }
+    if output.is_xml() && error.use_stderr() {
+        let text = error.to_string();
+        let lines = text.lines().take_while(|line| !line.is_empty());
+        let reason = lines.map(str::trim).collect::<Vec<_>>().join(" ");
+        return output.finish(Err(Failure::usage(reason.trim_start_matches("error: "))));
+    }
+    // If standard output is closed, nothing can be done about it.
+    let _ = error.print();
+    match error.use_stderr() {
+        true => exit::USAGE.into(),
+        false => exit::OK.into(),
+    }
 }

@@ -325,6 +325,9 @@ struct Report {
 #[derive(Debug, Deserialize)]
 struct Run {
     downtime_per_resource_ms: BTreeMap<String, f64>,
+    /// The longest that a probe went without an answer.
+    #[serde(default)]
+    clients_waited_ms: f64,
 }
 
 fn kept_drills(directory: &Path) -> Vec<PathBuf> {
@@ -360,7 +363,7 @@ fn drill(file: &Path, services: &[Service]) -> Result<Drill, String> {
     let longest_ms = |run: &Run| {
         run.downtime_per_resource_ms
             .values()
-            .fold(0.0, |a: f64, b| a.max(*b))
+            .fold(run.clients_waited_ms, |a: f64, b| a.max(*b))
             .round() as i64
     };
     let real = seen(services).filter(|outage| reason.map(name) == Some(&outage.reason));

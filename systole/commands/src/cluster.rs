@@ -7,8 +7,10 @@ mod init;
 mod join;
 mod keys;
 mod leave;
+mod membership;
 mod output;
 mod restart;
+mod setup;
 mod start;
 mod status;
 mod stop;
@@ -16,16 +18,21 @@ pub mod supervisor;
 mod takeover;
 mod waiting;
 
-use clap::{Parser, Subcommand};
+use crate::report::{self, Report};
+use clap::{Args, Parser, Subcommand};
+use client::exit;
+use serde_json::json;
 use std::{ffi::OsString, path::PathBuf, process::ExitCode};
 use transport::config::{self, Config};
+
+const NAME: &str = "systole cluster";
 
 /// An error for the person who typed the command.
 type Failure = Box<dyn std::error::Error>;
 
 /// Create a cluster, join one, start and stop this node, leave for good.
 #[derive(Debug, Parser)]
-#[command(name = "systole cluster", version)]
+#[command(name = NAME, version)]
 pub struct Arguments {
     /// Configuration file of this node's daemons [default: /etc/systole/systole.toml].
     #[arg(long, value_name = "FILE", global = true)]
@@ -36,14 +43,19 @@ pub struct Arguments {
 
 #[derive(Debug, Subcommand)]
 enum Verb {
+    /// Check some machines over ssh, and make them one running cluster. Running it again does only what is missing.
+    Setup(WithJson<setup::Setup>),
+    /// Answer the questions of `setup` on this machine.
+    #[command(hide = true)]
+    SetupRemote(setup::remote::Remote),
     /// Create a new cluster with this node as its first member.
-    Init(init::Init),
+    Init(WithJson<init::Init>),
     /// Create a token with which one node can join, and print the command to run there; list or cancel tokens.
-    Token(join::MakeToken),
+    Token(WithJson<join::MakeToken>),
     /// Make this node a member of a cluster.
-    Join(join::Join),
+    Join(WithJson<join::Join>),
     /// Start the daemons on this node.
-    Start(start::Start),
+    Start(WithJson<start::Start>),
     /// Stop the resources of this node, then its daemons.
     Stop(stop::Stop),
     /// Restart the daemons from the installed program while the resources keep running (after an upgrade).
@@ -64,60 +76,85 @@ enum Verb {
     },
 }
 
+#[derive(Debug, Args)]
+struct WithJson<T: Args> {
+    #[command(flatten)]
+    verb: T,
+    /// Print one JSON object, also after an error.
+    #[arg(long)]
+    json: bool,
+}
+
 /// Runs `systole cluster`. Exit code 0: done; 1: failed; 64: wrong usage.
 pub fn main(args: Vec<OsString>) -> ExitCode {
-    let name = OsString::from("systole cluster");
-    let arguments = match Arguments::try_parse_from(std::iter::once(name).chain(args)) {
+    let Arguments { config, verb } = match client::arguments(NAME, args) {
         Ok(arguments) => arguments,
-        Err(error) => {
-            let _ = error.print();
-            return ExitCode::from(if error.use_stderr() { 64 } else { 0 });
-        }
+        Err(code) => return code,
     };
-    let path = config::path(arguments.config.as_deref());
-    match act(arguments.verb, path) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(failure) => {
-            eprintln!("systole cluster: {failure}");
-            ExitCode::FAILURE
+    report::run(NAME, verb.prints_json(), |report| {
+        if !matches!(verb, Verb::Status { .. }) {
+            report.set("changed", json!(false));
+        }
+        let outcome = match verb {
+            Verb::Setup(WithJson { verb: setup, .. }) => {
+                let targets = setup.targets().map_err(client::Failure::usage)?;
+                setup.run(&targets, config.as_deref(), report)
+            }
+            verb => act(verb, config::path(config.as_deref()), report),
+        };
+        outcome.map_err(|error| client::Failure::new(exit::ERROR, error.to_string()))?;
+        Ok(exit::OK)
+    })
+}
+
+impl Verb {
+    fn prints_json(&self) -> bool {
+        match self {
+            Self::Setup(WithJson { json, .. })
+            | Self::Init(WithJson { json, .. })
+            | Self::Token(WithJson { json, .. })
+            | Self::Join(WithJson { json, .. })
+            | Self::Start(WithJson { json, .. })
+            | Self::Status { json } => *json,
+            _ => false,
         }
     }
 }
 
-fn act(verb: Verb, path: PathBuf) -> Result<(), Failure> {
+/// Carries out a verb that concerns this machine.
+fn act(verb: Verb, path: PathBuf, report: &mut Report) -> Result<(), Failure> {
     let path = std::path::absolute(path)?;
-    // `init` and `join` create the configuration file; the supervisor has its own runtime.
-    match verb {
-        Verb::Init(init) => return init.run(&path),
-        Verb::Start(start) if start.foreground => return supervisor::run(&path),
-        Verb::Stop(ref stop) => stop.others(&path)?,
+    // These have runtimes of their own.
+    match &verb {
+        Verb::Start(start) if start.verb.foreground => return supervisor::run(&path),
+        Verb::Stop(stop) => stop.others(&path)?,
         _ => {}
     }
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
+    let config = || Config::load(&path);
     runtime.block_on(async {
-        if let Verb::Join(join) = verb {
-            return join.run(&path).await;
-        }
-        if matches!(verb, Verb::Restart(_)) && !path.exists() {
-            // Installing the package also runs this.
-            output::say("This machine is not in a cluster; nothing to restart.");
-            return Ok(());
-        }
-        let config = Config::load(&path)?;
         match verb {
-            Verb::Token(token) => token.run(&config).await,
-            Verb::Start(start) => start.run(&config, &path).await,
-            Verb::Stop(stop) => stop.run(&config).await,
-            Verb::Restart(restart) => restart.run(&config).await,
-            Verb::Leave(leave) => leave.run(&config, &path).await,
-            Verb::Takeover(takeover) => takeover.run(&config).await,
-            Verb::RenewKeys(renew) => renew.run(&config).await,
-            Verb::CaKey(key) => key.run(&config).await,
-            Verb::Status { json: false } => status::run(&config).await,
-            Verb::Status { json: true } => status::as_json(&config).await,
-            Verb::Init(_) | Verb::Join(_) => Ok(()),
+            Verb::SetupRemote(remote) => remote.run(&path).await,
+            Verb::Init(init) => init.verb.run(&path, report).await,
+            Verb::Join(join) => join.verb.run(&path, report).await,
+            Verb::Token(token) => token.verb.run(&config()?, report).await,
+            Verb::Start(start) => start.verb.run(&config()?, &path, report).await,
+            Verb::Stop(stop) => stop.run(&config()?).await,
+            Verb::Restart(_) if !path.exists() => {
+                // Installing the package also runs this.
+                output::say("This machine is not in a cluster; nothing to restart.");
+                Ok(())
+            }
+            Verb::Restart(restart) => restart.run(&config()?).await,
+            Verb::Leave(leave) => leave.run(&config()?, &path, report).await,
+            Verb::Takeover(takeover) => takeover.run(&config()?).await,
+            Verb::RenewKeys(renew) => renew.run(&config()?).await,
+            Verb::CaKey(key) => key.run(&config()?).await,
+            Verb::Status { json: false } => status::run(&config()?).await,
+            Verb::Status { json: true } => status::as_json(&path, report).await,
+            Verb::Setup(_) => Ok(()),
         }
     })
 }

@@ -2,6 +2,7 @@
 
 pub(crate) mod findings;
 mod inventory;
+pub(crate) mod legacy;
 mod machine;
 mod schedule;
 pub(crate) mod survey;
@@ -56,7 +57,7 @@ impl Arguments {
             .ok()
             .filter(|q| !q.is_empty());
         match (&self.answer, &question, self.every) {
-            (Some(name), Some(question), _) => survey::answer(&mut source, name, question)?,
+            (Some(name), Some(question), _) => legacy::answer(&mut source, name, question)?,
             (Some(name), None, _) => schedule::look(&mut source, name, report)?,
             (None, _, Some(every_ms)) => {
                 let (alert, recipient) = (self.alert.as_deref(), self.recipient.as_deref());

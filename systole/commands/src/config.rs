@@ -1,12 +1,15 @@
 //! `systole config`: makes the cluster's configuration that of a file, an earlier version or a backup.
 
 mod backup;
+mod baseline;
 mod change;
 mod earlier;
+mod protections;
 mod standing;
 
 use crate::report::{self, Report};
-use change::{Change, Consent};
+use baseline::Shown;
+use change::{Change, Consent, Origin, Reach};
 use cib::Element;
 use clap::{Args, Parser, Subcommand};
 use client::{
@@ -37,7 +40,7 @@ enum Verb {
     Show,
     /// Show what a file would change, and what would restart or move. The exit code is 1 if it differs.
     Diff(File),
-    /// Make the configuration that of a file, unless somebody has changed it meanwhile.
+    /// Make the changes of a file. What others have changed since it was shown or applied stays.
     Apply(Apply),
     /// Go back to an earlier configuration. Running it again undoes that.
     Rollback(earlier::Rollback),
@@ -49,8 +52,11 @@ enum Verb {
 
 #[derive(Debug, Args)]
 struct File {
-    /// A <configuration>, a whole <cib> or a backup ("-": standard input).
+    /// A `<configuration>`, a whole `<cib>` or a backup ("-": standard input).
     file: PathBuf,
+    /// Let the file win over what others have changed, except for what guards data.
+    #[arg(long)]
+    overwrite: bool,
 }
 
 #[derive(Debug, Args)]
@@ -81,8 +87,17 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
 }
 
 fn show(report: &mut Report) -> Result<u8, Failure> {
-    let document = Source::from_environment()?.document()?;
-    let xml = standing::without(configuration(&document, "the cluster")?).to_xml();
+    let mut source = Source::from_environment()?;
+    let document = source.document()?;
+    if source.is_partial() {
+        eprintln!(
+            "warning: access control lists hide a part of the cluster from you, so this may be incomplete"
+        );
+    }
+    let present = configuration(&document, "the cluster")?;
+    let mut file = standing::without(present);
+    file.push_node(Shown::of(&cluster_id(&mut source), present).comment());
+    let xml = file.to_xml();
     report.set("version", json!(change::version(&document)));
     report.set("configuration", json!(xml));
     report.line(xml.trim_end());
@@ -90,17 +105,47 @@ fn show(report: &mut Report) -> Result<u8, Failure> {
 }
 
 impl File {
-    fn change(&self, source: &mut Source) -> Result<Change, Failure> {
+    fn reach(&self) -> Reach {
+        if self.overwrite {
+            Reach::AllButProtectionsAndSecrets
+        } else {
+            Reach::Own
+        }
+    }
+
+    fn change(
+        &self,
+        source: &mut Source,
+        reach: Reach,
+        report: &mut Report,
+    ) -> Result<Change, Failure> {
         let name = self.file.display().to_string();
-        let file = source::read_file(&self.file)?;
-        Ok(Change::to(configuration(&file, &name)?, source.document()?))
+        let (file, present) = (source::read_file(&self.file)?, source.document()?);
+        let wanted = in_schema_of(&present, &file, report);
+        let wanted = configuration(&wanted, &name)?;
+        if file.name() == backup::ROOT {
+            backup::verify(file, &name)?;
+            let reach = reach.max(Reach::AllButProtectionsAndSecrets);
+            return Ok(Change::to(wanted, present, &Origin::Past, reach));
+        }
+        let cluster = cluster_id(source);
+        let shown = Shown::read(&cluster, wanted).map_err(|_| {
+            let text = format!("the comment 'systole-shown' in {name} is damaged: take it from an earlier copy of the file, or delete it");
+            Failure::new(exit::DATA, text)
+        })?;
+        let original = earlier::original_of(&file, &present, source);
+        let shown = original
+            .map(|original| Shown::of(&cluster, &original))
+            .or(shown)
+            .map(|shown| shown.at(&self.file));
+        Ok(Change::to(wanted, present, &Origin::File(shown), reach))
     }
 
     fn diff(&self, report: &mut Report) -> Result<u8, Failure> {
         let mut source = Source::from_environment()?;
-        let change = self.change(&mut source)?;
+        let change = self.change(&mut source, self.reach(), report)?;
         change.show(&mut source, &[], report)?;
-        Ok(match change.is_empty() {
+        Ok(match change.is_in_place() {
             true => exit::OK,
             false => exit::ERROR,
         })
@@ -111,7 +156,9 @@ impl Apply {
     fn run(&self, report: &mut Report) -> Result<u8, Failure> {
         report.set("changed", json!(false));
         let mut source = Source::from_environment()?;
-        let change = self.file.change(&mut source)?;
+        let change =
+            self.file
+                .change(&mut source, self.consent.widen(self.file.reach()), report)?;
         if self
             .if_version
             .as_ref()
@@ -121,6 +168,26 @@ impl Apply {
         }
         change.make(&mut source, &self.consent, report)
     }
+}
+
+/// A file (`CIB_file`) has no id.
+fn cluster_id(source: &mut Source) -> String {
+    source
+        .live()
+        .map(|daemon| daemon.config().cluster.id.clone())
+        .unwrap_or_default()
+}
+
+/// Converts the document in a file if it has an older schema than the cluster, under which it would mean something else.
+fn in_schema_of(present: &Element, file: &Element, report: &mut Report) -> Element {
+    let document = file.child("cib").unwrap_or(file);
+    if document.name() != "cib" || document.attr("validate-with") == present.attr("validate-with") {
+        return document.clone();
+    }
+    let converted = cib::upgrade::convert(document);
+    let notes: Vec<String> = converted.notes.iter().map(ToString::to_string).collect();
+    report.list("converted", "Converted from an older schema", &notes);
+    converted.document
 }
 
 /// Finds the configuration in a file. A part of one is refused: everything else would be deleted.

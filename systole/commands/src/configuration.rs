@@ -20,7 +20,7 @@ pub(crate) const DRBD_AGENT: &str = "ocf:linbit:drbd";
 /// How the paths of DRBD's devices begin.
 pub(crate) const DRBD_DEVICES: &str = "/dev/drbd";
 /// The meta-attribute that names the service to which a resource belongs.
-pub(crate) const SERVICE: &str = "systole-service";
+pub(crate) const SERVICE: &str = scheduler::SERVICE;
 /// The meta-attribute that names the template from which it was made.
 pub(crate) const TEMPLATE: &str = "systole-template";
 
@@ -34,6 +34,20 @@ const CONTAINERS: [&str; 4] = [
 
 pub(crate) fn element(name: &str, id: &str) -> Element {
     Element::new(name).with_attr("id", id)
+}
+
+/// The wanted id, with a number behind it if it is taken.
+pub(crate) fn unused_id(wanted: &str, is_taken: impl Fn(&str) -> bool) -> String {
+    let mut ids = std::iter::once(wanted.to_owned()).chain((2..).map(|n| format!("{wanted}-{n}")));
+    ids.find(|id| !is_taken(id)).unwrap_or_default()
+}
+
+/// Whether this is a colocation with a negative score.
+pub(crate) fn keeps_apart(constraint: &Element) -> bool {
+    constraint.name() == "rsc_colocation"
+        && constraint
+            .attr("score")
+            .is_some_and(|score| score.starts_with('-'))
 }
 
 /// Splits `class:provider:type` or `class:type`.
@@ -155,12 +169,24 @@ pub(crate) fn change(source: &mut Source, edit: impl FnOnce(&mut Element)) -> Re
     let old = source.document()?;
     let mut new = old.clone();
     edit(new.child_or_insert("configuration"));
+    send_difference(source, &old, &new)
+}
+
+/// Makes the change from one document to another in one step.
+///
+/// # Errors
+/// The change was refused.
+pub(crate) fn send_difference(
+    source: &mut Source,
+    old: &Element,
+    new: &Element,
+) -> Result<(), Failure> {
     let style = Style {
         versions: false,
         digest: false,
         attribute_order: false,
     };
-    match patch::diff(&old, &new, style) {
+    match patch::diff(old, new, style) {
         Some(patch) => source.apply(&Operation::new(Action::Patch, Some(patch))),
         None => Ok(()),
     }

@@ -14,7 +14,10 @@ mod watch;
 
 pub(crate) use guard::guard_again;
 
-use crate::configuration;
+use crate::{
+    configuration,
+    interruption::{self, Notices},
+};
 use clap::{Args, Parser, Subcommand};
 use client::{
     Failure, ask, exit,
@@ -48,6 +51,11 @@ const NAME: &str = "systole drill";
 
 /// How long a cluster may take to become idle before a drill.
 const IDLE_LIMIT: Duration = Duration::from_secs(10);
+
+const INTERRUPTED: Notices = Notices {
+    finishing: "The drill lifts its fault, and sends back any service that has come to harm.",
+    abandoned: "The fault is lifted in the background, but NO SERVICE IS SENT BACK.",
+};
 
 /// Causes a fault on THIS cluster, and checks that every resource survives it. Shows the scheduler's prediction and asks first.
 /// The exit code is 1 if an expectation failed, and 107 if the drill was refused.
@@ -99,11 +107,14 @@ struct Options {
     /// How long to wait afterwards until every node is back and the cluster is idle.
     #[arg(long, global = true, value_name = "TIME", default_value = "10min", value_parser = limit_ms)]
     wait: u64,
+    /// Wait for the next monitor of what was started only if its interval is at most this [default: what --limit leaves].
+    #[arg(long, global = true, value_name = "TIME", value_parser = values::duration_ms)]
+    hold: Option<u64>,
     /// Write the report to this file as JSON.
-    #[arg(long, global = true, value_name = "FILE")]
+    #[arg(long, global = true, value_name = "FILE", value_parser = client::report_file::json("drill"))]
     json: Option<PathBuf>,
     /// Write the report to this file as JUnit XML.
-    #[arg(long, global = true, value_name = "FILE")]
+    #[arg(long, global = true, value_name = "FILE", value_parser = client::report_file::junit)]
     junit: Option<PathBuf>,
 }
 
@@ -130,10 +141,12 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
         Verb::End => traces::end_by_hand(),
         Verb::Guard => guard::guard(),
     };
-    ExitCode::from(result.unwrap_or_else(|failure| {
+    let code = result.unwrap_or_else(|failure| {
         print_error(&format!("{NAME}: {}", failure.text));
         failure.code
-    }))
+    });
+    interruption::take_effect();
+    code.into()
 }
 
 fn drill(fault: &Fault, options: &Options) -> Result<u8, Failure> {
@@ -143,6 +156,11 @@ fn drill(fault: &Fault, options: &Options) -> Result<u8, Failure> {
     }
     let outlook = Outlook::now(&mut source, fault, options)?;
     print(&report::prediction(&outlook.plan, &outlook.forecast));
+    if source.is_partial() {
+        print(
+            "This prediction may be wrong: access control lists hide a part of the cluster from you.\n",
+        );
+    }
     let outlook = match outlook.permit(options) {
         Ok(()) if options.dry_run => return Ok(exit::OK),
         Ok(()) => consent(&mut source, fault, options, outlook)?,
@@ -251,28 +269,47 @@ fn consent(
 }
 
 fn carry_out(source: &mut Source, outlook: Outlook, options: &Options) -> Result<Report, Failure> {
-    let Outlook { plan, forecast, .. } = outlook;
+    let Outlook {
+        plan,
+        forecast,
+        objections,
+    } = outlook;
     let [limit, wait] = [options.limit, options.wait].map(Duration::from_millis);
     report::check_writable([&options.json, &options.junit].into_iter().flatten())?;
     let probing = Probing::begin(options.probes())?;
-    let mut watch = Watch::begin(source, &plan, &forecast, &probing, options.max_downtime)?;
+    let mut watch = Watch::begin(
+        source,
+        &plan,
+        &forecast,
+        &probing,
+        options.max_downtime,
+        options.hold,
+    )?;
     // From here on, the guard undoes whatever an early return leaves.
     let traces = Traces::begin(source, &plan, limit + wait)?;
     print(&format!(
         "\nThe fault begins. It ends within {}, even if this command does not.\n",
         time::lasting(options.limit)
     ));
+    interruption::put_off(INTERRUPTED);
     watch.during(source, limit, |source| {
         traces.strike(source, &plan.act, limit)
     });
     traces.lift(source, limit)?;
     print("The fault is lifted.\n");
-    watch.after(source, wait);
-    let (mut seen, events) = watch.end(source);
+    watch.after(source, wait, &traces.owner());
+    if !watch.has_verdict() {
+        return Err(Failure::new(
+            exit::ERROR,
+            "the drill was interrupted and proves nothing; no service had to be sent back",
+        ));
+    }
+    let (mut seen, events) = watch.end(source, &objections);
     seen.probes = probing.end();
     let checks = verdict::judge(&plan, &forecast, &seen, options.max_downtime);
+    let mut lines = record::withdrawn(&verdict::doubted(&forecast, &checks));
     let report = Report::new(&plan, forecast, seen, checks, events);
-    let mut lines = record::proved(&report.proved);
+    lines.extend(record::proved(&report.proved));
     let verdict = if report.ok {
         Line::Passed
     } else {

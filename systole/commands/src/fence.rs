@@ -7,6 +7,7 @@ mod evaluation;
 mod live_test;
 mod pause;
 mod route;
+mod sbd_unit;
 mod setup;
 mod status;
 
@@ -45,6 +46,9 @@ enum Verb {
     Cancel(pause::Cancel),
     /// Show which server a Hetzner failover address is routed to, or route it to another one.
     Route(route::RouteArguments),
+    /// For systemd: start or stop the sbd daemon.
+    #[command(hide = true)]
+    SbdUnit(sbd_unit::SbdUnit),
 }
 
 /// The program `fence`. Exit code 0: done, no problems; 1: there are problems; others as in all programs.
@@ -55,7 +59,9 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
     };
     let mut output = Output::new(NAME, &args, &OutputArguments::of(false, None));
     let result = match arguments.verb {
-        Verb::Setup(setup) => setup.run(&mut output),
+        Verb::Setup(setup) => {
+            return crate::report::run(NAME, setup.json, |output| setup.run(output));
+        }
         Verb::Check(check) => check.run(&mut output),
         Verb::Test(test) => test.run(&mut output),
         Verb::Status(status) => status.run(&mut output),
@@ -63,6 +69,7 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
         Verb::Enable(enable) => enable.run(&mut output),
         Verb::Cancel(cancel) => cancel.run(&mut output),
         Verb::Route(route) => route.run(&mut output),
+        Verb::SbdUnit(unit) => unit.run(),
     };
     output.finish(result)
 }

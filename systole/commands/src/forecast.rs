@@ -1,14 +1,14 @@
 //! What the cluster will do about a change of its configuration, and the wait until it has done that.
 
 use crate::{
-    configuration as config,
+    configuration as config, instances,
     parts::{self, IDLE_LOOKS, PAUSE},
     progress::Progress,
     report::Report,
 };
 use cib::Element;
 use client::{Failure, exit, source::Source, time};
-use diagnosis::{status, view::in_service};
+use diagnosis::{drill::Placement, status, view::in_service};
 use scheduler::view::{Role, View};
 use serde_json::json;
 use std::{
@@ -17,6 +17,12 @@ use std::{
     time::{Duration, Instant},
 };
 
+/// A resource that has failed this often on one node since a change is not expected to come to rest.
+const RESTARTS: i32 = 3;
+
+/// How the message about a missing service begins.
+pub(crate) const DOES_NOT_RUN: &str = "the change was made, but this DOES NOT RUN";
+
 /// The scheduler's answer to a change, if no agent fails.
 #[derive(Default)]
 pub(crate) struct Forecast {
@@ -24,6 +30,8 @@ pub(crate) struct Forecast {
     actions: Vec<String>,
     /// What is in service now and will not be afterwards.
     pub(crate) stops: BTreeSet<String>,
+    /// The primitives that are started, restarted, moved or promoted.
+    pub(crate) starts: BTreeSet<String>,
     /// The state afterwards; `None` if it is not known.
     pub(crate) end: Option<View>,
 }
@@ -32,21 +40,79 @@ impl Forecast {
     pub(crate) fn of(before: &Element, after: &Element) -> Self {
         let now_s = time::now_s();
         let end = status::settled(after, now_s);
-        let present = in_service(&View::of(before, now_s));
+        let view = View::of(before, now_s);
+        let present = in_service(&view);
+        let started = end
+            .iter()
+            .flat_map(|end| instances::started(&view, end).into_keys());
         let stops = end.as_ref().map(|end| &present - &in_service(end));
         Self {
             actions: diagnosis::explain::new_actions(before, after, now_s),
             stops: stops.unwrap_or_default(),
+            starts: started.map(|(name, _)| name).collect(),
             end,
         }
+    }
+
+    /// The forecast for a restart of these primitives, which are stopped by the document `stopped`. What has been stopped has no
+    /// stickiness, so it may start on another node.
+    pub(crate) fn of_restart(
+        document: &Element,
+        stopped: &Element,
+        names: BTreeSet<String>,
+    ) -> Self {
+        let now_s = time::now_s();
+        let end = status::settled_document(stopped, now_s).and_then(|mut again| {
+            *again.child_or_insert("configuration") = document.child("configuration")?.clone();
+            status::settled(&again, now_s)
+        });
+        let before = Placement::of(&View::of(document, now_s));
+        let after = end.as_ref().map(Placement::of).unwrap_or_default();
+        let action = |name: &String| {
+            let (from, to) = (before.get(name).nodes, after.get(name).nodes);
+            match to.is_subset(&from) {
+                true => format!("Restart {name}"),
+                false => format!("Move {name} ( {} -> {} )", listed(&from), listed(&to)),
+            }
+        };
+        Self {
+            actions: names.iter().map(action).collect(),
+            starts: names,
+            ..Self::of(document, document)
+        }
+    }
+
+    /// What the change has started, and the cluster restarts again and again.
+    pub(crate) fn restless(&self, view: &View) -> BTreeSet<String> {
+        let failures = self
+            .end
+            .iter()
+            .flat_map(|end| instances::new_failures(end, view));
+        // A failed start counts as infinitely many, and the cluster then tries another node.
+        let repeated =
+            failures.filter(|(_, times)| (RESTARTS..cib::value::INFINITY / 2).contains(times));
+        repeated
+            .map(|((name, _), _)| name)
+            .filter(|name| self.starts.contains(name))
+            .collect()
     }
 
     pub(crate) fn tell(&self, report: &mut Report) {
         report.set("actions", json!(self.actions));
         report.set("stops", json!(self.stops));
+        // The scheduler gives this reason for every resource that gets no node, even if the user has just stopped it.
+        let actions: Vec<&str> = self
+            .actions
+            .iter()
+            .map(|action| {
+                action
+                    .trim_end_matches("due to node availability")
+                    .trim_end()
+            })
+            .collect();
         report.line(&match self.actions.is_empty() {
             true => "Nothing starts, stops or moves.".to_owned(),
-            false => format!("The cluster will:\n  {}", self.actions.join("\n  ")),
+            false => format!("The cluster will:\n  {}", actions.join("\n  ")),
         });
         if !self.stops.is_empty() {
             report.line(&format!("OUT OF SERVICE then: {}", listed(&self.stops)));
@@ -90,6 +156,10 @@ impl Forecast {
             if idle_looks > IDLE_LOOKS {
                 return Err(not_in_service(&view, &missing));
             }
+            let restless = self.restless(&view);
+            if !restless.is_empty() {
+                return Err(not_in_service(&view, &restless));
+            }
             let doing = parts::doing(&view, view.top.iter().copied());
             if began.elapsed() >= limit {
                 let doing = doing.map(|doing| format!(" ({doing})")).unwrap_or_default();
@@ -123,7 +193,7 @@ impl From<bool> for Goal {
 }
 
 /// The names of the primitives that are in service anywhere, and of their primaries.
-fn in_service(view: &View) -> BTreeSet<String> {
+pub(crate) fn in_service(view: &View) -> BTreeSet<String> {
     let parts = view.top.iter().flat_map(|top| view.primitives(*top));
     let parts = parts.filter_map(|at| view.resources.get(at));
     let mut names = BTreeSet::new();
@@ -142,12 +212,12 @@ pub(crate) fn primary(name: &str) -> String {
     format!("{name} (promoted)")
 }
 
-fn not_in_service(view: &View, missing: &BTreeSet<String>) -> Failure {
+pub(crate) fn not_in_service(view: &View, missing: &BTreeSet<String>) -> Failure {
     let names = missing.iter().filter_map(|name| name.split(' ').next());
     let tops = names.filter_map(|name| view.resources.get(view.top_of(view.find(name)?)));
     let tops: Vec<String> = tops.map(|top| top.id.clone()).collect();
     let text = format!(
-        "the change was made, but this DOES NOT RUN: {}{}\nTo see why: systole explain {}",
+        "{DOES_NOT_RUN}: {}{}\nTo see why: systole explain {}",
         listed(missing),
         parts::failures(view, &tops),
         tops.first().map_or("", String::as_str)

@@ -14,6 +14,7 @@ mod installation;
 mod nodes;
 mod report;
 mod scripts;
+mod shared_storage;
 mod summary;
 
 use cib::{Element, options::cluster};
@@ -61,9 +62,23 @@ impl Tool for Arguments {
 
     fn run(&self, output: &mut Output) -> Result<u8, Failure> {
         let migration = Migration::of(installation::read(&self.from)?, &look_up, time::now_s());
+        let is_below = |dir: &str| {
+            let both = self
+                .write
+                .canonicalize()
+                .ok()
+                .zip(self.from.join(dir).canonicalize().ok());
+            both.is_some_and(|(file, dir)| file.starts_with(dir))
+        };
+        let is_original = is_below("var/lib/pacemaker") || is_below("var/lib/heartbeat");
+        let is_result = |old: &str| old.contains("<cib") && !is_original;
         // The file contains all passwords of the old configuration.
-        transport::durable::write(&self.write, migration.document.to_xml().as_bytes(), 0o600)
-            .map_err(|e| Failure::new(exit::CANNOT_CREATE, e.to_string()))?;
+        crate::private_file::save(
+            &self.write,
+            &migration.document.to_xml(),
+            "the result of a migration",
+            is_result,
+        )?;
         for line in summary::lines(&migration, &self.write) {
             output.line(&line);
         }
@@ -104,6 +119,7 @@ impl Migration {
         let mut report = found.report;
         let in_document = document::option(&document, cluster::CLUSTER_NAME.name);
         let name = name(found.name.as_deref().or(in_document), &mut report);
+        shared_storage::check(&document, old.sbd.as_ref(), &mut report);
         let checked = check::check(&document, &members, old.runs_on, now_s, &mut report);
         Self {
             files: old.files,

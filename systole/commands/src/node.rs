@@ -36,6 +36,12 @@ enum Work {
     ///
     /// It halts at the first failure. Without options, follows the one that is under way.
     Rolling(Rolling),
+    /// For crmd: perform a task on this node.
+    #[command(hide = true)]
+    Task,
+    /// For crmd: do this node's part in a rolling maintenance.
+    #[command(hide = true)]
+    Worker,
 }
 
 #[derive(Debug, Subcommand)]
@@ -65,6 +71,8 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
     report::run(NAME, arguments.json, |report| match arguments.verb {
         Work::OfOne(verb) => verb.run(report),
         Work::Rolling(rolling) => rolling.run(report),
+        Work::Task => crate::task_process::run(),
+        Work::Worker => crate::rolling::work(),
     })
 }
 
@@ -77,8 +85,25 @@ impl Verb {
         let node = source.meant_node(&document, which.node.as_deref())?;
         let find = |view: &View| view.nodes.iter().find(|n| n.name == node.name).cloned();
         let goal = |view: &View| Goal::from(find(view).is_some_and(|n| self.is_reached(&n)));
-        let order = Order::new(self.steps(&document, &node), &document, &which.manner)?;
-        let Some((_, view)) = order.carry_out(&mut source, report, &[], goal)? else {
+        let order = Order::of_tools(
+            &source,
+            &document,
+            self.steps(&document, &node),
+            &which.manner,
+        )?;
+        let end = order
+            .forecast
+            .as_ref()
+            .and_then(|forecast| forecast.end.as_ref());
+        let is_offline = !source.is_file() && end.and_then(find).is_some_and(|n| !n.online);
+        if is_offline && matches!(self, Self::Online(_)) {
+            report.line(&format!(
+                "{} stays offline until you run there: systole cluster start",
+                node.name
+            ));
+        }
+        let Some((_, view)) = order.carry_out(&mut source, &which.manner, report, &[], goal)?
+        else {
             return Ok(exit::OK);
         };
         let now = find(&view).ok_or_else(|| Failure::no_such("the node was removed meanwhile"))?;

@@ -1,36 +1,45 @@
-//! Carries out an everyday verb: a few command lines of the `crm_*` tools, which are first tried on a copy of the configuration.
+//! The one path of every command that changes the cluster: check, predict, show, ask, act, watch until the result has held, and
+//! on failure get the service back.
 //!
-//! It must never edit the configuration itself: how a move or a standby is written there is known to the tools alone.
+//! Nothing may be changed before [`Order::is_agreed`], and nothing is predicted from a partial view.
+
+mod checks;
+mod holding;
+mod recovery;
 
 use crate::{
-    forecast::{Forecast, Goal},
+    configuration as config, failures,
+    forecast::{self, Forecast, Goal},
+    instances,
+    interruption::{self, Notices},
+    merge,
     report::Report,
+    validation,
 };
+pub(crate) use checks::{Checks, new_advice};
 use cib::Element;
 use clap::Args;
 use client::{
     Failure, exit,
     source::{self, Source},
-    values,
+    time, values,
 };
 use dashboard::commands::Command;
+pub(crate) use holding::LONGEST_HOLD;
+pub(crate) use recovery::{bring_back, is_harmed};
 use scheduler::view::View;
 use serde_json::json;
-use std::{path::Path, time::Duration};
+use std::{
+    collections::BTreeSet,
+    os::unix::process::CommandExt as _,
+    path::Path,
+    time::{Duration, Instant},
+};
 
-/// How long a command waits for the cluster.
-#[derive(Debug, Args)]
-pub(crate) struct Patience {
-    /// How long to wait for the cluster. It goes on by itself after that.
-    #[arg(long, value_name = "TIME", default_value = "10min", value_parser = values::time_ms)]
-    timeout: u64,
-}
-
-impl Patience {
-    pub(crate) fn limit(&self) -> Duration {
-        Duration::from_millis(self.timeout)
-    }
-}
+const INTERRUPTED: Notices = Notices {
+    finishing: "The change is under way, so this command first sees whether it has to be undone.",
+    abandoned: "The cluster goes on with the change, and NOTHING WILL UNDO IT if it fails.",
+};
 
 /// The options of a command that shows a change before it makes it.
 #[derive(Debug, Args)]
@@ -40,93 +49,405 @@ pub(crate) struct Manner {
     pub(crate) dry_run: bool,
     /// Do not ask.
     #[arg(short, long)]
-    pub(crate) yes: bool,
-    #[command(flatten)]
-    patience: Patience,
+    yes: bool,
+    /// How long to wait for the cluster. It goes on by itself after that.
+    #[arg(long, value_name = "TIME", default_value = "10min", value_parser = values::time_ms)]
+    timeout: u64,
+    /// How long to watch what was started [default: until its next monitor, if that is due within 30s].
+    #[arg(long, value_name = "TIME", value_parser = values::duration_ms)]
+    hold: Option<u64>,
+    /// Keep the change even if it takes a running service down.
+    #[arg(long)]
+    no_undo: bool,
 }
 
 impl Manner {
-    /// Waits for the effect of a change, and returns the document and the state then. `None`: a file was changed.
-    pub(crate) fn wait(
+    pub(crate) fn limit(&self) -> Duration {
+        Duration::from_millis(self.timeout)
+    }
+}
+
+/// The document and the state after a change. `None` after a dry run, or if a file was changed.
+pub(crate) type Outcome = Option<(Element, View)>;
+
+/// A change that has been checked and predicted.
+pub(crate) struct Order {
+    before: Element,
+    /// The document that the change makes, if that is known beforehand.
+    after: Option<Element>,
+    /// Command lines of the `crm_*` tools, which alone know how a move or a standby is written.
+    steps: Vec<Command>,
+    pub(crate) checks: Checks,
+    pub(crate) forecast: Option<Forecast>,
+    /// Whether the change is undone if it misses its goal, even if no service is lost.
+    pub(crate) needs_goal: bool,
+}
+
+impl Order {
+    /// Checks and predicts the change from one document to another.
+    pub(crate) fn between(source: &Source, before: &Element, after: Option<Element>) -> Self {
+        let predictable = after.as_ref().filter(|_| !source.is_partial());
+        Self {
+            before: before.clone(),
+            steps: Vec::new(),
+            checks: after
+                .as_ref()
+                .map(|after| Checks::of(before, after))
+                .unwrap_or_default(),
+            forecast: predictable.map(|after| Forecast::of(before, after)),
+            needs_goal: false,
+            after,
+        }
+    }
+
+    /// The same for the change that these steps make to a copy.
+    ///
+    /// # Errors
+    /// They fail in a dry run. Otherwise it is left to the cluster to refuse them: a full `/tmp` must not stand in their way.
+    pub(crate) fn of_tools(
+        source: &Source,
+        before: &Element,
+        steps: Vec<Command>,
+        manner: &Manner,
+    ) -> Result<Self, Failure> {
+        let after = match (!source.is_partial()).then(|| on_a_copy(&steps, before)) {
+            Some(Err(failure)) if manner.dry_run => return Err(failure),
+            after => after.and_then(Result::ok),
+        };
+        Ok(Self::between(source, before, after).by(steps))
+    }
+
+    /// Sets the steps that [`Self::carry_out`] runs.
+    pub(crate) fn by(self, steps: Vec<Command>) -> Self {
+        Self { steps, ..self }
+    }
+
+    /// Takes the whole path with the steps. It asks only if something may stop that is not `meant` to.
+    pub(crate) fn carry_out(
         &self,
         source: &mut Source,
-        forecast: &Forecast,
+        manner: &Manner,
         report: &mut Report,
+        meant: &[String],
         goal: impl Fn(&View) -> Goal,
-    ) -> Result<Option<(Element, View)>, Failure> {
-        report.set("changed", json!(true));
+    ) -> Result<Outcome, Failure> {
+        self.show(source, report);
+        let is_harmless = self
+            .forecast
+            .as_ref()
+            .is_some_and(|f| f.stops.iter().all(|name| meant.contains(name)));
+        if !self.is_agreed(manner, (!is_harmless).then_some("Go on?"), report)? {
+            return Ok(None);
+        }
+        let steps =
+            |_: &mut Source, _: &mut Report| self.steps.iter().try_for_each(|step| run(step, None));
+        self.act(source, manner, report, steps, goal)
+    }
+
+    pub(crate) fn show(&self, source: &Source, report: &mut Report) {
+        report.set("predicted", json!(self.forecast.is_some()));
+        if let Some(forecast) = &self.forecast {
+            forecast.tell(report);
+        } else if source.is_partial() {
+            report.line("The effect cannot be predicted: access control lists hide a part of the cluster from you.");
+        }
+        self.checks.tell(report);
+    }
+
+    /// Unless the user has chosen to go on, insists on the checks, and has the agents judge changed parameters.
+    ///
+    /// # Errors
+    /// There are problems.
+    pub(crate) fn pass(
+        &self,
+        source: &mut Source,
+        force: bool,
+        report: &mut Report,
+    ) -> Result<(), Failure> {
+        self.checks.pass(force)?;
+        let asks_agents =
+            !(force || self.checks.is_tolerant || source.is_file() || source.is_partial());
+        let Some(after) = self.after.as_ref().filter(|_| asks_agents) else {
+            return Ok(());
+        };
+        let rejected = validation::rejected_changes(&self.before, after, &source.own_node());
+        report.list("problems", "PROBLEMS", &rejected);
+        if rejected.is_empty() {
+            Ok(())
+        } else {
+            Err(checks::refusal())
+        }
+    }
+
+    /// Returns false in a dry run.
+    ///
+    /// # Errors
+    /// The change is known to cost a service, or the person at the terminal says no.
+    pub(crate) fn is_agreed(
+        &self,
+        manner: &Manner,
+        question: Option<&str>,
+        report: &Report,
+    ) -> Result<bool, Failure> {
+        if !manner.no_undo {
+            self.refuse_repeated_harm()?;
+        }
+        match question {
+            _ if manner.dry_run => report.line("Nothing was changed (--dry-run)."),
+            Some(question) if !manner.yes => report.confirm(question)?,
+            _ => {}
+        }
+        Ok(!manner.dry_run)
+    }
+
+    /// Refuses to stop a service only because of a failure from which an earlier command has brought it back.
+    fn refuse_repeated_harm(&self) -> Result<(), Failure> {
+        let stopping = self.forecast.as_ref().filter(|f| !f.stops.is_empty());
+        let (Some(forecast), Some(after)) = (stopping, &self.after) else {
+            return Ok(());
+        };
+        let view = View::of(&self.before, time::now_s());
+        let nodes = failures::nodes_recovered_from(&self.before, &view);
+        if nodes.is_empty() {
+            return Ok(());
+        }
+        let mended = Forecast::of(
+            &self.before,
+            &failures::without(after, &view, |_, node| nodes.contains(node)),
+        );
+        let lost = &forecast.stops - &mended.stops;
+        if lost.is_empty() || mended.end.is_none() {
+            return Ok(());
+        }
+        let text = format!(
+            "nothing was changed: {} would stop, because the last move to {} has failed\n\
+             Correct the cause, and then run: systole service cleanup\nTo accept the outage: --no-undo",
+            forecast::listed(&lost),
+            forecast::listed(&nodes)
+        );
+        Err(Failure::new(exit::UNSAFE, text))
+    }
+
+    /// Makes the change, waits for its effect, and watches that it holds.
+    ///
+    /// # Errors
+    /// The change was refused, or has failed. If it has cost a service, it is undone first, and the message says with what result.
+    pub(crate) fn act(
+        &self,
+        source: &mut Source,
+        manner: &Manner,
+        report: &mut Report,
+        change: impl FnOnce(&mut Source, &mut Report) -> Result<(), Failure>,
+        goal: impl Fn(&View) -> Goal,
+    ) -> Result<Outcome, Failure> {
+        report.set("undone", json!(false));
+        if !manner.no_undo && !source.is_file() {
+            interruption::put_off(INTERRUPTED);
+        }
+        let made = change(source, report).inspect(|()| report.set("changed", json!(true)));
         if source.is_file() {
+            made?;
             report.line("The file was changed.");
             return Ok(None);
         }
-        let (document, view) = forecast.wait(source, self.patience.limit(), goal)?;
+        let after = self.after.clone().or_else(|| source.document().ok());
+        let watched = made
+            .map_err(Setback::from)
+            .and_then(|()| self.watch(source, manner, report, goal));
+        let Setback {
+            failure,
+            needs_undo,
+        } = match watched {
+            Ok(state) => return Ok(Some(state)),
+            Err(setback) => setback,
+        };
+        // Any other code says that the change was refused, or that the cluster is still at work.
+        let may_undo = failure.code == exit::ERROR && !manner.no_undo;
+        let Some(after) =
+            after.filter(|_| may_undo && (needs_undo || self.has_cost_a_service(source)))
+        else {
+            return Err(failure);
+        };
+        let result = self.undo(source, &after, manner, report);
+        let cause = failure
+            .text
+            .replace(forecast::DOES_NOT_RUN, "after the change, this DID NOT RUN");
+        Err(Failure::new(failure.code, format!("{cause}\n{result}")))
+    }
+
+    fn watch(
+        &self,
+        source: &mut Source,
+        manner: &Manner,
+        report: &mut Report,
+        goal: impl Fn(&View) -> Goal,
+    ) -> Result<(Element, View), Setback> {
+        let (began, unknown) = (Instant::now(), Forecast::default());
+        let forecast = self.forecast.as_ref().unwrap_or(&unknown);
+        let (document, view) = forecast.wait(source, manner.limit(), &goal)?;
+        let before = View::of(&self.before, time::now_s());
+        if forecast.end.is_none()
+            && !forecast::in_service(&before).is_subset(&forecast::in_service(&view))
+        {
+            // With a goal that is missed, the cluster has to be idle at several looks.
+            let (_, settled) = forecast.wait(source, manner.limit(), |_| Goal::Missed)?;
+            self.tell_unpredicted_stops(&before, &settled, report)?;
+        }
         let failures = forecast.unforeseen_failures(&view);
         report.set("failures", json!(failures));
         for failure in failures {
             report.line(&format!("Meanwhile, {failure}"));
         }
-        Ok(Some((document, view)))
-    }
-}
-
-/// The command lines of a verb, and what they would do.
-pub(crate) struct Order<'m> {
-    steps: Vec<Command>,
-    manner: &'m Manner,
-    /// The document afterwards, and the scheduler's answer to it. `None` if the copy could not be changed.
-    pub(crate) rehearsal: Option<(Element, Forecast)>,
-}
-
-impl<'m> Order<'m> {
-    /// Tries the steps on a copy.
-    ///
-    /// # Errors
-    /// They fail in a dry run. Otherwise it is left to the cluster to refuse them: a full `/tmp` must not stand in their way.
-    pub(crate) fn new(
-        steps: Vec<Command>,
-        document: &Element,
-        manner: &'m Manner,
-    ) -> Result<Self, Failure> {
-        let after = match on_a_copy(&steps, document) {
-            Err(failure) if manner.dry_run => return Err(failure),
-            after => after.ok(),
-        };
-        let rehearsal = after.map(|after| {
-            let forecast = Forecast::of(document, &after);
-            (after, forecast)
-        });
-        Ok(Self {
-            steps,
-            manner,
-            rehearsal,
-        })
+        if self.needs_goal && goal(&view) != Goal::Reached {
+            let text =
+                "the change was made, but has not had its effect\nTo see why: systole status";
+            return Err(Setback {
+                failure: Failure::new(exit::ERROR, text),
+                needs_undo: true,
+            });
+        }
+        let mut started = instances::started(&before, &view);
+        started.retain(|(name, _), _| forecast.end.is_none() || forecast.starts.contains(name));
+        let usual = holding::until_monitored(&started, LONGEST_HOLD)
+            .min(manner.limit().saturating_sub(began.elapsed()));
+        match holding::first_failure(
+            source,
+            &view,
+            &started,
+            manner.hold.map_or(usual, Duration::from_millis),
+            || false,
+        )? {
+            None => Ok((document, view)),
+            Some(((name, _), then)) => Err(Setback {
+                needs_undo: forecast::in_service(&before).contains(&name),
+                failure: forecast::not_in_service(&then, &BTreeSet::from([name])),
+            }),
+        }
     }
 
-    /// Shows the forecast, asks if something stops that is not `meant` to, runs the steps, and waits. Returns the document and
-    /// the state then; `None` after a dry run, or if a file was changed.
-    pub(crate) fn carry_out(
-        self,
-        source: &mut Source,
+    /// Without a prediction, a stop may be what the user wants. It is a setback only if the change has made the service fail.
+    fn tell_unpredicted_stops(
+        &self,
+        before: &View,
+        now: &View,
         report: &mut Report,
-        meant: &[String],
-        goal: impl Fn(&View) -> Goal,
-    ) -> Result<Option<(Element, View)>, Failure> {
-        let forecast = self.rehearsal.map(|(_, forecast)| forecast);
-        forecast.iter().for_each(|forecast| forecast.tell(report));
-        let forecast = forecast.unwrap_or_default();
-        if self.manner.dry_run {
-            report.line("Nothing was changed (--dry-run).");
-            return Ok(None);
+    ) -> Result<(), Setback> {
+        let stops = &forecast::in_service(before) - &forecast::in_service(now);
+        report.set("stops", json!(stops));
+        let homes = instances::of(before);
+        let has_failed = instances::new_failures(before, now)
+            .keys()
+            .any(|place @ (name, _)| {
+                let is_touched = self.steps.is_empty() || !homes.contains_key(place);
+                is_touched && stops.contains(name)
+            });
+        if has_failed {
+            return Err(Setback {
+                failure: forecast::not_in_service(now, &stops),
+                needs_undo: true,
+            });
         }
-        if !self.manner.yes && forecast.stops.iter().any(|name| !meant.contains(name)) {
-            report.confirm("Go on?")?;
+        if !stops.is_empty() {
+            report.line(&format!("OUT OF SERVICE now: {}", forecast::listed(&stops)));
         }
-        self.steps.iter().try_for_each(|step| run(step, None))?;
-        self.manner.wait(source, &forecast, report, goal)
+        Ok(())
+    }
+
+    /// Whether something has gone out of service, or keeps failing, that was meant to stay in service.
+    fn has_cost_a_service(&self, source: &mut Source) -> bool {
+        let (Some(forecast), Ok(document)) = (&self.forecast, source.document()) else {
+            return false;
+        };
+        let [before, now] = [&self.before, &document].map(|d| View::of(d, time::now_s()));
+        let serving = &forecast::in_service(&now) - &forecast.restless(&now);
+        let mut due = &forecast::in_service(&before) - &forecast.stops;
+        if !self.steps.is_empty() {
+            // A stop or a standby must not end because something that it has not touched fails at the same time.
+            let touched = forecast
+                .starts
+                .iter()
+                .flat_map(|name| [name.clone(), forecast::primary(name)]);
+            due = &due & &touched.collect();
+        }
+        forecast.end.is_some() && !due.is_subset(&serving)
+    }
+
+    /// Takes back this change, but not those that others have made meanwhile. Returns the result in words.
+    fn undo(
+        &self,
+        source: &mut Source,
+        after: &Element,
+        manner: &Manner,
+        report: &mut Report,
+    ) -> String {
+        let [old, new] = [&self.before, after].map(|d| d.child("configuration").unwrap_or(d));
+        let reverted = config::change(source, |present| {
+            *present = merge::reverted(old, new, present)
+        });
+        if let Err(failure) = reverted {
+            return format!("The change COULD NOT BE UNDONE: {}", failure.text);
+        }
+        report.set("undone", json!(true));
+        let wrong = recovery::forget_failures_of_edited(source, &self.before, after)
+            .and_then(|()| bring_back(source, &self.before, "systole", manner.limit()))
+            .and_then(|mut wrong| {
+                let longest = manner.hold.map_or(LONGEST_HOLD, Duration::from_millis);
+                wrong.extend(hold(
+                    source,
+                    &View::of(&self.before, time::now_s()),
+                    longest,
+                    || false,
+                )?);
+                Ok(wrong)
+            })
+            .unwrap_or_else(|failure| vec![failure.text]);
+        failures::note_recovery(source, &self.before);
+        report.set("still_wrong", json!(wrong));
+        match wrong.is_empty() {
+            true => "The change was undone, and everything runs where it did. To keep such a change: --no-undo".to_owned(),
+            false => format!("The change was undone, but this is STILL WRONG:\n  {}", wrong.join("\n  ")),
+        }
     }
 }
 
-fn on_a_copy(steps: &[Command], document: &Element) -> Result<Element, Failure> {
+/// Why a change has not ended well.
+struct Setback {
+    failure: Failure,
+    /// Whether it is undone even if every service runs at this moment.
+    needs_undo: bool,
+}
+
+impl From<Failure> for Setback {
+    fn from(failure: Failure) -> Self {
+        Self {
+            failure,
+            needs_undo: false,
+        }
+    }
+}
+
+/// Watches all that was started since `before` until it has been monitored again. Returns what has failed, in words.
+pub(crate) fn hold(
+    source: &mut Source,
+    before: &View,
+    longest: Duration,
+    ends_early: impl Fn() -> bool,
+) -> Result<Vec<String>, Failure> {
+    let view = View::of(&source.document()?, time::now_s());
+    let started = instances::started(before, &view);
+    let failed = holding::first_failure(
+        source,
+        &view,
+        &started,
+        holding::until_monitored(&started, longest),
+        ends_early,
+    )?;
+    Ok(Vec::from_iter(failed.map(|((name, node), _)| {
+        format!("{name} failed on {node} soon after its start")
+    })))
+}
+
+pub(crate) fn on_a_copy(steps: &[Command], document: &Element) -> Result<Element, Failure> {
     let copy = tempfile::NamedTempFile::new()
         .map_err(|e| Failure::new(exit::CANNOT_CREATE, format!("cannot make a copy: {e}")))?;
     source::write_file(copy.path(), &document.to_xml())?;
@@ -142,6 +463,8 @@ fn on_a_copy(steps: &[Command], document: &Element) -> Result<Element, Failure> 
 /// The tool's own exit code and message.
 pub(crate) fn run(step: &Command, file: Option<&Path>) -> Result<(), Failure> {
     let mut process = step.process();
+    // Ctrl-C must not end a step halfway.
+    process.process_group(0);
     if let Some(file) = file {
         process.env_remove("CIB_shadow").env("CIB_file", file);
     }

@@ -6,7 +6,12 @@ use crate::{
     progress::Progress,
 };
 use cib::{Element, options::resource::TARGET_ROLE};
-use client::{Failure, exit, nodes, source::Source, time};
+use client::{
+    Failure, exit, nodes,
+    source::{Source, of_daemon},
+    time,
+};
+use crmd_core::request::Request;
 use scheduler::view::View;
 use std::{
     collections::BTreeSet,
@@ -47,6 +52,7 @@ pub(crate) fn resources(
     traces.refuse_dependents(&document, force)?;
     let progress = Progress::begin(format!("Stopping {}", tops.join(", ")));
     if !source.is_file() {
+        check_rights(source)?;
         stop(source, tops, limit)?;
     }
     progress.now(format!("Removing {}", tops.join(", ")));
@@ -57,6 +63,23 @@ pub(crate) fn resources(
         true => Ok(()),
         false => traces.erase_status(source),
     }
+}
+
+/// The document as [`resources`] would leave it.
+///
+/// # Errors
+/// Something depends on them.
+pub(crate) fn rehearse(
+    document: &Element,
+    tops: &[String],
+    force: bool,
+) -> Result<Element, Failure> {
+    let (traces, mut after) = (Traces::of(document, tops), document.clone());
+    traces.refuse_dependents(document, force)?;
+    config::prune(after.child_or_insert("configuration"), &|e| {
+        traces.include(e)
+    });
+    Ok(after)
 }
 
 /// The names of the node attributes and cluster options in which agents keep what they know about the resources of a
@@ -74,6 +97,12 @@ fn kept_by_agent(primitive: &Element) -> impl Iterator<Item = String> {
     let names = kept.flat_map(|(_, ends)| ends.iter());
     let names = names.map(move |end| format!("{id}{end}"));
     names.chain([format!("master-{id}")])
+}
+
+/// A removal ends with a clean-up. Whoever is denied that is also denied this request, and must not get to stop the resources first.
+fn check_rights(source: &mut Source) -> Result<(), Failure> {
+    let answer = source.live()?.call(&Request::PrivateAttributes, None);
+    answer.map(drop).map_err(of_daemon)
 }
 
 /// Stops them while their constraints still say in which order.
@@ -178,6 +207,7 @@ impl Traces {
             let other = constraint.attr("rsc").or(constraint.attr("then"));
             if let Some(other) = other.filter(|other| !force && !self.ids.contains(*other))
                 && self.are_named(constraint, &["with-rsc", "first"])
+                && !config::keeps_apart(constraint)
             {
                 let text = format!(
                     "nothing was removed: {other} depends on it (constraint {id}); remove {other} first, or use --force"

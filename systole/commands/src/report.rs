@@ -33,6 +33,7 @@ pub(crate) fn run(
     if let Some(fields) = report.json {
         print(&format!("{:#}\n", Value::Object(fields)));
     }
+    crate::interruption::take_effect();
     code.into()
 }
 
@@ -48,6 +49,14 @@ impl Report {
     pub(crate) fn set(&mut self, name: &str, value: Value) {
         if let Some(fields) = &mut self.json {
             fields.insert(name.to_owned(), value);
+        }
+    }
+
+    /// Sets a field, and prints its lines under a title if there are any.
+    pub(crate) fn list(&mut self, field: &str, title: &str, lines: &[String]) {
+        self.set(field, json!(lines));
+        if !lines.is_empty() {
+            self.line(&format!("{title}:\n  {}", lines.join("\n  ")));
         }
     }
 

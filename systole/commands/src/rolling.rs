@@ -1,11 +1,13 @@
 //! `systole node rolling`: empties one node after the other, runs a command there or reboots it, and waits until it is back.
 //!
-//! The command only writes a [`plan`] into the configuration and watches it. Each node does its own part in a [`worker`], so the
-//! work outlasts the command and the reboot of any node.
+//! The command writes a [`plan`] into the configuration, has the daemons give each node its [`permit`], and watches. Each node does
+//! its own part in a [`worker`], so the work outlasts the command and the reboot of any node.
 
-mod errand;
 pub(crate) mod full_stop;
+mod legacy;
+pub(crate) mod permit;
 mod plan;
+mod recovery;
 mod steering;
 mod worker;
 
@@ -16,6 +18,7 @@ use crate::{
     parts::PAUSE,
     progress::Progress,
     report::Report,
+    tasks,
 };
 use cib::Element;
 use clap::{ArgGroup, Args};
@@ -25,12 +28,14 @@ use client::{
     time, values,
 };
 use plan::{ID, Phase, Plan};
-use scheduler::view::{Kind, Node, View};
+use proto::tasks::task;
+use recovery::Checkpoint;
+use scheduler::view::{Kind, Node, NodeKind, View};
 use serde_json::json;
 use std::{thread, time::Duration};
 
-/// The word of the last node before it removes the plan, which tells that from a cancellation.
-const DONE: &str = "done";
+/// The time in which a daemon that the command has restarted is a member again.
+const REJOINING: Duration = Duration::from_secs(15);
 const FOLLOW: &str = "systole node rolling";
 
 #[derive(Debug, Args)]
@@ -71,7 +76,7 @@ pub(crate) struct Rolling {
 impl Rolling {
     pub(crate) fn run(&self, report: &mut Report) -> Result<u8, Failure> {
         if let Some(id) = &self.errand {
-            return errand::work(id).map(|()| exit::OK);
+            return legacy::work(id).map(|()| exit::OK);
         }
         let mut source = Source::from_environment()?;
         source.live()?;
@@ -117,19 +122,23 @@ impl Rolling {
         };
         report.set("nodes", json!(plan.nodes));
         report.line(&format!("One after the other: {}.", plan.nodes.join(", ")));
+        if source.is_partial() {
+            report.line(
+                "The check may be wrong: access control lists hide a part of the cluster from you.",
+            );
+        }
         check(&plan, document, &view, report)?;
         if self.dry_run {
             report.line("Nothing was changed (--dry-run).");
             return Ok(false);
         }
+        let all = view.nodes.iter().filter(|n| n.kind == NodeKind::Member);
+        let all: Vec<String> = all.map(|node| node.name.clone()).collect();
+        let takes_tasks = tasks::are_supported(source, &all)?;
         if !self.yes {
             report.confirm("Begin?")?;
         }
-        // It is halted until every node has shown that it can do its part.
-        let waiting = plan.in_phase(Phase::Checking, time::now_s());
-        let waiting = waiting.halted("it was interrupted before it began");
-        errand::send(source, waiting.resource(), &waiting.nodes)?;
-        resume(source, waiting)?;
+        launch(source, plan, takes_tasks)?;
         report.line(&format!(
             "It goes on without this command. To follow it from any node: {FOLLOW}"
         ));
@@ -203,23 +212,68 @@ fn check(plan: &Plan, document: &Element, view: &View, report: &Report) -> Resul
     Ok(())
 }
 
-fn resume(source: &mut Source, plan: Plan) -> Result<(), Failure> {
-    if plan.halt.is_some() || plan.lateness(time::now_s()).is_some() {
-        let members = source.live()?.state().map_err(of_daemon)?.members;
-        let turn = members.iter().find(|m| Some(&*m.node) == plan.turn());
-        let life = turn.filter(|m| m.is_here()).map(|m| m.life);
-        plan.resumed(life, time::now_s()).save(source)?;
+/// The worker that crmd starts.
+pub(crate) fn work() -> Result<u8, Failure> {
+    worker::run(&mut Source::from_environment()?).map(|()| exit::OK)
+}
+
+/// Stores the plan, which keeps out any other. It is halted until every node has shown that it can do its part.
+fn launch(source: &mut Source, mut plan: Plan, takes_tasks: bool) -> Result<(), Failure> {
+    match takes_tasks {
+        true => plan.token = format!("{}-{}", time::now_s(), std::process::id()),
+        false => plan.is_resource = true,
     }
-    // The probes start workers in place of any that were killed.
-    config::forget(source, ID)
+    let waiting = plan.in_phase(Phase::Checking, time::now_s());
+    let waiting = waiting
+        .halted("it was interrupted before it began")
+        .element();
+    match takes_tasks {
+        true => config::change(source, |c| c.child_or_insert(plan.section()).push(waiting))?,
+        false => legacy::send(source, waiting, &plan.nodes)?,
+    }
+    let outcomes = tasks::request(source, task::Kind::Begin(plan.order()), &plan.nodes);
+    if let Err(failure) = outcomes.and_then(|outcomes| outcomes.check("nothing was begun")) {
+        return withdraw(source, &plan).and(Err(failure));
+    }
+    plan.in_phase(Phase::Checking, time::now_s()).save(source)
+}
+
+fn resume(source: &mut Source, plan: Plan) -> Result<(), Failure> {
+    let is_halted = plan.halt.is_some() || plan.lateness(time::now_s()).is_some();
+    let members = source.live()?.state().map_err(of_daemon)?.members;
+    let turn = members.iter().find(|m| Some(&*m.node) == plan.turn());
+    let life = turn.filter(|m| m.is_here()).map(|m| m.life);
+    let resumed = plan.resumed(life, time::now_s());
+    let needs_permit = is_halted && resumed.phase == Phase::Checking && !plan.is_resource;
+    let nodes = Vec::from_iter(plan.turn().filter(|_| needs_permit).map(str::to_owned));
+    tasks::request(source, task::Kind::Resume(plan.order()), &nodes)?.check("it stays halted")?;
+    if plan.is_resource {
+        // The probes start workers in place of any that were killed. An older daemon refuses this where a newer one refuses the task.
+        config::forget(source, ID)?;
+    }
+    match is_halted {
+        true => resumed.save(source),
+        false => Ok(()),
+    }
+}
+
+/// A node that is down keeps its permit, which is void without the plan.
+fn withdraw(source: &mut Source, plan: &Plan) -> Result<(), Failure> {
+    let members = source.live()?.state().map_err(of_daemon)?.members;
+    let mut nodes = plan.nodes.clone();
+    nodes.retain(|node| members.iter().any(|m| *m.node == **node && m.is_here()));
+    tasks::request(source, task::Kind::Cancel(plan.order()), &nodes)?;
+    plan.remove(source)
 }
 
 fn cancel(source: &mut Source, plan: &Plan, report: &Report) -> Result<u8, Failure> {
-    errand::withdraw(source, ID)?;
+    withdraw(source, plan)?;
     report.line(&format!("Cancelled at: {}.", plan.step()));
-    if let Some(node) = plan.turn().filter(|_| plan.phase != Phase::Settling) {
+    let view = View::of_status(&source.document()?, time::now_s());
+    let is_in_standby = |name: &&str| view.nodes.iter().any(|n| n.name == *name && n.standby);
+    if let Some(node) = plan.turn().filter(is_in_standby) {
         report.line(&format!(
-            "{node} may be in standby. To end that: systole node online {node}"
+            "{node} is still in standby. To end that: systole node online {node}"
         ));
     }
     Ok(exit::OK)
@@ -228,8 +282,13 @@ fn cancel(source: &mut Source, plan: &Plan, report: &Report) -> Result<u8, Failu
 /// Prints each step until the plan is halted or gone.
 fn follow(source: &mut Source, report: &mut Report) -> Result<u8, Failure> {
     let mut last: Option<Plan> = None;
-    let mut progress = None;
-    while let Some(plan) = Plan::of(&source.document().map_err(lost_sight)?) {
+    let (mut progress, mut checkpoint) = (None, Checkpoint::default());
+    loop {
+        let document = worker::await_document(source, REJOINING).map_err(lost_sight)?;
+        let Some(plan) = Plan::of(&document) else {
+            break;
+        };
+        checkpoint = Checkpoint::of(document);
         if last.as_ref().is_none_or(|last| last.step() != plan.step()) {
             drop(progress.take());
             report.set("step", json!(plan.step()));
@@ -257,7 +316,9 @@ fn follow(source: &mut Source, report: &mut Report) -> Result<u8, Failure> {
     let words = survey::private_attributes(source)?;
     let is_done = |plan: &Plan| {
         let mut words = words.iter();
-        words.any(|(node, id, word)| Some(node) == plan.nodes.last() && id == ID && word == DONE)
+        words.any(|(node, id, word)| {
+            Some(node) == plan.nodes.last() && id == ID && *word == plan.last_word()
+        })
     };
     let Some(plan) = last.filter(is_done) else {
         return Err(Failure::new(
@@ -265,12 +326,22 @@ fn follow(source: &mut Source, report: &mut Report) -> Result<u8, Failure> {
             "it was cancelled; see: systole history",
         ));
     };
-    let limit = Duration::from_secs(plan.limit_s.unsigned_abs());
-    Forecast::default().wait(source, limit, |_| Goal::Reached)?;
+    // The cluster's own preferences apply again, and may move services once more.
+    Forecast::default().wait(source, plan.limit(), |_| Goal::Reached)?;
+    checkpoint.watch(source, &plan)?;
     report.set("done", json!(plan.nodes));
-    let done = forecast::listed(&plan.nodes.into_iter().collect());
+    let done = forecast::listed(&plan.nodes.iter().cloned().collect());
     report.line(&format!("Done with {done}."));
-    Ok(exit::OK)
+    let Some(failure) = worker::failure(&View::of(&source.document()?, time::now_s())) else {
+        return Ok(exit::OK);
+    };
+    let restored = checkpoint
+        .restore(source, &plan)
+        .map(|result| format!("; {result}"));
+    Err(Failure::new(
+        exit::ERROR,
+        format!("afterwards, {failure}{}", restored.unwrap_or_default()),
+    ))
 }
 
 fn lost_sight(failure: Failure) -> Failure {

@@ -1,12 +1,16 @@
-//! `systole service`: adds, controls and removes services. A service is a few ordinary resources and constraints that a
-//! template makes; every other tool can show and change them.
+//! `systole service`: adds, changes, controls and removes services. A service is a few ordinary resources and constraints;
+//! every other tool can show and change them.
 
 mod add;
+mod agents;
 mod control;
 mod list;
 mod outline;
 mod outlook;
+mod relations;
 mod remove;
+mod set;
+mod settings;
 mod subject;
 mod template;
 mod wish;
@@ -17,7 +21,7 @@ use std::{ffi::OsString, process::ExitCode};
 
 const NAME: &str = "systole service";
 
-/// Add, list, move, start, stop and remove services, without XML.
+/// Add, change, list, move, start, stop and remove services, without XML.
 #[derive(Debug, Parser)]
 #[command(name = NAME, version)]
 pub struct Arguments {
@@ -30,9 +34,13 @@ pub struct Arguments {
 
 #[derive(Debug, Subcommand)]
 enum Verb {
-    /// Make a service from a template, check it on every node, and start it.
-    Add(add::Add),
-    /// Show the services and where they run. The exit code is 1 if one does not.
+    /// Make a service from a template or from any agents, check it on every node, and start it.
+    Add(Box<add::Add>),
+    /// Change the parameters of a service, its options, or its relations to other services.
+    ///
+    /// For example: systole service set shop port=8080 --after db
+    Set(Box<set::Set>),
+    /// Show the services and other resources, and where they run. The exit code is 1 if one that 'add' has made does not run.
     List,
     /// Move a service to another node. Refused if it would not run there.
     Move(control::Move),
@@ -56,6 +64,7 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
     };
     report::run(NAME, arguments.json, |report| match arguments.verb {
         Verb::Add(add) => add.run(report),
+        Verb::Set(set) => set.run(report),
         Verb::List => list::run(report),
         Verb::Move(it) => it.run(report),
         Verb::Start(switch) => switch.run(true, report),

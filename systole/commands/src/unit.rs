@@ -31,5 +31,10 @@ pub(crate) fn unit_enabled() -> bool {
 
 /// Whether this node's cluster is left to systemd, which would not start it after a reboot.
 pub(crate) fn stays_down_at_boot() -> bool {
-    config::path(None) == Path::new(config::DEFAULT_PATH) && unit_installed() && !unit_enabled()
+    runs_this_node() && !unit_enabled()
+}
+
+/// Whether the unit is the one of this node, and not of another on the same machine.
+pub(crate) fn runs_this_node() -> bool {
+    config::path(None) == Path::new(config::DEFAULT_PATH) && unit_installed()
 }

@@ -11,7 +11,7 @@ use transport::{
 /// The name of the process and of its lock file.
 pub(crate) const NAME: &str = supervise::WEB;
 
-/// Serves the web page, as the table [web] of the configuration file says. Started by `systole supervise`.
+/// Serves the web page, as the table `[web]` of the configuration file says. Started by `systole supervise`.
 #[derive(Debug, Parser)]
 #[command(name = "systole web", version)]
 pub struct Arguments {

@@ -381,13 +381,13 @@ impl Drill {
     #[must_use]
     pub fn verdict(&self) -> String {
         let worst = |all: &[i64]| span(all.iter().copied().max().unwrap_or(0));
-        let promise = format!(
-            "at worst {} in {}",
-            worst(&self.runs_ms),
-            count(self.runs_ms.len(), "run")
-        );
+        let runs = count(self.runs_ms.len(), "run");
+        let promise = match self.runs_ms.iter().any(|ms| *ms > 0) {
+            true => format!("the longest outage in {runs} was {}", worst(&self.runs_ms)),
+            false => format!("no outage was measured in {runs}"),
+        };
         match self.real_ms.len() {
-            0 => format!("{promise}; it has not happened in this period"),
+            0 => format!("{promise}; no real outage in this period had such a cause"),
             real => format!(
                 "{promise}; in reality at worst {} in {}",
                 worst(&self.real_ms),

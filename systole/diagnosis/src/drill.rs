@@ -2,6 +2,7 @@
 //! of a fault. [`claim`] is what a drill puts into the configuration, and [`record`] what it leaves in the history.
 
 pub mod claim;
+pub mod fencing;
 pub mod record;
 
 use crate::{
@@ -171,11 +172,22 @@ impl Forecast {
         }
         let (_, later) = settle(&struck, now_s)?;
         let before = Placement::of(&View::of(cib, now_s));
-        let subjects = plan.iter().chain(&later).filter(|p| !p.is_fencing());
+        let possible = match effect {
+            Effect::Failure { node, .. } => with_other_primaries(cib, &plan, node, now_s)?,
+            _ => Vec::new(),
+        };
+        let perhaps = lines(&possible)
+            .into_iter()
+            .map(|line| format!("If the agent chooses another primary: {line}"));
+        let subjects = plan
+            .iter()
+            .chain(&later)
+            .chain(&possible)
+            .filter(|p| !p.is_fencing());
         let subjects = subjects.map(|p| base_name(&p.subject).to_owned());
         Ok(Self {
             touched: subjects.filter(|s| before.0.contains_key(s)).collect(),
-            actions: lines(&plan),
+            actions: lines(&plan).into_iter().chain(perhaps).collect(),
             afterwards: lines(&later),
             before,
             during,
@@ -223,6 +235,36 @@ impl Effect {
             }
         }
     }
+}
+
+/// The further actions if the primaries that this plan restarts on a node are not promoted there again. Their agents withdraw
+/// the promotion scores when they stop, which the scheduler cannot know beforehand.
+fn with_other_primaries(
+    cib: &Element,
+    plan: &[Planned],
+    node: &str,
+    now_s: i64,
+) -> Result<Vec<Planned>, Failure> {
+    let view = View::of(cib, now_s);
+    let placement = Placement::of(&view);
+    let subjects: BTreeSet<&str> = plan.iter().map(|p| base_name(&p.subject)).collect();
+    let primaries = subjects
+        .iter()
+        .filter(|name| placement.get(name).promoted.contains(node));
+    let clones = primaries.filter_map(|name| view.resources.get(view.top_of(view.find(name)?)));
+    let ban = claim::Ban {
+        resources: clones.map(|clone| clone.name.clone()).collect(),
+        node: node.to_owned(),
+        from_all_others: false,
+        promoted_only: true,
+    };
+    if ban.resources.is_empty() {
+        return Ok(Vec::new());
+    }
+    let banned = Effect::Constraint(ban.constraint("forecast", now_s + 3_600)).begin(cib, now_s)?;
+    let (_, mut further) = settle(&banned, now_s)?;
+    further.retain(|p| !subjects.contains(base_name(&p.subject)));
+    Ok(further)
 }
 
 fn settle(cib: &Element, now_s: i64) -> Result<(Element, Vec<Planned>), Failure> {

@@ -66,7 +66,7 @@ pub struct Arguments {
     #[arg(short = 'I', long = "save-input", value_name = "FILE")]
     save_input: Option<PathBuf>,
     /// Search for changes that would help for at most this many seconds; 0: do not search.
-    #[arg(long, value_name = "SECONDS", default_value_t = SEARCH_S)]
+    #[arg(long, value_name = "SECONDS", value_parser = client::values::duration_s, default_value_t = SEARCH_S)]
     search_time: u64,
     /// Print the answer as JSON.
     #[arg(long)]
@@ -192,8 +192,17 @@ impl Tool for Arguments {
 impl Arguments {
     fn document(&self) -> Result<Element, Failure> {
         match &self.xml_file {
-            Some(file) => source::read_file(file).inspect(source::warn_of_heartbeat),
-            None => Source::from_environment()?.document(),
+            Some(file) => source::read_document(file).inspect(source::warn_of_heartbeat),
+            None => {
+                let mut source = Source::from_environment()?;
+                let document = source.document()?;
+                if source.is_partial() {
+                    client::output::print_error(
+                        "warning: access control lists hide a part of the cluster from you, so the cluster may decide otherwise",
+                    );
+                }
+                Ok(document)
+            }
         }
     }
 

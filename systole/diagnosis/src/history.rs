@@ -6,7 +6,9 @@ mod remembered;
 mod story;
 mod times;
 
-pub(crate) use configuration::{before_failures, deletion, shortly_before, since_failure};
+pub(crate) use configuration::{
+    before_failures, deletion, of_cluster, shortly_before, since_failure,
+};
 pub use story::{Past, Story};
 pub use times::{moment_ms, moment_s, shown};
 

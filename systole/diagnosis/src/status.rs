@@ -6,7 +6,9 @@ mod device_times;
 mod devices;
 mod fencing;
 pub mod glance;
+mod limited;
 mod loss;
+mod lost_voters;
 mod network;
 pub mod pauses;
 pub mod pending;
@@ -84,10 +86,10 @@ impl Tool for Arguments {
 
     fn run(&self, output: &mut Output) -> Result<u8, Failure> {
         if self.drills {
-            let proofs = record::last_proofs()?;
+            let results = record::Results::of_record()?;
             match self.json {
-                true => output.json(&proofs)?,
-                false => record::lines(&proofs).iter().for_each(|l| output.line(l)),
+                true => output.json(&results.proofs)?,
+                false => results.lines().iter().for_each(|l| output.line(l)),
             }
             return Ok(exit::OK);
         }
@@ -232,6 +234,8 @@ pub fn recovery_blocker(
 /// The answers of daemons and other nodes.
 #[derive(Debug, Default)]
 struct Asked {
+    /// Access control lists hide a part of the document.
+    is_limited: bool,
     live: Option<NodeView>,
     links: Vec<Link>,
     /// Links that other nodes report as down.
@@ -287,8 +291,18 @@ struct Cluster {
     is_last: bool,
     /// The node that answered hears no other, so what it reports of them is outdated.
     hears_nobody: bool,
+    /// A member answers, but does not accept the node that answered.
+    is_rejected: bool,
+    /// Access control lists hide a part of the cluster from the user.
+    is_limited: bool,
     /// Nodes one of which ran last. Quorum may need it even though most nodes are online.
     missed: Vec<String>,
+    /// A majority of the members goes on without them, once they are fenced.
+    #[serde(skip)]
+    continues: bool,
+    /// A daemon says in its own words whose absence keeps the cluster from a quorum.
+    #[serde(skip)]
+    is_absence_explained: bool,
     /// The node that answered coordinates, but can commit nothing.
     cannot_commit: bool,
     /// Members that are missing and not known to be off.
@@ -310,6 +324,9 @@ struct Cluster {
     freed_in_s: BTreeMap<String, u64>,
     /// Lost nodes, with the resources that wait because they may have been started there.
     may_have_started: BTreeMap<String, Vec<String>>,
+    /// There is a rolling maintenance.
+    #[serde(skip)]
+    is_rolling: bool,
 }
 
 impl Cluster {
@@ -326,7 +343,19 @@ impl Cluster {
             version: live.map(|l| l.version.clone()),
             quorum: live.map_or(view.summary.quorate, |l| l.quorate),
             hears_nobody: live.is_some_and(|l| network::hears_nobody(l, links)),
+            is_rejected: live.is_some_and(|l| {
+                l.concerns
+                    .iter()
+                    .any(|c| c.kind == transport::local::REJECTED)
+            }),
+            is_limited: false,
             missed: live.map_or_else(Vec::new, |l| network::missed(l, links)),
+            continues: live.is_some_and(|l| l.continues_without_voters == Some(true)),
+            is_absence_explained: live.is_some_and(|l| {
+                l.concerns
+                    .iter()
+                    .any(|c| c.kind == crmd_core::generation::ABSENT)
+            }),
             cannot_commit: live.is_some_and(|l| l.cannot_commit),
             unaccounted: live.map_or_else(Vec::new, unaccounted),
             alone: live.and_then(|l| l.alone),
@@ -339,6 +368,7 @@ impl Cluster {
             fencing_pauses: live.map_or_else(Vec::new, |l| l.pauses.clone()),
             freed_in_s: live.map_or_else(BTreeMap::new, freed_in_s),
             may_have_started: live.map_or_else(BTreeMap::new, may_have_started),
+            is_rolling: false,
         }
     }
 
@@ -394,7 +424,11 @@ impl Answer {
         if let Some(live) = &live {
             network::note_states(&mut links, live);
         }
-        let document = source.document()?;
+        let mut document = source.document()?;
+        let is_limited = source.is_partial();
+        if is_limited {
+            document = limited::without_hidden(&document);
+        }
         let now_s = jiff::Timestamp::now().as_second();
         let mut view = View::of(&document, now_s);
         if let Some(live) = &live {
@@ -405,6 +439,7 @@ impl Answer {
             fencing.ask(&view, &mut source);
         }
         let asked = Asked {
+            is_limited,
             down_links: network::reported_down_links(&mut source),
             links,
             revisions: match live {
@@ -422,7 +457,16 @@ impl Answer {
             live,
             fencing: Some(fencing),
         };
-        Ok(Self::of(&document, &view, asked, now_s))
+        let mut answer = Self::of(&document, &view, asked, now_s);
+        if let Ok(daemon) = source.live() {
+            let next =
+                "mend the cause, and repeat the drill; to see what happened: systole history";
+            let drills = record::Results::of_latest(daemon, &view);
+            answer
+                .notes
+                .splice(..0, drills.failures().map(|what| problem(what, next)));
+        }
+        Ok(answer)
     }
 
     /// The report on a document, without asking anything further. Returns its view, too.
@@ -436,6 +480,7 @@ impl Answer {
 
     fn of(cib: &Element, view: &View, asked: Asked, now_s: i64) -> Self {
         let Asked {
+            is_limited,
             live,
             links,
             down_links,
@@ -446,9 +491,14 @@ impl Answer {
         } = asked;
         let mut fencing = fencing.unwrap_or_else(|| Fencing::of(view));
         let live = live.as_ref();
-        let cluster = Cluster::of(view, live, &links);
+        let rolling = by_hand::rolling(cib, now_s);
+        let cluster = Cluster {
+            is_rolling: rolling.is_some(),
+            is_limited,
+            ..Cluster::of(view, live, &links)
+        };
         let limit = Limit::new(now_s);
-        let at_rest = settled_state::of(cib, &|_| true, limit);
+        let at_rest = settled_state::of(cib, &|_| true, limit).filter(|_| !is_limited);
         let settled = at_rest.as_ref().unwrap_or(view);
         fencing.settle(settled);
         let paused = &cluster.fencing_pauses;
@@ -473,7 +523,9 @@ impl Answer {
         problems.extend(problems::doubles(view));
         problems.extend(problems::lost_nodes(view, &cluster));
         problems.extend(services.down);
-        problems.extend(fencing.problems(view, &cluster.stopped));
+        if !is_limited {
+            problems.extend(fencing.problems(view, &cluster.stopped));
+        }
         problems.extend(devices::silence(&silent));
         if let Some(live) = live {
             problems.extend(watchdogs::problems(live));
@@ -493,6 +545,7 @@ impl Answer {
             network::elsewhere(if links.is_empty() { "" } else { own }, down_links);
         problems.extend(links_elsewhere.iter().map(DownLink::problem));
         problems.extend(live.into_iter().flat_map(network::unused));
+        problems.extend(rolling);
         problems.extend(problems::other_nodes(view, &cluster));
         problems.extend(services.failed_before);
         problems.extend(at_rest.as_ref().and_then(services::unwatched));
@@ -506,7 +559,8 @@ impl Answer {
             problems.extend(apparent.into_iter().map(problems::of_concern));
         }
         let votes = self::votes(view, live, &fencing);
-        let loss = loss::find(cib, view, cluster.quorum, &votes, &can_fence, limit);
+        let loss = loss::find(cib, view, cluster.quorum, &votes, &can_fence, limit)
+            .filter(|_| !is_limited);
         let policy = view.summary.options.no_quorum_policy;
         let mut notes = loss.as_ref().map_or_else(Vec::new, |l| {
             let weak = [
@@ -525,7 +579,9 @@ impl Answer {
         notes.extend(live.and_then(|live| fencing.unknown_times(live)));
         notes.extend(live.and_then(network::late));
         notes.extend(live.and_then(network::near_misses));
-        notes.extend(problems::ignores_quorum(view));
+        let runs_twice = live.and_then(|live| lost_voters::runs_twice(view, live));
+        notes.extend(runs_twice.or_else(|| problems::ignores_quorum(view)));
+        notes.extend(live.and_then(|live| lost_voters::waits_unasked(cib, live, now_s)));
         notes.extend(problems::stays_off(view, cib));
         notes.extend(problems::first_step(view));
         if cluster.quorum {
@@ -536,8 +592,20 @@ impl Answer {
         notes.extend(by_hand::notes(cib, view));
         notes.extend(Claim::find(cib).map(|claim| of_drill(&claim, now_s)));
         notes.extend(problems::probable_mistake(cib));
-        let advice = problems.iter_mut().chain(&mut notes);
-        advice_cost::on_a_copy(advice, cib, view, cluster.quorum, limit);
+        if cluster.is_rejected {
+            // All else that this node knows is outdated, and advice from it would harm the cluster that goes on without it.
+            let concerns = live.iter().flat_map(|live| &live.concerns);
+            problems = concerns
+                .filter(|c| c.is_hidden)
+                .map(problems::of_concern)
+                .collect();
+            notes.clear();
+        } else if is_limited {
+            notes = vec![limited::note()];
+        } else {
+            let advice = problems.iter_mut().chain(&mut notes);
+            advice_cost::on_a_copy(advice, cib, view, cluster.quorum, limit);
+        }
         Self {
             nodes: cluster.node_states(view),
             links,
@@ -561,7 +629,7 @@ impl Answer {
             &self.cuts,
             &self.links_elsewhere,
         ));
-        lines.push(self.fencing.line());
+        lines.extend((!self.cluster.is_limited).then(|| self.fencing.line()));
         let pauses = self.cluster.fencing_pauses.iter();
         lines.extend(pauses.map(|pause| format!("           {}", pauses::line(pause))));
         let online = self.nodes.iter().filter(|n| n.state == "online").count();
@@ -598,6 +666,7 @@ impl Answer {
         lines.push(String::new());
         if self.problems.is_empty() {
             lines.push(match self.resources.is_empty() {
+                _ if self.cluster.is_limited => "Nothing is wrong in what you may see.".to_owned(),
                 true => "Nothing is wrong, but no resources are configured.".to_owned(),
                 false => "Nothing is wrong.".to_owned(),
             });

@@ -1,7 +1,7 @@
 //! Renders the state of a cluster for the status tools (`crm_mon`, `crm_resource`, `crm_simulate`, …).
 //!
 //! [`scheduler::view::View`] is the state. [`Show`] selects how much of it to show, [`Filter`] which nodes
-//! and resources. [`text`], [`html`] and [`xml`] render everything, the other functions single parts.
+//! and resources. [`text`], [`html()`] and [`xml()`] render everything, the other functions single parts.
 //! Nothing here reads the CIB, the clock or the network.
 
 mod brief;

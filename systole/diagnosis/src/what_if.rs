@@ -1,6 +1,6 @@
 //! Assumed changes to a CIB. Every tool that asks "what if" makes them here: `explain`, `status`, `crm_simulate` and `ocf-runner`.
 //!
-//! An [`Edit`] can be parsed, printed, applied to a copy, and shown as the command that makes it on a cluster. [`status`] has the
+//! An `Edit` can be parsed, printed, applied to a copy, and shown as the command that makes it on a cluster. [`status`] has the
 //! single events that edits are made of.
 
 pub mod status;

@@ -53,8 +53,16 @@ impl<'a> Cluster<'a> {
         Self { lab }
     }
 
-    /// Creates a cluster; `progress` is called with each step.
+    /// Creates a cluster; `progress` is called with each step. If that fails, the end of the nodes' logs is printed.
     pub(crate) fn make(
+        lab: &'a Lab,
+        configuration: &str,
+        progress: &mut dyn FnMut(&str),
+    ) -> Result<Self, LabError> {
+        Self::form(lab, configuration, progress).inspect_err(|_| lab.print_logs())
+    }
+
+    fn form(
         lab: &'a Lab,
         configuration: &str,
         progress: &mut dyn FnMut(&str),
@@ -255,6 +263,9 @@ impl<'a> Cluster<'a> {
         // The cluster has written options of its own.
         if let Some(options) = sections.and_then(|s| s.child("crm_config")) {
             client.change("modify", "crm_config", &options.to_xml(), TOOL_LIMIT)?;
+        }
+        if let Some(tickets) = document.child("status").and_then(|s| s.child("tickets")) {
+            client.modify("status", &tickets.to_xml(), TOOL_LIMIT)?;
         }
         let old = client.cib(ASK_LIMIT)?;
         let mut cib = old.clone();

@@ -19,7 +19,7 @@ use std::{ffi::OsString, path::PathBuf, process::ExitCode, time::Instant};
 )]
 struct Command {
     /// Write the figures to this file as JSON.
-    #[arg(long)]
+    #[arg(long, value_parser = client::report_file::json("drill"))]
     json: Option<PathBuf>,
     /// Number of nodes.
     #[arg(long, default_value_t = 3)]
@@ -66,10 +66,7 @@ fn demo(command: &Command) -> Result<Report, LabError> {
     progress(&format!("booting {} nodes", command.nodes));
     let lab = drill::own_lab(&guard, "demo", &Spec::new(command.nodes, 1)?)?;
     let result = Cluster::make(&lab, cluster::EXAMPLE, &mut progress)
-        .and_then(|c| watch(command, &lab, &c, paint));
-    if let Err(e) = &result {
-        tell_logs(&lab, e);
-    }
+        .and_then(|c| watch(command, &lab, &c, paint).inspect_err(|_| lab.print_logs()));
     guard.end();
     let left = lab.layout().dir();
     if left.exists() {
@@ -119,16 +116,4 @@ fn watch(
         report.write(file)?;
     }
     Ok(report)
-}
-
-/// Prints the end of the nodes' logs after an error, because the directory with the logs is about to be removed.
-fn tell_logs(lab: &Lab, error: &LabError) {
-    eprintln!("\nsystole demo: {error}\nThe last log lines of each node:");
-    for node in &lab.spec().nodes {
-        let text = std::fs::read_to_string(lab.layout().node_log(node)).unwrap_or_default();
-        let lines: Vec<&str> = text.lines().collect();
-        for line in lines.iter().skip(lines.len().saturating_sub(15)) {
-            eprintln!("  {node}: {line}");
-        }
-    }
 }

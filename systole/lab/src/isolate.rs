@@ -8,6 +8,7 @@ use crate::{
     layout::Layout,
 };
 use nix::{
+    errno::Errno,
     mount::{MsFlags, mount},
     sched::{CloneFlags, unshare},
     sys::prctl,
@@ -27,8 +28,7 @@ pub(crate) fn keep(layout: &Layout, ephemeral: bool) -> Result<(), LabError> {
         .during(|| "begin a session".into())?;
     let result = enter().and_then(|()| run_daemon(layout, ephemeral));
     if ephemeral {
-        let gone = fs::remove_dir_all(layout.dir());
-        gone.during(|| format!("remove {}", layout.dir().display()))?;
+        layout.remove()?;
     }
     result
 }
@@ -37,10 +37,12 @@ fn enter() -> Result<(), LabError> {
     let uid = rustix::process::geteuid().as_raw();
     let gid = rustix::process::getegid().as_raw();
     if uid != 0 {
-        unshare(CloneFlags::CLONE_NEWUSER)
-            .map_err(|e| LabError::NoNamespaces(format!("user namespace: {e}")))?;
-        let map =
-            |file: &str, text: String| fs::write(file, text).during(|| format!("write {file}"));
+        unshare(CloneFlags::CLONE_NEWUSER).map_err(|e| {
+            LabError::NoNamespaces(format!("user namespace (never possible in a chroot): {e}"))
+        })?;
+        let map = |file: &str, text: String| {
+            fs::write(file, text).map_err(|e| LabError::NoNamespaces(format!("write {file}: {e}")))
+        };
         map("/proc/self/setgroups", "deny".into())?;
         map("/proc/self/uid_map", format!("0 {uid} 1"))?;
         map("/proc/self/gid_map", format!("0 {gid} 1"))?;
@@ -63,7 +65,10 @@ pub(crate) fn own_mounts() -> Result<(), LabError> {
 pub(crate) fn private_mounts() -> Result<(), LabError> {
     let flags = MsFlags::MS_REC | MsFlags::MS_PRIVATE;
     mount(None::<&str>, "/", None::<&str>, flags, None::<&str>)
-        .map_err(|e| LabError::NoNamespaces(format!("keep mounts apart: {e}")))
+        .map_err(|e| match e {
+Errno::EINVAL => LabError::Message("the root directory is not a mount point: before entering a chroot, run 'mount --rbind DIR DIR'".into()),
+_ => LabError::NoNamespaces(format!("keep mounts apart: {e}")),
+})
 }
 
 /// Mounts `/proc` with the processes of this process namespace.

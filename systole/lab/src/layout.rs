@@ -135,7 +135,44 @@ impl Layout {
         self.node(node).join("log/systole.log")
     }
 
-    /// Creates the directory, which must be empty or not exist yet, and the folders in it.
+    /// The configuration with which ssh reaches the nodes from outside.
+    pub(crate) fn ssh_config(&self) -> PathBuf {
+        self.0.join("ssh_config")
+    }
+
+    /// All that a lab creates in its directory. The file that marks it as a lab is last, so that a failed removal can be repeated.
+    fn entries(&self) -> [PathBuf; 8] {
+        [
+            self.0.join("nodes"),
+            self.0.join("bmc"),
+            self.shared(),
+            self.control(),
+            self.events(),
+            self.log(),
+            self.ssh_config(),
+            self.spec(),
+        ]
+    }
+
+    /// Removes what the lab has created, and the directory if nothing else is in it.
+    pub(crate) fn remove(&self) -> Result<(), LabError> {
+        for entry in self.entries() {
+            let removed = if entry.is_dir() {
+                fs::remove_dir_all(&entry)
+            } else {
+                fs::remove_file(&entry)
+            };
+            match removed {
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                removed => removed.during(|| format!("remove {}", entry.display()))?,
+            }
+        }
+        // It may hold the user's files, or be a link or a mount point.
+        let _ = fs::remove_dir(&self.0);
+        Ok(())
+    }
+
+    /// Creates the directory, which must have none of a lab's entries yet, and the folders in it.
     pub(crate) fn make(&self, spec: &Spec) -> Result<(), LabError> {
         let made = fs::DirBuilder::new()
             .recursive(true)
@@ -144,7 +181,13 @@ impl Layout {
         made.during(|| format!("make {}", self.0.display()))?;
         self.check_owner()?;
         let mut entries = fs::read_dir(&self.0).during(|| format!("read {}", self.0.display()))?;
-        if entries.next().is_some() {
+        // In a directory such as /tmp, another user could put something in the place of the lab's programs.
+        let is_public = fs::metadata(&self.0).is_ok_and(|dir| dir.mode() & 0o022 != 0);
+        let is_taken = self
+            .entries()
+            .iter()
+            .any(|own| own.symlink_metadata().is_ok());
+        if is_taken || is_public && entries.next().is_some() {
             return said(format!(
                 "{} is not empty: end the lab there with 'systole lab down', or choose another --dir",
                 self.0.display()
@@ -357,8 +400,8 @@ impl Spec {
 
     /// Returns the hardware address of node `number` on a link. It is the same in every life, so that neighbours' ARP tables stay
     /// valid.
-    pub(crate) fn hardware_address(link: usize, number: u8) -> String {
-        format!("02:00:5e:00:{link:02x}:{number:02x}")
+    pub(crate) fn hardware_address(link: usize, number: u8) -> [u8; 6] {
+        [0x02, 0, 0x5e, 0, link as u8, number]
     }
 }
 

@@ -1,6 +1,8 @@
 //! Links between the nodes: one bridge per link in the lab's own network namespace, a pair of interfaces per node and link, and
 //! rules that drop the traffic of cut links.
 
+mod netlink;
+
 use crate::{
     error::{LabError, While, said},
     layout::Spec,
@@ -13,7 +15,7 @@ use std::{
     process::{Command, Stdio},
 };
 
-/// `PATH` for `ip` and `nft`, which are often not in an ordinary user's `PATH`.
+/// `PATH` for programs such as `nft`, which are often not in an ordinary user's `PATH`.
 pub(crate) const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// Number of the bridge in hardware addresses. Nodes are numbered from 1.
@@ -22,9 +24,6 @@ const BRIDGE: u8 = 0;
 /// Linux keeps the neighbours that it has learnt in one table for all namespaces. By default it evicts entries beyond 512, and
 /// drops packets when there are 1,024.
 const LEARNT_NEIGHBOURS: usize = 512;
-
-/// What `ip` says of a link that was gone before it looked, and of one that went just afterwards.
-const GONE: [&str; 2] = ["Cannot find device", "No such device"];
 
 /// One direction of a link, in which everything is dropped.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -50,89 +49,70 @@ pub(crate) struct Faults {
 /// Creates the bridges. Each has its own hardware address: otherwise a bridge uses that of a port and changes it when that port
 /// is removed. Connections to the lab itself, for example to a management controller, would then fail for half a minute.
 pub(crate) fn lay(spec: &Spec) -> Result<(), LabError> {
-    let mut batch = String::from("link set lo up\n");
-    for link in 0..spec.links {
-        let mac = Spec::hardware_address(link, BRIDGE);
-        let _ = writeln!(
-            batch,
-            "link add br{link} address {mac} type bridge\nlink set br{link} up"
-        );
-    }
-    ip(&batch)
+    netlink::set_up("lo", true)?;
+    (0..spec.links).try_for_each(|link| {
+        netlink::add_bridge(&bridge(link), Spec::hardware_address(link, BRIDGE))
+    })
 }
 
 /// Adds an address of the lab itself on the first network. It is reachable whatever links of nodes are cut.
 pub(crate) fn answer_at(address: Ipv4Addr) -> Result<(), LabError> {
-    ip(&format!("addr add {address}/24 dev br0\n"))
+    netlink::add_address(&bridge(0), address)
 }
 
 /// Connects a node to its links. `pid` is a process in its network namespace.
 pub(crate) fn plug(spec: &Spec, number: u8, pid: u32) -> Result<(), LabError> {
-    let mut batch = String::new();
     for link in 0..spec.links {
-        let mac = Spec::hardware_address(link, number);
-        let (outer, inner) = (outer(number, link), inner(link));
-        let _ = writeln!(
-            batch,
-            "link add {outer} type veth peer name {inner} address {mac} netns {pid}"
-        );
-        let _ = writeln!(batch, "link set {outer} master br{link} up");
+        let peer = netlink::Peer {
+            name: &inner(link),
+            mac: Spec::hardware_address(link, number),
+            pid,
+        };
+        netlink::add_pair(&outer(number, link), &bridge(link), &peer)?;
     }
-    ip(&batch)
+    Ok(())
 }
 
 /// Disables a node's links.
 pub(crate) fn silence(spec: &Spec, number: u8) -> Result<(), LabError> {
-    let lines = (0..spec.links).map(|link| format!("link set {} down\n", outer(number, link)));
-    ip(&lines.collect::<String>())
+    (0..spec.links).try_for_each(|link| netlink::set_up(&outer(number, link), false))
 }
 
 /// Removes a node's links. The kernel may already have done so when the last process in the node's network namespace ended.
 pub(crate) fn unplug(spec: &Spec, number: u8) -> Result<(), LabError> {
+    (0..spec.links).try_for_each(|link| netlink::remove(&outer(number, link)))
+}
+
+/// Configures addresses. Runs inside a node's network namespace.
+pub(crate) fn address(spec: &Spec, number: u8) -> Result<(), LabError> {
+    netlink::set_up("lo", true)?;
     for link in 0..spec.links {
-        match ip(&format!("link del {}\n", outer(number, link))) {
-            Err(LabError::Message(reason)) if GONE.iter().any(|text| reason.contains(text)) => {}
-            other => other?,
+        let inner = inner(link);
+        netlink::add_address(&inner, Spec::address(link, number))?;
+        netlink::set_up(&inner, true)?;
+        for other in neighbours(spec, number) {
+            netlink::add_neighbour(
+                &inner,
+                Spec::address(link, other),
+                Spec::hardware_address(link, other),
+            )?;
         }
     }
     Ok(())
 }
 
-/// Configures addresses. Runs inside a node's network namespace.
-pub(crate) fn address(spec: &Spec, number: u8) -> Result<(), LabError> {
-    let mut batch = String::from("link set lo up\n");
-    for link in 0..spec.links {
-        let (address, inner) = (Spec::address(link, number), inner(link));
-        let _ = writeln!(
-            batch,
-            "addr add {address}/24 dev {inner}\nlink set {inner} up"
-        );
+/// Returns the machines whose hardware addresses a machine is told: all others, if the lab is too large to learn them. Such
+/// entries do not count towards the kernel's limit. Small labs learn them, as real machines do.
+fn neighbours(spec: &Spec, own: u8) -> Vec<u8> {
+    let machines = spec.machines().count();
+    if machines * machines * spec.links <= LEARNT_NEIGHBOURS {
+        return Vec::new();
     }
-    ip(&(batch + &neighbours(spec, number)))
+    (1..=u8::MAX).take(machines).filter(|n| *n != own).collect()
 }
 
-/// Returns the commands that tell a machine the hardware addresses of all others, if the lab is too large to learn them. Such
-/// entries do not count towards the kernel's limit. Small labs learn them, as real machines do.
-fn neighbours(spec: &Spec, own: u8) -> String {
-    let machines = spec.machines().count();
-    let mut batch = String::new();
-    if machines * machines * spec.links <= LEARNT_NEIGHBOURS {
-        return batch;
-    }
-    for link in 0..spec.links {
-        for other in (1..=u8::MAX).take(machines).filter(|n| *n != own) {
-            let (address, mac) = (
-                Spec::address(link, other),
-                Spec::hardware_address(link, other),
-            );
-            let _ = writeln!(
-                batch,
-                "neigh replace {address} lladdr {mac} dev {} nud permanent",
-                inner(link)
-            );
-        }
-    }
-    batch
+fn bridge(link: usize) -> String {
+    format!("br{link}")
 }
 
 fn outer(number: u8, link: usize) -> String {
@@ -150,6 +130,7 @@ pub(crate) fn drop_only(spec: &Spec, faults: &Faults) -> Result<(), LabError> {
     for cut in &faults.cuts {
         let from = Spec::hardware_address(cut.link, spec.number(&cut.from)?);
         let to = Spec::hardware_address(cut.link, spec.number(&cut.to)?);
+        let [from, to] = [from, to].map(|mac| mac.map(|byte| format!("{byte:02x}")).join(":"));
         let _ = writeln!(rules, "  ether saddr {from} ether daddr {to} drop");
     }
     if let Some(last) = faults.loss_percent.checked_sub(1) {
@@ -160,21 +141,15 @@ pub(crate) fn drop_only(spec: &Spec, faults: &Faults) -> Result<(), LabError> {
         let _ = writeln!(rules, "  ip daddr {} drop", spec.controller(node)?);
     }
     rules.push_str(" }\n}\n");
-    feed("nft", &["-f", "-"], &rules)
+    load_rules(&rules)
 }
 
-fn ip(batch: &str) -> Result<(), LabError> {
-    if batch.is_empty() {
-        Ok(())
-    } else {
-        feed("ip", &["-batch", "-"], batch)
-    }
-}
-
-fn feed(program: &str, args: &[&str], text: &str) -> Result<(), LabError> {
-    let missing = || format!("start '{program}' (Debian: apt-get install iproute2 nftables)");
+fn load_rules(text: &str) -> Result<(), LabError> {
+    let program = "nft";
+    let missing =
+        || format!("start '{program}' to drop packets (Debian: apt-get install nftables)");
     let mut child = Command::new(program)
-        .args(args)
+        .args(["-f", "-"])
         .env("PATH", PATH)
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
@@ -204,12 +179,8 @@ mod tests {
 
     #[test]
     fn only_large_labs_are_told_their_neighbours() {
-        assert_eq!(neighbours(&Spec::new(12, 3).unwrap(), 1), "");
+        assert!(neighbours(&Spec::new(12, 3).unwrap(), 1).is_empty());
         let told = neighbours(&Spec::new(32, 2).unwrap(), 1);
-        assert_eq!(told.lines().count(), 2 * 31);
-        assert!(
-            told.ends_with("198.51.100.32 lladdr 02:00:5e:00:01:20 dev link1 nud permanent\n"),
-            "{told}"
-        );
+        assert_eq!(told, Vec::from_iter(2..=32));
     }
 }

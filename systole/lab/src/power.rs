@@ -205,7 +205,7 @@ impl Machine {
         match line.trim_end().strip_prefix(word) {
             Some(rest) => Ok(rest.to_owned()),
             None => said(format!(
-                "node {} did not boot; see lab.log in the lab's directory for the reason",
+                "node {} did not boot (a lab that is running has the reason in its lab.log)",
                 self.name
             )),
         }

@@ -147,6 +147,18 @@ impl Lab {
         exec::capture(&self.layout, node, words, environment, limit)
     }
 
+    /// Prints the end of the nodes' logs after an error, because the directory with the logs may be about to be removed.
+    pub(crate) fn print_logs(&self) {
+        eprintln!("\nThe last log lines of each node:");
+        for node in &self.spec.nodes {
+            let text = std::fs::read_to_string(self.layout.node_log(node)).unwrap_or_default();
+            let lines: Vec<&str> = text.lines().collect();
+            for line in lines.iter().skip(lines.len().saturating_sub(15)) {
+                eprintln!("  {node}: {line}");
+            }
+        }
+    }
+
     /// Returns the lab's events so far.
     pub fn events(&self) -> Result<Vec<Event>, LabError> {
         events::read(&self.layout.events())

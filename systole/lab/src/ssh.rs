@@ -9,22 +9,33 @@ use crate::{
     isolate,
     layout::{IN_NODE_OWN, IN_NODE_SHARED, Layout, Spec},
 };
-use std::{fs, io, os::unix::fs::PermissionsExt, path::Path, process::Command};
+use std::{
+    fs, io,
+    os::unix::fs::{PermissionsExt, symlink},
+    path::Path,
+    process::Command,
+};
 
+/// The server, unless `SYSTOLE_SSHD` names another.
 const SSHD: &str = "/usr/sbin/sshd";
 const KEYGEN: &str = "/usr/bin/ssh-keygen";
 
 /// The words that start a node's server.
 pub(crate) fn server() -> Vec<String> {
     let config = format!("{IN_NODE_OWN}/etc/sshd_config");
-    [SSHD, "-D", "-e", "-f", &config].map(str::to_owned).into()
+    let program = format!("{IN_NODE_SHARED}/ssh/sshd");
+    [&*program, "-D", "-e", "-f", &config]
+        .map(str::to_owned)
+        .into()
 }
 
 /// Creates the keys of a new lab and the configuration of each node's server.
 pub(crate) fn prepare(layout: &Layout, spec: &Spec) -> Result<(), LabError> {
-    check_host()?;
+    let sshd = std::env::var("SYSTOLE_SSHD").unwrap_or_else(|_| SSHD.to_owned());
+    check_host(&sshd)?;
     let shared = layout.shared().join("ssh");
     fs::create_dir(&shared).during(|| format!("make {}", shared.display()))?;
+    symlink(&sshd, shared.join("sshd")).during(|| format!("link to {sshd}"))?;
     let host_key = make_key(&shared.join("host"))?;
     let user_key = make_key(&shared.join("id_ed25519"))?;
     let known = spec.machines().map(|node| {
@@ -39,15 +50,15 @@ pub(crate) fn prepare(layout: &Layout, spec: &Spec) -> Result<(), LabError> {
         let file = layout.node(node).join("etc/sshd_config");
         write(&file, &configuration(node))?;
     }
-    let file = layout.dir().join("ssh_config");
+    let file = layout.ssh_config();
     write(&file, &from_outside(layout))
 }
 
-fn check_host() -> Result<(), LabError> {
+fn check_host(sshd: &str) -> Result<(), LabError> {
     if !rustix::process::geteuid().is_root() {
         return said("--ssh needs root, because sshd changes its user");
     }
-    if !Path::new(SSHD).exists() || !Path::new(KEYGEN).exists() {
+    if !Path::new(sshd).exists() || !Path::new(KEYGEN).exists() {
         return said("--ssh needs sshd (Debian: apt-get install openssh-server openssh-client)");
     }
     let users = fs::read_to_string("/etc/shadow").unwrap_or_default();

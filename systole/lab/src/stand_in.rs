@@ -8,6 +8,8 @@ use crate::{
     layout::Spec,
 };
 use cib::Element;
+use client::time::now_s;
+use diagnosis::drill::fencing;
 use std::{collections::BTreeSet, path::Path};
 
 const DEVICE: &str = "fence-lab";
@@ -60,6 +62,8 @@ pub(crate) struct Rehearsal {
     pub(crate) configuration: String,
     /// How it differs from the original in ways that change the outcome.
     pub(crate) notes: Vec<String>,
+    /// The document with its own fence devices. `None` for a file that is only meant to be added to a cluster.
+    whole: Option<Element>,
 }
 
 impl Rehearsal {
@@ -70,6 +74,7 @@ impl Rehearsal {
                 nodes: Vec::new(),
                 configuration: EXAMPLE.to_owned(),
                 notes: Vec::new(),
+                whole: None,
             });
         };
         let document = client::source::read_file(file)?;
@@ -85,6 +90,13 @@ impl Rehearsal {
                 ..Spec::new(count, links)?
             }),
         }
+    }
+
+    /// Returns the nodes that the lab's switch can fence, and the file's own devices cannot.
+    pub(crate) fn unfenceable(&self, spec: &Spec) -> Vec<String> {
+        let all = self.whole.iter();
+        all.flat_map(|whole| fencing::unfenceable(whole, &spec.nodes, now_s()))
+            .collect()
     }
 
     fn of(document: &Element) -> Result<Self, LabError> {
@@ -118,6 +130,17 @@ impl Rehearsal {
         if original.descendants().any(is_off) {
             notes.push("the file disables fencing, and the lab fences all the same".to_owned());
         }
+        let whole = match document.name() {
+            "cib" => document.clone(),
+            _ => Element::new("cib").with_child(original.clone()),
+        };
+        let has_devices = original
+            .descendants()
+            .any(|e| e.attr("class") == Some("stonith"));
+        let is_part = nodes.is_empty() && !has_devices && document.name() != "cib";
+        if is_part {
+            notes.push("the file has neither nodes nor fence devices, so the lab assumes that each node can be fenced".to_owned());
+        }
         remove_devices(&mut new);
         remove(&mut new, &|e| e.name() == "nvpair" && is_left_out(e));
         replace_agents(new.child_or_insert("resources"), false);
@@ -137,9 +160,17 @@ impl Rehearsal {
                 .children_mut()
                 .for_each(|node| add_attributes(node, &pings));
         }
+        let mut lab = Element::new("cib").with_child(new);
+        if let Some(tickets) = document
+            .child("status")
+            .and_then(|status| status.child("tickets"))
+        {
+            lab.push(Element::new("status").with_child(tickets.clone()));
+        }
         Ok(Self {
             nodes,
-            configuration: Element::new("cib").with_child(new).to_xml(),
+            configuration: lab.to_xml(),
+            whole: (!is_part).then_some(whole),
             notes,
         })
     }

@@ -7,6 +7,7 @@ use crate::{
     ssh,
     wire::{self, Ask},
 };
+use rustix::fs::{StatVfsMountFlags, statvfs};
 use std::{
     fs::{self, File},
     io,
@@ -33,6 +34,7 @@ const PROGRAMS: &[&str] = &[
     "crm_master",
     "crm_mon",
     "crm_node",
+    "crm_report",
     "crm_resource",
     "crm_rule",
     "crm_shadow",
@@ -57,15 +59,8 @@ pub struct TiedLab {
 impl TiedLab {
     /// Boots a lab in a directory, which is removed when the lab ends.
     pub fn up(layout: Layout, spec: &Spec) -> Result<Self, LabError> {
-        prepare(&layout, spec)?;
-        let mut keeper = keeper(&layout, true).map_err(|e| clean(&layout, e))?;
-        match wait_up(&layout, &mut keeper) {
-            Ok(lab) => Ok(Self { lab, keeper }),
-            Err(e) => {
-                let _ = keeper.wait();
-                Err(clean(&layout, e))
-            }
-        }
+        let (lab, keeper) = boot(&layout, spec, true)?;
+        Ok(Self { lab, keeper })
     }
 
     /// Returns a handle for the lab.
@@ -82,34 +77,40 @@ impl Drop for TiedLab {
     }
 }
 
-/// Creates the directory of a lab with everything in it that does not change.
-fn prepare(layout: &Layout, spec: &Spec) -> Result<(), LabError> {
-    layout.make(spec)?;
-    if spec.ssh {
-        ssh::prepare(layout, spec)?;
-    }
-    layout.write_spec(spec)
-}
-
-fn clean(layout: &Layout, error: LabError) -> LabError {
-    let _ = fs::remove_dir_all(layout.dir());
-    error
-}
-
 /// Boots a lab that runs until [`down`].
 pub(crate) fn up(layout: Layout, spec: &Spec) -> Result<Lab, LabError> {
-    prepare(&layout, spec)?;
-    let mut keeper = keeper(&layout, false).map_err(|e| clean(&layout, e))?;
-    wait_up(&layout, &mut keeper).map_err(|e| {
-        let _ = keeper.kill();
-        let _ = keeper.wait();
-        clean(&layout, e)
+    boot(&layout, spec, false).map(|(lab, _)| lab)
+}
+
+/// Boots a lab and returns it with its keeper. If it does not come up, nothing of it is left.
+fn boot(layout: &Layout, spec: &Spec, tied: bool) -> Result<(Lab, Child), LabError> {
+    layout.make(spec)?;
+    start(layout, spec, tied).inspect_err(|_| {
+        let _ = layout.remove();
     })
 }
 
-fn keeper(layout: &Layout, tied: bool) -> Result<Child, LabError> {
+fn start(layout: &Layout, spec: &Spec, tied: bool) -> Result<(Lab, Child), LabError> {
+    if spec.ssh {
+        ssh::prepare(layout, spec)?;
+    }
+    layout.write_spec(spec)?;
     install(layout)?;
-    let log = File::create(layout.log()).during(|| format!("write {}", layout.log().display()))?;
+    // The keeper of a tied lab removes the directory when it fails, so everything that is read later is opened first.
+    let lab = Lab::open(layout.clone())?;
+    let path = layout.log();
+    let writer = File::create(&path).during(|| format!("write {}", path.display()))?;
+    let reader = File::open(&path).during(|| format!("read {}", path.display()))?;
+    let mut keeper = keeper(layout, writer, tied)?;
+    if let Err(e) = wait_up(&lab, &mut keeper, &reader) {
+        let _ = keeper.kill();
+        let _ = keeper.wait();
+        return Err(e);
+    }
+    Ok((lab, keeper))
+}
+
+fn keeper(layout: &Layout, log: File, tied: bool) -> Result<Child, LabError> {
     let mut command = Command::new(layout.program());
     command.args(["lab", "keep", "--dir"]).arg(layout.dir());
     if tied {
@@ -128,7 +129,13 @@ fn keeper(layout: &Layout, tied: bool) -> Result<Child, LabError> {
 
 /// Installs the executable. The lab keeps its own link to it, so that rebuilding the original does not change a running lab.
 fn install(layout: &Layout) -> Result<(), LabError> {
-    let own = std::env::current_exe().during(|| "find our own program".into())?;
+    if statvfs(layout.dir()).is_ok_and(|mount| mount.f_flag.contains(StatVfsMountFlags::NOEXEC)) {
+        return said(format!(
+            "{} is on a file system that is mounted with noexec: choose another place with XDG_RUNTIME_DIR or --dir",
+            layout.dir().display()
+        ));
+    }
+    let own = std::env::current_exe().during(|| "find our own program (needs /proc)".into())?;
     let program = layout.program();
     if fs::hard_link(&own, &program).is_err() {
         fs::copy(&own, &program)
@@ -166,9 +173,9 @@ fn link_programs(layout: &Layout) -> Result<(), LabError> {
     Ok(())
 }
 
-fn wait_up(layout: &Layout, keeper: &mut Child) -> Result<Lab, LabError> {
+fn wait_up(lab: &Lab, keeper: &mut Child, log: &File) -> Result<(), LabError> {
     let deadline = Instant::now() + BOOT_LIMIT;
-    let lab = Lab::open(layout.clone())?;
+    let layout = lab.layout();
     loop {
         // The control socket exists before the nodes boot, but answers only when they have booted.
         if layout.control().exists()
@@ -177,17 +184,18 @@ fn wait_up(layout: &Layout, keeper: &mut Child) -> Result<Lab, LabError> {
                 .iter()
                 .all(|m| m.state == "running" && booted(layout, &m.node))
         {
-            return Ok(lab);
+            return Ok(());
         }
         let ended = keeper
             .try_wait()
             .during(|| "watch the lab's daemon".into())?;
-        if ended.is_some() {
-            return said(first_words(layout));
+        if let Some(status) = ended {
+            return said(logged(log).unwrap_or_else(|| format!("the lab ended with {status}")));
         }
         if Instant::now() > deadline {
+            let reason = logged(log).unwrap_or_else(|| awaited(lab));
             return Err(LabError::TooLate {
-                what: format!("the lab did not come up ({})", first_words(layout)),
+                what: format!("the lab did not come up ({reason})"),
                 limit_ms: BOOT_LIMIT.as_millis() as u64,
             });
         }
@@ -199,16 +207,31 @@ fn booted(layout: &Layout, node: &str) -> bool {
     layout.run(node).join("lab-init.sock").exists()
 }
 
-fn first_words(layout: &Layout) -> String {
-    let text = fs::read_to_string(layout.log()).unwrap_or_default();
-    let first = text
-        .lines()
-        .next()
-        .unwrap_or("the lab's daemon logged nothing");
-    first.trim_start_matches("systole lab: ").to_owned()
+/// Says what a lab that has logged no error still waits for.
+fn awaited(lab: &Lab) -> String {
+    match lab
+        .spec()
+        .machines()
+        .find(|node| !booted(lab.layout(), node))
+    {
+        Some(node) => format!("{node} has not booted"),
+        None => "its daemon does not answer".into(),
+    }
 }
 
-/// Ends the lab in a directory and removes the directory. Also removes what is left of a lab whose daemon is gone, for example
+/// Returns the errors that the lab's processes have logged: the cause, then what followed from it.
+fn logged(log: &File) -> Option<String> {
+    let text = io::read_to_string(log).ok()?;
+    let mut lines: Vec<&str> = text
+        .lines()
+        .map(|line| line.trim_start_matches("systole lab: "))
+        .filter(|line| !line.is_empty())
+        .collect();
+    lines.dedup();
+    (!lines.is_empty()).then(|| lines.join("\n  "))
+}
+
+/// Ends the lab in a directory and removes its files. Also removes what is left of a lab whose daemon is gone, for example
 /// after a power failure of the host.
 pub(crate) fn down(layout: &Layout) -> Result<(), LabError> {
     layout.read_spec()?;
@@ -221,7 +244,14 @@ pub(crate) fn down(layout: &Layout) -> Result<(), LabError> {
             thread::sleep(POLL);
         }
     }
-    fs::remove_dir_all(layout.dir()).during(|| format!("remove {}", layout.dir().display()))
+    layout.remove()?;
+    if fs::read_dir(layout.dir()).is_ok_and(|mut left| left.next().is_some()) {
+        println!(
+            "{} stays, because it has files that the lab did not create.",
+            layout.dir().display()
+        );
+    }
+    Ok(())
 }
 
 fn answers(socket: &Path) -> bool {

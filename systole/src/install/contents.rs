@@ -21,6 +21,9 @@ const UNITS: &str = "lib/systemd/system";
 /// Other names of the unit, which programs and users expect.
 const ALIASES: [&str; 2] = ["pacemaker.service", "corosync.service"];
 
+/// Where other programs look for Pacemaker's daemons: on Debian 12, and on other distributions.
+const DAEMON_DIRS: [&str; 2] = ["lib/pacemaker", "libexec/pacemaker"];
+
 /// Returns every file with its path below the prefix, the executable first.
 pub(super) fn all(prefix: &Path) -> Result<Vec<(PathBuf, Content)>, Failure> {
     let own = Path::new("/proc/self/exe");
@@ -45,13 +48,15 @@ pub(super) fn links_of_tmpfiles() -> impl Iterator<Item = (&'static str, &'stati
 
 fn links() -> impl Iterator<Item = (PathBuf, Content)> {
     let link = |dir: &str, name, to: &str| (Path::new(dir).join(name), Content::Link(to.into()));
-    // Other programs look for Pacemaker's daemons in a directory of their own.
-    let programs = PROGRAMS
-        .iter()
-        .map(move |(name, ..)| match name.starts_with("pacemaker-") {
-            true => link("lib/pacemaker", *name, "../../sbin/systole"),
-            false => link("sbin", *name, "systole"),
-        });
+    let programs =
+        PROGRAMS
+            .iter()
+            .flat_map(move |(name, ..)| match name.starts_with("pacemaker-") {
+                true => DAEMON_DIRS
+                    .map(|dir| link(dir, *name, "../../sbin/systole"))
+                    .into(),
+                false => vec![link("sbin", *name, "systole")],
+            });
     programs.chain(ALIASES.map(|name| link(UNITS, name, UNIT)))
 }
 

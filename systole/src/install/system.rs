@@ -1,8 +1,8 @@
 //! What an installation in `/usr` needs besides its files: users, directories and an enabled unit. The package's scripts do the same.
 
 use super::{
+    Outcome,
     contents::{self, UNIT},
-    say,
     tree::cannot,
 };
 use client::{Failure, exit};
@@ -13,14 +13,22 @@ use transport::{
 };
 
 /// Takes every step, also after one has failed. An upgrade leaves the unit enabled or disabled.
-pub(super) fn set_up(is_first: bool, is_dry: bool) -> Result<(), Failure> {
+pub(super) fn set_up(is_first: bool, is_dry: bool, outcome: &mut Outcome) -> Result<(), Failure> {
     let mut results = vec![
-        run(&["systemd-sysusers", "systole.conf"], is_dry),
-        run(&["systemd-tmpfiles", "--create", "systole.conf"], is_dry),
-        reload(is_dry),
+        run(&["systemd-sysusers", "systole.conf"], is_dry, outcome),
+        run(
+            &["systemd-tmpfiles", "--create", "systole.conf"],
+            is_dry,
+            outcome,
+        ),
+        reload(is_dry, outcome),
     ];
     if is_first {
-        results.push(run(&["systemctl", "--quiet", "enable", UNIT], is_dry));
+        results.push(run(
+            &["systemctl", "--quiet", "enable", UNIT],
+            is_dry,
+            outcome,
+        ));
     }
     let failures = results.into_iter().filter_map(Result::err);
     let failures: String = failures.map(|f| format!("\n  {}", f.text)).collect();
@@ -32,19 +40,19 @@ pub(super) fn set_up(is_first: bool, is_dry: bool) -> Result<(), Failure> {
 }
 
 /// Undoes [`set_up`], except for users and directories, which may own and hold data.
-pub(super) fn take_down(is_dry: bool) -> Result<(), Failure> {
+pub(super) fn take_down(is_dry: bool, outcome: &mut Outcome) -> Result<(), Failure> {
     if is_running() {
         let text =
             "this node is running: first run `systole cluster leave` or `systole cluster stop`";
         return Err(Failure::new(exit::UNSAFE, text));
     }
     // Without systemd, it was never enabled.
-    if let Err(failure) = run(&["systemctl", "--quiet", "disable", UNIT], is_dry) {
-        say(failure.text);
+    if let Err(failure) = run(&["systemctl", "--quiet", "disable", UNIT], is_dry, outcome) {
+        outcome.say(failure.text);
     }
     for (link, target) in contents::links_of_tmpfiles() {
         match fs::read_link(link).is_ok_and(|to| to == Path::new(target)) {
-            true if is_dry => say(format_args!("remove {link}")),
+            true if is_dry => outcome.say(format_args!("remove {link}")),
             true => fs::remove_file(link).map_err(cannot("remove", link.as_ref()))?,
             false => {}
         }
@@ -53,9 +61,9 @@ pub(super) fn take_down(is_dry: bool) -> Result<(), Failure> {
 }
 
 /// Has a running systemd read its units again.
-pub(super) fn reload(is_dry: bool) -> Result<(), Failure> {
+pub(super) fn reload(is_dry: bool, outcome: &mut Outcome) -> Result<(), Failure> {
     match Path::new("/run/systemd/system").is_dir() {
-        true => run(&["systemctl", "daemon-reload"], is_dry),
+        true => run(&["systemctl", "daemon-reload"], is_dry, outcome),
         false => Ok(()),
     }
 }
@@ -67,10 +75,10 @@ fn is_running() -> bool {
     ["supervise", "crmd", "stonithd"].into_iter().any(runs)
 }
 
-fn run(words: &[&str], is_dry: bool) -> Result<(), Failure> {
+fn run(words: &[&str], is_dry: bool, outcome: &mut Outcome) -> Result<(), Failure> {
     let line = words.join(" ");
     if is_dry {
-        say(format_args!("run {line}"));
+        outcome.say(format_args!("run {line}"));
         return Ok(());
     }
     let reason = match Command::new(words[0]).args(&words[1..]).status() {

@@ -169,3 +169,25 @@ fn crm_diff_reads_the_other_document_from_standard_input() {
     assert!(from.contains(r#"name="x" operation="set""#), "{from}");
     assert_eq!(place.run("crm_diff --original-string <a/>", "").0, 64);
 }
+
+#[test]
+fn booth_changes_a_ticket_with_one_command() {
+    let place = Place::new();
+    let run = |words: &str| place.run(&format!("crm_ticket -t site {words}"), "");
+    assert_eq!(run("-g -S owner -v1").0, 4);
+    assert_eq!(run("-S owner -v1 -S term").0, 64);
+    assert_eq!(run("-g -r --force").0, 64);
+    assert_eq!(run("-q").0, 105, "nothing was written");
+    assert_eq!(
+        run("-g --force -S owner -v7 -S expires -v99 -S term --attr-value=2").0,
+        0
+    );
+    let values = || {
+        ["granted", "owner", "expires", "term"]
+            .map(|name| run(&format!("-G {name}")).1)
+            .concat()
+    };
+    assert_eq!(values(), "true\n7\n99\n2\n");
+    assert_eq!(run("-r --force -S owner -v-1 -D expires").0, 0);
+    assert_eq!(values(), "false\n-1\n2\n");
+}

@@ -1,6 +1,9 @@
 //! Tests `systole cluster` and `systole supervise` with the real daemons, each node on its own address.
 #![allow(clippy::unwrap_used, clippy::panic)] // helpers of tests
 
+mod setup;
+
+use serde_json::Value;
 use std::{
     net::{SocketAddr, TcpStream},
     path::{Path, PathBuf},
@@ -59,6 +62,11 @@ impl Host {
         let output = self.run(args);
         assert!(!output.status.success(), "{args:?} succeeded");
         String::from_utf8(output.stderr).unwrap()
+    }
+
+    /// Runs a command with `--json` that must end with this exit code.
+    fn json(&self, args: &[&str], code: i32) -> Value {
+        json_of(&self.run(&[args, &["--json"]].concat()), code)
     }
 
     /// Returns the history as this node knows it.
@@ -129,6 +137,18 @@ impl Drop for Host {
             }
         }
     }
+}
+
+#[track_caller]
+fn json_of(output: &Output, code: i32) -> Value {
+    assert_eq!(output.status.code(), Some(code), "{output:?}");
+    serde_json::from_slice(&output.stdout).unwrap()
+}
+
+#[track_caller]
+fn assert_error(printed: &Value, part: &str) {
+    let error = printed["error"].as_str().unwrap_or_default();
+    assert!(error.contains(part), "{printed:#}");
 }
 
 fn kill(pid: u32) {
@@ -202,6 +222,56 @@ fn a_cluster_is_made_entered_and_left() {
             assert_eq!(host.pid(daemon), None, "{daemon} on {}", host.name);
         }
     }
+}
+
+#[test]
+fn a_repeated_request_is_unchanged_or_says_what_differs() {
+    let dir = tempfile::tempdir().unwrap();
+    let one = Host::new(dir.path(), "n1", "127.77.11.1");
+    let two = Host::new(dir.path(), "n2", "127.77.11.2");
+    assert_eq!(one.json(&["status"], 1)["configured"], false);
+    assert_error(&one.json(&["init", "--ports=0"], 64), "--ports");
+    // An interrupted `init` has written everything but its last file.
+    one.init();
+    std::fs::remove_file(one.config()).unwrap();
+    one.init();
+    assert_eq!(one.json(&["start", "--dry-run"], 0)["would_change"], true);
+    assert_eq!(one.json(&["start"], 0)["changed"], true);
+    assert!(
+        one.does(&["init", "--name=prod", "--node=n1"])
+            .contains("unchanged")
+    );
+    let other = one.json(
+        &["init", "--name=test", "--node=n1", "--address=127.77.11.9"],
+        1,
+    );
+    let expected = [
+        "its cluster is 'prod', not 'test'",
+        "its addresses are '127.77.11.1', not '127.77.11.9'",
+    ];
+    assert_eq!(other["differences"], serde_json::json!(expected));
+
+    eventually("all daemons", || one.pid("stonithd"));
+    eventually("online", || {
+        (one.json(&["start"], 0)["online"] == true).then_some(())
+    });
+    assert!(one.does(&["start"]).contains("unchanged"));
+    let line = one.does(&["token"]);
+    let join = |host: &Host, more: &[&str], code| {
+        host.json(&[&*texts(&host.join(&line)), more].concat(), code)
+    };
+    assert_eq!(join(&two, &["--dry-run"], 0)["would_change"], true);
+    assert_eq!(join(&two, &[], 0)["changed"], true);
+    assert_eq!(join(&two, &[], 0)["changed"], false);
+    assert_error(&join(&two, &["--witness"], 1), "not a witness");
+    let namesake = Host::new(dir.path(), "n3", "127.77.11.3");
+    namesake.init();
+    assert_error(&join(&namesake, &[], 1), "another cluster of the same name");
+    one.does(&["leave", "--node=n2"]);
+    eventually("the removal is in effect", || {
+        (!two.run(&texts(&two.join(&line))).status.success()).then_some(())
+    });
+    assert_error(&join(&two, &[], 1), "'n1' no longer accepts it");
 }
 
 #[test]

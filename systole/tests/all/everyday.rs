@@ -126,7 +126,11 @@ fn a_move_that_cannot_take_place_is_refused() {
 #[test]
 fn stop_and_start_say_what_goes_with_it() {
     let place = Place::new();
-    place.expect("service stop db", 0, "OUT OF SERVICE then: db, web");
+    place.expect(
+        "service stop db",
+        0,
+        "Stop web ( alpha ) OUT OF SERVICE then: db, web",
+    );
     place.settle();
     place.expect_no_change("service move shop", 113, "shop is stopped");
     let out = place.expect("service start shop --json", 0, "Start web");
@@ -159,7 +163,7 @@ fn online_ends_standby_and_maintenance() {
 #[test]
 fn help_describes_a_command_or_its_verb() {
     let place = Place::new();
-    place.expect("help", 0, "systole help COMMAND");
+    place.expect("help", 0, "systole help COMMAND Everyday work: status");
     place.expect("help service", 0, "Usage: systole service");
     place.expect("help service move", 0, "--clear");
     place.expect("help crm_resource", 0, "--locate");
@@ -185,5 +189,30 @@ fn nothing_dies_of_a_closed_pipe() {
         let mut command = place.command(line);
         command.stdout(writer.try_clone().unwrap()).stderr(writer);
         assert_eq!(command.status().unwrap().code(), Some(code), "{line}");
+    }
+}
+
+#[test]
+fn a_report_replaces_only_a_report() {
+    let place = Place::new();
+    for (command, report) in [
+        ("drill move shop --live --json", r#"{"drill": "move"}"#),
+        ("drill move shop --live --junit", "<testsuites/>"),
+        ("drill --json", r#"{"drill": "move"}"#),
+        ("demo --json", r#"{"drill": "move"}"#),
+        ("bench --json", r#"{"figures": {}, "broken": []}"#),
+        ("ocf-runner test Dummy --junit", "<testsuites/>"),
+        ("ocf-runner compare --save", r#"{"agents": {}}"#),
+    ] {
+        // The help ends the command once it has accepted the file.
+        let line = format!("{command}=old --help");
+        for other in [r#"{"name": "mine"}"#, "<cib/>", "notes"] {
+            place.write("old", other);
+            place.expect(&line, 64, "is not such a report");
+        }
+        for dispensable in ["", report] {
+            place.write("old", dispensable);
+            place.expect(&line, 0, "Usage");
+        }
     }
 }

@@ -39,6 +39,7 @@ fn a_prefix_gets_a_whole_installation_and_loses_it_again() {
     assert_ends(run(&["--dry-run"]), 0, "/opt/sbin/crm_mon to systole");
     assert_eq!(count(dir.path()), 0);
     assert_ends(run(&[]), 0, "No user was created");
+    assert_ends(run(&["--json"]), 0, r#""changed": false"#);
     for (path, mode) in [
         ("sbin", 0o755),
         ("lib/pacemaker/pacemaker-fenced", 0o755),

@@ -10,5 +10,6 @@ mod habits;
 mod install;
 mod mistakes;
 mod ocf_runner;
+mod services;
 mod users_files;
 mod views;

@@ -10,7 +10,7 @@ use client::{
 };
 use crmd_core::{
     ids::NodeName,
-    request::{PRIVATE, Request, Response},
+    request::{PRIVATE, Request, Response, UTILIZATION, set_and_name},
 };
 use std::{ffi::OsString, process::ExitCode};
 
@@ -60,7 +60,7 @@ pub struct Arguments {
     /// Write all attributes again (has no effect here: they are written immediately).
     #[arg(short = 'R', long, overrides_with_all = COMMANDS)]
     refresh: bool,
-    /// The node (default: this one).
+    /// The node (default: that of the calling agent, or this one).
     #[arg(short = 'N', long, value_name = "NODE")]
     node: Option<String>,
     /// With --query: show the attribute of all nodes.
@@ -72,6 +72,9 @@ pub struct Arguments {
     /// Never write the attribute to the configuration: only queries show it.
     #[arg(short = 'p', long)]
     private: bool,
+    /// The attribute is a capacity of the node, such as `cpu`. It overrides the configured one.
+    #[arg(short = 'z', long, conflicts_with = "private")]
+    utilization: bool,
     /// With --query: show only attributes that are set (always the case here).
     #[arg(short = 'q', long)]
     quiet: bool,
@@ -119,7 +122,7 @@ impl Tool for Arguments {
         if self.update_delay {
             return Ok(exit::OK);
         }
-        let node = source.meant_node(&document, self.node.as_deref())?;
+        let node = self.meant_node(&source, &document)?;
         let private = private_attributes(&mut source)?;
         let value = self.update.as_deref().or(self.update_both.as_deref());
         let delay_ms = self.delay_ms()?;
@@ -161,6 +164,22 @@ fn attributes_in_daemon(
 }
 
 impl Arguments {
+    fn meant_node(&self, source: &Source, document: &Element) -> Result<Node, Failure> {
+        let name = self.node.clone().unwrap_or_else(|| source.agents_node());
+        source.meant_node(document, Some(&name))
+    }
+
+    /// Returns the name under which a node keeps an attribute. One that exists only as a capacity needs no --utilization.
+    fn stored_name(&self, document: &Element, node: &Node, name: &str) -> String {
+        let capacity = format!("{UTILIZATION}{name}");
+        let all = nodes::transient_attributes(document, node);
+        let exists = |name: &str| all.iter().any(|(known, _)| known == name);
+        match self.utilization || (!self.private && exists(&capacity) && !exists(name)) {
+            true => capacity,
+            false => name.to_owned(),
+        }
+    }
+
     fn delay_ms(&self) -> Result<u64, Failure> {
         let Some(text) = &self.delay else {
             return Ok(0);
@@ -175,7 +194,7 @@ impl Arguments {
     /// Returns the attributes to change: the one named, or all existing ones that match the pattern.
     fn names(&self, document: &Element, node: &Node) -> Result<Vec<String>, Failure> {
         if let Some(name) = &self.name {
-            return Ok(vec![name.clone()]);
+            return Ok(vec![self.stored_name(document, node, name)]);
         }
         let Some(pattern) = &self.pattern else {
             return Err(Failure::usage(
@@ -189,8 +208,11 @@ impl Arguments {
         })?;
         let all = nodes::transient_attributes(document, node)
             .into_iter()
-            .map(|(name, _)| name);
-        Ok(all.filter(|name| pattern.is_match(name)).collect())
+            .map(|(name, _)| name)
+            .filter(|name| !self.utilization || name.starts_with(UTILIZATION));
+        Ok(all
+            .filter(|name| pattern.is_match(set_and_name(name).1))
+            .collect())
     }
 
     fn show(
@@ -204,7 +226,7 @@ impl Arguments {
         };
         let of: Vec<Node> = match (&self.node, self.all) {
             (None, true) => nodes::all(document),
-            _ => vec![source.meant_node(document, self.node.as_deref())?],
+            _ => vec![self.meant_node(source, document)?],
         };
         let mut found = false;
         let private = private_attributes(source)?;
@@ -221,7 +243,8 @@ impl Arguments {
                 .into_iter()
                 .chain(shown)
                 .chain(of_node(&private));
-            let Some((_, value)) = all.find(|(n, _)| n == name) else {
+            let stored = self.stored_name(document, &node, name);
+            let Some((_, value)) = all.find(|(n, _)| *n == stored) else {
                 continue;
             };
             found = true;

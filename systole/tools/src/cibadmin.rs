@@ -148,7 +148,7 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
     if args.first().is_some_and(|word| word == "-!") {
         return crate::pacemaker::features();
     }
-    match client::arguments::<Arguments>("cibadmin", args.clone()) {
+    match client::parse::<Arguments>("cibadmin", &args) {
         Ok(arguments) => {
             let mut output = Output::new("cibadmin", &args, &arguments.output);
             let result = run(&arguments, &mut output);

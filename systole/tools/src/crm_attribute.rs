@@ -204,7 +204,7 @@ impl Arguments {
             return None;
         };
         let sets = self.update.is_some() || self.delete;
-        if source.is_file() || !sets || self.section_name().ok()? != "status" {
+        if source.is_file() || !sets || self.utilization || self.section_name().ok()? != "status" {
             return None;
         }
         let node = self.node.clone().unwrap_or_else(|| source.own_node());

@@ -54,7 +54,7 @@ pub struct Arguments {
 
 /// Runs `crm_diff`.
 pub fn main(args: Vec<OsString>) -> ExitCode {
-    match client::arguments::<Arguments>("crm_diff", args.clone()) {
+    match client::parse::<Arguments>("crm_diff", &args) {
         Ok(arguments) => {
             let mut output = Output::new("crm_diff", &args, &arguments.output);
             let result = run(&arguments, &mut output);

@@ -6,6 +6,8 @@ mod live;
 pub mod options;
 mod screen;
 
+pub(crate) use live::asked_by;
+
 use std::{ffi::OsString, process::ExitCode, time::Duration};
 
 use cib::Element;

@@ -87,7 +87,15 @@ impl Tool for Arguments {
         if self.name {
             let name = source.own_node();
             output.line(&name);
-            output.element(Element::new("node-info").with_attr("uname", name));
+            if output.is_xml() {
+                let node = nodes::find_by_any(&source.document()?, &name);
+                let id = node.map_or_else(|| "0".to_owned(), |node| node.id);
+                output.element(
+                    Element::new("node-info")
+                        .with_attr("nodeid", id)
+                        .with_attr("uname", name),
+                );
+            }
             return Ok(exit::OK);
         }
         let view = match source.is_file() {
@@ -165,9 +173,16 @@ fn partition(document: &Element, state: impl Fn(&Node) -> &'static str, output: 
     let names: Vec<&str> = here.iter().map(|n| n.name.as_str()).collect();
     output.line(&names.join(" "));
     let list = here.iter().fold(Element::new("nodes"), |list, node| {
-        list.with_child(Element::new("node").with_attr("name", &node.name))
+        list.with_child(
+            Element::new("node")
+                .with_attr("id", &node.id)
+                .with_attr("name", &node.name)
+                .with_attr("state", "member"),
+        )
     });
-    output.element(list);
+    if !list.is_empty() {
+        output.element(list);
+    }
     exit::OK
 }
 
@@ -183,7 +198,9 @@ fn list(document: &Element, state: impl Fn(&Node) -> &'static str, output: &mut 
                 .with_attr("state", state),
         );
     }
-    output.element(list);
+    if !list.is_empty() {
+        output.element(list);
+    }
     exit::OK
 }
 

@@ -1,21 +1,23 @@
 //! `crm_report`: collects in one archive what is needed to find out what happened on this node.
 
+mod destination;
 mod log;
 
-use bzip2::{Compression, write::BzEncoder};
-use cib::Element;
+use cib::{Element, secrets};
 use clap::Parser;
 use client::{CommonArguments, Failure, Tool, exit, output::Output, source::Source};
+use destination::Destination;
 use diagnosis::history;
 use log::Log;
 use std::{
+    cmp::Reverse,
     env,
     ffi::OsString,
-    fs::{self, File},
-    io,
-    path::{Path, PathBuf},
-    process::{Command, ExitCode, Stdio},
+    path::PathBuf,
+    process::{Command, ExitCode},
 };
+
+const MASK: &str = "****";
 
 /// Collects configuration, state, history and log of this node in an archive. Passwords in the configuration are
 /// masked.
@@ -34,9 +36,10 @@ pub struct Arguments {
     /// Create a directory instead of an archive.
     #[arg(short = 'd', long)]
     as_directory: bool,
-    /// Name of the archive, to which .tar.bz2 is appended.
-    #[arg(value_name = "DEST", default_value = "systole-report")]
-    dest: PathBuf,
+    /// Name of the archive, to which .tar.bz2 is appended, or a directory to put it in. Nothing is overwritten
+    /// [default: systole-report, with a number if that exists].
+    #[arg(value_name = "DEST")]
+    dest: Option<PathBuf>,
     #[command(flatten)]
     common: CommonArguments,
 }
@@ -57,17 +60,12 @@ impl Tool for Arguments {
         let now = jiff::Zoned::now();
         let since_s = history::moment_s(&self.from, &now)
             .ok_or_else(|| Failure::usage(format!("'{}' is not a valid time", self.from)))?;
+        let destination = Destination::choose(self.dest.as_deref(), self.as_directory)?;
         let mut source = Source::from_environment()?;
         let mut document = source.document()?;
-        hide_passwords(&mut document);
+        let passwords = hide_passwords(&mut document);
         let log = Log::of(source.live()?.config()).text(since_s);
-        let cannot = |what: &Path, error: io::Error| {
-            let text = format!("cannot write {}: {error}", what.display());
-            Failure::new(exit::CANNOT_CREATE, text)
-        };
-        let node = self.dest.join(source.own_node());
-        let files = [
-            ("cib.xml", document.to_xml()),
+        let texts = [
             ("systole.log", log),
             (
                 "crm_mon.txt",
@@ -76,16 +74,9 @@ impl Tool for Arguments {
             ("status.txt", said(&["status"])),
             ("history.txt", said(&["history", "--since", &self.from])),
         ];
-        fs::create_dir_all(&node).map_err(|e| cannot(&node, e))?;
-        for (name, text) in files {
-            let file = node.join(name);
-            fs::write(&file, text).map_err(|e| cannot(&file, e))?;
-        }
-        let mut made = self.dest.clone();
-        if !self.as_directory {
-            made.as_mut_os_string().push(".tar.bz2");
-            pack(&self.dest, &made).map_err(|e| cannot(&made, e))?;
-        }
+        let mut files = vec![("cib.xml", document.to_xml())];
+        files.extend(texts.map(|(name, text)| (name, masked(text, &passwords))));
+        let made = destination.write(&source.own_node(), &files)?;
         output.line(&format!("The report is in {}", made.display()));
         Ok(exit::OK)
     }
@@ -102,37 +93,33 @@ fn said(words: &[&str]) -> String {
     }
 }
 
-fn hide_passwords(element: &mut Element) {
-    let name = element.attr("name").unwrap_or_default().to_lowercase();
-    let is_secret = ["passw", "token", "community", "secret"]
-        .iter()
-        .any(|s| name.contains(s));
-    if is_secret && element.attr("value").is_some() {
-        element.set_attr("value", "****");
+/// Masks the secret values, and returns them. Comments are dropped, because old settings are often kept in them.
+fn hide_passwords(element: &mut Element) -> Vec<String> {
+    element
+        .nodes_mut()
+        .retain(|node| node.as_element().is_some());
+    let mut hidden: Vec<String> = element.children_mut().flat_map(hide_passwords).collect();
+    let name = element.attr("name").unwrap_or_default();
+    if let Some(value) = element
+        .attr("value")
+        .filter(|value| secrets::must_hide(name, value))
+    {
+        hidden.push(value.to_owned());
+        element.set_attr("value", MASK);
     }
-    element.children_mut().for_each(hide_passwords);
+    hidden
 }
 
-/// Packs a directory into an archive and removes it.
-fn pack(directory: &Path, archive: &Path) -> io::Result<()> {
-    let parent = directory.parent().filter(|p| !p.as_os_str().is_empty());
-    let name = directory.file_name().unwrap_or_default();
-    let mut tar = Command::new("tar")
-        .args(["-c", "-C"])
-        .arg(parent.unwrap_or(Path::new(".")))
-        .arg("--")
-        .arg(name)
-        .stdout(Stdio::piped())
-        .spawn()?;
-    let mut packed = BzEncoder::new(File::create(archive)?, Compression::best());
-    if let Some(mut plain) = tar.stdout.take() {
-        io::copy(&mut plain, &mut packed)?;
-    }
-    packed.finish()?;
-    match tar.wait()?.success() {
-        true => fs::remove_dir_all(directory),
-        false => Err(io::Error::other("tar failed")),
-    }
+/// Masks the passwords that an agent or an earlier release has printed. Values such as `1` and `true` occur everywhere, and stay.
+fn masked(text: String, passwords: &[String]) -> String {
+    let is_distinct = |value: &&String| value.len() > 3 && cib::value::boolean(value).is_none();
+    let mut distinct: Vec<&String> = passwords.iter().filter(is_distinct).collect();
+    // One password may be a part of another.
+    distinct.sort_by_key(|value| Reverse((value.len(), *value)));
+    distinct.dedup();
+    distinct
+        .into_iter()
+        .fold(text, |text, value| text.replace(value, MASK))
 }
 
 #[cfg(test)]
@@ -143,6 +130,21 @@ mod tests {
     fn the_options_fit_together() {
         use clap::CommandFactory as _;
         Arguments::command().debug_assert();
+    }
+
+    #[test]
+    fn secrets_of_any_name_are_masked_in_the_log_too() {
+        for name in ["db_pass", "api_key", "community", "hexadecimal_kg"] {
+            let mut pair = Element::new("nvpair")
+                .with_attr("name", name)
+                .with_attr("value", "sesame");
+            let passwords = hide_passwords(&mut pair);
+            assert_eq!(pair.attr("value"), Some(MASK));
+            assert_eq!(
+                masked("sesame is wrong".to_owned(), &passwords),
+                "**** is wrong"
+            );
+        }
     }
 
     #[test]

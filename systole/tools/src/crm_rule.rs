@@ -73,11 +73,14 @@ impl Arguments {
         let data = |text: String| Failure::new(exit::DATA, text);
         match self.xml_text.as_deref() {
             None => Source::from_environment()?.document(),
-            Some("-") => source::read_standard_input().map_err(|failure| match failure.code {
-                exit::CONFIG => data("Couldn't parse input from STDIN".to_owned()),
-                _ => failure,
-            }),
+            Some("-") => source::read_standard_input()
+                .map(source::as_document)
+                .map_err(|failure| match failure.code {
+                    exit::CONFIG => data("Couldn't parse input from STDIN".to_owned()),
+                    _ => failure,
+                }),
             Some(text) => source::parse(text, "the given XML")
+                .map(source::as_document)
                 .map_err(|_| data(format!("Couldn't parse input string: {text}"))),
         }
     }

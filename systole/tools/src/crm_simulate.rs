@@ -124,8 +124,8 @@ impl ShownParts {
 
 fn read_input(options: &Options) -> Result<Element, Failure> {
     match &options.from {
-        From::File(file) => source::read_file(file),
-        From::Pipe => source::read_standard_input(),
+        From::File(file) => source::read_document(file),
+        From::Pipe => source::read_standard_input().map(source::as_document),
         From::Live => Source::from_environment()?.document(),
         From::Past(time) => Ok(diagnosis::history::Past::at(time)?.document),
     }
@@ -258,7 +258,7 @@ fn profile(
     files.retain(|f| f.extension().is_some_and(|e| e == "xml"));
     files.sort();
     for file in files {
-        let input = source::read_file(&file)?;
+        let input = source::read_document(&file)?;
         let now_s = jiff::Timestamp::now().as_second();
         let began = std::time::Instant::now();
         for _ in 0..options.repeat.max(1) {

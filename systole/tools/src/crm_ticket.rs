@@ -7,14 +7,16 @@ use cib::{
 use clap::{ArgGroup, Parser};
 use client::{CommonArguments, Failure, Tool, exit, output::Output, source::Source};
 use diagnosis::view;
-use std::{ffi::OsString, path::PathBuf, process::ExitCode};
+use std::{collections::BTreeSet, ffi::OsString, path::PathBuf, process::ExitCode};
 
 /// Shows and changes tickets.
 #[derive(Debug, Parser)]
 #[command(name = "crm_ticket", version, disable_version_flag = true)]
 #[command(group = ArgGroup::new("command").args([
-    "info", "details", "raw", "query_xml", "constraints", "grant", "revoke", "standby", "activate",
-    "get_attr", "set_attr", "delete_attr", "cleanup",
+    "info", "details", "raw", "query_xml", "constraints", "get_attr", "cleanup",
+]))]
+#[command(group = ArgGroup::new("change").multiple(true).conflicts_with("command").args([
+    "grant", "revoke", "standby", "activate", "set_attr", "delete_attr",
 ]))]
 pub struct Arguments {
     /// Read the configuration from this file, as with the variable CIB_file.
@@ -39,23 +41,23 @@ pub struct Arguments {
     #[arg(short = 'g', long)]
     grant: bool,
     /// Revoke the ticket from this site.
-    #[arg(short = 'r', long)]
+    #[arg(short = 'r', long, conflicts_with = "grant")]
     revoke: bool,
     /// Put the ticket on standby: dependent resources do not run although it is granted.
     #[arg(short = 's', long)]
     standby: bool,
     /// End the standby of the ticket.
-    #[arg(short = 'a', long)]
+    #[arg(short = 'a', long, conflicts_with = "standby")]
     activate: bool,
     /// Show an attribute of the ticket.
     #[arg(short = 'G', long, value_name = "ATTRIBUTE")]
     get_attr: Option<String>,
-    /// Set an attribute of the ticket to --attr-value.
+    /// Set an attribute of the ticket to --attr-value. Can be repeated, and combined with other changes.
     #[arg(short = 'S', long, value_name = "ATTRIBUTE", requires = "attr_value")]
-    set_attr: Option<String>,
-    /// Delete an attribute of the ticket.
+    set_attr: Vec<String>,
+    /// Delete an attribute of the ticket. Can be repeated.
     #[arg(short = 'D', long, value_name = "ATTRIBUTE")]
-    delete_attr: Option<String>,
+    delete_attr: Vec<String>,
     /// Delete the ticket.
     #[arg(short = 'C', long)]
     cleanup: bool,
@@ -64,7 +66,7 @@ pub struct Arguments {
     ticket: Option<String>,
     /// With --set-attr: the value.
     #[arg(short = 'v', long, value_name = "VALUE", allow_hyphen_values = true)]
-    attr_value: Option<String>,
+    attr_value: Vec<String>,
     /// With --get-attr: the value to show if the attribute is not set.
     #[arg(short = 'd', long, value_name = "VALUE", allow_hyphen_values = true)]
     default: Option<String>,
@@ -120,12 +122,10 @@ impl Tool for Arguments {
         if self.cleanup {
             return self.forget(&mut source, &document);
         }
-        if let Some(name) = &self.delete_attr {
-            return self.delete(&mut source, &document, name);
-        }
-        match self.new_value() {
-            Some((name, value)) => self.set(&mut source, &name, &value),
-            None => self.list(&document, output),
+        let values = self.new_values()?;
+        match values.is_empty() && self.delete_attr.is_empty() {
+            true => self.list(&document, output),
+            false => self.change(&mut source, &document, &values),
         }
     }
 }
@@ -176,18 +176,23 @@ impl Arguments {
         ticket(document, id).ok_or_else(|| Failure::no_such(format!("no such ticket '{id}'")))
     }
 
-    /// Returns the attribute that the command sets, and its value.
-    fn new_value(&self) -> Option<(String, String)> {
+    /// Returns the attributes that the command sets, with their values.
+    fn new_values(&self) -> Result<Vec<(&str, &str)>, Failure> {
         let flags = [
             (self.grant, "granted", "true"),
             (self.revoke, "granted", "false"),
             (self.standby, "standby", "true"),
             (self.activate, "standby", "false"),
         ];
-        let flag = flags.iter().find(|(given, ..)| *given);
-        let flag = flag.map(|(_, name, value)| ((*name).to_owned(), (*value).to_owned()));
-        let named = || Some((self.set_attr.clone()?, self.attr_value.clone()?));
-        flag.or_else(named)
+        if !self.set_attr.is_empty() && self.set_attr.len() != self.attr_value.len() {
+            return Err(Failure::usage("give one --attr-value for each --set-attr"));
+        }
+        let given = flags.into_iter().filter(|(given, ..)| *given);
+        let named = self.set_attr.iter().zip(&self.attr_value);
+        let named = named.map(|(name, value)| (name.as_str(), value.as_str()));
+        Ok(named
+            .chain(given.map(|(_, name, value)| (name, value)))
+            .collect())
     }
 
     fn list(&self, document: &Element, output: &mut Output) -> Result<u8, Failure> {
@@ -278,55 +283,85 @@ impl Arguments {
             return Err(Failure::no_such("no constraint depends on a ticket"));
         }
         output.line("Constraints XML:\n");
+        let mut tickets = Element::new("tickets");
+        // The schema requires every resource that a constraint refers to.
+        let mut named = BTreeSet::new();
         for constraint in found {
+            let in_sets = constraint.children().flat_map(Element::children);
+            named.extend(
+                in_sets
+                    .filter_map(Element::id)
+                    .chain(constraint.attr("rsc")),
+            );
             output.line(constraint.to_xml().trim_end());
-            let shown = Element::new("constraint").with_child(constraint.clone());
-            output.element(shown);
+            let id = constraint.attr("ticket").unwrap_or_default();
+            let shown = Element::new("constraints").with_child(constraint.clone());
+            tickets.push(Element::new("ticket").with_attr("id", id).with_child(shown));
         }
+        output.element(tickets);
+        let resources = named
+            .into_iter()
+            .map(|id| Element::new("resource").with_attr("id", id));
+        output.element(resources.fold(Element::new("resources"), Element::with_child));
         Ok(exit::OK)
     }
 
-    fn set(&self, source: &mut Source, name: &str, value: &str) -> Result<u8, Failure> {
+    /// Makes all changes in one edit, so that a grant never appears without its owner and its end.
+    fn change(
+        &self,
+        source: &mut Source,
+        document: &Element,
+        values: &[(&str, &str)],
+    ) -> Result<u8, Failure> {
         let id = self.id()?;
-        if name == "granted" && !self.force {
-            let doing = if is_true(Some(value)) {
-                "grant"
-            } else {
-                "revoke"
-            };
-            let text = format!(
-                "if you {doing} ticket '{id}' by hand, a service may run at two sites or at none: \
-                 check the other sites, then add --force"
-            );
-            return Err(Failure::new(exit::INSUFFICIENT_PRIVILEGE, text));
+        let granted = values.iter().rfind(|(name, _)| *name == "granted");
+        let grants = granted.map(|(_, value)| is_true(Some(value)));
+        self.require_force(id, grants)?;
+        // Only a deletion replaces the ticket, because that could undo what others have set meanwhile.
+        let replaced = match (self.delete_attr.is_empty(), values.is_empty()) {
+            (true, _) => None,
+            (false, true) => Some(self.existing(document)?),
+            (false, false) => ticket(document, id),
+        };
+        let new = || Element::new("ticket_state").with_attr("id", id);
+        let mut state = replaced.cloned().unwrap_or_else(new);
+        for name in &self.delete_attr {
+            state.remove_attr(name);
         }
-        let mut state = Element::new("ticket_state")
-            .with_attr("id", id)
-            .with_attr(name, value);
-        if name == "granted" && is_true(Some(value)) {
+        for (name, value) in values {
+            state.set_attr(name, value);
+        }
+        if grants == Some(true) {
             let now = jiff::Timestamp::now().as_second();
             state.set_attr("last-granted", now.to_string());
         }
-        let tickets = Element::new("tickets").with_child(state);
-        let mut edit = Operation::new(Action::Modify, Some(tickets)).in_section("status");
-        edit.allow_create = true;
-        source.apply(&edit)?;
+        let mut edit = match replaced {
+            Some(_) => Operation::new(Action::Replace, Some(state)),
+            None => Operation::new(
+                Action::Modify,
+                Some(Element::new("tickets").with_child(state)),
+            ),
+        };
+        edit.allow_create = replaced.is_none();
+        source.apply(&edit.in_section("status"))?;
         Ok(exit::OK)
     }
 
-    fn delete(&self, source: &mut Source, document: &Element, name: &str) -> Result<u8, Failure> {
-        let id = self.id()?;
-        if name == "granted" && !self.force {
-            let text = format!(
+    fn require_force(&self, id: &str, grants: Option<bool>) -> Result<(), Failure> {
+        let text = match grants {
+            _ if self.force => return Ok(()),
+            Some(grants) => format!(
+                "if you {} ticket '{id}' by hand, a service may run at two sites or at none: \
+                 check the other sites, then add --force",
+                if grants { "grant" } else { "revoke" }
+            ),
+            None if self.delete_attr.iter().any(|name| name == "granted") => format!(
                 "if you delete the state of ticket '{id}', resources that depend on it may stop: \
                  to proceed, add --force"
-            );
-            return Err(Failure::new(exit::INSUFFICIENT_PRIVILEGE, text));
-        }
-        let mut state = self.existing(document)?.clone();
-        state.remove_attr(name);
-        source.apply(&Operation::new(Action::Replace, Some(state)).in_section("status"))?;
-        Ok(exit::OK)
+            ),
+            None => return Ok(()),
+        };
+        Err(Failure::new(exit::INSUFFICIENT_PRIVILEGE, text))
     }
 
     fn forget(&self, source: &mut Source, document: &Element) -> Result<u8, Failure> {

@@ -54,7 +54,7 @@ pub struct Arguments {
 
 /// Runs `crm_verify`.
 pub fn main(args: Vec<OsString>) -> ExitCode {
-    match client::arguments::<Arguments>("crm_verify", args.clone()) {
+    match client::parse::<Arguments>("crm_verify", &args) {
         Ok(arguments) => {
             let mut output = Output::new("crm_verify", &args, &arguments.output);
             let result = run(&arguments, &mut output);
@@ -65,7 +65,9 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
 }
 
 fn run(arguments: &Arguments, output: &mut Output) -> Result<u8, Failure> {
-    let document = read(arguments).inspect(source::warn_of_heartbeat)?;
+    let document = read(arguments)
+        .map(source::as_document)
+        .inspect(source::warn_of_heartbeat)?;
     if let Some(file) = &arguments.save_xml {
         source::write_file(file, &document.to_xml())?;
     }

@@ -8,7 +8,7 @@ use client::{
     output::Output,
     source::{self, Source},
 };
-use crmd_core::{ids::Term, view::NodeView};
+use crmd_core::{ids::Term, request::Request, view::NodeView};
 use std::{
     ffi::OsString,
     process::ExitCode,
@@ -80,9 +80,19 @@ impl Tool for Arguments {
             let limit = limit_ms
                 .filter(|ms| *ms > 0)
                 .map_or(LIMIT, Duration::from_millis);
-            let state = reach(node, limit, || {
+            let mut state = reach(node, limit, || {
                 source.live()?.state().map_err(source::of_daemon)
             })?;
+            // Only the coordinator knows whether it is idle.
+            if state == BUSY
+                && *node != *view.node
+                && source
+                    .live()?
+                    .call(&Request::WaitIdle, Some(IDLE_LIMIT.min(limit)))
+                    .is_ok()
+            {
+                state = IDLE;
+            }
             output.line(&match self.quiet {
                 true => state.to_owned(),
                 false => format!("Controller on {node} in state {state}: ok"),
@@ -113,6 +123,13 @@ const LIMIT: Duration = Duration::from_secs(30);
 /// The pause between two looks for it.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 
+/// How long another node waits for the coordinator to say that it is idle.
+const IDLE_LIMIT: Duration = Duration::from_millis(200);
+
+/// The states of a coordinator.
+const IDLE: &str = "S_IDLE";
+const BUSY: &str = "S_TRANSITION_ENGINE";
+
 /// Returns the state of a node's daemon once it has been heard after this question. Callers such as DRBD's handler take
 /// an answer as proof that the node is alive now, and a node that has just died still counts as online.
 fn reach(
@@ -135,8 +152,8 @@ fn reach(
             || member(&view.node).is_some_and(|own| own.unheard.iter().any(|other| other == node));
         let leads = view.coordinator.as_deref() == Some(node);
         let why = match found.state.as_str() {
-            "online" if is_heard && leads && view.idle => return Ok("S_IDLE"),
-            "online" if is_heard && leads => return Ok("S_TRANSITION_ENGINE"),
+            "online" if is_heard && leads && view.idle => return Ok(IDLE),
+            "online" if is_heard && leads => return Ok(BUSY),
             "online" if is_heard => return Ok("S_NOT_DC"),
             state if node == view.node || is_heard && state == "joining" => return Ok("S_PENDING"),
             "lost" => Some("it is lost".to_owned()),

@@ -6,6 +6,7 @@ use cib::{
     options::{self, Kind, Setting, cluster},
 };
 use client::{
+    Failure,
     compatible::{FEATURE_SET, LIKE},
     exit,
 };
@@ -35,6 +36,7 @@ const OF_CONTROLD: &[Setting] = &[
     cluster::FENCING_WATCHDOG_TIMEOUT,
     cluster::FENCING_MAX_ATTEMPTS,
     cluster::STALL_TOLERANCE,
+    cluster::LOST_VOTER_POLICY,
 ];
 
 const DAEMONS: [Daemon; 6] = [
@@ -84,6 +86,11 @@ pub fn daemon(name: &str, args: &[OsString]) -> ExitCode {
 
 /// `pacemakerd`.
 pub fn pacemakerd(args: Vec<OsString>) -> ExitCode {
+    let mut output = client::output::unparsed("pacemakerd", &args);
+    if output.is_xml() {
+        let result = description(&args).map(|element| output.element(element));
+        return output.finish(result.map(|()| exit::OK));
+    }
     match args.first().and_then(|word| word.to_str()) {
         Some("-$" | "--version") => say(&format!("Pacemaker {LIKE}\n{}\n", ours())),
         Some("-F" | "--features") => say(&format!(
@@ -93,6 +100,21 @@ pub fn pacemakerd(args: Vec<OsString>) -> ExitCode {
         )),
         _ => refuse("pacemakerd"),
     }
+}
+
+/// The answer of `pacemakerd` in XML.
+fn description(args: &[OsString]) -> Result<Element, Failure> {
+    let found = args.iter().find_map(|word| match word.to_str()? {
+        "-$" | "--version" => Some(client::compatible::version()),
+        "-F" | "--features" => Some(
+            Element::new("pacemakerd")
+                .with_attr("version", LIKE)
+                .with_attr("build", ours())
+                .with_attr("feature_set", FEATURE_SET),
+        ),
+        _ => None,
+    });
+    found.ok_or_else(|| Failure::usage("this program only answers --features and --version"))
 }
 
 /// `cibadmin -!`: the version and the optional features. Hawk offers access control only if it finds `acls`.

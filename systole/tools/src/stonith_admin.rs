@@ -10,7 +10,7 @@ use client::{
     exit,
     fencing::{ANSWER_LIMIT, Fencing, runtime},
     nodes,
-    output::{print, print_error},
+    output::{Output, OutputArguments, print, print_error},
     source,
     values::{parameter, time_ms},
 };
@@ -152,7 +152,7 @@ pub struct Arguments {
     /// Ask all nodes for their history. Always on.
     #[arg(short = 'b', long)]
     broadcast: bool,
-    /// Time limit for the operation (120s, 2min).
+    /// Time limit for each device (120s, 2min).
     #[arg(short = 't', long, value_name = "TIME", default_value = "120s", value_parser = time_ms)]
     timeout: u64,
     /// The name of the requester, for the history.
@@ -199,15 +199,18 @@ enum Form {
 
 /// The program.
 pub fn main(args: Vec<OsString>) -> ExitCode {
-    let command_line = std::iter::once("stonith_admin".to_owned())
-        .chain(args.iter().map(|a| a.to_string_lossy().into_owned()))
-        .collect::<Vec<_>>()
-        .join(" ");
-    let arguments = match client::arguments::<Arguments>("stonith_admin", args) {
+    let arguments = match client::parse::<Arguments>("stonith_admin", &args) {
         Ok(arguments) => arguments,
         Err(code) => return code,
     };
     let result = run(&arguments);
+    if arguments.output_as == Form::Xml {
+        let form = OutputArguments::of(true, arguments.output_to);
+        let mut output = Output::new("stonith_admin", &args, &form);
+        let result = result.inspect(|shown| shown.xml(&mut output));
+        let result = result.map_err(|error| Failure::new(error.exit_code(), error.to_string()));
+        return output.finish(result.map(|shown| shown.code()));
+    }
     let form = match arguments.quiet {
         true => Form::None,
         false => arguments.output_as,
@@ -217,7 +220,6 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
         Err(error) => (error.exit_code(), error.to_string()),
     };
     let text = match (form, &result) {
-        (Form::Xml, _) => show::xml(&command_line, result.as_ref().ok(), code, &problem),
         (Form::Text, Ok(shown)) => shown.text(arguments.verbose > 0),
         (Form::None, Ok(shown)) if arguments.quiet => shown.in_short(),
         _ => String::new(),
@@ -226,7 +228,7 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
         print_error(&format!("stonith_admin: {}", failure.text));
         return failure.code.into();
     }
-    if form != Form::Xml && !problem.is_empty() {
+    if !problem.is_empty() {
         eprintln!("stonith_admin: {problem}");
     }
     code.into()
@@ -408,7 +410,7 @@ fn metadata(arguments: &Arguments) -> Result<CommandResult, DaemonError> {
     let runtime = runtime()?;
     let limit = Duration::from_millis(arguments.timeout);
     match runtime.block_on(fence_agents::metadata(agent, limit)) {
-        Ok(text) => Ok(CommandResult::Text(text)),
+        Ok(text) => Ok(CommandResult::Metadata(text)),
         Err(reason) => Ok(CommandResult::Missing(reason)),
     }
 }

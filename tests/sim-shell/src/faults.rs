@@ -1,7 +1,7 @@
 //! Injects random faults that depend on the seed.
 
 use crate::{
-    harness::{Event, Harness},
+    harness::{Event, Failure, Harness},
     world::Program,
 };
 use rand::Rng;
@@ -70,6 +70,25 @@ impl Harness<'_> {
             116..120 => self.all_off(),
             _ => self.halve(one, 2 * lasts),
         }
+    }
+
+    /// Cuts off one machine after the other until the last serves alone. The others then boot, and reach only each other.
+    pub(crate) fn leave_out_last_voter(&mut self) -> Result<(), Failure> {
+        let last = self.count - 1;
+        for one in 0..last {
+            self.happen(Event::CutDevices(one, true));
+            (one + 1..=last).for_each(|other| self.happen(Event::Cut(one, other)));
+            self.happen(Event::PowerOff(one));
+            self.for_a_while(Duration::from_secs(12))?;
+        }
+        for one in 0..last {
+            self.happen(Event::CutDevices(one, false));
+            (one + 1..last).for_each(|other| self.happen(Event::Mend(one, other)));
+            self.happen(Event::SwitchedOnByHand(one));
+        }
+        // The next faults may fall into the fencing, into the vote, or after both.
+        let wait_s = self.random.random_range(10..25);
+        self.for_a_while(Duration::from_secs(wait_s))
     }
 
     fn for_a_time(&mut self, begin: Event, end: Event, lasts: Duration) {

@@ -113,6 +113,8 @@ pub struct Harness<'a> {
     planned: u64,
     cuts: BTreeSet<(MachineId, MachineId)>,
     pub(crate) count: usize,
+    /// Whether the faults begin with a majority that lacks its voters.
+    loses_last_voter: bool,
 }
 
 impl<'a> Harness<'a> {
@@ -159,6 +161,7 @@ impl<'a> Harness<'a> {
             planned: 0,
             cuts: BTreeSet::new(),
             count,
+            loses_last_voter: count > 2 && seed.is_multiple_of(3),
         })
     }
 
@@ -193,6 +196,10 @@ impl<'a> Harness<'a> {
                 "the cluster was not formed within {FORM_LIMIT:?}: {views:?}"
             ));
             return Ok(self.outcome(None));
+        }
+        // Changes that are set aside are not linearizable.
+        if self.loses_last_voter && self.world.lock().history.is_none() {
+            self.leave_out_last_voter()?;
         }
         let stop = self.now() + faults_for;
         while self.now() < stop && !self.is_violated() {
@@ -233,7 +240,7 @@ impl<'a> Harness<'a> {
         self.agenda.insert((at, self.planned), event);
     }
 
-    fn for_a_while(&mut self, length: Duration) -> Result<(), Failure> {
+    pub(crate) fn for_a_while(&mut self, length: Duration) -> Result<(), Failure> {
         let end = self.now() + length;
         while self.now() < end {
             self.step()?;
@@ -487,7 +494,7 @@ impl<'a> Harness<'a> {
         ));
     }
 
-    /// Checks that every acknowledged change is in every member's configuration.
+    /// Checks that every acknowledged change is in every member's configuration, or was set aside.
     fn check_acknowledged(&self) {
         let (acknowledged, clients) = {
             let world = self.world.lock();
@@ -497,11 +504,12 @@ impl<'a> Harness<'a> {
                 .map(|m| (m.name.clone(), m.client.clone()));
             (world.acknowledged.clone(), clients.collect::<Vec<_>>())
         };
+        let set_aside = self.set_aside();
         for (node, client) in clients {
             let Some(client) = client else {
                 continue;
             };
-            let xml = client.document().to_xml();
+            let xml = client.document().to_xml() + &set_aside;
             let lost = |id: &&String| !xml.contains(&format!("id=\"{id}\""));
             let lost: Vec<&String> = acknowledged.iter().filter(lost).collect();
             if !lost.is_empty() {
@@ -512,6 +520,23 @@ impl<'a> Harness<'a> {
                 ));
             }
         }
+    }
+
+    /// Returns the text of all patches that nodes have saved when they gave way.
+    fn set_aside(&self) -> String {
+        let mut world = self.world.lock();
+        let configs = world.machines.iter().filter_map(|m| m.config.as_ref());
+        let dirs =
+            configs.filter_map(|c| std::fs::read_dir(c.paths.state_dir.join("set-aside")).ok());
+        let files = dirs.flatten().flatten().map(|entry| entry.path());
+        let patches = files.filter(|file| file.extension().is_some_and(|e| e == "diff"));
+        let patches: Vec<String> = patches
+            .filter_map(|file| std::fs::read_to_string(file).ok())
+            .collect();
+        world
+            .statistics
+            .insert("patches set aside", patches.len() as u64);
+        patches.concat()
     }
 
     fn outcome(&self, healed_after: Option<Duration>) -> Outcome {

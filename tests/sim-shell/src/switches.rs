@@ -23,6 +23,14 @@ pub const OUTLETS: [&str; 2] = ["pdu-a", "pdu-b"];
 /// Their agent type in the configuration.
 pub const KIND: &str = "fence_sim";
 
+/// The ids and agents of the devices that switch no power. No machine runs sbd, so the message is never read.
+pub(crate) const OTHER_KINDS: [(&str, &str); 4] = [
+    ("pill", "fence_sbd"),
+    ("dump", "fence_kdump"),
+    ("uplink", "fence_heuristics_ping"),
+    ("disk", "fence_scsi"),
+];
+
 /// Returns whether a machine still has power when these devices have switched it off.
 #[must_use]
 pub fn supplied(off: &BTreeSet<String>) -> bool {
@@ -87,6 +95,7 @@ impl Switches {
         match call.verb {
             Verb::List => return CallResult::Targets(all()),
             Verb::Monitor => return CallResult::Done,
+            _ if matches!(&*call.device, "pill" | "uplink") => return CallResult::Done,
             Verb::Reboot => return CallResult::Unsupported,
             Verb::Off | Verb::On | Verb::Status => {}
         }
@@ -94,7 +103,19 @@ impl Switches {
             return failed(format!("no machine {}", call.port));
         };
         match call.verb {
+            _ if call.device == "dump" => match self.status(target, BMC) {
+                Power::Off => CallResult::Done,
+                Power::On => failed("it has not crashed"),
+            },
             Verb::Status => CallResult::Status(self.status(target, &call.device)),
+            verb if call.device == "disk" => {
+                let off = &mut self.world.lock().machines[target].off;
+                match verb {
+                    Verb::On => off.remove("disk"),
+                    _ => off.insert("disk".to_owned()),
+                };
+                CallResult::Done
+            }
             verb => {
                 self.switch(target, &call.device, verb == Verb::On);
                 CallResult::Done

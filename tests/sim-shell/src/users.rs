@@ -4,7 +4,7 @@
 use crate::{
     network::MachineId,
     registers,
-    switches::{BMC, KIND, OUTLETS},
+    switches::{BMC, KIND, OTHER_KINDS, OUTLETS},
     world::{Order, World},
 };
 use crmd::Client;
@@ -198,18 +198,19 @@ fn set(id: &str) -> Request {
 
 /// Checks that members that have applied the same part of the log have the same configuration.
 async fn observe(world: World) {
-    let mut digests: BTreeMap<u64, (String, String)> = BTreeMap::new();
+    let mut digests: BTreeMap<(u64, u64), (String, String)> = BTreeMap::new();
     loop {
         sleep(LOOK).await;
         let count = world.lock().machines.len();
         for machine in 0..count {
             let seen = view(&world, machine).await;
             world.lock().views[machine].clone_from(&seen);
-            let Some(view) = seen else {
+            // Without a quorum, the term may be of another generation than the log.
+            let Some(view) = seen.filter(|view| view.quorate) else {
                 continue;
             };
             let known = digests
-                .entry(view.applied)
+                .entry((crmd_core::generation::of(view.term), view.applied))
                 .or_insert_with(|| (view.digest.clone(), view.node.clone()));
             if known.0 != view.digest {
                 world.violated(format!(
@@ -236,6 +237,8 @@ struct Wiring {
     listed: bool,
     /// Nodes that must not use a device, with the device.
     bans: Vec<(&'static str, String)>,
+    /// Whether the levels also have devices that switch no power.
+    other_kinds: bool,
 }
 
 impl Wiring {
@@ -254,6 +257,7 @@ impl Wiring {
             levels,
             listed,
             bans,
+            other_kinds: levels && world.happens(400),
         }
     }
 
@@ -264,7 +268,10 @@ impl Wiring {
         };
         let outlets: &[&str] = if self.levels { &OUTLETS } else { &[] };
         let ids = outlets.iter().chain(&[BMC]);
-        ids.map(|id| configuration::device(id, KIND, &hosts))
+        let others = OTHER_KINDS.into_iter().filter(|_| self.other_kinds);
+        ids.map(|id| (*id, KIND))
+            .chain(others)
+            .map(|(id, kind)| configuration::device(id, kind, &hosts))
             .collect()
     }
 
@@ -276,6 +283,13 @@ impl Wiring {
             )
         };
         let levels = match self.levels {
+            true if self.other_kinds => [
+                level(1, "pill"),
+                level(2, "dump"),
+                level(3, &format!("uplink,disk,{outlets}")),
+                level(4, BMC),
+            ]
+            .concat(),
             true => [level(1, &outlets), level(2, BMC)].concat(),
             false => String::new(),
         };

@@ -183,4 +183,6 @@ pub enum ActualEvent {
         /// The node.
         node: NodeName,
     },
+    /// A node has given way to another generation, and reports its own changes of these keys.
+    SetAside(Vec<String>),
 }

@@ -13,6 +13,7 @@ use crate::{
 };
 use crmd_core::{
     entry::Member,
+    generation::ABSENT,
     ids::NodeName,
     request::{Request, Response},
     view::{Alone, Waits},
@@ -121,7 +122,7 @@ impl World<'_> {
             option("stop-all-resources", "false"),
             change("replace", "rsc_defaults", defaults),
             change("replace", "constraints", "<constraints/>".to_owned()),
-            section(&self.names(), true, &self.wanted),
+            section(&self.names(), self.universe.device, &self.wanted),
         ]);
         requests.into_iter().map(Step::Ask).collect()
     }
@@ -238,6 +239,8 @@ impl World<'_> {
         self.see_who_went_on();
         self.list_repairs();
         self.help_the_lonely();
+        self.allow_promotions();
+        self.reboot_the_cut_off();
         while let Some(step) = self.steps.front().cloned() {
             match step {
                 // Wait until a node that was just switched on has started.
@@ -347,7 +350,12 @@ impl World<'_> {
         let mut views = at_work.filter_map(|h| Some(h.daemon.as_ref()?.core.view(h.now(self.now))));
         let takes_over = |s: &Step| matches!(s, Step::AskAt(_, Request::TakeOver { .. }));
         let has_decided = self.steps.iter().any(takes_over);
-        if !self.healed || has_decided || !views.any(|v| v.alone == Some(Alone::ForPerson)) {
+        if !self.healed || has_decided {
+            return;
+        }
+        let absent = (0..self.hosts.len())
+            .find(|node| self.hosts[*node].lost.is_some() && self.concerned(ABSENT).contains(node));
+        if absent.is_none() && !views.any(|v| v.alone == Some(Alone::ForPerson)) {
             return;
         }
         let at_work = self.hosts.iter().filter(|h| h.serves());
@@ -356,7 +364,9 @@ impl World<'_> {
                 .clone()
                 .any(|w| w.log().config().1.votes(h.member.raft_id))
         };
-        let is_meant = |node: &usize| self.hosts[*node].lost.is_some() && votes(&self.hosts[*node]);
+        let is_meant = |node: &usize| {
+            self.hosts[*node].lost.is_some() && (absent.is_some() || votes(&self.hosts[*node]))
+        };
         let lost: Vec<usize> = (0..self.hosts.len()).filter(is_meant).collect();
         let is_at_it = |s: &Step| match s {
             Step::AskBeside(whom, Request::ConfirmDown { .. }) | Step::Do(Deed::TakeAway(whom)) => {

@@ -481,6 +481,18 @@ impl World<'_> {
         });
     }
 
+    /// Tells the checkers what runs on a machine that can write again.
+    pub(crate) fn tell_all_active(&mut self, node: usize) {
+        for (service, activity) in self.hosts[node].active.clone() {
+            if activity.promoted {
+                self.tell_promoted(node, &service, true);
+            }
+            if self.is_alone(&service.0) {
+                self.tell_active(node, service, true);
+            }
+        }
+    }
+
     /// Lets a resource fail by itself.
     pub(crate) fn crash_resource(&mut self, node: usize, service: Service) {
         self.set_active(node, service, false);

@@ -67,6 +67,14 @@ pub enum Twist {
     Miswired,
     /// Machines take minutes to boot, and their devices are slow, or dead for a while.
     SlowMachines,
+    /// Most machines go one after the other, and return without the last ones, which are dead, or cut off and running or booting.
+    LastVoters,
+    /// The disk of a node hangs, and that node is to be fenced.
+    HungDisk,
+    /// Without fencing and with `no-quorum-policy=ignore`, nodes are cut off or reset, and come back.
+    Ignored,
+    /// The fence device does not switch power: it guards storage, writes a message, or waits for a crash, behind a heuristic.
+    OtherDevices,
 }
 
 impl Twist {
@@ -86,6 +94,10 @@ impl Twist {
         Self::Stalls,
         Self::Miswired,
         Self::SlowMachines,
+        Self::LastVoters,
+        Self::HungDisk,
+        Self::Ignored,
+        Self::OtherDevices,
     ];
 
     /// Returns the course in which it happens, or `None` if in all.
@@ -93,8 +105,13 @@ impl Twist {
         match self {
             Self::Usual => None,
             Self::Unlisted | Self::Unprobed | Self::Detached | Self::Stalls => Some(Course::Days),
-            Self::SlowFencing | Self::Watchdogs | Self::Halves => Some(Course::Storm),
-            Self::Miswired | Self::SlowMachines => Some(Course::Storm),
+            Self::SlowFencing | Self::Watchdogs | Self::Halves | Self::OtherDevices => {
+                Some(Course::Storm)
+            }
+            Self::Miswired | Self::SlowMachines | Self::LastVoters | Self::HungDisk => {
+                Some(Course::Storm)
+            }
+            Self::Ignored => Some(Course::Unfenced),
             Self::CutStarts | Self::Parted | Self::Twice | Self::Disabled => Some(Course::Unfenced),
         }
     }
@@ -115,6 +132,10 @@ impl Twist {
             (Course::Storm, 27..42) => Self::Halves,
             (Course::Storm, 42..50) => Self::Miswired,
             (Course::Storm, 50..56) => Self::SlowMachines,
+            (Course::Storm, 56..74) => Self::LastVoters,
+            (Course::Storm, 74..79) => Self::HungDisk,
+            (Course::Storm, 79..90) => Self::OtherDevices,
+            (Course::Unfenced, 60..80) => Self::Ignored,
             (Course::Unfenced, 0..20) => Self::CutStarts,
             (Course::Unfenced, 20..35) => Self::Parted,
             (Course::Unfenced, 35..45) => Self::Twice,
@@ -137,6 +158,12 @@ pub(crate) enum Device {
     Asks,
     /// There is none.
     Missing,
+    /// Removes the key of a machine from a shared disk.
+    Storage,
+    /// Writes a message that most machines obey.
+    Message,
+    /// Succeeds if the machine has crashed.
+    Evidence,
 }
 
 /// Properties given on the command line instead of by the seed.
@@ -163,6 +190,8 @@ pub(crate) struct Universe {
     pub nodes: usize,
     /// Whether the last of three nodes is a witness, which only votes.
     pub witness: bool,
+    /// Whether the cluster goes on without lost voters. Otherwise an earlier release has created it.
+    pub continues: bool,
     /// Whether the nodes' times follow the option `stall-tolerance`.
     pub follows_tolerance: bool,
     /// Number of primitives besides the fence device.
@@ -238,7 +267,8 @@ impl Universe {
         let usual = match twist {
             // Of fewer nodes, no other one could leave while one is being fenced.
             Twist::Parted | Twist::SlowFencing => usual.max(5),
-            Twist::Disabled => usual.max(3),
+            Twist::Disabled | Twist::LastVoters => usual.max(3),
+            Twist::HungDisk | Twist::Ignored if usual > 3 => 2,
             Twist::Halves if usual < 6 && usual != 2 => 4,
             Twist::Halves => 6,
             _ => usual,
@@ -246,7 +276,10 @@ impl Universe {
         let nodes = wish.nodes.unwrap_or(usual);
         let calm = rng.chance(250)
             || matches!(course, Course::Days | Course::Unfenced)
-            || matches!(twist, Twist::SlowFencing | Twist::Miswired);
+            || matches!(
+                twist,
+                Twist::SlowFencing | Twist::Miswired | Twist::HungDisk
+            );
         let mut permille = |most: u64| {
             let drawn = rng.below(most + 1);
             if calm { 0 } else { drawn }
@@ -265,6 +298,10 @@ impl Universe {
             _ if matches!(twist, Twist::SlowFencing | Twist::Halves | Twist::Miswired) => {
                 Device::Sure
             }
+            _ if twist == Twist::HungDisk => Device::Sure,
+            (_, 0..45) if twist == Twist::OtherDevices => Device::Storage,
+            (_, 45..85) if twist == Twist::OtherDevices => Device::Message,
+            _ if twist == Twist::OtherDevices => Device::Evidence,
             (_, 50..72) if twist == Twist::SlowMachines => Device::Accepts,
             (_, 0..60) if twist == Twist::Watchdogs => Device::Missing,
             (Course::Days | Course::Unfenced, _) | (_, 0..72) => Device::Sure,
@@ -282,9 +319,15 @@ impl Universe {
         let number = match twist {
             Twist::SlowFencing | Twist::SlowMachines => special.below(3),
             Twist::Miswired => 0,
+            Twist::LastVoters | Twist::HungDisk if special.chance(400) => 0,
             _ => number,
         };
-        let minute_ms = rng.range(60_000, 75_000);
+        let minute_ms = rng.range(60_000, 75_000)
+            + if twist == Twist::LastVoters {
+                30_000
+            } else {
+                0
+            };
         let hours = wish.hours.unwrap_or(0);
         let resources = rng.range(3, 5) as usize;
         let agent_slow_permille = if rng.chance(300) { 250 } else { 0 };
@@ -292,6 +335,11 @@ impl Universe {
         let (restart_ms, snapshot_every) = (rng.range(100, 1_500), rng.range(8, 60));
         let client_every_ms = rng.range(800, 4_000);
         let no_quorum_policy = policy(course, rng);
+        let no_quorum_policy = if twist == Twist::Ignored {
+            "ignore"
+        } else {
+            no_quorum_policy
+        };
         Self {
             course,
             twist,
@@ -299,6 +347,8 @@ impl Universe {
             witness: nodes == 3
                 && seed % 5 == 2
                 && matches!(course, Course::Storm | Course::Lasting),
+            continues: matches!(twist, Twist::LastVoters | Twist::HungDisk | Twist::Ignored)
+                || !seed.is_multiple_of(7),
             follows_tolerance: twist == Twist::Stalls || seed % 3 == 1,
             resources: if is_large {
                 special.range(10, 30) as usize

@@ -106,7 +106,7 @@ impl World<'_> {
             ),
             6 => option("maintenance-mode", "true"),
             7 | 8 => option("maintenance-mode", "false"),
-            _ => section(&names, true, &self.wanted),
+            _ => section(&names, self.universe.device, &self.wanted),
         };
         self.ask(request, Purpose::Noise);
     }

@@ -45,8 +45,14 @@ pub fn device(id: &str, kind: &str, hosts: &[String]) -> String {
             hosts.join(" ")
         ),
     };
+    let meta = match kind {
+        "fence_scsi" => format!(
+            r#"<meta_attributes id="{id}-meta"><nvpair id="{id}-provides" name="provides" value="unfencing"/></meta_attributes>"#
+        ),
+        _ => String::new(),
+    };
     format!(
-        r#"<primitive id="{id}" class="stonith" type="{kind}"><instance_attributes id="{id}-params">{list}</instance_attributes>{}</primitive>"#,
+        r#"<primitive id="{id}" class="stonith" type="{kind}">{meta}<instance_attributes id="{id}-params">{list}</instance_attributes>{}</primitive>"#,
         operations(id, START, 20, ""),
     )
 }

@@ -63,7 +63,10 @@ impl World<'_> {
         {
             daemon.leads_in = *term;
         }
-        self.guarded(node, "handle", |core, now| core.handle(now, input));
+        self.guarded(node, "handle", |core, now| {
+            core.handle(now, input);
+            assert_eq!(core.check_invariants(), Ok(()), "an invariant is broken");
+        });
     }
 
     /// Calls the core. A panic in it is a violation and does not end the simulator.
@@ -140,6 +143,12 @@ impl World<'_> {
             Command::AskPower {
                 target, timeout_ms, ..
             } => self.ask_power(node, target, timeout_ms),
+            Command::Propose { proposal, entry } if daemon.is_disk_hung => {
+                daemon.unwritten.push((proposal, daemon.leads_in, entry))
+            }
+            Command::Campaign | Command::ChangeVoters { .. } if daemon.is_disk_hung => {}
+            Command::FoundGeneration(founding) => daemon.raft.found(now, founding),
+            Command::AdoptLog { from, term } => self.adopt_log(node, &from, term),
             Command::Propose { proposal, entry } => {
                 let term = daemon.leads_in;
                 daemon.raft.propose(now, proposal, term, entry);
@@ -246,7 +255,7 @@ impl World<'_> {
                 && member.is_some_and(|m| m.is_active_in(&h.life))
         };
         let living = self.hosts.iter().find(lives).map(|h| h.name.clone());
-        if let Some(name) = living {
+        if let Some(name) = living.filter(|name| self.has_access(name)) {
             self.tell(ActualEvent::TakenFromTheLiving(name));
         }
     }
@@ -261,6 +270,10 @@ impl World<'_> {
         let Some(daemon) = self.hosts[node].daemon.as_mut() else {
             return;
         };
+        let end @ (term, index) = daemon.raft.store().last();
+        if std::mem::replace(&mut daemon.reported_end, end) != end {
+            daemon.inbox.push_back(Input::LogEnds { term, index });
+        }
         let voters = &daemon.raft.store().config().1.voters;
         if *voters != daemon.reported_voters {
             let voters = voters.clone();
@@ -380,7 +393,9 @@ impl World<'_> {
         if let Some(daemon) = daemon.filter(|d| d.epoch == epoch && is_planned(d.wake_raft_ms, now))
         {
             daemon.wake_raft_ms = None;
-            daemon.raft.tick(now);
+            if !daemon.is_disk_hung {
+                daemon.raft.tick(now);
+            }
             self.pump(node);
         }
     }
@@ -405,7 +420,7 @@ impl World<'_> {
             daemon.wake_core_ms = Some(at);
             plans.push((at - now, Event::CoreDue { node, epoch }));
         }
-        if daemon.wake_raft_ms.is_none_or(|planned| raft_ms < planned) {
+        if !daemon.is_disk_hung && daemon.wake_raft_ms.is_none_or(|planned| raft_ms < planned) {
             daemon.wake_raft_ms = Some(raft_ms);
             plans.push((raft_ms - now, Event::RaftDue { node, epoch }));
         }
@@ -476,6 +491,7 @@ fn is_beat(input: &Input) -> bool {
     matches!(
         input,
         Input::Tick
+            | Input::LogEnds { .. }
             | Input::Received {
                 message: Message::Beat(_),
                 ..

@@ -56,7 +56,11 @@ impl World<'_> {
         };
         if matches!(
             self.universe.twist,
-            Twist::SlowFencing | Twist::Miswired | Twist::SlowMachines
+            Twist::SlowFencing
+                | Twist::Miswired
+                | Twist::SlowMachines
+                | Twist::LastVoters
+                | Twist::HungDisk
         ) {
             let at_ms = self.rng.below(span_ms / 4);
             self.after(at_ms, Event::Trouble);
@@ -411,6 +415,7 @@ impl World<'_> {
             self.hosts[node].forgets_ms = None;
             self.undo(Undo::Hears(node));
             self.resume(node);
+            self.repair_disk(node);
             self.switch_on(node);
             if self.hosts[node].power == Power::On && self.hosts[node].daemon.is_none() {
                 self.start_soon(node, 1_000);

@@ -1,6 +1,8 @@
 //! Fencing as the coordinator sees it. The fencing daemon knows which lives its own node has heard of; the devices know nothing
 //! about lives. Devices take time and fail. Some only accept an order and act later, on whatever is running then.
 
+mod other_devices;
+
 use crate::{
     actual_events::{ActualEvent, Place},
     character::{Device, Twist},
@@ -64,7 +66,10 @@ impl World<'_> {
             if by_cluster && self.ended_lives.contains_key(&life) {
                 self.tell(ActualEvent::FencedAgain(order.target.clone()));
             }
-            if by_cluster && self.is_paused(&order.target) {
+            // Members that go on without the voters cannot know of a pause that only those have committed (safety.md, 33).
+            let is_unaware = order.intent.contains("-absent-")
+                && self.hosts[by].log().state().pauses.current.is_empty();
+            if by_cluster && !is_unaware && self.is_paused(&order.target) {
                 self.tell(ActualEvent::FencedInPause(order.target.clone()));
             }
         }
@@ -153,6 +158,7 @@ impl World<'_> {
             Device::Sure if !fails => Some(self.is_live(self.outlet_of(target))),
             // The device reaches nobody, and reports that as "off".
             Device::Missing => Some(false),
+            Device::Storage if !fails => Some(self.defects.keys.contains(&target)),
             _ => None,
         };
         if is_on == Some(false) && self.universe.device == Device::Sure {
@@ -187,6 +193,12 @@ impl World<'_> {
         match self.universe.device {
             Device::Missing => self.fence_failed(&shot, "nothing reaches its power".to_owned()),
             Device::Asks => self.ask_to_reboot(&shot),
+            Device::Storage | Device::Message | Device::Evidence if shot.fails && !self.healed => {
+                self.fence_failed(&shot, "the heuristic forbids it".to_owned())
+            }
+            Device::Storage => self.change_keys(&shot),
+            Device::Message => self.write_message(id, shot),
+            Device::Evidence => self.await_crash(&shot),
             Device::Accepts => {
                 let late_ms = self.rng.below(UNDECLARED_DELAY_MS);
                 self.cut_later(&shot, late_ms);
@@ -300,6 +312,9 @@ impl World<'_> {
         let Some(shot) = self.shots.remove(&id) else {
             return;
         };
+        if self.universe.device == Device::Message {
+            return self.read_message(&shot);
+        }
         let Outlet::Of(target) = shot.outlet else {
             return self.confirm(&shot, Grade::VerifiedOff);
         };

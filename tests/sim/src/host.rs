@@ -7,7 +7,8 @@ use crate::{
 };
 use crmd_core::{
     Node,
-    entry::Member,
+    command::ProposalId,
+    entry::{Entry, Member},
     ids::{Incarnation, Life, NodeName, Now, RaftId, Term},
     input::Input,
     journal::JournalRecord,
@@ -121,6 +122,12 @@ pub(crate) struct Daemon {
     pub leads_in: Term,
     /// The voters according to its log, as last told to the core.
     pub reported_voters: Vec<BTreeSet<RaftId>>,
+    /// The end of its log, likewise.
+    pub reported_end: (Term, u64),
+    /// Whether its disk hangs, so that its Raft stands still.
+    pub is_disk_hung: bool,
+    /// The proposals that wait for that disk, each with its term.
+    pub unwritten: Vec<(ProposalId, Term, Entry)>,
     /// Inputs that the core has not received yet, in order.
     pub inbox: VecDeque<Input>,
     /// Planned wake-up of the core, in the universe's time.

@@ -112,6 +112,9 @@ impl World<'_> {
                 "{coordinator} still suspects that {node} has started {resources:?}"
             ));
         }
+        if let Some(concern) = leader.concerns.iter().find(|c| c.kind == "unfence") {
+            return Some(concern.what.clone());
+        }
         (idle && !leader.idle).then(|| format!("{coordinator} is not idle"))
     }
 

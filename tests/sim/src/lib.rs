@@ -16,6 +16,7 @@ mod days;
 mod effects;
 mod faults;
 mod fencing;
+mod generations;
 mod host;
 mod idle;
 mod network;

@@ -116,6 +116,9 @@ impl World<'_> {
             raft: Raft::new(now, host.member.raft_id, store, rng),
             leads_in: 0,
             reported_voters: Vec::new(),
+            reported_end: (0, 0),
+            is_disk_hung: false,
+            unwritten: Vec::new(),
             inbox: VecDeque::new(),
             wake_core_ms: None,
             wake_raft_ms: None,
@@ -134,6 +137,7 @@ impl World<'_> {
         self.tell(ActualEvent::Lives(place));
         self.guarded(node, "recover", |core, _| core.recover(journal));
         self.declare(node);
+        self.report_sbd(node);
         self.pump(node);
     }
 

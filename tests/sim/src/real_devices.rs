@@ -9,6 +9,7 @@ use crate::{
     world::{Event, World},
 };
 use crmd_core::entry::Miswiring;
+use std::collections::BTreeSet;
 
 /// The time for a fencing in a universe with slow machines.
 pub(crate) const SLOW_TIMEOUT_MS: u64 = 30_000;
@@ -37,6 +38,8 @@ pub(crate) struct Defects {
     pub(crate) repaired_ms: u64,
     /// Until when no device answers.
     dead_until_ms: u64,
+    /// The machines that may write to the shared disk.
+    pub(crate) keys: BTreeSet<usize>,
 }
 
 impl World<'_> {

@@ -209,6 +209,9 @@ impl World<'_> {
             return false;
         }
         let lost = self.hosts.iter().filter(|h| h.lost.is_some()).count();
+        if self.universe.continues && 2 * lost < self.universe.nodes {
+            return false;
+        }
         if 2 * lost >= self.universe.nodes || self.has_lost_its_only_voter() {
             return true;
         }
@@ -370,6 +373,7 @@ impl World<'_> {
     }
 
     fn judge(&mut self) {
+        self.set_aside_on_lost_machines();
         for node in 0..self.hosts.len() {
             let host = &self.hosts[node];
             let Some(daemon) = host.daemon.as_ref().filter(|_| host.serves()) else {

@@ -31,6 +31,22 @@ impl World<'_> {
             Twist::Miswired => self.miswire(),
             Twist::SlowMachines => self.lose_slow_machine(),
             Twist::Twice => self.twice(),
+            Twist::LastVoters => self.plan_outage(),
+            Twist::HungDisk => self.hang_disk(),
+            Twist::Ignored => {
+                for _ in 0..3 {
+                    let (node, lasts_ms, at_ms) = (
+                        self.victim(),
+                        self.rng.range(3_000, 25_000),
+                        self.rng.below(30_000),
+                    );
+                    self.after(at_ms, Event::Isolate { node, lasts_ms });
+                    if self.rng.chance(400) {
+                        let (target, boots) = (self.victim(), true);
+                        self.after(at_ms + lasts_ms / 4, Event::FenceActs { target, boots });
+                    }
+                }
+            }
             Twist::Disabled => self.disable(),
             // The device takes long to prove that it is off.
             Twist::SlowFencing => {

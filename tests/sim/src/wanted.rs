@@ -1,6 +1,7 @@
 //! The resources as the administrator wants them: their configuration and expected state.
 
 use crate::{
+    character::Device,
     character::Universe,
     configuration::{START_S, Start, change, device, operations},
     rng::Rng,
@@ -139,11 +140,16 @@ fn promotable(id: &str, primitive: &str) -> String {
     )
 }
 
-/// Returns the section `resources`, with the fence device if there is one.
-pub(crate) fn section(nodes: &[String], fences: bool, resources: &[Resource]) -> Request {
-    let mut xml = match fences {
-        true => device("fencing", "fence_sim", nodes),
-        false => String::new(),
+/// Returns the section `resources`, with the fence devices.
+pub(crate) fn section(nodes: &[String], kind: Device, resources: &[Resource]) -> Request {
+    let behind_heuristic = |agent| {
+        device("fencing", agent, nodes) + &device("fencing-uplink", "fence_heuristics_ping", nodes)
+    };
+    let mut xml = match kind {
+        Device::Storage => behind_heuristic("fence_scsi"),
+        Device::Message => behind_heuristic("fence_sbd"),
+        Device::Evidence => behind_heuristic("fence_kdump"),
+        _ => device("fencing", "fence_sim", nodes),
     };
     let present = || resources.iter().filter(|r| r.present);
     for resource in present().filter(|r| r.kind != Kind::Member) {

@@ -189,7 +189,11 @@ impl World<'_> {
             }
             Parcel::Raft(id, wire) => {
                 let now = self.now;
-                if let Some(daemon) = self.hosts[to].daemon.as_mut() {
+                if let Some(daemon) = self.hosts[to]
+                    .daemon
+                    .as_mut()
+                    .filter(|d| d.admits(id, &wire))
+                {
                     daemon.raft.receive(now, id, wire);
                 }
                 self.pump(to);

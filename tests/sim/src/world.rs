@@ -3,11 +3,12 @@
 use crate::{
     actual_events::ActualEvent,
     admin::Step,
-    character::{Universe, node_name},
+    character::{Twist, Universe, node_name},
     checkers::{self, Checker, Violation},
     clients::Asked,
     faults::Undo,
     fencing::{Meddling, Shot},
+    generations::Outage,
     host::Host,
     network::Network,
     raft::{Config, Store, Wire},
@@ -23,6 +24,7 @@ use crmd_core::{
     entry::{Entry, Member, Ports},
     ids::{NodeName, RaftId},
     input::{ClientId, Input},
+    level::Level,
     message::Message,
 };
 use scheduler::Decision;
@@ -191,6 +193,10 @@ pub(crate) enum Event {
         /// The work.
         work: Meddling,
     },
+    /// A step of the trouble in which the last voters are left out.
+    Outage(Outage),
+    /// Somebody asks to fence this node if its disk still hangs.
+    FenceIfHung(usize),
     /// A fault ends.
     Undo(Undo),
     /// A client sends a request.
@@ -328,6 +334,12 @@ impl<'a> World<'a> {
             // Without fencing nothing can prove that a silent node is down, so the cluster has to assume it (safety.md, 27).
             world.checkers.retain(|c| c.name() != "start-before-down");
         }
+        if world.universe.twist == Twist::Ignored {
+            // Every side runs everything, as configured. In the end each resource must run once again.
+            world
+                .checkers
+                .retain(|c| !["never-active-twice", "data-lost"].contains(&c.name()));
+        }
         for node in 0..count {
             world.boot_soon(node);
         }
@@ -385,6 +397,9 @@ impl<'a> World<'a> {
 
     /// Passes an event to every checker.
     pub(crate) fn tell(&mut self, event: ActualEvent) {
+        if self.is_without_access(&event) {
+            return;
+        }
         if !matches!(event, ActualEvent::Lacking(_)) {
             self.note(None, format_args!("* {event:?}"));
         }
@@ -456,6 +471,16 @@ impl<'a> World<'a> {
             Event::ClockStep { node, by_s } => self.step_clock(node, by_s),
             Event::Tolerance { ms } => self.change_tolerance(ms),
             Event::Trouble => self.trouble(),
+            Event::Outage(step) => self.outage(step),
+            Event::FenceIfHung(node) => {
+                if self.hosts[node]
+                    .daemon
+                    .as_ref()
+                    .is_some_and(|d| d.is_disk_hung)
+                {
+                    self.ask_to_fence(node);
+                }
+            }
             Event::CutStart { node, lasts_ms } => self.part(node, lasts_ms),
             Event::Isolate { node, lasts_ms } => self.isolate(node, lasts_ms),
             Event::Meddle { fenced, work } => self.meddle(fenced, work),
@@ -499,7 +524,10 @@ fn machine(index: usize, universe: &Universe, rng: &mut Rng) -> Host {
         }
     });
     let members = (0..count).map(|i| Entry::MemberAdded(member(i)));
-    let facts = witness.chain(members);
+    let level = universe.continues.then_some(Entry::FeatureLevel {
+        level: Level::THREE,
+    });
+    let facts = level.into_iter().chain(witness).chain(members);
     let mut host = Host::new(member(index), Store::with(config, facts));
     host.wall_ahead_s = rng.range(0, 4) as i64 - 2;
     host

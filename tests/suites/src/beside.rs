@@ -13,6 +13,7 @@ mod play;
 mod sequence;
 mod side;
 pub(crate) mod stalls;
+pub(crate) mod storms;
 
 use crate::{
     programs::executable,

@@ -1,4 +1,4 @@
-//! Tests the package on booted machines: Debian in qemu, with systemd, DRBD, IPVS, a watchdog and a BMC.
+//! Tests the package on booted machines: Debian in qemu, with systemd, DRBD, IPVS, iSCSI, a watchdog and a BMC.
 //!
 //! The suite moves into a network namespace without a way out, and the kernel ends all that it starts there when the suite
 //! ends. So even after ^C only files below `target/machines` are left.
@@ -15,6 +15,7 @@ mod plays;
 mod process;
 mod qemu;
 mod repeat;
+mod storage;
 mod web;
 
 use crate::{run, tally::Tally};
@@ -55,6 +56,9 @@ pub(crate) struct MachinesArgs {
     /// Set this cluster option, on a machine that is too busy for the default.
     #[arg(long, value_name = "TIME")]
     stall_tolerance: Option<String>,
+    /// Add these lines to the section `timing` of each node, for a program that is not optimised.
+    #[arg(long, value_name = "NAME=MS", value_delimiter = ',')]
+    timing: Vec<String>,
     #[command(flatten)]
     sources: debs::Sources,
 }
@@ -80,16 +84,59 @@ fn boot_and_play(args: &MachinesArgs, tally: &mut Tally) -> Result {
         plays.retain(|play| *play != Play::Upgrade);
     }
     let image = Image::get()?;
+    let groups = Vec::from_iter(plays.chunk_by(|_, next| !next.shares_disks()));
+    let mut played = Ok(());
+    for (number, group) in (1..).zip(&groups) {
+        let is_last = number == groups.len();
+        let old = debs.old.clone().filter(|_| group.contains(&Play::Upgrade));
+        let debs = Debs {
+            old,
+            new: debs.new.clone(),
+        };
+        played = played.and(on_new_guests(
+            group,
+            image.clone(),
+            debs,
+            args,
+            args.keep && is_last,
+            tally,
+        ));
+        if !is_last {
+            set_run_aside(number)?;
+        }
+    }
+    played
+}
 
+/// Runs plays that all need the same kind of cluster.
+fn on_new_guests(
+    plays: &[Play],
+    image: Image,
+    debs: Debs,
+    args: &MachinesArgs,
+    keeps: bool,
+    tally: &mut Tally,
+) -> Result {
     tally.group("boot and set-up");
     network::enter()?;
-    let cluster = Cluster::switch_on(image, debs, args.stall_tolerance.clone())?;
-    let played = cluster.set_up();
-    let played = played.and_then(|()| play::all(&plays, &cluster, tally));
+    let cluster = Cluster::switch_on(
+        image,
+        debs,
+        args.stall_tolerance.clone(),
+        args.timing.clone(),
+    )?;
+    let played =
+        cluster
+            .set_up()
+            .and_then(|()| match plays.iter().any(|play| play.shares_disks()) {
+                true => storage::set_up(&cluster),
+                false => cluster.add_bmcs_and_web(),
+            });
+    let played = played.and_then(|()| play::all(plays, &cluster, tally));
     tally.end_group();
     cluster.save_journals();
     println!("Consoles and journals: {}", run_folder().display());
-    if args.keep {
+    if keeps || args.keep && played.is_err() {
         keep(&played);
     }
     played
@@ -103,6 +150,14 @@ fn folder() -> PathBuf {
 /// Returns the folder with the files of the latest run.
 fn run_folder() -> PathBuf {
     folder().join("run")
+}
+
+/// Keeps the files of a cluster, because the next has guests of the same names.
+fn set_run_aside(number: usize) -> Result {
+    let aside = folder().join(format!("run-{number}"));
+    let _ = fs::remove_dir_all(&aside);
+    println!("Moving them to {}", aside.display());
+    Ok(fs::rename(run_folder(), aside)?)
 }
 
 fn lock() -> Result<fs::File> {

@@ -40,6 +40,8 @@ enum Task {
     Differential(differential::DifferentialArgs),
     /// Run the same steps on Debian's Pacemaker and on our cluster, and compare the calls to the agents.
     Beside(beside::BesideArgs),
+    /// Play the same overlapping faults on Debian's Pacemaker and on our cluster, and compare the time without service.
+    Storms(beside::storms::StormsArgs),
     /// Run ordinary days of an administrator in a lab without faults, and check the nodes after every step.
     Days(days::DaysArgs),
     /// Test crmsh, pcs, an exporter, scripts and agents, unchanged, with only our programs installed.
@@ -103,6 +105,7 @@ fn main() -> ExitCode {
         Task::Conformance => soak::conformance(&mut tally),
         Task::Differential(args) => differential::seeds(&args, &mut tally),
         Task::Beside(args) => beside::beside(&args, &mut tally),
+        Task::Storms(args) => beside::storms::storms(&args, &mut tally),
         Task::Days(args) => days::days(&args, &mut tally),
         Task::Clients(args) => clients::clients(&args, &mut tally),
         Task::Fuzz(args) => fuzz::fuzz(&args, &mut tally),

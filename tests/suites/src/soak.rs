@@ -22,12 +22,12 @@ use xtask::{
 /// What is installed besides the packages of `test`.
 const SERVERS_AND_PEERS: &[&str] = &[
     "apache2",
+    "booth-pacemaker",
     "corosync",
     "crmsh",
     "debootstrap",
     "kmod",
     "nginx-light",
-    "openssh-client",
     "openssh-server",
     "pacemaker",
     "pacemaker-cli-utils",

@@ -102,3 +102,31 @@ fn an_agent_is_answered_while_every_daemon_is_replaced() {
     assert!(!shown.contains("Failed Resource Actions"), "{shown}");
     assert_eq!(cluster.fenced(), 0, "{shown}");
 }
+
+#[test]
+#[ignore = "needs a lab"]
+fn an_agent_reports_the_capacity_of_its_node() {
+    let Some(program) = executable("transient capacities") else {
+        return;
+    };
+    let cluster = Cluster::with(&program, &[], "", "");
+    let on = |command: &str| cluster.on("alpha", command);
+    on("crm_attribute --name placement-strategy --update utilization");
+    cluster.add(r#"<primitive id="big" class="ocf" provider="systole" type="Audited"><utilization id="needs"><nvpair id="cpu" name="cpu" value="4"/></utilization></primitive>"#);
+    let for_beta = "OCF_RESKEY_CRM_meta_on_node=beta attrd_updater --name cpu";
+    on(&format!("{for_beta} --update 8 --utilization"));
+    cluster.rest();
+    assert_eq!(cluster.place("big"), "beta");
+    assert_eq!(
+        on(&format!("{for_beta} --query")),
+        "name=\"cpu\" host=\"beta\" value=\"8\"\n"
+    );
+    on("crm_attribute --node gamma --lifetime reboot --utilization --name cpu --update 4");
+    on(&format!("{for_beta} --update 2"));
+    cluster.rest();
+    assert_eq!(cluster.place("big"), "gamma");
+    on(&format!("{for_beta} --delete"));
+    eventually("it is deleted", || {
+        cluster.lab.sh("alpha", &format!("{for_beta} --query")).code == Some(105)
+    });
+}

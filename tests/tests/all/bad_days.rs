@@ -213,7 +213,8 @@ fn damaged_files_are_named_and_mended_from_the_cluster() {
 
 /// Makes a machine a member with a new token, after stopping its daemons.
 fn join(lab: &CommandLab, node: &str, address: &str, more: &str) -> Ended {
-    lab.sh(node, "systole cluster stop");
+    // The node's first process then removes this file, which must not hit the next one.
+    lab.sh(node, "systole cluster stop && timeout 5 sh -c 'while [ -e /run/node/etc/service ]; do sleep 0.05; done'");
     join_through(lab, "alpha", node, &format!("{address} {more}"))
 }
 

@@ -89,14 +89,7 @@ fn apply_and_roll_back(lab: &CommandLab) {
     );
     says("cibsecret set vault password sesame", 0, "");
     says("systole service cleanup vault", 0, "vault runs on alpha");
-    eventually("the node has saved that version", || {
-        lab.sh(
-            "alpha",
-            "grep -r lrm:// $SYSTOLE_ROOT/var/lib/systole/cib.xml",
-        )
-        .code
-            == Some(0)
-    });
+    wait_until_saved(lab, "lrm://");
     says("systole service stop vault", 0, "");
     says("systole node maintenance beta", 0, "");
     says(
@@ -267,4 +260,155 @@ fn a_backup_of_pcs_holds_the_configuration_or_fails() {
     );
     hosts.on("gamma", "systole cluster leave");
     fails("gamma");
+}
+
+/// It cannot start on the node that `refuses`, and on the node where it `dies` it passes only one monitor.
+const FRAIL: &str = r#"#!/bin/sh
+case $1 in
+start) case $OCF_RESKEY_refuses in all | "$OCF_RESKEY_CRM_meta_on_node") exit 1 ;; esac; touch /run/frail ;;
+stop) rm -f /run/frail ;;
+validate-all) case $OCF_RESKEY_refuses in [0-9]*) echo "not a name" >&2; exit 6 ;; esac ;;
+monitor) [ -e /run/frail ] || exit 7; [ "$OCF_RESKEY_dies" != "$OCF_RESKEY_CRM_meta_on_node" ] || rm /run/frail ;;
+meta-data) echo '<resource-agent name="Vault"><version>1.1</version><parameters><parameter name="refuses" required="1"><content type="string"/></parameter><parameter name="dies"><content type="string"/></parameter></parameters><actions/></resource-agent>' ;;
+*) exit 3 ;;
+esac
+"#;
+
+const STICKY: &str = r#"<primitive id="vault" class="ocf" provider="systole" type="Vault">
+  <instance_attributes id="p"><nvpair id="p1" name="refuses" value="nobody"/><nvpair id="p2" name="dies" value="beta"/></instance_attributes>
+  <meta_attributes id="m"><nvpair id="m1" name="resource-stickiness" value="100"/></meta_attributes>
+  <operations><op id="o" name="monitor" interval="1s"/></operations></primitive>"#;
+
+/// `vault` runs on alpha.
+fn frail_lab() -> Option<CommandLab> {
+    let lab = empty_lab()?;
+    fs::write(lab.dir().join("shared/agents/systole/Vault"), FRAIL).unwrap();
+    form(&lab, "");
+    add_fencing(&lab);
+    let says = |line: &str, code, words| expect(&lab, "alpha", line, code, words);
+    says("systole node standby beta", 0, "");
+    says(
+        &format!("cibadmin -C -o resources -X '{STICKY}' && crm_resource --wait"),
+        0,
+        "",
+    );
+    says("systole node online beta", 0, "");
+    Some(lab)
+}
+
+fn wait_until_saved(lab: &CommandLab, pattern: &str) {
+    let search = format!(r#"grep "{pattern}" $SYSTOLE_ROOT/var/lib/systole/cib.xml"#);
+    eventually("the node has saved that version", || {
+        lab.sh("alpha", &search).code == Some(0)
+    });
+}
+
+fn apply(edit: &str) -> String {
+    format!("systole config show | sed {edit} | systole config apply -")
+}
+
+#[test]
+#[ignore = "needs a lab"]
+fn a_change_that_costs_a_service_is_undone() {
+    let Some(lab) = frail_lab() else {
+        return;
+    };
+    let says = |line: &str, code, words| expect(&lab, "alpha", line, code, words);
+    says(&apply("s/refuses/refusses/"), 78, "did you mean 'refuses'");
+    says(&apply("s/Vault/Valut/"), 78, "did you mean 'Vault'");
+    let is_undone = |line: &str| {
+        says("systole config show >/tmp/before.xml", 0, "");
+        says(line, 1, "undone, and everything runs where it did");
+        says("crm_resource --locate -r vault", 0, "running on: alpha");
+        says("systole config diff /tmp/before.xml", 0, "No difference");
+    };
+    is_undone(&apply("s/nobody/all/"));
+    is_undone("systole service move vault beta --hold 4s");
+    says(&apply("s/nobody/beta/"), 0, "Applied");
+    says("systole service cleanup vault", 0, "runs on alpha");
+    is_undone("systole node standby alpha");
+
+    let bar = r#"<rsc_location id="drbd-fence-by-handler" rsc="vault" role="Promoted" node="beta" score="-INFINITY"/>"#;
+    says("systole config backup /run/lab/backup.xml", 0, "");
+    says(&format!("cibadmin -C -o constraints -X '{bar}'"), 0, "");
+    wait_until_saved(&lab, "drbd-fence");
+    let refusal = says("systole config rollback", 107, "drbd-fence-by-handler");
+    let (_, further) = refusal.trim().rsplit_once(": ").unwrap();
+    for back in [&format!("{further} --hold 0 --yes"), RESTORE] {
+        says(back, 0, "it may guard data");
+        says("cibadmin -Q -o constraints", 0, "drbd-fence-by-handler");
+    }
+}
+
+#[test]
+#[ignore = "needs a lab"]
+fn a_removed_node_says_so_and_does_not_take_over() {
+    let Some(program) = executable("a removed node") else {
+        return;
+    };
+    let lab = CommandLab::up(&program, &["--nodes", "2"]);
+    expect(&lab, "beta", "systole cluster stop", 0, "");
+    eventually("beta is removed", || {
+        lab.sh("alpha", "systole cluster leave --node beta").code == Some(0)
+    });
+    for on_alpha in ["true", "systole cluster renew-keys --ca"] {
+        expect(&lab, "alpha", on_alpha, 0, "");
+        lab.sh("beta", "systole cluster start --wait 1");
+        eventually("beta knows", || {
+            lab.sh("beta", "systole status")
+                .text
+                .contains("beta was removed")
+        });
+        assert!(!lab.sh("beta", "systole status").text.contains("takeover"));
+        expect(
+            &lab,
+            "beta",
+            "systole cluster takeover --yes",
+            1,
+            "alpha is running",
+        );
+        expect(&lab, "beta", "systole cluster stop --force", 0, "");
+    }
+}
+
+#[test]
+#[ignore = "needs a lab"]
+fn a_parameter_that_is_empty_or_that_the_agent_rejects_is_refused() {
+    let Some(lab) = frail_lab() else {
+        return;
+    };
+    let says = |line: &str, code, words| expect(&lab, "alpha", line, code, words);
+    says(&apply("s/nobody//"), 78, "needs the parameter 'refuses'");
+    says(&apply("'s/nobody/ /'"), 78, "it is empty");
+    says(
+        &apply("s/nobody/42/"),
+        78,
+        "rejects the new parameters on alpha: not a name",
+    );
+    says(&apply("s/monitor/inspect/"), 78, "there is no operation");
+}
+
+#[test]
+#[ignore = "needs a lab"]
+fn copies_of_one_version_conflict_and_apply_again_after_a_rollback() {
+    let Some(lab) = frail_lab() else {
+        return;
+    };
+    let says = |line: &str, code, words| expect(&lab, "alpha", line, code, words);
+    says(
+        "for f in one two; do cibadmin -Q | sed s/nobody/$f/ >/tmp/$f.xml; done",
+        0,
+        "",
+    );
+    wait_until_saved(&lab, "$(grep -o ' epoch=.[0-9]*.' /tmp/one.xml)");
+    let shown = says("systole config show", 0, "");
+    says("systole config apply /tmp/one.xml", 0, "Applied");
+    says(
+        "systole config apply /tmp/two.xml",
+        103,
+        "refuses one in the cluster",
+    );
+    says("systole config rollback", 0, "refuses nobody");
+    assert_eq!(says("systole config show", 0, ""), shown);
+    says("systole config apply /tmp/one.xml", 0, "Applied");
 }

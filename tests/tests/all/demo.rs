@@ -106,6 +106,68 @@ fn copied_out_as_an_ordinary_user() {
     );
 }
 
+/// Runs the demo in namespaces of its own, after a script has changed them. Returns its exit code and output.
+fn after(script: &str) -> Option<(Option<i32>, String)> {
+    let program = executable("demo on a changed machine")?;
+    let dir = tempfile::tempdir().unwrap();
+    let mut demo = Command::new("unshare");
+    demo.args(["--map-root-user", "--mount", "sh", "-ec"])
+        .arg(format!("{script}\nexec \"$0\" demo"))
+        .arg(program);
+    let ended = run(demo.env("XDG_RUNTIME_DIR", dir.path()), LIMIT);
+    assert_eq!(
+        leftovers(&dir.path().display().to_string(), dir.path()),
+        Vec::<String>::new()
+    );
+    Some((ended.code, ended.text))
+}
+
+#[test]
+#[ignore = "needs a lab"]
+fn needs_no_program_but_a_shell_and_uname() {
+    let hide_the_others = r#"
+        few=$XDG_RUNTIME_DIR
+        mount -t tmpfs none "$few"
+        mkdir "$few/bin"
+        cp /bin/sh /bin/uname /bin/mount "$few"
+        cp /bin/sh /bin/uname "$few/bin"
+        for folder in /usr/local/sbin /usr/sbin /usr/bin /sbin /bin; do
+            "$few/mount" --bind "$few/bin" $folder
+        done"#;
+    if let Some((code, text)) = after(hide_the_others) {
+        assert_eq!(code, Some(0), "{text}");
+    }
+}
+
+#[test]
+#[ignore = "needs a lab"]
+fn a_lab_that_cannot_start_says_why() {
+    for (script, reason) in [
+        (
+            "echo 0 >/proc/sys/user/max_net_namespaces",
+            "namespaces are not allowed here",
+        ),
+        (
+            "echo 2 >/proc/sys/user/max_net_namespaces",
+            "namespaces of node beta",
+        ),
+        (
+            "mount -t tmpfs -o noexec none $XDG_RUNTIME_DIR",
+            "mounted with noexec",
+        ),
+        (
+            "mount -t tmpfs -o size=1m none $XDG_RUNTIME_DIR",
+            "No space left",
+        ),
+    ] {
+        let Some((code, text)) = after(script) else {
+            return;
+        };
+        assert_eq!(code, Some(1), "{text}");
+        assert!(text.contains(reason), "after '{script}':\n{text}");
+    }
+}
+
 /// Sends a signal to the demo once it has printed `words`, and returns what is left behind.
 fn interrupted(signal: &str, words: &str) -> Option<Vec<String>> {
     let program = executable("an interrupted demo")?;

@@ -99,6 +99,6 @@ fn verbs_wait_for_their_effect_and_say_what_it_was() {
         says("node standby beta", 0, "");
         expect(&lab, "beta", forget, 0, "");
         says("crm_resource --wait", 0, "");
-        says("compare", 1, "beta lacks Systole's own agents");
+        says("compare", 1, "ocf:systole:job is missing on beta");
     }
 }

@@ -99,6 +99,12 @@ async fn a_failover_address_follows_its_resource() {
     let first = usize::from(here.contains("alpha"));
     for round in first..first + 4 {
         let (node, server) = SERVERS[round % 2];
+        if round == first + 2 {
+            cluster.on(
+                "gamma",
+                "systole fence disable --for 1h --reason 'no resets today' --device robot",
+            );
+        }
         let began = Instant::now();
         cluster.on("gamma", &format!("crm_resource --move -r site -N {node}"));
         cluster.rest();

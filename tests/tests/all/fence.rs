@@ -3,6 +3,7 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // nothing here but tests
 
+use cib::fencing::Kind;
 use std::{
     path::{Path, PathBuf},
     process::Command,
@@ -279,23 +280,28 @@ fn a_level_that_hangs_takes_no_time_from_the_next() {
         assert!(!history.contains("did not answer"), "{history}");
         history.contains("uplink,power") && history.contains("verified-off")
     });
+    eventually("it is back", || {
+        let shown = cluster.lab.sh("alpha", "crm_mon -1").text;
+        shown.contains("Online: [ alpha beta gamma ]")
+    });
+    let said = cluster.on(
+        other(&before),
+        &format!("stonith_admin --off {before} --timeout 3"),
+    );
+    assert!(said.contains("with uplink,power: verified-off"), "{said}");
 }
 
 /// Stands in for `snmpget` and `snmpset`. The state of each port is the last line of a file: 1 is up, 2 is down.
 const SNMP: &str = r#"#!/bin/sh
 for word; do case $word in .1.*) oid=$word ;; esac; done
 port=/run/lab/switch/${oid##*.}
+[ -e "$port" ] || exit 1
 [ "$word" = "$oid" ] || echo "$word" >>"$port"
 echo "$oid $(tail -n 1 "$port")"
 "#;
 
-#[test]
-#[ignore = "needs a lab"]
-fn a_switch_port_stays_down_after_a_reboot() {
-    let Some(program) = with("a switch port", &["/usr/sbin/fence_ifmib"]) else {
-        return;
-    };
-    let cluster = Cluster::with(&program, &[], WEB, "");
+/// Creates a switch whose three ports are up. Returns the folder with their files, and its device.
+fn switch(cluster: &Cluster) -> (std::path::PathBuf, String) {
     let dir = cluster.lab.dir().join("shared/switch");
     std::fs::create_dir_all(&dir).unwrap();
     for (name, text) in [("snmp", SNMP), ("1", "1\n"), ("2", "1\n"), ("3", "1\n")] {
@@ -317,19 +323,79 @@ fn a_switch_port_stays_down_after_a_reboot() {
         r#"<primitive id="switch" class="stonith" type="fence_ifmib"><instance_attributes id="switch-p">{}</instance_attributes></primitive>"#,
         pairs.concat()
     );
-    cluster.configure(&format!("{switch}{WEB}"), "");
+    (dir, switch)
+}
+
+#[test]
+#[ignore = "needs a lab"]
+fn a_node_that_cannot_be_unfenced_holds_up_no_other_and_is_tried_again() {
+    let Some(program) = with("a failed unfencing", &["/usr/sbin/fence_ifmib"]) else {
+        return;
+    };
+    let cluster = Cluster::with(&program, &[], "", "");
+    let (dir, switch) = switch(&cluster);
+    std::fs::remove_file(dir.join("3")).unwrap();
+    let unfences = r#"<meta_attributes id="m"><nvpair id="provides" name="provides" value="unfencing"/></meta_attributes></primitive>"#;
+    let home = r#"<rsc_location id="home" rsc="web" node="gamma" score="INFINITY"/>"#;
+    cluster.configure(&(switch.replace("</primitive>", unfences) + WEB), home);
+    eventually("web runs", || cluster.places().contains_key("web"));
+    assert_ne!(cluster.place("web"), "gamma");
+    eventually("status says why", || {
+        cluster
+            .lab
+            .sh("alpha", "systole status")
+            .text
+            .contains("its unfencing has failed")
+    });
+    std::fs::write(dir.join("3"), "2\n").unwrap();
+    // The next attempt comes half a minute after the last.
+    std::thread::sleep(std::time::Duration::from_secs(25));
+    eventually("web moves", || {
+        cluster
+            .places()
+            .get("web")
+            .is_some_and(|node| node == "gamma")
+    });
+}
+
+#[test]
+#[ignore = "needs a lab"]
+fn a_switch_port_stays_down_and_its_node_gets_nothing_until_it_is_unfenced() {
+    let Some(program) = with("a switch port", &["/usr/sbin/fence_ifmib"]) else {
+        return;
+    };
+    let cluster = Cluster::with(&program, &[], "", "");
+    let (dir, switch) = switch(&cluster);
+    // It is not audited: the fenced node stops it at the same time as the other starts it, but can no longer write.
+    let web = r#"<primitive id="web" class="ocf" provider="systole" type="Dummy"/>"#;
+    cluster.configure(&format!("{switch}{web}"), "");
     cluster.rest();
-    let before = cluster.place("web");
-    assert_eq!(cluster.lab.lab("silence", &[&before]).code, Some(0));
+    let locate = "crm_resource --locate -Q -r web";
+    let before = cluster.on("alpha", locate).trim().to_owned();
+    // The port leads to the storage, so the node is still heard.
+    let says = |command: &str| cluster.lab.sh(other(&before), command).text;
+    cluster.on(other(&before), &format!("crm_resource --move -r web -N {0} && crm_resource --wait && crm_resource --move -r web -N {before} && crm_resource --wait", other(&before)));
+    cluster.on(other(&before), &format!("stonith_admin --reboot {before}"));
     let port = NODES.iter().position(|node| *node == before).unwrap() + 1;
     let states = || std::fs::read_to_string(dir.join(port.to_string())).unwrap();
     eventually("the port goes down", || states() != "1\n");
     eventually("web runs elsewhere", || {
-        cluster.places().get("web").is_some_and(|p| *p != before)
+        let place = says(locate);
+        NODES.contains(&place.trim()) && place.trim() != before
     });
-    // An "on" would follow the proof at once.
-    sleep(Duration::from_secs(4));
+    assert_eq!(cluster.lab.lab("off", &[&before, "--keep"]).code, Some(0));
+    assert_eq!(cluster.lab.lab("on", &[&before]).code, Some(0));
+    let unfence = format!("stonith_admin --unfence {before}");
+    eventually("status names the next step", || {
+        says("systole status").contains(&unfence)
+    });
+    cluster.rest();
+    assert_ne!(says(locate).trim(), before);
     assert_eq!(states(), "1\n2\n");
+    cluster.on(other(&before), &unfence);
+    eventually("web returns", || says(locate).trim() == before);
+    let check = cluster.on(&before, "systole fence check");
+    assert!(check.contains("access"), "{check}");
 }
 
 #[test]
@@ -459,6 +525,14 @@ fn every_installed_agent_describes_itself_through_us() {
         [&""; 0]
     );
     println!("{} agents", agents.len());
+    for agent in agents {
+        let source = std::fs::read(format!("/usr/sbin/{agent}")).unwrap_or_default();
+        let guards = String::from_utf8_lossy(&source).contains("\"fabric_fencing\"");
+        assert!(
+            !guards || Kind::of(agent, &[].into(), &[].into()) != Kind::Power,
+            "{agent}"
+        );
+    }
 }
 
 /// Returns our executable if these files are installed.
@@ -622,7 +696,8 @@ fn a_device_of_the_wrong_machine_is_fired_once_and_the_next_level_is_used() {
     assert!(first.contains("beta is still up"), "{first}");
     for command in ["systole status", "systole fence status"] {
         eventually("the device is named", || {
-            says(command).contains("Fence device power has reported success, but beta kept running")
+            says(command)
+                .contains("Fence device power has reported beta as off, but beta kept running")
         });
     }
     eventually("all are back", || {

@@ -82,6 +82,11 @@ fn two_with_controllers_are_made_safe() {
     );
     let cib = reader.types("systole lab exec alpha cibadmin --query");
     assert!(cib.contains("secrets/ipmi.password"), "{cib}");
+    let again = reader.types("systole lab exec alpha systole fence setup ipmi --json </dev/null");
+    assert!(
+        again.contains(r#""changed": false"#) && again.contains(r#""ok": true"#),
+        "{again}"
+    );
     let slip = "systole lab exec alpha systole fence setup ipmi --map 'alpha:1;bta:2' </dev/null";
     assert!(reader.types(slip).contains("no node 'bta'"));
     let test = "systole lab exec alpha systole fence test beta --yes-really";

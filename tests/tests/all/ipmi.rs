@@ -469,6 +469,20 @@ async fn a_user_is_told_that_it_cannot_fence() {
 
 #[tokio::test]
 #[ignore = "needs ipmi_sim"]
+async fn a_cycle_is_one_order_and_leaves_a_machine_that_is_off_alone() {
+    let Some(bmc) = Bmc::start("a power cycle") else {
+        return;
+    };
+    let device = bmc.device(&[("method", "cycle"), ("power_wait", "0")]);
+    assert_eq!(device.ask(Verb::Off).await, CallResult::Done);
+    assert_eq!(device.ask(Verb::Reboot).await, OFF);
+    assert_eq!(device.ask(Verb::On).await, CallResult::Done);
+    assert_eq!(device.ask(Verb::Reboot).await, CallResult::Done);
+    assert_eq!(bmc.power_commands()[..3], ["power 0", "power 1", "power 0"]);
+}
+
+#[tokio::test]
+#[ignore = "needs ipmi_sim"]
 async fn an_operator_needs_no_cipher() {
     let Some(bmc) = Bmc::start("an operator of a BMC") else {
         return;

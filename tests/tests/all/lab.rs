@@ -305,3 +305,32 @@ fn a_lab_does_not_grow_over_another() {
     );
     assert!(many.text.contains("1 to 32 nodes"), "{}", many.text);
 }
+
+#[test]
+#[ignore = "needs a lab"]
+fn a_lab_removes_only_what_it_has_created() {
+    let Some(lab) = bare("the user's files", &[]) else {
+        return;
+    };
+    fs::write(lab.dir().join("notes"), "mine").unwrap();
+    assert!(lab.lab("down", &[]).text.contains("did not create"));
+    let left = fs::read_dir(lab.dir())
+        .unwrap()
+        .map(|entry| entry.unwrap().file_name());
+    assert_eq!(Vec::from_iter(left), ["notes"]);
+    assert_eq!(lab.lab("up", &["--bare"]).code, Some(0));
+}
+
+#[test]
+#[ignore = "needs a lab"]
+fn a_lab_has_its_own_crm_report() {
+    let Some(lab) = bare("crm_report", &[]) else {
+        return;
+    };
+    assert_eq!(
+        lab.sh("alpha", "readlink $(command -v crm_report)")
+            .text
+            .trim(),
+        "systole"
+    );
+}

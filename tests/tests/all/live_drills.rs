@@ -419,13 +419,90 @@ fn a_fault_ends_although_the_node_of_its_drill_is_dead() {
     });
 }
 
+#[test]
+#[ignore = "needs a lab"]
+fn a_fenced_node_that_is_back_at_once_does_not_take_its_own_resource() {
+    let Some(lab) = lab("a fenced node that is preferred", &[]) else {
+        return;
+    };
+    add(
+        &lab,
+        r#"<configuration><constraints><rsc_location id="home" rsc="web" node="beta" score="9000"/></constraints></configuration>"#,
+    );
+    let before = lab.sh("alpha", CONFIGURATION).text;
+    let fenced = drill(&lab, "alpha", "fence beta --yes --hold 0");
+    let proof = fenced
+        .text
+        .lines()
+        .find(|line| line.contains("failover proved"));
+    assert!(
+        proof.is_some_and(|line| line.contains("web")),
+        "{}",
+        fenced.text
+    );
+    assert_eq!(
+        (&*home(&lab, "web"), lab.sh("alpha", CONFIGURATION).text),
+        ("beta", before)
+    );
+}
+
+#[test]
+#[ignore = "soak: waits for a link to work again"]
+fn a_link_that_stays_dead_fails_the_drill() {
+    let Some(lab) = lab("a link that stays dead", &["--links", "2"]) else {
+        return;
+    };
+    let cut =
+        "until cibadmin -Q | grep -q systole-drill; do sleep 0.2; done; ip link set link1 down";
+    ends(
+        lab.sh("gamma", &format!("setsid sh -c '{cut}' >/dev/null 2>&1 &")),
+        0,
+        &[],
+    );
+    ends(
+        drill(&lab, "alpha", "fence beta --yes --hold 0"),
+        1,
+        &["STILL WRONG: Link 1"],
+    );
+}
+
+#[test]
+#[ignore = "needs a lab"]
+fn a_rehearsal_has_the_tickets_and_the_fencing_of_its_file() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let document = r#"<cib><configuration><nodes><node id="1" uname="one"/><node id="2" uname="two"/></nodes><resources>
+        <primitive id="bmc" class="stonith" type="ipmi"><instance_attributes id="p">
+        <nvpair id="hosts" name="pcmk_host_list" value="one"/></instance_attributes></primitive>
+        <primitive id="db" class="systemd" type="db"/></resources>
+        <constraints><rsc_ticket id="needs" rsc="db" ticket="site"/></constraints></configuration>
+        <status><tickets><ticket_state id="site" granted="true"/></tickets></status></cib>"#;
+    fs::write(&file, document).unwrap();
+    if let Some(ended) = rehearse_file(&file.path().to_string_lossy()) {
+        assert_eq!(ended.text.matches("FAILED").count(), 1, "{}", ended.text);
+        ends(
+            ended,
+            1,
+            &[
+                "Without one:\n  db  two",
+                "FAILED run 2: no fence device in the file can fence two",
+            ],
+        );
+    }
+}
+
 fn rehearse(example: &str) -> Option<Ended> {
+    rehearse_file(&format!(
+        "{}/../examples/{example}.xml",
+        env!("CARGO_MANIFEST_DIR")
+    ))
+}
+
+fn rehearse_file(file: &str) -> Option<Ended> {
     let (program, place) = (executable("a rehearsal")?, tempfile::tempdir().unwrap());
-    let file = format!("{}/../examples/{example}.xml", env!("CARGO_MANIFEST_DIR"));
     let mut command = Command::new(program);
     command
         .env("XDG_RUNTIME_DIR", place.path())
-        .args(["drill", "--cib", &file]);
+        .args(["drill", "--cib", file]);
     Some(run(&mut command, Duration::from_secs(240)))
 }
 

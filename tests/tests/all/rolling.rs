@@ -111,7 +111,7 @@ fn a_command_halts_is_resumed_and_then_all_stops() {
         "node rolling --run 'echo work $(uname -n) >>/run/lab/calls; test -e /run/lab/mended'";
     says(work, 1, "has failed on beta");
     says(work, 108, "already under way");
-    says("status", 1, "A rolling maintenance is under way");
+    says("status", 1, "A rolling maintenance has HALTED");
     says("status", 1, "systole node rolling --resume");
     says("cluster stop --all", 1, "--cancel");
     says("node rolling --cancel", 0, "systole node online beta");

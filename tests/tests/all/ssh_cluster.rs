@@ -83,7 +83,10 @@ fn prepare(lab: &CommandLab) {
 fn serve(lab: &CommandLab, machine: &str) {
     let started = lab.sh(
         machine,
-        "mkdir -p /run/sshd && /usr/sbin/sshd -f /run/lab/ssh/config -E /run/sshd/log",
+        &format!(
+            "mkdir -p /run/sshd && {} -f /run/lab/ssh/config -E /run/sshd/log",
+            sshd::program()
+        ),
     );
     assert_eq!(started.code, Some(0), "{machine}: {}", started.text);
 }

@@ -477,3 +477,34 @@ fn services_are_added_to_a_file_and_removed_from_it() {
     expect(&systole("service remove post"), 0, &[]);
     assert_eq!(configuration(), before);
 }
+
+#[test]
+#[ignore = "soak: waits for failures to expire"]
+fn a_service_returns_after_a_passing_fault_on_every_node() {
+    let Some(program) = executable("a passing fault") else {
+        return;
+    };
+    let cluster = tests::cluster::Cluster::with(&program, &["--links", "2"], "", "");
+    cluster.on(
+        "alpha",
+        "systole service add web --template address --address 198.51.100.100",
+    );
+    let on_all = |command| NODES.map(|node| cluster.on(node, command)).concat();
+    on_all(
+        "ip -4 address save dev link1 primary >/tmp/own; ip link set link1 down; ip -4 address flush link1",
+    );
+    eventually("the start has failed everywhere", || {
+        cluster
+            .on("alpha", "crm_mon -1f")
+            .matches("fail-count=1000000")
+            .count()
+            == NODES.len()
+    });
+    on_all("ip link set link1 up; ip address restore </tmp/own");
+    // Failures last as long as `eventually` waits.
+    std::thread::sleep(Duration::from_secs(15));
+    eventually("the address is back", || {
+        on_all("ip -o address").contains("198.51.100.100/")
+    });
+    assert_eq!(cluster.fenced(), 0);
+}

@@ -419,6 +419,12 @@ fn nodes(cluster: &Cluster) {
         &[&format!("Designated Controller is: {}", leader.trim())],
     );
     cluster.tells(&format!("crmadmin -S {}", leader.trim()), &["ok"]);
+    for node in NODES {
+        let ask = format!("crmadmin -S {}", leader.trim());
+        tests::cluster::eventually("every node sees the coordinator idle", || {
+            cluster.lab.sh(node, &ask).text.contains("S_IDLE")
+        });
+    }
     cluster.tells("crmadmin -N", &["cluster node: beta"]);
     cluster.run("crm_verify --live-check");
     cluster.tells("stonith_admin --list-registered", &["fence-lab"]);

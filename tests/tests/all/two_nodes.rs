@@ -13,6 +13,7 @@ const PAIR: [&str; 2] = ["alpha", "beta"];
 
 const WEB: &str = r#"<primitive id="web" class="ocf" provider="systole" type="Audited"><meta_attributes id="web-meta"><nvpair id="web-stays" name="resource-stickiness" value="100"/></meta_attributes><operations><op id="web-monitor" name="monitor" interval="1s" timeout="10s"/></operations></primitive>"#;
 
+const WAIT: &str = "crm_attribute -n lost-voter-policy -v wait";
 const UNCONFIRMED_TAKEOVER: &str = "systole cluster takeover </dev/null";
 
 fn pair() -> Option<Cluster> {
@@ -123,6 +124,7 @@ fn a_takeover_switches_off_only_the_nodes_that_it_removes() {
         return;
     };
     let cluster = Cluster::with(&program, &[], WEB, "");
+    cluster.on("alpha", WAIT);
     for node in NODES {
         cluster.on(node, "systole cluster stop");
     }
@@ -155,6 +157,7 @@ fn a_takeover_switches_off_only_the_nodes_that_it_removes() {
 #[ignore = "needs a lab"]
 fn two_that_were_both_declared_down_do_not_go_on_side_by_side() {
     let Some(cluster) = pair() else { return };
+    cluster.on("alpha", WAIT);
     cluster.on("alpha", "crm_attribute -n stonith-enabled -v false");
     cluster.rest();
     lab(&cluster, "cut", &["alpha", "beta"]);

@@ -1,6 +1,6 @@
 //! Tests resources that are systemd units, on hosts with a real systemd. Systemd re-executes itself and reloads its units while
 //! they start, run and stop; a unit's file is deleted; a unit cannot start. Failures must be reported, nothing may wait forever,
-//! and no node may be fenced.
+//! and no node may be fenced. Other units leave processes behind, are ordered after the cluster, or are running already.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // nothing here but tests
 
@@ -9,7 +9,11 @@ use std::{
     thread::sleep,
     time::{Duration, Instant},
 };
-use tests::{cluster::NODES, executable, hosts::Hosts};
+use tests::{
+    cluster::{NODES, eventually},
+    executable,
+    hosts::Hosts,
+};
 
 /// A unit that is slow to start and to stop, and logs both.
 const SLOW: &str = r#"[Service]
@@ -26,6 +30,9 @@ const DIES: &str = "[Service]\nExecStart=/bin/sh -c 'sleep 0.1; exit 3'\n";
 /// This unit never reports that it is ready, so systemd would wait forever.
 const NEVER: &str =
     "[Service]\nType=notify\nExecStart=/bin/sleep infinity\nTimeoutStartSec=infinity\n";
+
+/// A process that ignores SIGTERM, and ends when `/run/hold` is removed.
+const HOLDS: &str = "ExecStart=/bin/sh -c 'trap \"\" TERM; while [ -e /run/hold ]; do sleep 0.1; done'\nTimeoutStopSec=0.2\n";
 
 /// Upgrades of systemd or D-Bus, and packages with units, cause this.
 const UNREST: &str = "touch /run/unrest /run/goes-on; (while [ -e /run/goes-on ]; do systemctl daemon-reexec; sleep 0.2; \
@@ -165,4 +172,128 @@ fn a_unit_of_the_cluster_does_what_systemd_can_do() {
     units.systemd_is_renewed_all_the_time();
     units.its_file_is_gone();
     units.it_cannot_live();
+}
+
+impl Units {
+    fn install(&self, name: &str, text: &str) {
+        fs::write(self.0.lab.dir().join("shared/unit"), text).unwrap();
+        self.everywhere(&format!(
+            "cp /run/lab/unit /etc/systemd/system/{name}.service"
+        ));
+    }
+
+    /// Runs one operation on the first node, without the cluster.
+    fn force(&self, operation: &str, name: &str, timeout: &str) -> tests::Ended {
+        let cib = format!(
+            r#"<cib validate-with="pacemaker-3.9" admin_epoch="0" epoch="1" num_updates="0"><configuration><crm_config/><nodes/><resources>{}</resources><constraints/></configuration><status/></cib>"#,
+            unit(name, timeout)
+        );
+        fs::write(self.0.lab.dir().join("shared/unit.xml"), cib).unwrap();
+        let command = format!(
+            "CIB_file=/run/lab/unit.xml crm_resource --force-{operation} -r {name} --timeout {timeout}"
+        );
+        self.0.sh(NODES[0], &command)
+    }
+
+    fn a_stop_waits_for_the_processes(&self) {
+        self.install("spared", &format!("[Service]\n{HOLDS}SendSIGKILL=no\n"));
+        self.install("ignored", &format!("[Service]\n{HOLDS}KillMode=none\n"));
+        self.install("part", "[Unit]\nPartOf=whole.service\nBefore=whole.service\nWants=bound.service\n[Service]\nExecStart=/bin/sleep 4711\n");
+        self.install("bound", &format!("[Unit]\nBindsTo=part.service\nBefore=part.service\n[Service]\n{HOLDS}TimeoutStopSec=1h\n"));
+        self.install(
+            "whole",
+            "[Unit]\nWants=part.service\n[Service]\nExecStart=/bin/sleep 4711\n",
+        );
+        for (name, why) in [
+            ("spared", "its processes still run"),
+            ("ignored", "its processes still run"),
+            ("whole", "waiting for systemd to stop"),
+        ] {
+            self.0.on(NODES[0], "touch /run/hold");
+            let start = self.force("start", name, "20s");
+            assert_eq!(start.code, Some(0), "{name}: {}", start.text);
+            let stop = self.force("stop", name, "1s");
+            assert_ne!(stop.code, Some(0), "{name}: {}", stop.text);
+            let told = match name {
+                "whole" => stop,
+                _ => self.force("check", name, "20s"),
+            };
+            assert!(told.text.contains(why), "{name}: {}", told.text);
+            self.0.on(NODES[0], "rm /run/hold");
+            assert_eq!(self.force("stop", name, "20s").code, Some(0), "{name}");
+        }
+    }
+
+    fn sessions_may_outlive_their_server(&self) {
+        self.install(
+            "server",
+            "[Service]\nExecStart=/bin/sh -c 'sleep 4712 & exec sleep 4711'\nKillMode=process\n",
+        );
+        for (operation, code) in [("start", 0), ("stop", 0), ("check", 7)] {
+            let ended = self.force(operation, "server", "20s");
+            assert_eq!(ended.code, Some(code), "{operation}: {}", ended.text);
+        }
+        self.0.on(NODES[0], "kill $(pgrep -fx 'sleep 4712')");
+    }
+
+    /// The units are found running on the first node, which then reboots.
+    fn running_units_are_adopted_whatever_their_order(&self) {
+        let service = "[Service]\nExecStart=/bin/sleep infinity\nRestart=always\nExecStopPost=/bin/sh -c 'echo %N >>/run/lab/stops'\n";
+        self.install(
+            "between",
+            "[Unit]\nAfter=systole.service\n[Service]\nExecStart=/bin/sleep infinity\n",
+        );
+        let mut members = String::new();
+        for (name, after) in [
+            ("direct", "systole.service"),
+            ("indirect", "between.service"),
+            ("late", "multi-user.target"),
+        ] {
+            self.install(name, &format!("[Unit]\nAfter={after}\n{service}"));
+            members += &unit(name, "20s");
+        }
+        self.0
+            .on(NODES[0], "systemctl start between direct indirect late");
+        assert_eq!(self.force("check", "late", "20s").code, Some(0));
+        self.0
+            .on(NODES[0], "test ! -e /run/systemd/system/late.service.d");
+        let stays = r#"<meta_attributes id="meta"><nvpair id="stays" name="resource-stickiness" value="100"/></meta_attributes>"#;
+        self.0
+            .configure(&format!(r#"<group id="all">{stays}{members}</group>"#));
+        eventually("systemd leaves restarts to the cluster", || {
+            !self
+                .0
+                .on(NODES[0], "systemctl show -p Restart direct indirect late")
+                .contains("always")
+        });
+        self.rest();
+        self.0.on(
+            NODES[0],
+            "systemctl show -p Before late | grep systole.service",
+        );
+        self.0.on(
+            NODES[0],
+            "systemctl start --no-block --job-mode=replace-irreversibly reboot.target",
+        );
+        eventually("it has shut down", || self.0.reboots(NODES[0]) > 0);
+        let stops = fs::read_to_string(self.0.lab.dir().join("shared/stops")).unwrap();
+        assert_eq!(stops, "late\nindirect\ndirect\n");
+        self.0.wait_up(NODES[0]);
+        eventually("it is back", || self.0.sees_all(NODES[0]));
+        self.rest();
+    }
+}
+
+#[test]
+#[ignore = "needs a lab"]
+fn units_work_as_people_write_them() {
+    let test = "units as people write them";
+    let Some(hosts) = executable(test).and_then(|program| Hosts::boot(test, &program, &[])) else {
+        return;
+    };
+    hosts.form_cluster("units");
+    let units = Units(hosts);
+    units.a_stop_waits_for_the_processes();
+    units.sessions_may_outlive_their_server();
+    units.running_units_are_adopted_whatever_their_order();
 }

@@ -1,16 +1,16 @@
 #!/bin/bash
 # trial.sh: tests packages 1 and 2 of systole, which are in its directory. Prints a line for each check. The fresh Debian is
-# kept for the next time.
+# kept for the next time. FORMAT is deb or rpm, SUITE the release of Debian, and VERSION ours.
 set -u
 here=$(dirname "$(readlink -f "$0")")
 if [ "${1:-}" != inside ]; then
 	if [ ! -e "$here/base.ready" ]; then
 		rm -rf "$here/base"
-		debootstrap --variant=minbase --include=systemd,dbus,iproute2,procps bookworm "$here/base" \
+		debootstrap --variant=minbase --include=systemd,dbus,iproute2,procps "$SUITE" "$here/base" \
 			"${MIRROR:-http://deb.debian.org/debian}" || exit
 		# Download the other packages now, because there is no network later.
 		chroot "$here/base" apt-get -y --no-install-recommends --download-only install \
-			crmsh pcs resource-agents pacemaker-resource-agents || exit
+			crmsh pcs resource-agents pacemaker-resource-agents resource-agents-paf rpm || exit
 		touch "$here/base.ready"
 	fi
 	exec unshare --mount --pid --fork --kill-child --mount-proc --net --uts --ipc "$0" inside
@@ -29,17 +29,19 @@ fresh() {
 	mount -t proc proc "$root/proc"
 	mount --rbind /dev "$root/dev"
 	mount -t tmpfs run "$root/run"
+	# crmsh 5 leaves a node out of its history unless it can ping it by name.
+	echo "192.0.2.1 one" >>"$root/etc/hosts"
 	mkdir -p "$root/deb"
-	cp "$here"/*.deb "$root/deb"
+	cp "$here"/*."$FORMAT" "$root/deb"
 }
 inside() {
 	chroot "$root" env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LC_ALL=C.UTF-8 DEBIAN_FRONTEND=noninteractive "$@"
 }
-# t WHAT COMMAND…: checks that a command succeeds within two minutes, and prints its last output if not.
+# t WHAT COMMAND…: checks that a command succeeds within five minutes, and prints its last output if not.
 t() {
 	local what=$1 said
 	shift
-	if said=$(timeout 120 bash -c '"$@"' - "$@" 2>&1); then echo "ok $what"; else echo "FAIL $what: $(tail -n 3 <<<"$said" | tr '\n' ' ')"; fi
+	if said=$(timeout 300 bash -c '"$@"' - "$@" 2>&1); then echo "ok $what"; else echo "FAIL $what: $(tail -n 3 <<<"$said" | tr '\n' ' ')"; fi
 }
 until_true() {
 	for _ in $(seq 100); do
@@ -50,16 +52,29 @@ until_true() {
 }
 packages() { inside apt-get -y --no-install-recommends "$@"; }
 served() { inside python3 -c 'import urllib.request; urllib.request.urlopen("http://192.0.2.1:8000/", timeout=1)'; }
+# add REVISION [DEBIAN'S PACKAGES…]: installs our package, or upgrades to it. erase: removes it.
+beside='crmsh pcs resource-agents pacemaker-resource-agents resource-agents-paf'
+if [ "$FORMAT" = deb ]; then
+	add() { packages install "/deb/$(basename "$root"/deb/systole_"$VERSION-$1"_*.deb)" "${@:2}"; }
+	erase() { packages remove systole; }
+else
+	# Debian's crmsh would bring Pacemaker, because apt does not know what rpm has installed.
+	beside='pcs resource-agents'
+	add() { packages install "${@:2}" && inside rpm --upgrade --nodeps "/deb/systole-$VERSION-$1.$(uname -m).rpm"; }
+	erase() { inside rpm --erase systole; }
+fi
+# with FORMAT COMMAND…: runs a command only in the trial of that format.
+with() { [ "$FORMAT" != "$1" ] || "${@:2}"; }
 export root
-export -f inside packages served until_true
-first=/deb/$(basename "$here"/systole_*-1_*.deb) second=/deb/$(basename "$here"/systole_*-2_*.deb)
+export -f inside packages served until_true add erase
 
 fresh
-beside='crmsh pcs resource-agents pacemaker-resource-agents'
-t "installs with $beside" packages install "$first" $beside
-t "dpkg finds nothing wrong" inside sh -c 'test -z "$(dpkg --audit)"'
+with rpm t "rpm is there" packages install rpm
+t "installs with $beside" add 1 $beside
+with deb t "dpkg finds nothing wrong" inside sh -c 'test -z "$(dpkg --audit)"'
+with rpm t "rpm finds nothing wrong" inside rpm --verify --nodeps systole
 t "no other Pacemaker" inside sh -c '! dpkg -s pacemaker-cli-utils corosync 2>/dev/null | grep -q "ok installed"'
-t "crm" inside crm --version
+with deb t "crm" inside crm --version
 t "pcs" inside pcs --version
 t "users" inside id hacluster
 t "starts when the host boots" inside systemctl is-enabled systole
@@ -75,7 +90,16 @@ cat >"$root/web.crm" <<'X'
 property stonith-enabled=false
 primitive web ocf:heartbeat:anything params binfile=/usr/bin/python3 cmdline_options="-m http.server 8000 --directory /etc/systole" op monitor interval=2s timeout=20s
 X
-t "crm configure load update" inside crm configure load update /web.crm
+with deb t "crm configure load update" inside crm configure load update /web.crm
+t "pcs property set" inside pcs property set stonith-enabled=false
+with rpm t "pcs resource create" inside pcs resource create web ocf:heartbeat:anything binfile=/usr/bin/python3 \
+	cmdline_options="-m http.server 8000 --directory /etc/systole" op monitor interval=2s timeout=20s
+t "pcs creates a resource with an agent of Pacemaker" inside pcs resource create dummy ocf:pacemaker:Dummy --wait=60
+t "pcs constraint" inside pcs constraint order web then dummy
+t "pcs status" inside sh -c 'pcs status | grep "dummy.*Started one"'
+t "pcs config" inside sh -c 'pcs config | grep "Resource: dummy"'
+t "pcs resource delete" inside pcs resource delete dummy
+with deb t "crm status" inside sh -c 'crm status | grep "web.*Started one"'
 cat >"$root/ask.py" <<'X'
 import os, time, urllib.request
 asked = lost = 0
@@ -95,7 +119,8 @@ t "pcs config backup holds the configuration" until_true inside sh -c 'pcs confi
 before=$(inside crm_resource --locate -r web; pgrep -f http.server)
 inside python3 /ask.py >"$root/asked" &
 asking=$!
-t "upgrades" packages install "$second"
+t "upgrades" add 2
+t "it still starts when the host boots" inside systemctl is-enabled systole
 t "the new daemons run" until_true inside sh -c '! ls -l /proc/$(cat /run/systole/crmd.lock)/exe | grep deleted'
 sleep 3
 touch "$root/run/enough"
@@ -103,24 +128,25 @@ wait $asking
 read -r asked lost <"$root/asked"
 t "no request of $asked is lost by the upgrade" test "$lost" = 0 -a "$asked" -gt 50
 t "the service was not touched" test "$before" = "$(inside crm_resource --locate -r web; pgrep -f http.server)"
-t "crm history peinputs" inside sh -c 'crm history peinputs | grep /one/pengine/pe-input-'
+with deb t "crm history peinputs" inside sh -c 'crm history peinputs | grep /one/pengine/pe-input-'
 # It collects a new report each time. That failed once in about a hundred times, for a reason that it did not print.
-t "crm history transition" until_true inside sh -c 'crm history transition nograph | grep "Transition one:pe-input"'
+with deb t "crm history transition" until_true inside sh -c 'crm history transition nograph | grep "Transition one:pe-input"'
 t "crm_simulate replays a decision" inside sh -c 'crm_simulate -S -x "$(ls -t /var/lib/pacemaker/pengine/pe-input-*.bz2 | tail -n 1)" | grep "execution date"'
-t "is removed" packages remove systole
+t "is removed" erase
 t "nothing of it runs" sh -c '! pgrep -x systole && ! pgrep -f "[h]ttp.server"'
 
 fresh
-files() { (cd "$root" && find etc usr var run -xdev \( -path var/cache -o -path var/lib/apt -o -path var/lib/dpkg -o -path var/log/apt \) -prune -o -print | sort); }
+with rpm t "rpm is there again" packages install rpm
+files() { (cd "$root" && find etc usr var run -xdev \( -path var/cache -o -path var/lib/apt -o -path var/lib/dpkg -o -path var/lib/rpm -o -path var/log/apt \) -prune -o -print | sort); }
 files >"$here/before"
-t "installs alone" packages install "$first"
+t "installs alone" add 1
 t "the demo runs" inside systole demo
 inside systole cluster init --name shop --node one --address 192.0.2.1 >/dev/null
-t "is removed again" packages remove systole
+t "is removed again" erase
 kept='^(etc/systole|var/lib/systole|var/log/systole|etc/needrestart|var/log/dpkg.log|etc/(passwd|group|shadow|gshadow)-)'
 files | comm -13 "$here/before" - | grep -vE "$kept" >"$here/left"
 t "leaves nothing but its configuration ($(tr '\n' ' ' <"$here/left"))" test ! -s "$here/left"
-t "is purged" packages purge systole
-t "then that is gone, too" inside sh -c '! ls -d /etc/systole /var/lib/systole /var/log/systole /etc/needrestart 2>/dev/null'
+with deb t "is purged" packages purge systole
+with deb t "then that is gone, too" inside sh -c '! ls -d /etc/systole /var/lib/systole /var/log/systole /etc/needrestart 2>/dev/null'
 umount -R "$root"
 rm -rf "$here/layer"

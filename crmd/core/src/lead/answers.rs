@@ -4,7 +4,6 @@ use super::Lead;
 use crate::{
     broken::{self, Breakage},
     command::Severity,
-    document::Standing,
     ids::{NodeName, Term},
     message::{Message, NodeStatus, PeerIdentity},
     status::StatusUpdate,
@@ -13,25 +12,14 @@ use crate::{
 impl Lead<'_> {
     pub(super) fn ask_due(&mut self) {
         let ms = self.local.ms();
-        let again_ms = ms + self.local.settings.order_resend_ms;
-        let c = &mut *self.c;
-        let (term, next_order) = (self.term, c.next_order);
-        let membership = &self.local.membership;
-        let due = c
-            .ask_ms
-            .iter_mut()
-            .filter(|(name, at_ms)| **at_ms <= ms && membership.may_answer(name));
-        let mut names = Vec::new();
-        for (name, at_ms) in due {
-            *at_ms = again_ms;
-            names.push(name.clone());
-        }
-        for name in names {
+        let (term, next_order) = (self.term, self.c.orders.next_number());
+        for name in self.c.queries.take_due(self.local) {
             let content = self.local.beat_content();
+            let (facts, out) = (&mut self.local.facts, &mut self.local.out);
+            facts.membership.beat_to(ms, &name, &content, out);
             self.local
-                .membership
-                .beat_to(ms, &name, &content, &mut self.local.out);
-            self.local.send(&name, Message::Ask { term, next_order });
+                .out
+                .send(&name, Message::Ask { term, next_order });
         }
     }
 
@@ -39,16 +27,12 @@ impl Lead<'_> {
     /// this node has forgotten them and may decide otherwise.
     pub(crate) fn ask(&mut self, node: &NodeName) {
         let ms = self.local.ms();
-        let c = &mut *self.c;
-        c.answered.remove(node);
-        c.asked_from.insert(node.clone(), c.next_order);
-        c.ask_ms.insert(node.clone(), ms);
-        c.asked_since_ms.entry(node.clone()).or_insert(ms);
+        self.c.queries.ask(ms, node, self.c.orders.next_number());
     }
 
     /// Queries a node that has just appeared; earlier unanswered queries do not count against it.
     pub(super) fn ask_newcomer(&mut self, node: &NodeName) {
-        self.c.asked_since_ms.remove(node);
+        self.c.queries.forget(node);
         self.ask(node);
     }
 
@@ -60,26 +44,28 @@ impl Lead<'_> {
         if broken::is(Breakage::WaitForAnswersForEver) {
             return;
         }
-        let owing = self.c.asked_since_ms.iter();
-        let late =
-            owing.filter(|(n, since)| self.local.membership.is_up(n) && *since + limit_ms <= ms);
+        let late = self
+            .c
+            .queries
+            .owing(self.local)
+            .filter(|(_, by_ms)| *by_ms <= ms);
         let late: Vec<NodeName> = late.map(|(n, _)| n.clone()).collect();
         for name in late {
-            self.local.log(
+            self.log(
                 Severity::Error,
                 format!(
                     "{name} sends heartbeats but has not answered for {limit_ms} ms: treating it as lost; look for a \
                      firewall or a broken network path from here to {name}"
                 ),
             );
-            let event = self.local.membership.unanswering(ms, &name);
+            let event = self.local.facts.membership.unanswering(ms, &name);
             if let Some(event) = event {
                 self.member_event(&event);
             }
             // Only an answer brings it back.
             self.c
-                .ask_ms
-                .insert(name, ms + self.local.settings.failure_timeout_ms);
+                .queries
+                .ask_at(&name, ms + self.local.settings.failure_timeout_ms);
         }
     }
 
@@ -103,8 +89,7 @@ impl Lead<'_> {
             // The answer is from an earlier run of its daemon; the current one was asked too.
             return;
         }
-        let asked_from = self.c.asked_from.get(from);
-        let is_early = status.void_below.is_some_and(|n| Some(&n) < asked_from);
+        let is_early = self.c.queries.is_outdated(from, status.void_below);
         if is_early && !broken::is(Breakage::DecideWithoutAnswer) {
             // It answers an earlier query, and may have accepted an order since.
             return;
@@ -113,37 +98,20 @@ impl Lead<'_> {
             self.local.status_changed(from, &changes, true);
             self.status_changed(from, &changes, true);
         }
-        self.local.membership.has_answered(from);
-        let c = &mut *self.c;
-        c.ask_ms.remove(from);
-        c.asked_since_ms.remove(from);
-        c.doubts.remove(from);
-        if c.answered.insert(from.clone(), identity.clone()) != Some(identity) {
+        self.local.facts.membership.has_answered(from);
+        self.c.doubts.forget(from);
+        if self.c.queries.note_answer(from, identity) {
             self.node_changed(from, "has answered");
         }
         let content = self.local.beat_content();
-        self.local
+        let (facts, out) = (&mut self.local.facts, &mut self.local.out);
+        facts
             .membership
-            .beat_to(self.local.now.mono_ms, from, &content, &mut self.local.out);
+            .beat_to(facts.now.mono_ms, from, &content, out);
     }
 
     /// Whether a node may be given orders: it has answered in this term, in its current life and incarnation.
     pub(super) fn is_ready(&self, node: &NodeName) -> bool {
-        self.c.is_ready(self.local, node)
-    }
-
-    /// Active members that have not answered and are not known to be harmless.
-    pub(super) fn unanswered(&self) -> Vec<NodeName> {
-        let active = self
-            .local
-            .state
-            .members
-            .iter()
-            .filter(|(_, m)| m.is_active());
-        let open = active.filter(|(name, _)| {
-            !self.is_ready(name) && self.local.standing(name) != Standing::Offline
-        });
-        let open = open.filter(|(name, _)| !self.local.is_written_off(name));
-        open.map(|(name, _)| name.clone()).collect()
+        self.c.queries.is_ready(self.local, node)
     }
 }

@@ -3,7 +3,7 @@
 //!
 //! Only one entry is in flight at any time, so no change is ever evaluated on top of one that may still fail.
 
-use super::{Lead, coordinator::Purpose, work::Origin};
+use super::{Lead, proposals::Purpose, work::Origin};
 use crate::{
     broken::{self, Breakage},
     command::Severity,
@@ -176,7 +176,7 @@ impl Lead<'_> {
                     let text = format!("configuration change by {by} rejected: {}", refusal.text);
                     // A denial goes into the history, which limits how many are logged.
                     if refusal.kind != RefusalKind::Denied {
-                        self.local.log(Severity::Warning, text);
+                        self.log(Severity::Warning, text);
                     }
                     batch.refused.push((next.origin, refusal));
                 }
@@ -249,23 +249,22 @@ impl Lead<'_> {
             origin: origins.join(", "),
             records,
         };
-        let proposal = self.local.propose(entry);
+        let proposal = self.propose(entry);
         if broken::is(Breakage::ForgetAcknowledged) {
             let version = evaluate::version(new);
             for origin in members.iter_mut().filter_map(|(origin, _)| origin.take()) {
                 self.reply(&origin, Response::Cib { version });
             }
         }
-        let c = &mut *self.c;
-        c.work.changes.under_way = members;
-        c.purposes.insert(proposal, Purpose::Changes);
+        self.c.work.changes.under_way = members;
+        self.c.proposals.remember(proposal, Purpose::Changes);
     }
 
     /// Sends an answer that is based on this node's copy alone. Another coordinator may already have changed the
     /// configuration; committing an entry of its own first proves that none has (safety.md, 7).
     pub(super) fn reply_if_still_leading(&mut self, origin: Option<Origin>, response: Response) {
         if let Some(origin) = origin {
-            let proposal = self.local.propose(Entry::Blank);
+            let proposal = self.propose(Entry::Blank);
             self.remember(proposal, Purpose::Reply(origin, response));
         }
     }
@@ -279,12 +278,11 @@ impl Lead<'_> {
 
     /// A change entry is committed: answers its requesters if it is this node's entry in flight.
     pub(super) fn changes_applied(&mut self, requests: &[RequestId]) {
-        let c = &mut *self.c;
-        let mine = c.work.changes.under_way.iter().map(|(_, id)| id);
+        let mine = self.c.work.changes.under_way.iter().map(|(_, id)| id);
         if !mine.eq(requests) {
             return;
         }
-        for (origin, _) in std::mem::take(&mut c.work.changes.under_way) {
+        for (origin, _) in std::mem::take(&mut self.c.work.changes.under_way) {
             self.reply_version(origin);
         }
         self.pump_changes();

@@ -25,7 +25,7 @@ impl Coordinator {
             found.extend(alive_after_its_end(local, node));
             found.extend(left_running(local, node));
         }
-        if found.is_empty() && !self.settled {
+        if found.is_empty() && !self.queries.is_settled() {
             let what = format!(
                 "Not every member has answered {}: nothing is started or stopped",
                 local.me()
@@ -38,25 +38,35 @@ impl Coordinator {
                 "see who is missing: systole status",
             ));
         }
-        found.extend(self.stuck.iter().map(|stuck| given_up(local.me(), stuck)));
+        found.extend(super::stale_data::concerns(local));
+        found.extend(
+            self.planner
+                .stuck()
+                .iter()
+                .map(|stuck| given_up(local.me(), stuck)),
+        );
         found
     }
 
     /// A node whose resources wait for a proof that is not coming.
     fn not_proven_down(&self, local: &Local, node: &NodeName) -> Option<Finding> {
-        let is_to_fence = self.fence_reasons.contains_key(&**node);
-        let has_failed = self.backoff.get(node).is_some_and(|(count, _)| *count > 0);
+        if local.failed_unfencing(node).is_some() {
+            return None;
+        }
+
+        let is_to_fence = self.planner.fence_reasons().contains_key(&**node);
+        let has_failed = self.backoff.has_failed(node);
         let is_unclean = local.options.fencing && local.standing(node) == Standing::Unclean;
         let holds_any = || {
             let mut histories = local
                 .status_of(node)
                 .into_iter()
                 .flat_map(|k| k.resources.values());
-            histories.any(scheduler::history::is_running) || self.doubts.contains_key(node)
+            histories.any(scheduler::history::is_running) || self.doubts.concerns(node)
         };
         let resting = local.devices.resting(local.now.wall_s);
         let resting = Vec::from_iter(resting.map(|(id, _)| id)).join(" and ");
-        let is_paused = is_to_fence && self.held_back.contains(node);
+        let is_paused = is_to_fence && self.held.is_held_back(node);
         let is_resting = is_to_fence && has_failed && !resting.is_empty();
         let out = match is_paused {
             true => "must be fenced, but fencing is out of service".to_owned(),
@@ -74,12 +84,12 @@ impl Coordinator {
                 "must be fenced, but no device has proven it down",
                 "systole fence check",
             )
-        } else if is_unclean && self.unfenceable.contains(node) && local.options.maintenance {
+        } else if is_unclean && self.unproven.is_unfenceable(node) && local.options.maintenance {
             (
                 "is lost, and no node is fenced in maintenance mode",
                 "crm_attribute -n maintenance-mode -D",
             )
-        } else if is_unclean && self.unfenceable.contains(node) {
+        } else if is_unclean && self.unproven.is_unfenceable(node) {
             ("is lost, and no device can fence it", "systole fence check")
         } else if local.waits(node) == Some(Waits::ForPerson) && holds_any() {
             ("is lost, and fencing is disabled", "bring it back")
@@ -95,14 +105,14 @@ impl Coordinator {
 
     /// A node that will be fenced when a pause, of fencing or of a device, ends soon.
     fn pending(&self, local: &Local, node: &NodeName) -> Option<Finding> {
-        let is_to_fence = self.fence_reasons.contains_key(&**node);
+        let is_to_fence = self.planner.fence_reasons().contains_key(&**node);
         let harmless = match (is_to_fence, local.is_requested(node)) {
             (false, false) => return None,
             (false, true) => format!("systole fence cancel {node}"),
             (true, _) if local.is_present(node) => clean_up(node),
             (true, _) => "bring it back, or confirm that it is off".to_owned(),
         };
-        let has_failed = self.backoff.get(node).is_some_and(|(count, _)| *count > 0);
+        let has_failed = self.backoff.has_failed(node);
         let resting = local.devices.resting(local.now.wall_s);
         let device_s = resting.map(|(_, left_s)| left_s).min();
         let left_ms = match local.pause_of(node) {

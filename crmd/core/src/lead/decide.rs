@@ -3,19 +3,69 @@
 //! Whatever makes the last decision out of date, such as a lost member (`event`), marks the coordinator dirty. `decide` then
 //! hands the document to the scheduler, `scheduled` receives the transition graph, and `dispatch` carries it out.
 
-use super::{Lead, coordinator::Run};
+use super::{Lead, planner::Planner};
 use crate::{
     broken::{self, Breakage},
     command::{Command, Progress, RunId, Series, Severity},
     document::{self, Standing},
     history,
     ids::NodeName,
-    membership::{Event, Reach},
+    member::{Facts, Outbox},
+    membership::Event,
     transition::Transition,
 };
 use cib::options::cluster;
 use scheduler::{Decision, graph::Graph};
 use std::collections::{BTreeMap, BTreeSet};
+
+/// The lost members that nothing proves down, as far as that has been logged.
+#[derive(Debug, Default)]
+pub(super) struct Unproven {
+    /// Lost members that nothing can fence.
+    unfenceable: BTreeSet<NodeName>,
+    /// Lost members whose resources count as stopped, without proof.
+    taken_for_stopped: BTreeSet<NodeName>,
+}
+
+impl Unproven {
+    pub(super) fn is_unfenceable(&self, node: &NodeName) -> bool {
+        self.unfenceable.contains(node)
+    }
+
+    /// Logs once if a lost node cannot be fenced: its resources then wait for an operator.
+    pub(super) fn tell_unfenceable(&mut self, facts: &Facts, planner: &Planner, out: &mut Outbox) {
+        if !facts.options.fencing {
+            return;
+        }
+        let fenced = |node: &NodeName| planner.fence_reasons().contains_key(&**node);
+        let members = facts.state.members.keys();
+        let open = members.filter(|n| facts.standing(n) == Standing::Unclean && !fenced(n));
+        let open: BTreeSet<NodeName> = open.cloned().collect();
+        let before = std::mem::replace(&mut self.unfenceable, open.clone());
+        for name in open.difference(&before) {
+            let text = format!(
+                "{name} is lost and no device can fence it: its resources are not recovered; make sure that it is off, \
+                 then run: stonith_admin --confirm {name}"
+            );
+            out.log(Severity::Error, text);
+        }
+    }
+
+    /// Logs when a lost node's resources have come to count as stopped. Returns whether any have.
+    pub(super) fn take_for_stopped(&mut self, facts: &Facts, out: &mut Outbox) -> bool {
+        let mut taken = facts.unfenced();
+        taken.retain(|name| facts.is_taken_for_stopped(name));
+        let taken: BTreeSet<NodeName> = taken.into_iter().collect();
+        let before = std::mem::replace(&mut self.taken_for_stopped, taken.clone());
+        for name in taken.difference(&before) {
+            let text = format!(
+                "{name} is lost and fencing is disabled: assuming that its resources have stopped, UNPROVEN"
+            );
+            out.log(Severity::Error, text);
+        }
+        !taken.is_subset(&before)
+    }
+}
 
 impl Lead<'_> {
     /// Handles a member coming or going. `dirty` aborts the running transition and asks for a new decision.
@@ -37,13 +87,12 @@ impl Lead<'_> {
             }
             Event::DaemonDown(_) => {}
             Event::Lost(node) => {
-                let c = &mut *self.c;
-                c.answered.remove(node);
-                c.ask_ms.remove(node);
-                c.asked_since_ms.remove(node);
-                c.back.remove(node);
+                self.c.queries.forget(node);
+                self.c.admissions.forget(node);
                 self.fail_orders_to(node, "it is lost");
-                self.many_losses();
+                self.c
+                    .backoff
+                    .many_losses(&self.local.facts, &mut self.local.out);
                 self.c.dirty(&format!("{node} is gone"));
             }
         }
@@ -52,69 +101,40 @@ impl Lead<'_> {
     /// Something changed on a node: recalculate. A node that is not admitted yet does not interrupt a promotion,
     /// because no decision involves it.
     pub(super) fn node_changed(&mut self, node: &NodeName, what: &str) {
-        let promotes = self.c.promotes();
+        let promotes = self.c.planner.promotes();
         if !(promotes && self.local.standing(node) == Standing::Joining) {
             self.c.dirty(&format!("{node} {what}"));
         }
     }
 
-    fn many_losses(&mut self) {
-        let lost = self.local.membership.peers().filter(|(name, p)| {
-            matches!(p.reach, Reach::Lost { .. })
-                && self
-                    .local
-                    .state
-                    .members
-                    .get(*name)
-                    .is_some_and(|m| m.is_active())
-        });
-        let count = lost.count();
-        let hold_ms = self.local.ms() + self.local.settings.mass_loss_delay_ms;
-        let threshold = self.local.settings.mass_loss_threshold as usize;
-        let c = &mut *self.c;
-        if count > threshold && c.fence_hold_ms < self.local.now.mono_ms {
-            c.fence_hold_ms = hold_ms;
-            let text = format!(
-                "{count} nodes lost at once: delaying fencing by {} ms; check the network",
-                self.local.settings.mass_loss_delay_ms
-            );
-            self.local.log(Severity::Error, text);
-        }
-    }
-
     /// Notes when every member has answered for the first time in this term. Until then, only fencing is ordered.
     pub(super) fn settle(&mut self) {
-        if self.c.settled {
+        if self.c.queries.is_settled() {
             return;
         }
-        let open = self.unanswered();
+        let open = self.c.queries.unanswered(self.local);
         if !open.is_empty() {
-            return self.doubt_the_silent(&open);
+            return self.c.doubts.doubt_the_silent(self.local, &open);
         }
-        let c = &mut *self.c;
-        c.settled = true;
-        c.dirty("every member has answered, is proven down or has left");
-        self.doubt_the_lost();
+        self.c.queries.settle();
+        self.c
+            .dirty("every member has answered, is proven down or has left");
+        self.c.doubts.doubt_the_lost(self.local);
     }
 
     /// Runs the scheduler when the last decision is out of date and nothing is under way.
     pub(super) fn decide(&mut self) {
-        let recheck = |at: i64| at <= self.local.now.wall_s;
-        if self.c.recheck_at_s.is_some_and(recheck) {
-            self.c.recheck_at_s = None;
-            self.c.dirty("time has passed");
+        self.c.planner.recheck(self.local.now.wall_s);
+        if self
+            .c
+            .unproven
+            .take_for_stopped(&self.local.facts, &mut self.local.out)
+        {
+            self.c
+                .dirty("a lost node must have stopped by now (unproven)");
         }
-        self.take_for_stopped();
         let over = |t: &Transition| t.is_over(&|action| self.may_begin(action));
-        let transition = self.c.transition.as_ref();
-        let more = |t: &Transition| t.calls_for_more() && self.c.run.is_none() && over(t);
-        let again = match self.c.fenced && transition.is_none_or(over) {
-            true => Some("a node was fenced"),
-            false => transition
-                .is_some_and(more)
-                .then_some("completed actions may require more"),
-        };
-        if let Some(reason) = again {
+        if let Some(reason) = self.c.planner.follow_up(over) {
             self.c.dirty(reason);
         }
         if !self.is_decision_due() {
@@ -128,34 +148,33 @@ impl Lead<'_> {
             .map(|n| (n.clone(), self.local.standing(n)))
             .collect();
         let dc = self.local.node_id(&me);
-        let cib = self.local.assembled(&standings, Some(&dc), true);
+        let mut cib = self.local.assembled(&standings, Some(&dc), true);
+        self.revoke_expired_tickets(&mut cib);
         let cib = document::before_the_end_of_what_is_under_way(cib);
-        let cib = match self.local.is_last() && !document::has_unfencing(&cib) {
+        let is_futile = self.local.is_last() || self.local.all_loop(&standings);
+        let cib = match is_futile && !document::has_unfencing(&cib) {
             true => document::without_fencing(cib),
             false => cib,
         };
         let awaited = self.unfinished();
         let id = self.local.schedule(cib);
-        let c = &mut *self.c;
-        (c.awaited, c.fenced) = (awaited, false);
-        let reason = c.dirty.take().unwrap_or_default();
-        c.run = Some(Run { id, stale: false });
-        self.local
-            .log(Severity::Debug, format!("deciding: {reason}"));
+        let reason = self.c.planner.begin_run(id, awaited);
+        self.log(Severity::Debug, format!("deciding: {reason}"));
     }
 
     fn is_decision_due(&self) -> bool {
-        let c = &*self.c;
         let over = |t: &Transition| t.is_over(&|action| self.may_begin(action));
-        let free = c.run.is_none() && c.transition.as_ref().is_none_or(over);
-        if c.dirty.is_none() || !free || self.life_is_open() {
+        if !self.c.planner.is_due(over) || self.life_is_open() {
+            return false;
+        }
+        if !self.local.state.lineage.ahead().is_empty() {
             return false;
         }
         if !self.listed_witnesses().is_empty() || !self.unlisted_members().is_empty() {
             return false;
         }
-        let open = self.unanswered();
-        if c.settled {
+        let open = self.c.queries.unanswered(self.local);
+        if self.c.queries.is_settled() {
             // A member that is back must report what it runs before anything is decided from its old status.
             let waits = !broken::is(Breakage::DecideWithoutAnswer);
             return !(waits && open.iter().any(|n| self.local.membership.is_up(n)));
@@ -190,9 +209,7 @@ impl Lead<'_> {
             for (resource, history) in histories {
                 for entry in history::pending(history) {
                     let key = entry.attr("transition-key").unwrap_or_default();
-                    let orders = self.c.orders.values();
-                    let mut mine = orders.filter(|s| s.node == *node);
-                    if !mine.any(|s| s.order.transition_key == key) {
+                    if self.c.orders.with_key(node, key).is_none() {
                         let starts = entry.attr("operation") == Some("start");
                         *unfinished.entry(resource.clone()).or_insert(true) &= starts;
                     }
@@ -211,38 +228,30 @@ impl Lead<'_> {
         let recheck_s = (self.local.options.recheck_ms / 1_000).max(1);
         let latest_s =
             (self.local.options.recheck_ms > 0).then_some(self.local.now.wall_s + recheck_s);
-        let c = &mut *self.c;
-        let Some(current) = c.run.take_if(|r| r.id == run) else {
-            return;
-        };
-        if current.stale {
-            c.dirty
-                .get_or_insert_with(|| "something changed during the calculation".to_owned());
-            return;
-        }
-        let id = c.next_transition;
-        c.next_transition += 1;
-        c.recheck_at_s = decision.recheck_at_s.into_iter().chain(latest_s).min();
+
         let kept = match decision.fencing.is_empty() {
             true => cluster::PE_INPUT_SERIES_MAX,
             false => cluster::PE_WARN_SERIES_MAX,
         };
-        c.fence_reasons = decision.fencing;
-        c.left_alone = decision.left_alone;
-        c.stuck = decision.stuck;
+
         let actions = decision.graph.synapses.len();
-        let mut transition = Transition::new(id, decision.graph);
+        let unlocked = self.ends_of_waits(&decision.graph);
+        let Some(transition) = self.c.planner.accept(run, decision, latest_s) else {
+            return;
+        };
+        let id = transition.id;
         transition.node_limit = node_limit;
-        let unlocked = self.ends_of_waits(transition.graph());
+
         transition.call_for_more_after(unlocked);
-        let c = &mut *self.c;
-        c.transition = Some(transition);
-        self.tell_unfenceable();
+
+        self.c
+            .unproven
+            .tell_unfenceable(&self.local.facts, &self.c.planner, &mut self.local.out);
         if actions > 0 {
             self.local.counters.transitions += 1;
             self.local.counters.steps += actions as u64;
             let text = format!("transition {id} in term {}: {actions} actions", self.term);
-            self.local.log(Severity::Info, text);
+            self.log(Severity::Info, text);
             let begins = Progress::Begins {
                 transition: id,
                 run,
@@ -268,47 +277,12 @@ impl Lead<'_> {
 
     /// Reports once that a transition has ended.
     pub(super) fn report_end_of_transition(&mut self) {
-        let Some(mut transition) = self.c.transition.take() else {
+        let Some(mut transition) = self.c.planner.lend() else {
             return;
         };
         let outcome = transition.outcome(&|action| self.may_begin(action));
-        self.c.transition = Some(transition);
+        self.c.planner.take_back(transition);
         let command = outcome.map(Command::Transition);
         self.local.out.extend(command);
-    }
-
-    /// Logs once if a lost node cannot be fenced: its resources then wait for an operator.
-    fn tell_unfenceable(&mut self) {
-        if !self.local.options.fencing {
-            return;
-        }
-        let fenced = |node: &NodeName| self.c.fence_reasons.contains_key(&**node);
-        let members = self.local.state.members.keys();
-        let open = members.filter(|n| self.local.standing(n) == Standing::Unclean && !fenced(n));
-        let open: BTreeSet<NodeName> = open.cloned().collect();
-        let before = std::mem::replace(&mut self.c.unfenceable, open.clone());
-        for name in open.difference(&before) {
-            let text = format!(
-                "{name} is lost and no device can fence it: its resources are not recovered; make sure that it is off, \
-                 then run: stonith_admin --confirm {name}"
-            );
-            self.local.log(Severity::Error, text);
-        }
-    }
-
-    /// Recalculates when a lost node's resources have come to count as stopped, and logs that.
-    pub(super) fn take_for_stopped(&mut self) {
-        let mut taken = self.local.unfenced();
-        taken.retain(|name| self.local.is_taken_for_stopped(name));
-        let taken: BTreeSet<NodeName> = taken.into_iter().collect();
-        let before = std::mem::replace(&mut self.c.taken_for_stopped, taken.clone());
-        for name in taken.difference(&before) {
-            let text = format!(
-                "{name} is lost and fencing is disabled: assuming that its resources have stopped, UNPROVEN"
-            );
-            self.local.log(Severity::Error, text);
-            self.c
-                .dirty("a lost node must have stopped by now (unproven)");
-        }
     }
 }

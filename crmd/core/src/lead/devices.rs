@@ -2,24 +2,53 @@
 
 use super::Lead;
 use crate::{entry::Entry, level::Level};
+use cib::fencing::Kind;
 
 impl Lead<'_> {
+    /// Commits which members run sbd, for a coordinator that has never heard them.
+    pub(super) fn commit_sbd_daemons(&mut self) {
+        if self.local.state.level() < Level::THREE || !self.local.devices.any_is(Kind::Message) {
+            return;
+        }
+        let ready = self
+            .local
+            .state
+            .members
+            .keys()
+            .filter(|node| self.is_ready(node));
+        let news = ready.filter_map(|node| Some((node.clone(), self.local.unlogged_sbd(node)?)));
+        for (node, entry) in news.collect::<Vec<_>>() {
+            if self.once(&node, "sbd") {
+                self.propose(entry);
+            }
+        }
+    }
+
     pub(super) fn commit_lessons(&mut self) {
         if self.local.state.level() < Level::TWO {
             return;
         }
-        let miswiring = self.local.unlogged_miswirings().next().cloned();
+        let miswiring = self
+            .local
+            .wiring
+            .unlogged_miswirings(&self.local.facts)
+            .next()
+            .cloned();
         if let Some(miswiring) = miswiring
             && self.once(&miswiring.target, "miswiring")
         {
-            self.local.propose(Entry::Miswired(miswiring));
+            self.propose(Entry::Miswired(miswiring));
         }
         // A failover does not wait for this entry.
-        let time = self.local.unlogged_fence_time().cloned();
+        let time = self
+            .local
+            .stopwatch
+            .unlogged_fence_time(&self.local.facts)
+            .cloned();
         if let Some(time) = time.filter(|_| self.rests())
             && self.once(&time.target, "fence time")
         {
-            self.local.propose(Entry::FenceTook(time));
+            self.propose(Entry::FenceTook(time));
         }
     }
 }

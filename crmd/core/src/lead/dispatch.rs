@@ -9,45 +9,29 @@ use crate::{
     history,
     ids::{NodeName, Stamp, Term},
     journal::JournalRecord,
-    message::{Message, Order, OrderKind},
+    message::{Message, OrderKind},
     recovery_without_fencing::without_instance,
     request::PRIVATE,
-    transition::{Transition, agent_action, brings_up, fail_offset},
+    transition::{agent_action, brings_up, fail_offset},
 };
 use cib::Element;
+use cib::fencing::Action as Fence;
 use scheduler::graph::{Action, ActionKind};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// Time-out for fencing if the transition graph gives none.
 const DEFAULT_FENCING_MS: u64 = 60_000;
-
-/// An order in progress.
-#[derive(Clone, Debug)]
-pub(super) struct Sent {
-    pub(super) node: NodeName,
-    pub(super) order: Order,
-    /// The action it belongs to: transition and action id.
-    step: Option<(u64, u32)>,
-    /// The client request it belongs to.
-    pub(super) work: Option<u64>,
-    pub(super) taken: bool,
-    /// When it was created.
-    since_ms: u64,
-    pub(super) next_ms: u64,
-    /// Set when the order was executed; it counts as done once the coordinator holds this status.
-    done: Option<Stamp>,
-}
 
 impl Lead<'_> {
     /// Starts every action that may start now.
     pub(super) fn dispatch(&mut self) {
         loop {
-            let Some(mut transition) = self.c.transition.take() else {
+            let Some(mut transition) = self.c.planner.lend() else {
                 return;
             };
             let begun = transition.begin(&|action| self.may_begin(action));
             let id = transition.id;
-            self.c.transition = Some(transition);
+            self.c.planner.take_back(transition);
             if begun.is_empty() {
                 return;
             }
@@ -61,7 +45,7 @@ impl Lead<'_> {
         if is_fencing(action) {
             return self.may_fence(action);
         }
-        if !self.c.settled {
+        if !self.c.queries.is_settled() {
             return false;
         }
         let Some(name) = action.node.as_deref().filter(|_| is_ordered(action)) else {
@@ -78,7 +62,12 @@ impl Lead<'_> {
             .resource
             .as_ref()
             .filter(|_| brings_up(&action.operation));
-        if resource.is_some_and(|r| self.doubted_on(&r.id, Some(&name)).is_some()) {
+        if resource.is_some_and(|r| {
+            self.c
+                .doubts
+                .doubted_on(self.local, &r.id, Some(&name))
+                .is_some()
+        }) {
             return false;
         }
         // What may run there already may have other parameters, and a start would bring up a second instance beside it.
@@ -86,7 +75,9 @@ impl Lead<'_> {
         if starts.is_some_and(|r| self.local.may_run_unseen(&name, without_instance(&r.id))) {
             return false;
         }
-        if resource.is_some() && self.is_let_go(&name) || self.is_awaited(action) {
+        if resource.is_some() && self.c.proposals.is_let_go(&name)
+            || self.c.planner.is_awaited(action)
+        {
             return false;
         }
         let member = self.local.state.members.get(&name);
@@ -97,33 +88,17 @@ impl Lead<'_> {
         self.local.state.members.get(node).is_some_and(|m| m.left)
     }
 
-    /// Whether an action must wait for an operation that was in progress when it was decided. Until that operation
-    /// ends, it is unknown where the resource runs; afterwards everything is recalculated.
-    fn is_awaited(&self, action: &Action) -> bool {
-        let Some(resource) = &action.resource else {
-            return false;
-        };
-        // Instances of a clone may start side by side.
-        let is_copy = action.attributes.contains_key("CRM_meta_clone");
-        let awaited = self.c.awaited.get(&resource.id);
-        awaited.is_some_and(|starts| !(is_copy && *starts)) && action.operation != "notify"
-    }
-
     fn may_fence(&self, action: &Action) -> bool {
         let ms = self.local.ms();
         let Some(target) = action.node.as_deref() else {
             return false;
         };
-        let c = &*self.c;
-        let waited = c
-            .backoff
-            .get(target)
-            .is_none_or(|(_, next_ms)| *next_ms <= ms);
+
         // No device is needed for a node that is known to be off.
-        let is_held = self.local.is_paused(target, action.fencing())
+        let is_held = self.local.is_paused(target, Fence::of(action.fencing()))
             && self.local.known_off(&target.into()).is_none();
-        let is_booting = self.local.boot_left_ms(&target.into()) > 0;
-        waited && c.fence_hold_ms <= ms && !is_held && !is_booting
+        let is_booting = self.local.boots.left_ms(&self.local.facts, &target.into()) > 0;
+        self.c.backoff.allows(ms, target) && !is_held && !is_booting
     }
 
     fn carry_out(&mut self, transition: u64, action: &Action) {
@@ -139,7 +114,7 @@ impl Lead<'_> {
             (_, "clear_failcount") => self.clear_failcount(transition, action.id, &node, &resource),
             (_, "delete" | "lrm_delete") if self.has_left(&node) => {
                 self.end_wait_for(&node, &resource);
-                self.step_complete(transition, action.id);
+                self.c.planner.end_step((transition, action.id), true);
             }
             (_, "delete" | "lrm_delete") => {
                 self.order(
@@ -152,12 +127,16 @@ impl Lead<'_> {
             }
             (_, "cancel") => self.cancel_step(step, action, &node, resource),
             (ActionKind::Resource, _) => self.run_step(transition, action, &node),
-            _ => self.step_complete(transition, action.id),
+            _ => {
+                self.c.planner.end_step((transition, action.id), true);
+            }
         }
     }
 
     fn fence_step(&mut self, step: Option<(u64, u32)>, action: &Action, node: &NodeName) {
         let timeout_ms = self
+            .c
+            .planner
             .transition()
             .map_or(0, |t| t.graph().fencing_timeout_ms);
         let timeout_ms = if timeout_ms == 0 {
@@ -165,28 +144,13 @@ impl Lead<'_> {
         } else {
             timeout_ms
         };
-        let what = action.fencing();
+        let what = Fence::of(action.fencing());
         let reason = match what {
-            "on" => "unfencing: it needs access to what its fence devices guard before resources can start there".to_owned(),
+            Fence::On => "unfencing: it needs access to what its fence devices guard before resources can start there".to_owned(),
             _ => self.reason_to_fence(node),
         };
         let origin = format!("{THE_CLUSTER}: {reason}");
         self.fence(node, what, timeout_ms, &origin, step, None);
-    }
-
-    fn transition(&self) -> Option<&Transition> {
-        self.c.transition.as_ref()
-    }
-
-    fn step_complete(&mut self, transition: u64, action: u32) {
-        if let Some(t) = self.transition_mut(transition) {
-            t.complete(action);
-        }
-    }
-
-    fn transition_mut(&mut self, id: u64) -> Option<&mut Transition> {
-        let transition = self.c.transition.as_mut()?;
-        (transition.id == id).then_some(transition)
     }
 
     /// Clears the fail counts and the record of the last failure. That record may ban the resource everywhere, although
@@ -206,7 +170,7 @@ impl Lead<'_> {
             };
             self.order(node, kind, String::new(), None, None);
         }
-        self.step_complete(transition, action);
+        self.c.planner.end_step((transition, action), true);
     }
 
     fn cancel_step(
@@ -243,7 +207,7 @@ impl Lead<'_> {
 
     fn run_step(&mut self, transition: u64, action: &Action, node: &NodeName) {
         let Some(agent) = agent_action(action) else {
-            self.step_complete(transition, action.id);
+            self.c.planner.end_step((transition, action.id), true);
             return;
         };
         let agent = self.as_it_left(agent);
@@ -254,7 +218,7 @@ impl Lead<'_> {
                 .and_then(|v| v.parse::<i32>().ok())
         };
         let target_rc = number("CRM_meta_op_target_rc").unwrap_or(0);
-        let Some(t) = self.transition() else {
+        let Some(t) = self.c.planner.transition() else {
             return;
         };
         let key = format!("{}:{transition}:{target_rc}:{}", action.id, self.uuid());
@@ -271,11 +235,10 @@ impl Lead<'_> {
         // The result may be held up by a stall that is ridden out.
         let delay_ms = delay_ms + self.local.membership.tolerance_ms().unwrap_or(0);
         let deadline_ms = self.local.ms() + agent.timeout_ms + delay_ms + start_delay_ms(&agent);
-        if let Some(t) = self.transition_mut(transition) {
+        if let Some(t) = self.c.planner.transition_mut(transition) {
             t.set_deadline(action.id, deadline_ms);
         }
-        self.local
-            .log(Severity::Info, format!("{} on {node}", action.key));
+        self.log(Severity::Info, format!("{} on {node}", action.key));
         let kind = OrderKind::Run {
             action: agent,
             target_rc,
@@ -293,31 +256,15 @@ impl Lead<'_> {
         step: Option<(u64, u32)>,
         work: Option<u64>,
     ) {
-        let next_ms = self.local.ms() + self.local.settings.order_resend_ms;
-        let c = &mut *self.c;
-        let number = c.next_order;
-        c.next_order += 1;
-        let order = Order {
-            number,
-            transition_key,
-            kind,
-        };
-        let sent = Sent {
-            node: node.clone(),
-            order,
-            step,
-            work,
-            taken: false,
-            since_ms: next_ms - self.local.settings.order_resend_ms,
-            next_ms,
-            done: None,
-        };
-        c.orders.insert(number, sent);
+        let number = self
+            .c
+            .orders
+            .add(self.local, node, kind, transition_key, step, work);
         self.send_order(number);
     }
 
     fn send_order(&mut self, number: u64) {
-        let Some(sent) = self.c.orders.get(&number) else {
+        let Some(sent) = self.c.orders.get(number) else {
             return;
         };
         let (node, order) = (sent.node.clone(), sent.order.clone());
@@ -328,7 +275,9 @@ impl Lead<'_> {
         if node == *self.local.me() {
             self.local.order(&node, term, &life, order);
         } else {
-            self.local.send(&node, Message::Order { term, life, order });
+            self.local
+                .out
+                .send(&node, Message::Order { term, life, order });
         }
     }
 
@@ -338,23 +287,7 @@ impl Lead<'_> {
 
     /// Resends orders that were not acknowledged.
     pub(super) fn resend_orders(&mut self) {
-        let ms = self.local.ms();
-        let again_ms = ms + self.local.settings.order_resend_ms;
-        let patience_ms = self.local.settings.failure_timeout_ms;
-        let mut due = Vec::new();
-        let mut deaf = BTreeSet::new();
-        for (number, sent) in self
-            .c
-            .orders
-            .iter_mut()
-            .filter(|(_, s)| !s.taken && s.next_ms <= ms)
-        {
-            sent.next_ms = again_ms;
-            due.push(*number);
-            if sent.since_ms + patience_ms <= ms {
-                deaf.insert(sent.node.clone());
-            }
-        }
+        let (due, deaf) = self.c.orders.take_due(self.local);
         // A node that acknowledges nothing is queried: if it does not answer that either, it counts as lost.
         for node in deaf {
             if node != *self.local.me() && self.is_ready(&node) {
@@ -366,62 +299,50 @@ impl Lead<'_> {
         }
     }
 
-    fn sent(&mut self, from: &NodeName, term: Term, number: u64) -> Option<&mut Sent> {
-        let orders = (self.term == term).then_some(&mut self.c.orders)?;
-        orders.get_mut(&number).filter(|s| s.node == *from)
+    fn was_sent(&self, to: &NodeName, term: Term, number: u64) -> bool {
+        self.term == term && self.c.orders.get(number).is_some_and(|s| s.node == *to)
     }
 
     /// An order was accepted. Orders whose completion is reported only by a message are resent until it arrives,
     /// because the message may be lost.
     pub(super) fn order_taken(&mut self, from: &NodeName, term: Term, number: u64) {
-        if let Some(sent) = self.sent(from, term, number) {
-            sent.taken = matches!(sent.order.kind, OrderKind::Run { .. } | OrderKind::Leave);
+        if self.was_sent(from, term, number) {
+            self.c.orders.acknowledge(number, None);
         }
     }
 
     pub(super) fn order_refused(&mut self, from: &NodeName, term: Term, number: u64, reason: &str) {
-        if self.sent(from, term, number).is_none() {
+        if !self.was_sent(from, term, number) {
             return;
         }
         let text = format!("order {number} to {from} was rejected or dropped: {reason}");
-        self.local.log(Severity::Warning, text.clone());
+        self.log(Severity::Warning, text.clone());
         self.end_order(number, Err(&text));
     }
 
     /// An order was executed. It counts as done once the coordinator holds the resulting status.
     pub(super) fn order_done(&mut self, from: &NodeName, term: Term, number: u64, stamp: Stamp) {
-        let Some(sent) = self.sent(from, term, number) else {
-            return;
-        };
-        sent.taken = true;
-        sent.done = Some(stamp);
-        self.settle_orders(from);
+        if self.was_sent(from, term, number) {
+            self.c.orders.acknowledge(number, Some(stamp));
+            self.settle_orders(from);
+        }
     }
 
     fn settle_orders(&mut self, node: &NodeName) {
         let Some(held) = self.local.status_of(node).map(|k| k.stamp.clone()) else {
             return;
         };
-        let done = self.c.orders.iter().filter(|(_, s)| {
-            s.node == *node && s.done.as_ref().is_some_and(|stamp| *stamp <= held)
-        });
-        let numbers: Vec<u64> = done.map(|(n, _)| *n).collect();
-        for number in numbers {
+        for number in self.c.orders.done_by(node, &held) {
             self.end_order(number, Ok(()));
         }
     }
 
     fn end_order(&mut self, number: u64, result: Result<(), &str>) {
-        let Some(sent) = self.c.orders.remove(&number) else {
+        let Some(sent) = self.c.orders.remove(number) else {
             return;
         };
-        if let Some((transition, action)) = sent.step
-            && let Some(t) = self.transition_mut(transition)
-        {
-            match result {
-                Ok(()) => t.complete(action),
-                Err(_) => t.fail(action),
-            };
+        if let Some(step) = sent.step {
+            self.c.planner.end_step(step, result.is_ok());
         }
         if let Err(reason) = result
             && sent.step.is_some()
@@ -435,10 +356,8 @@ impl Lead<'_> {
 
     /// Fails every order to a node; no result is expected any more.
     pub(crate) fn fail_orders_to(&mut self, node: &NodeName, reason: &str) {
-        let orders = self.c.orders.iter().filter(|(_, s)| s.node == *node);
-        let numbers: Vec<u64> = orders.map(|(n, _)| *n).collect();
         let text = format!("{node}: {reason}");
-        for number in numbers {
+        for number in self.c.orders.numbers(|s| s.node == *node) {
             self.doubt_order(number);
             self.end_order(number, Err(&text));
         }
@@ -447,15 +366,10 @@ impl Lead<'_> {
     /// Notes that an abandoned order may have started a resource; it is not started elsewhere until the node has
     /// answered.
     fn doubt_order(&mut self, number: u64) {
-        let sent = self.c.orders.get(&number);
-        let Some(sent) = sent else {
-            return;
-        };
-        if let OrderKind::Run { action, .. } = &sent.order.kind
-            && brings_up(&action.operation)
+        if let Some(sent) = self.c.orders.get(number)
+            && let Some(resource) = sent.brings_up()
         {
-            let (node, resource) = (sent.node.clone(), action.resource.clone());
-            self.doubt(&node, &resource);
+            self.c.doubts.doubt(self.local, &sent.node, resource);
         }
     }
 
@@ -463,19 +377,19 @@ impl Lead<'_> {
     /// after a new decision.
     pub(super) fn overdue(&mut self) {
         let ms = self.local.ms();
-        let Some(transition) = &self.c.transition else {
+        let Some(transition) = self.c.planner.transition() else {
             return;
         };
         let id = transition.id;
         let late = transition.overdue(ms).into_iter();
         let late: Vec<Action> = late.filter_map(|a| transition.action(a).cloned()).collect();
         for action in late {
-            self.local
-                .log(Severity::Error, format!("{}: {NO_RESULT}", action.key));
-            if let Some(t) = self.transition_mut(id) {
-                t.fail(action.id);
+            self.log(Severity::Error, format!("{}: {NO_RESULT}", action.key));
+            self.c.planner.end_step((id, action.id), false);
+            for number in self.c.orders.numbers(|s| s.step == Some((id, action.id))) {
+                self.doubt_order(number);
+                self.c.orders.remove(number);
             }
-            self.forget_step(id, action.id);
             self.c.dirty("an action timed out");
             if let Some(node) = action.node {
                 self.give_up_orders_to(&node.as_str().into());
@@ -487,19 +401,11 @@ impl Lead<'_> {
         if node != self.local.me() {
             self.ask(node);
         } else {
-            self.local.executor.void(self.term, self.c.next_order);
+            self.local
+                .facts
+                .executor
+                .void(self.term, self.c.orders.next_number());
         }
-    }
-
-    fn forget_step(&mut self, transition: u64, action: u32) {
-        let orders = self.c.orders.iter();
-        let of_step = orders.filter(|(_, s)| s.step == Some((transition, action)));
-        for number in of_step.map(|(number, _)| *number).collect::<Vec<_>>() {
-            self.doubt_order(number);
-        }
-        self.c
-            .orders
-            .retain(|_, s| s.step != Some((transition, action)));
     }
 
     /// Handles a change of a node's status. Results of actions are recognised by their transition key; any other change
@@ -513,15 +419,15 @@ impl Lead<'_> {
         for change in changes {
             let expected = match change {
                 JournalRecord::Resource { resource, xml: Some(_) } => {
-                    let awaited = self.c.awaited.contains_key(resource);
+                    let awaited = self.c.planner.awaits(resource);
                     self.results_of(node, resource) && !awaited
                 }
                 // If the resource is still configured, it was redefined: it is probed again before it starts.
                 JournalRecord::Resource { resource, xml: None } => {
-                    !self.local.is_configured(resource) && self.is_ordered(node, |k| matches!(k, OrderKind::Forget { resource: r } if r == resource))
+                    !self.local.is_configured(resource) && self.c.orders.is_ordered(node, |k| matches!(k, OrderKind::Forget { resource: r } if r == resource))
                 }
                 JournalRecord::Attribute { name, .. } if name.starts_with(PRIVATE) => continue,
-                JournalRecord::Attribute { name, value } => self.is_ordered(node, |k| {
+                JournalRecord::Attribute { name, value } => self.c.orders.is_ordered(node, |k| {
                     value.is_none() && matches!(k, OrderKind::SetAttribute { name: n, value: None } if n == name)
                 }),
                 _ => true,
@@ -531,12 +437,6 @@ impl Lead<'_> {
             }
         }
         self.settle_orders(node);
-    }
-
-    fn is_ordered(&self, node: &NodeName, kind: impl Fn(&OrderKind) -> bool) -> bool {
-        let orders = self.c.orders.values();
-        let mut mine = orders.filter(|s| s.node == *node && s.work.is_none());
-        mine.any(|s| kind(&s.order.kind))
     }
 
     /// Whether the history of this resource contains a result that an action waits for.
@@ -549,7 +449,7 @@ impl Lead<'_> {
         else {
             return false;
         };
-        let cancelling = self.is_ordered(
+        let cancelling = self.c.orders.is_ordered(
             node,
             |k| matches!(k, OrderKind::CancelRecurring { resource: r, .. } if r == resource),
         );
@@ -573,16 +473,12 @@ impl Lead<'_> {
         if parts.next() != Some(self.uuid().as_str()) {
             return false;
         }
-        let sent = self.c.orders.iter().find(|(_, s)| {
-            s.node == *node
-                && s.order.transition_key == key
-                && s.step
-                    .is_some_and(|(t, a)| t == transition && u64::from(a) == action)
-        });
-        let Some((number, _)) = sent else {
+        let is_step = |(t, a): (u64, u32)| t == transition && u64::from(a) == action;
+        let sent = self.c.orders.with_key(node, key);
+        let Some(sent) = sent.filter(|s| s.step.is_some_and(is_step)) else {
             return false;
         };
-        let number = *number;
+        let number = sent.order.number;
         let code = |name: &str| {
             entry
                 .attr(name)
@@ -600,7 +496,7 @@ impl Lead<'_> {
                 let is_probe = entry.attr("operation") == Some("monitor")
                     && entry.attr("interval") == Some("0");
                 if node != self.local.me() && !is_probe {
-                    self.local.log(Severity::Warning, text.clone());
+                    self.log(Severity::Warning, text.clone());
                 }
                 self.end_order(number, Err(&text));
             }

@@ -3,13 +3,13 @@
 //!
 //! The coordinator tells the members its doubts, because the next one must have them too.
 
-use super::Lead;
 use crate::{
     attributes::DOUBTS,
     broken::{self, Breakage},
     document::Standing,
     ids::NodeName,
-    member::Local,
+    invariant::{Checked, ensure},
+    member::{Facts, Local},
     recovery_without_fencing::without_instance,
 };
 use cib::Element;
@@ -21,97 +21,126 @@ pub(crate) type Doubts = BTreeMap<NodeName, BTreeSet<String>>;
 /// Stands for the resources that a coordinator cannot name before every member has answered.
 const ANYTHING: &str = "*";
 
-impl Lead<'_> {
+/// The doubts of one term.
+#[derive(Debug, Default)]
+pub(super) struct DoubtTracker {
+    /// Resources that an order may have started on a node which has not reported them yet.
+    doubts: Doubts,
+    /// Members that the previous coordinator had already lost.
+    lost_before: BTreeSet<NodeName>,
+}
+
+impl DoubtTracker {
+    /// What always holds.
+    pub(crate) fn check(&self, facts: &Facts) -> Checked {
+        let holds = !self.doubts.contains_key(facts.me());
+        ensure(holds, "a coordinator knows what runs on its own node")
+    }
+
+    /// Takes over the doubts of earlier coordinators.
+    pub(super) fn new(facts: &Facts) -> Self {
+        Self {
+            doubts: facts.reported_doubts(),
+            lost_before: facts.lost_before(),
+        }
+    }
+
+    /// Ends the doubts about a node that has answered.
+    pub(super) fn forget(&mut self, node: &NodeName) {
+        self.doubts.remove(node);
+    }
+
+    pub(super) fn concerns(&self, node: &NodeName) -> bool {
+        self.doubts.contains_key(node)
+    }
+
     /// Notes which of the members that have not answered may have been lost with the previous coordinator. If this one
     /// does not last either, the next must not think that they were lost long before.
-    pub(super) fn doubt_the_silent(&mut self, unanswered: &[NodeName]) {
+    pub(super) fn doubt_the_silent(&mut self, facts: &Facts, unanswered: &[NodeName]) {
         for node in unanswered {
-            if !self.local.is_present(node) && !self.c.lost_before.contains(node) {
-                self.doubt(node, ANYTHING);
+            if !facts.is_present(node) && !self.lost_before.contains(node) {
+                self.doubt(facts, node, ANYTHING);
             }
         }
     }
 
     /// Notes that an order may have started a resource on a node that cannot be asked now.
-    pub(super) fn doubt(&mut self, node: &NodeName, resource: &str) {
-        if node == self.local.me() {
+    pub(super) fn doubt(&mut self, facts: &Facts, node: &NodeName, resource: &str) {
+        if node == facts.me() {
             // This node always knows what runs on itself.
             return;
         }
-        let doubts = self.c.doubts.entry(node.clone()).or_default();
+        let doubts = self.doubts.entry(node.clone()).or_default();
         doubts.insert(without_instance(resource).to_owned());
     }
 
     /// Until its lease ended, the previous coordinator may have started anything on the members that were lost with it.
     /// Only what runs elsewhere is certain not to have been among it.
-    pub(super) fn doubt_the_lost(&mut self) {
-        for (node, resources) in &mut self.c.doubts {
+    pub(super) fn doubt_the_lost(&mut self, facts: &Facts) {
+        for (node, resources) in &mut self.doubts {
             if resources.remove(ANYTHING) {
-                self.c.lost_before.remove(node);
+                self.lost_before.remove(node);
             }
         }
         if broken::is(Breakage::DecideWithoutAnswer) {
             return;
         }
-        let members = self.local.state.members.keys();
+        let members = facts.state.members.keys();
         let is_lost =
-            |n: &&NodeName| matches!(self.local.standing(n), Standing::Unclean | Standing::Held);
+            |n: &&NodeName| matches!(facts.standing(n), Standing::Unclean | Standing::Held);
         let (lost, others): (Vec<&NodeName>, Vec<&NodeName>) = members.partition(is_lost);
-        let lost = lost
-            .into_iter()
-            .filter(|n| !self.c.lost_before.contains(*n));
+        let lost = lost.into_iter().filter(|n| !self.lost_before.contains(*n));
         let lost: Vec<NodeName> = lost.cloned().collect();
         if lost.is_empty() {
             return;
         }
-        let names = self.local.running_on_none(others);
+        let names = facts.running_on_none(others);
         let names: Vec<String> = names.into_iter().map(str::to_owned).collect();
         for node in lost {
-            names.iter().for_each(|name| self.doubt(&node, name));
+            names.iter().for_each(|name| self.doubt(facts, &node, name));
         }
     }
 
     /// Returns a node that may be running the resource although that is not confirmed yet: no other node may start it.
-    pub(super) fn doubted_on(&self, resource: &str, elsewhere_than: Option<&str>) -> Option<&str> {
+    pub(super) fn doubted_on<'f>(
+        &self,
+        facts: &'f Facts,
+        resource: &str,
+        elsewhere_than: Option<&str>,
+    ) -> Option<&'f str> {
         let name = without_instance(resource);
         if broken::is(Breakage::DecideWithoutAnswer) {
             return None;
         }
         let is_doubted = |node: &NodeName| {
-            let doubts = self.c.doubts.get(node);
-            doubts.is_some_and(|d| d.contains(name)) || self.local.may_run_unseen(node, name)
+            let doubts = self.doubts.get(node);
+            doubts.is_some_and(|d| d.contains(name)) || facts.may_run_unseen(node, name)
         };
-        let mut nodes = self.local.state.members.iter().filter(|(node, member)| {
-            let unfenced = !self.local.options.fencing && self.local.is_lost(node);
+        let mut nodes = facts.state.members.iter().filter(|(node, member)| {
+            let unfenced = !facts.options.fencing && facts.is_lost(node);
             Some(&***node) != elsewhere_than
                 && member.is_active()
                 && is_doubted(node)
-                && !(unfenced && self.local.is_taken_for_stopped(node))
+                && !(unfenced && facts.is_taken_for_stopped(node))
         });
         nodes.next().map(|(node, _)| &**node)
     }
 
-    /// Tells the members the doubts of this coordinator.
-    pub(super) fn tell_doubts(&mut self) {
-        let members = &self.local.state.members;
-        self.c
-            .doubts
+    /// Drops the doubts about ended lives, and returns the others as the members are told them.
+    pub(super) fn publish(&mut self, facts: &Facts) -> Option<String> {
+        let members = &facts.state.members;
+        self.doubts
             .retain(|node, _| members.get(node).is_some_and(|m| m.is_active()));
-        self.local.tell_doubts(&self.c.doubts);
-    }
-}
-
-impl Local {
-    fn tell_doubts(&mut self, doubts: &Doubts) {
-        let places = doubts.iter().flat_map(|(node, resources)| {
+        let places = self.doubts.iter().flat_map(|(node, resources)| {
             let of_node = resources.iter();
             of_node.map(move |resource| format!("{node}/{resource}"))
         });
         let joined = places.collect::<Vec<_>>().join(" ");
-        let joined = Some(joined).filter(|joined| !joined.is_empty());
-        self.own.set_attribute(DOUBTS, joined, &mut self.out);
+        Some(joined).filter(|joined| !joined.is_empty())
     }
+}
 
+impl Facts {
     /// The doubts of coordinators, as the members told them. This node always knows what runs on itself.
     pub(crate) fn reported_doubts(&self) -> Doubts {
         let members = self.state.members.keys();
@@ -161,14 +190,6 @@ impl Local {
         doubts
     }
 
-    /// Drops the doubts of the time when this node coordinated, once it obeys another coordinator: that one has them.
-    pub(crate) fn drop_old_doubts(&mut self) {
-        let obeyed = self.obeyed.as_ref();
-        if obeyed.is_some_and(|(_, coordinator)| coordinator != self.me()) {
-            self.own.set_attribute(DOUBTS, None, &mut self.out);
-        }
-    }
-
     /// Members that the previous coordinator had already lost when it was last heard itself: it gave them no more orders.
     pub(crate) fn lost_before(&self) -> BTreeSet<NodeName> {
         let Some((_, before)) = &self.obeyed else {
@@ -191,6 +212,16 @@ impl Local {
             !is_heard && self.membership.was_silent_until(n, until_ms)
         });
         lost.cloned().collect()
+    }
+}
+
+impl Local {
+    /// Drops the doubts of the time when this node coordinated, once it obeys another coordinator: that one has them.
+    pub(crate) fn drop_old_doubts(&mut self) {
+        let obeyed = self.obeyed.as_ref();
+        if obeyed.is_some_and(|(_, coordinator)| coordinator != self.me()) {
+            self.set_attribute(DOUBTS, None);
+        }
     }
 }
 

@@ -86,7 +86,7 @@ impl Lead<'_> {
                 origin: format!("coordinator/{}", self.local.me()),
             };
             let text = format!("constraint {id} expired at {end}: removing it");
-            self.local.log(Severity::Info, text);
+            self.log(Severity::Info, text);
             self.c.work.changes.queue(request_id, change);
         }
     }

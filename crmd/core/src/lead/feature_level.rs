@@ -24,9 +24,9 @@ impl Lead<'_> {
                     "every member supports feature level {level}: the cluster uses it from now on, and older versions \
                      can no longer take part"
                 );
-                self.local.log(Severity::Info, text);
+                self.log(Severity::Info, text);
             }
-            self.local.propose(Entry::FeatureLevel { level });
+            self.propose(Entry::FeatureLevel { level });
         }
     }
 }

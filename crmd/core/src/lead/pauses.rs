@@ -1,13 +1,15 @@
 //! Fencing pauses on the coordinator: starts them, commits the remaining time, and enables fencing again.
 
-use super::{Lead, coordinator::Purpose, work::Origin};
+use super::{Lead, planner::Planner, proposals::Purpose, work::Origin};
 use crate::{
     command::Severity,
     entry::Entry,
     ids::NodeName,
+    member::{Facts, Outbox},
     pause::{Held, Pause, PauseChange, Remaining},
     request::{RefusalKind, Response, refused},
 };
+use cib::fencing::Action;
 use std::collections::BTreeSet;
 
 /// How often the remaining time is committed. Restarting all nodes extends a pause by no more than this.
@@ -24,6 +26,42 @@ pub(super) struct PauseRequest {
     pub(super) refuses: bool,
     pub(super) reason: String,
     pub(super) who: String,
+}
+
+/// The fencing that waits for the end of a pause.
+#[derive(Debug, Default)]
+pub(super) struct HeldFencing {
+    /// Nodes that are not fenced because of a fencing pause.
+    held_back: BTreeSet<NodeName>,
+    /// Nodes whose held fencing request is cancelled, until the log says so.
+    cancelled: BTreeSet<NodeName>,
+}
+
+impl HeldFencing {
+    pub(super) fn is_held_back(&self, node: &NodeName) -> bool {
+        self.held_back.contains(node)
+    }
+
+    /// Logs once which nodes would be fenced if fencing were not disabled.
+    pub(super) fn tell_who_waits(&mut self, facts: &Facts, planner: &Planner, out: &mut Outbox) {
+        let wanted = planner
+            .fence_reasons()
+            .keys()
+            .map(|node| node.as_str().into());
+        let waits = |node: &NodeName| facts.pause_of(node).is_some();
+        let open: BTreeSet<NodeName> = wanted.filter(waits).collect();
+        let before = std::mem::replace(&mut self.held_back, open.clone());
+        for node in open.difference(&before) {
+            let Some(pause) = facts.tells_of_pause(node) else {
+                continue;
+            };
+            let text = format!(
+                "{node} must be fenced, but {pause}: its resources are not recovered until then; to enable fencing \
+                 now: systole fence enable"
+            );
+            out.log(Severity::Error, text);
+        }
+    }
 }
 
 impl Lead<'_> {
@@ -45,7 +83,7 @@ impl Lead<'_> {
             wish.reason,
             wish.who
         );
-        self.local.log(Severity::Warning, text);
+        self.log(Severity::Warning, text);
         let pause = Pause {
             node: wish.node,
             reason: wish.reason,
@@ -57,9 +95,7 @@ impl Lead<'_> {
         };
         let id = format!("{}-{}", origin.request_id.node, origin.request_id.unique);
         let change = PauseChange::Begins(pause);
-        let proposal = self
-            .local
-            .propose(Entry::FencingPause { pause: id, change });
+        let proposal = self.propose(Entry::FencingPause { pause: id, change });
         self.remember(proposal, Purpose::Pause(origin));
     }
 
@@ -94,14 +130,14 @@ impl Lead<'_> {
 
     /// Cancels the request that a pause holds against a node.
     pub(super) fn cancel_fencing(&mut self, origin: Origin, target: NodeName) {
-        if self.c.fencing.values().any(|f| f.target == target) {
+        if self.c.fencing.is_against(&target) {
             let text = format!("it is too late: {target} is being fenced");
             return self.reply(&origin, refused(RefusalKind::Fencing, text));
         }
         let holds = |pause: &Pause| pause.held.iter().any(|h| h.target == target);
         let pause = self.local.pauses().find(|(_, pause, _)| holds(pause));
         let Some(id) = pause.map(|(id, ..)| id.clone()) else {
-            let text = match self.c.held_back.contains(&target) {
+            let text = match self.c.held.is_held_back(&target) {
                 true => format!(
                     "nobody has requested it: the cluster itself must fence {target}; to see how to prevent that: \
                      systole fence status"
@@ -111,8 +147,8 @@ impl Lead<'_> {
             return self.reply(&origin, refused(RefusalKind::NotFound, text));
         };
         let text = format!("the queued request to fence {target} is cancelled");
-        self.local.log(Severity::Warning, text);
-        self.c.cancelled.insert(target.clone());
+        self.log(Severity::Warning, text);
+        self.c.held.cancelled.insert(target.clone());
         self.propose_pause(
             &id,
             PauseChange::Drops(target),
@@ -134,7 +170,7 @@ impl Lead<'_> {
             return;
         };
         let text = format!("fencing of {} is enabled again: {who}", whose(&pause.node));
-        self.local.log(Severity::Warning, text);
+        self.log(Severity::Warning, text);
         for held in pause.held {
             let ms = self.local.ms();
             let lasts = |(other, pause, end_ms): &(&String, &Pause, u64)| {
@@ -142,7 +178,7 @@ impl Lead<'_> {
             };
             let other = self.local.pauses().find(lasts);
             let other = other.map(|(other, ..)| other.clone());
-            if let Some(other) = other.filter(|_| !self.c.cancelled.contains(&held.target)) {
+            if let Some(other) = other.filter(|_| !self.c.held.cancelled.contains(&held.target)) {
                 self.propose_pause(&other, PauseChange::Holds(held), None);
                 continue;
             }
@@ -154,7 +190,7 @@ impl Lead<'_> {
 
     /// Carries out a held request, unless the node has gone down or booted since.
     fn fence_held(&mut self, held: &Held) {
-        if !self.local.is_wanted(held) || self.c.cancelled.contains(&held.target) {
+        if !self.local.is_wanted(held) || self.c.held.cancelled.contains(&held.target) {
             return;
         }
         let timeout_ms = u64::try_from(self.local.options.fencing_timeout_ms).unwrap_or(0);
@@ -164,14 +200,14 @@ impl Lead<'_> {
             origin,
             ..
         } = held;
-        self.fence(target, action, timeout_ms, origin, None, None);
+        self.fence(target, Action::of(action), timeout_ms, origin, None, None);
     }
 
     /// Handles a committed change of a pause. A request that was to be held but arrived after the end is carried out
     /// now.
     pub(super) fn pause_changed(&mut self, pause: &str, change: &PauseChange) {
         if let PauseChange::Drops(target) = change {
-            self.c.cancelled.remove(target);
+            self.c.held.cancelled.remove(target);
         }
         if let PauseChange::Holds(held) = change
             && !self.local.state.pauses.current.contains_key(pause)
@@ -205,25 +241,9 @@ impl Lead<'_> {
                 self.propose_pause(&id, PauseChange::Remains(remaining), None);
             }
         }
-        self.tell_who_waits();
-    }
-
-    /// Logs once which nodes would be fenced if fencing were not disabled.
-    fn tell_who_waits(&mut self) {
-        let wanted = self.c.fence_reasons.keys().map(|node| node.as_str().into());
-        let waits = |node: &NodeName| self.local.pause_of(node).is_some();
-        let open: BTreeSet<NodeName> = wanted.filter(waits).collect();
-        let before = std::mem::replace(&mut self.c.held_back, open.clone());
-        for node in open.difference(&before) {
-            let Some(pause) = self.local.tells_of_pause(node) else {
-                continue;
-            };
-            let text = format!(
-                "{node} must be fenced, but {pause}: its resources are not recovered until then; to enable fencing \
-                 now: systole fence enable"
-            );
-            self.local.log(Severity::Error, text);
-        }
+        self.c
+            .held
+            .tell_who_waits(&self.local.facts, &self.c.planner, &mut self.local.out);
     }
 
     /// Handles a request to fence a node during a pause. Returns whether it is settled: held or refused.
@@ -231,7 +251,7 @@ impl Lead<'_> {
         &mut self,
         origin: &Origin,
         target: &NodeName,
-        action: &str,
+        action: Action,
         who: &str,
     ) -> bool {
         let pause = self.local.pause_of(target);
@@ -248,11 +268,11 @@ impl Lead<'_> {
             self.reply(origin, refused(RefusalKind::Fencing, text));
             return true;
         }
-        self.c.cancelled.remove(target);
+        self.c.held.cancelled.remove(target);
         let held = Held {
             target: target.clone(),
             life_number: self.local.life_to_end(target),
-            action: action.to_owned(),
+            action: action.to_string(),
             origin: who.to_owned(),
         };
         let text = format!(
@@ -274,7 +294,7 @@ impl Lead<'_> {
 
     fn propose_pause(&mut self, id: &str, change: PauseChange, answer: Option<(Origin, Response)>) {
         let pause = id.to_owned();
-        let proposal = self.local.propose(Entry::FencingPause { pause, change });
+        let proposal = self.propose(Entry::FencingPause { pause, change });
         if let Some((origin, response)) = answer {
             self.remember(proposal, Purpose::Reply(origin, response));
         }

@@ -2,7 +2,6 @@
 //! committed in advance, because by then they can no longer agree ([`crate::member::takeover`]).
 
 use super::Lead;
-use crate::transition::Transition;
 
 impl Lead<'_> {
     /// Commits which node is preferred, once the cluster is idle.
@@ -10,16 +9,15 @@ impl Lead<'_> {
         if !self.rests() {
             return;
         }
-        if let Some(entry) = self.local.new_preference()
+        if let Some(entry) = self.local.takeover.new_preference(&self.local.facts)
             && self.once("", "preference")
         {
-            self.local.propose(entry);
+            self.propose(entry);
         }
     }
 
     /// Whether the last decision is up to date and carried out.
     pub(super) fn rests(&self) -> bool {
-        let over = |t: &Transition| t.is_over(&|_| true);
-        self.c.settled && !self.c.is_to_decide() && self.c.transition.as_ref().is_some_and(over)
+        self.c.queries.is_settled() && self.c.planner.rests()
     }
 }

@@ -20,7 +20,7 @@ impl Lead<'_> {
         for (node, to) in ways {
             if let Some(known) = self.local.others.get(&node) {
                 let status = known.to_status();
-                self.local.send(&to, Message::StatusOf { node, status });
+                self.local.out.send(&to, Message::StatusOf { node, status });
             }
         }
     }

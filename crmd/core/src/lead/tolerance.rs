@@ -23,7 +23,7 @@ impl Lead<'_> {
             && self.once("", "tolerance")
         {
             let after = self.local.state.tolerance_index();
-            self.local.propose(Entry::Tolerance { after, tolerance });
+            self.propose(Entry::Tolerance { after, tolerance });
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Serves the requests that callers on all nodes send to the coordinator: recognises retries, and answers when a
 //! request has taken effect.
 
-use super::{Lead, changes::Changes, coordinator::Purpose, pauses::PauseRequest};
+use super::{Lead, changes::Changes, pauses::PauseRequest, proposals::Purpose};
 use crate::{
     cause,
     command::{ProposalId, Severity},
@@ -108,13 +108,15 @@ pub(crate) fn fenced(
 
 impl Lead<'_> {
     pub(super) fn reply(&mut self, origin: &Origin, response: Response) {
-        let c = &mut *self.c;
-        c.work.accepted.remove(&origin.request_id);
-        c.work.answers.note(&origin.request_id, response.clone());
+        self.c.work.accepted.remove(&origin.request_id);
+        self.c
+            .work
+            .answers
+            .note(&origin.request_id, response.clone());
         if origin.node == *self.local.me() {
             self.local.finish(origin.id, response);
         } else {
-            self.local.send(
+            self.local.out.send(
                 &origin.node,
                 Message::ForwardReply {
                     id: origin.id,
@@ -131,14 +133,13 @@ impl Lead<'_> {
         {
             return self.reply(&origin, refused(RefusalKind::Storage, text));
         }
-        let c = &mut *self.c;
-        if c.work.accepted.contains(&origin.request_id) {
+        if self.c.work.accepted.contains(&origin.request_id) {
             return;
         }
-        if let Some(response) = c.work.answers.get(&origin.request_id).cloned() {
+        if let Some(response) = self.c.work.answers.get(&origin.request_id).cloned() {
             return self.reply(&origin, response);
         }
-        c.work.accepted.insert(origin.request_id.clone());
+        self.c.work.accepted.insert(origin.request_id.clone());
         match request {
             Request::Cib(change) => self.change_for(origin, change, None),
             Request::CibFor(change, user) => self.change_for(origin, change, Some(user)),
@@ -150,7 +151,7 @@ impl Lead<'_> {
                 node,
                 failed_only,
             } => {
-                c.work.cleanups.push(Cleanup {
+                self.c.work.cleanups.push(Cleanup {
                     origin,
                     resource,
                     node,
@@ -229,7 +230,7 @@ impl Lead<'_> {
                 self.join(origin, digest, key, member, witness);
             }
             Request::RemoveMember { node } => self.remove_member(origin, node),
-            Request::WaitIdle => c.work.waiting.push(origin),
+            Request::WaitIdle => self.c.work.waiting.push(origin),
             // The coordinator has nothing left to take over.
             Request::TakeOver { .. } => self.reply(&origin, Response::Done),
             Request::DampenedAttribute { .. }
@@ -258,12 +259,12 @@ impl Lead<'_> {
     }
 
     fn propose_for(&mut self, origin: Origin, entry: Entry) {
-        let proposal = self.local.propose(entry);
+        let proposal = self.propose(entry);
         self.remember(proposal, Purpose::Reply(origin, Response::Done));
     }
 
     pub(super) fn remember(&mut self, proposal: ProposalId, purpose: Purpose) {
-        self.c.purposes.insert(proposal, purpose);
+        self.c.proposals.remember(proposal, purpose);
     }
 
     /// Answers the callers that wait for this entry, which is now committed.
@@ -297,7 +298,7 @@ impl Lead<'_> {
             }
             Purpose::Admitted(_) | Purpose::Left(_) => {}
             Purpose::Intent(intent) => self.intent_failed(&intent, error),
-            Purpose::Result(intent) => self.result_failed(&intent),
+            Purpose::Result(intent) => self.c.fencing.result_failed(self.local, &intent),
             Purpose::Join(node) => {
                 let origin = self.c.work.joining.remove(&node);
                 if let (Some(origin), false) = (origin, lost) {
@@ -355,10 +356,9 @@ impl Lead<'_> {
     }
 
     fn piece(&mut self, origin: Origin, remaining: usize) -> u64 {
-        let c = &mut *self.c;
-        c.work.next_piece += 1;
-        let id = c.work.next_piece;
-        c.work.pieces.insert(
+        self.c.work.next_piece += 1;
+        let id = self.c.work.next_piece;
+        self.c.work.pieces.insert(
             id,
             Piece {
                 origin,
@@ -370,8 +370,7 @@ impl Lead<'_> {
     }
 
     pub(super) fn work_order_over(&mut self, id: u64, result: Result<(), &str>) {
-        let c = &mut *self.c;
-        let Some(piece) = c.work.pieces.get_mut(&id) else {
+        let Some(piece) = self.c.work.pieces.get_mut(&id) else {
             return;
         };
         piece.remaining = piece.remaining.saturating_sub(1);
@@ -381,7 +380,7 @@ impl Lead<'_> {
         if piece.remaining > 0 {
             return;
         }
-        if let Some(piece) = c.work.pieces.remove(&id) {
+        if let Some(piece) = self.c.work.pieces.remove(&id) {
             let response = match piece.failed {
                 None => Response::Done,
                 Some(reason) => refused(RefusalKind::NoQuorum, reason),
@@ -397,7 +396,7 @@ impl Lead<'_> {
             let (resource, node) = (asked.resource.as_deref(), asked.node.as_deref());
             let is_awaited =
                 |n: &NodeName| node.is_none_or(|node| node == &**n) && self.local.may_return(n);
-            match self.unanswered().iter().any(is_awaited) {
+            match self.c.queries.unanswered(self.local).iter().any(is_awaited) {
                 true => self.c.work.cleanups.push(asked),
                 false => self.cleanup(asked.origin, resource, node, asked.failed_only),
             }
@@ -479,16 +478,10 @@ impl Lead<'_> {
             );
             return;
         }
-        if !["reboot", "off", "on"].contains(&action) {
-            self.reply(
-                &origin,
-                refused(
-                    RefusalKind::Other,
-                    format!("unknown fencing action '{action}': use reboot, off or on"),
-                ),
-            );
-            return;
-        }
+        let action = match self.local.requested_action(target, action) {
+            Ok(action) => action,
+            Err(text) => return self.reply(&origin, refused(RefusalKind::Other, text)),
+        };
         let intent = cause::requested_intent(&origin.request_id);
         let mut records = self.local.state.fencing.iter().rev();
         let done = records.find(|r| r.intent == intent).cloned();
@@ -499,7 +492,7 @@ impl Lead<'_> {
         if self.hold_or_refuse(&origin, target, action, who) {
             return;
         }
-        let other = self.fenced_otherwise(target, action);
+        let other = self.c.fencing.fenced_otherwise(target, action);
         if let Some(other) = other {
             let text = format!(
                 "{target} is already being fenced ({other}): request '{action}' again when that has ended"
@@ -545,7 +538,7 @@ impl Lead<'_> {
             .intent_against(target)
             .map(|(id, _)| id.clone());
         let intent = open.unwrap_or_else(|| format!("human-{}", origin.request_id.unique));
-        self.local.log(
+        self.log(
             Severity::Error,
             format!(
                 "{who} declared {target} (life {life_number}) to be down: accepted, NOT verified"
@@ -607,7 +600,7 @@ impl Lead<'_> {
         for digest in self.local.tokens_that_seem_valid() {
             if self.once(&digest, "the end of a token") {
                 let at_s = Some(self.local.now.wall_s);
-                self.local.propose(Entry::TokenEnds { digest, at_s });
+                self.propose(Entry::TokenEnds { digest, at_s });
             }
         }
     }
@@ -682,6 +675,15 @@ impl Lead<'_> {
             if let Some(text) = self.runs_on_there(&node) {
                 return self.reply(&origin, refused(RefusalKind::Other, text));
             }
+        } else if let Some(text) = self.local.state.would_change_keys(&node) {
+            return self.reply(&origin, refused(RefusalKind::Other, text));
+        }
+        let members = self.local.state.members.keys();
+        let away = members.filter(|n| **n != node && !self.local.may_return(n));
+        // They could go on by themselves, and would not know that they have to fence the newcomer (safety.md, 33).
+        if self.local.state.lineage.may_continue() && self.local.could_go_on(away) {
+            let text = "no node can join while most members are away: start them, or remove those that are gone for good: systole cluster leave --node NAME";
+            return self.reply(&origin, refused(RefusalKind::Other, text));
         }
         if let Some(text) = self.brought_up_by_a_resource(&member) {
             return self.reply(&origin, refused(RefusalKind::Exists, text));
@@ -702,28 +704,27 @@ impl Lead<'_> {
             );
         }
         member.raft_id = self.local.state.last_raft_id + 1;
-        let c = &mut *self.c;
-        if !c.work.joining.is_empty() {
-            c.work.accepted.remove(&origin.request_id);
+        if !self.c.work.joining.is_empty() {
+            self.c.work.accepted.remove(&origin.request_id);
             return;
         }
-        c.work.joining.insert(node.clone(), origin);
-        self.local.log(
+        self.c.work.joining.insert(node.clone(), origin);
+        self.log(
             Severity::Info,
             format!("{node} joins as member {}", member.raft_id),
         );
-        self.local.propose(Entry::TokenEnds {
+        self.propose(Entry::TokenEnds {
             digest: digest.clone(),
             at_s: Some(self.local.now.wall_s.saturating_add(RETRY_S)),
         });
-        self.local.propose(Entry::TokenUsed {
+        self.propose(Entry::TokenUsed {
             digest,
             node: node.clone(),
             key,
             raft_id: member.raft_id,
             witness,
         });
-        let proposal = self.local.propose(Entry::MemberAdded(member));
+        let proposal = self.propose(Entry::MemberAdded(member));
         self.remember(proposal, Purpose::Join(node));
     }
 
@@ -766,6 +767,9 @@ impl Lead<'_> {
             return self.reply(&origin, refused(RefusalKind::Other, text));
         }
         if let Some(text) = self.runs_on_there(&node) {
+            return self.reply(&origin, refused(RefusalKind::Other, text));
+        }
+        if let Some(text) = self.local.state.would_change_keys(&node) {
             return self.reply(&origin, refused(RefusalKind::Other, text));
         }
         self.propose_for(origin, Entry::MemberRemoved { node });

@@ -7,13 +7,14 @@
 //! Must never follow a daemon while another one of that name answers.
 
 use super::{
-    Local,
+    Facts, Outbox,
     concerns::{CERTAIN_MS, Finding, finding},
 };
 use crate::{
     command::Severity,
     entry::Member,
     ids::NodeName,
+    invariant::{Checked, ensure},
     level::Level,
     membership::HEARD_BEATS,
     message::{Beat, PeerIdentity},
@@ -31,7 +32,7 @@ pub(crate) struct Greetings {
     /// The daemons beside which another one has answered.
     copies: BTreeMap<NodeName, PeerIdentity>,
     /// How often a greeting has changed where a member is called.
-    pub(crate) changes: u64,
+    changes: u64,
 }
 
 #[derive(Debug)]
@@ -42,112 +43,166 @@ struct Greeting {
     since_ms: u64,
 }
 
-impl Local {
-    /// Handles a greeting. An older program names no `member`: it is where the log says.
-    pub(crate) fn greeted(&mut self, from: NodeName, daemon: PeerIdentity, member: Option<Member>) {
-        let recorded = self.state.members.get(&from).map(|m| &m.member);
+impl Greetings {
+    /// What always holds.
+    pub(crate) fn check(&self, facts: &Facts) -> Checked {
+        let mut all = self.followed.iter().chain(&self.pending);
+        let holds = all.all(|(from, g)| g.member.node == *from && from != facts.me());
+        ensure(holds, "a greeting moves only the member that has sent it")
+    }
+
+    pub(crate) fn changes(&self) -> u64 {
+        self.changes
+    }
+
+    /// Handles a greeting. An older program names no `member`: it is where the log says. Returns whether a heartbeat
+    /// is to be sent at once: if another daemon answers it, that daemon was alive after the greeting.
+    pub(crate) fn greeted(
+        &mut self,
+        facts: &Facts,
+        from: NodeName,
+        daemon: PeerIdentity,
+        member: Option<Member>,
+        out: &mut Outbox,
+    ) -> bool {
+        let recorded = facts.state.members.get(&from).map(|m| &m.member);
         let Some(member) = member.or_else(|| recorded.cloned()) else {
-            return;
+            return false;
         };
-        let greetings = &self.greetings;
+
         let is_repeated = |g: &Greeting| g.daemon == daemon;
-        if from == *self.me()
+        if from == *facts.me()
             || member.node != from
-            || greetings.copies.get(&from) == Some(&daemon)
-            || greetings.pending.get(&from).is_some_and(is_repeated)
+            || self.copies.get(&from) == Some(&daemon)
+            || self.pending.get(&from).is_some_and(is_repeated)
         {
-            return;
+            return false;
         }
-        let is_news = recorded != Some(&member) && self.to_call(&from) != Some(&member);
+        let is_news = recorded != Some(&member) && self.to_call(facts, &from) != Some(&member);
         let greeting = Greeting {
             daemon,
             member,
-            since_ms: self.ms(),
+            since_ms: facts.ms(),
         };
         if is_news {
-            self.greetings.pending.insert(from, greeting);
-            // If another daemon answers this heartbeat, it was alive after the greeting.
-            self.membership.hurry(self.now.mono_ms);
+            self.pending.insert(from, greeting);
         } else {
-            self.greetings.pending.remove(&from);
-            self.follow(greeting);
+            self.pending.remove(&from);
+            self.follow(facts, greeting, out);
         }
+        is_news
     }
 
     /// Rejects a greeting if another daemon of that name acknowledges a heartbeat that was sent after it.
-    pub(crate) fn check_greeting(&mut self, from: &NodeName, beat: &Beat) {
+    pub(crate) fn check_greeting(
+        &mut self,
+        facts: &Facts,
+        from: &NodeName,
+        beat: &Beat,
+        out: &mut Outbox,
+    ) {
         let Some(Greeting {
             daemon, since_ms, ..
-        }) = self.greetings.pending.get(from)
+        }) = self.pending.get(from)
         else {
             return;
         };
         let stamp = &beat.stamp;
         let is_other = (&stamp.life, stamp.incarnation) != (&daemon.life, daemon.incarnation);
-        let is_later = |echo_ms| (*since_ms..=self.ms()).contains(&echo_ms);
+        let is_later = |echo_ms| (*since_ms..=facts.ms()).contains(&echo_ms);
         if is_other
             && beat.echo_ms.is_some_and(is_later)
-            && let Some(copy) = self.greetings.pending.remove(from)
+            && let Some(copy) = self.pending.remove(from)
         {
             let text = format!(
                 "{from}: a second machine claims to be it, at {}, while the first still answers (a clone?): it is not \
                  called; give it its own name and state directory",
                 copy.member.place()
             );
-            self.log(Severity::Error, text);
-            self.greetings.copies.insert(from.clone(), copy.daemon);
+            out.log(Severity::Error, text);
+            self.copies.insert(from.clone(), copy.daemon);
         }
     }
 
     /// Follows the greetings that nothing has contradicted. This node's heartbeats wake it often enough for that.
-    pub(crate) fn follow_greetings(&mut self) {
-        let wait_ms = HEARD_BEATS * self.settings.heartbeat_interval_ms;
+    pub(crate) fn step(&mut self, facts: &Facts, out: &mut Outbox) {
+        let wait_ms = HEARD_BEATS * facts.settings.heartbeat_interval_ms;
         let is_due = |(node, greeting): &(&NodeName, &Greeting)| {
-            let is_only = self.is_current(node, greeting) || !self.membership.is_up(node);
-            is_only && self.ms() >= greeting.since_ms + wait_ms
+            let is_only = facts.is_current(node, greeting) || !facts.membership.is_up(node);
+            is_only && facts.ms() >= greeting.since_ms + wait_ms
         };
-        let due = self.greetings.pending.iter().filter(is_due);
+        let due = self.pending.iter().filter(is_due);
         for node in due.map(|(node, _)| node.clone()).collect::<Vec<_>>() {
-            if let Some(greeting) = self.greetings.pending.remove(&node) {
-                self.follow(greeting);
+            if let Some(greeting) = self.pending.remove(&node) {
+                self.follow(facts, greeting, out);
             }
         }
     }
 
-    fn follow(&mut self, greeting: Greeting) {
+    fn follow(&mut self, facts: &Facts, greeting: Greeting, out: &mut Outbox) {
         let node = greeting.member.node.clone();
-        let before = self.to_call(&node).cloned();
-        self.greetings.followed.insert(node.clone(), greeting);
-        if let Some(now) = self.to_call(&node).filter(|m| before.as_ref() != Some(m)) {
+        let before = self.to_call(facts, &node).cloned();
+        self.followed.insert(node.clone(), greeting);
+        if let Some(now) = self
+            .to_call(facts, &node)
+            .filter(|m| before.as_ref() != Some(m))
+        {
             let text = format!("{node} is now called at {}", now.place());
-            self.log(Severity::Info, text);
-            self.greetings.changes += 1;
+            out.log(Severity::Info, text);
+            self.changes += 1;
         }
     }
 
-    fn is_current(&self, node: &NodeName, greeting: &Greeting) -> bool {
-        self.identity_of(node).as_ref() == Some(&greeting.daemon)
-    }
-
     /// A member with the addresses at which it is called.
-    pub(crate) fn to_call(&self, node: &NodeName) -> Option<&Member> {
-        let recorded = &self.state.members.get(node)?.member;
-        let said = self.greetings.followed.get(node).map(|g| &g.member);
+    pub(crate) fn to_call<'a>(&'a self, facts: &'a Facts, node: &NodeName) -> Option<&'a Member> {
+        let recorded = &facts.state.members.get(node)?.member;
+        let said = self.followed.get(node).map(|g| &g.member);
         said.filter(|m| m.raft_id == recorded.raft_id)
             .or(Some(recorded))
     }
 
     /// What a member's running daemon says about itself, if the log says otherwise.
-    pub(crate) fn unrecorded(&self, node: &NodeName) -> Option<&Member> {
-        let recorded = &self.state.members.get(node)?.member;
-        let said = if node == self.me() {
-            &self.identity.member
+    pub(crate) fn unrecorded<'a>(
+        &'a self,
+        facts: &'a Facts,
+        node: &NodeName,
+    ) -> Option<&'a Member> {
+        let recorded = &facts.state.members.get(node)?.member;
+        let said = if node == facts.me() {
+            &facts.identity.member
         } else {
-            let greeting = self.greetings.followed.get(node)?;
-            let is_heard = self.is_present(node) && self.is_current(node, greeting);
+            let greeting = self.followed.get(node)?;
+            let is_heard = facts.is_present(node) && facts.is_current(node, greeting);
             is_heard.then_some(&greeting.member)?
         };
         (said.raft_id == recorded.raft_id && said != recorded).then_some(said)
+    }
+
+    /// The concern of a node whose edited addresses are not in the log.
+    pub(crate) fn waiting_addresses(&self, facts: &Facts) -> Option<Finding> {
+        let me = facts.me();
+        let (own, recorded) = (
+            self.unrecorded(facts, me)?,
+            &facts.state.members.get(me)?.member,
+        );
+        let what = format!(
+            "systole.toml moves {me} from {} to {}, which the cluster has not recorded yet",
+            recorded.place(),
+            own.place()
+        );
+        let next = facts.objection_to(own).unwrap_or_else(|| {
+            format!(
+                "that needs a quorum: start the other nodes, and let them reach the new addresses; if theirs have changed \
+                 too, correct [[members]] in systole.toml on {me}, then: systole cluster restart"
+            )
+        });
+        Some(finding(ADDRESSES_WAIT, me, CERTAIN_MS, what, next).perhaps_slow())
+    }
+}
+
+impl Facts {
+    fn is_current(&self, node: &NodeName, greeting: &Greeting) -> bool {
+        self.identity_of(node).as_ref() == Some(&greeting.daemon)
     }
 
     /// Why the log cannot take these addresses, and what to do about it.
@@ -163,23 +218,5 @@ impl Local {
             "address {} is managed by resource {}: use one that belongs to the machine, then: systole cluster restart",
             claim.address, claim.resource
         ))
-    }
-
-    /// The concern of a node whose edited addresses are not in the log.
-    pub(crate) fn waiting_addresses(&self) -> Option<Finding> {
-        let me = self.me();
-        let (own, recorded) = (self.unrecorded(me)?, &self.state.members.get(me)?.member);
-        let what = format!(
-            "systole.toml moves {me} from {} to {}, which the cluster has not recorded yet",
-            recorded.place(),
-            own.place()
-        );
-        let next = self.objection_to(own).unwrap_or_else(|| {
-            format!(
-                "that needs a quorum: start the other nodes, and let them reach the new addresses; if theirs have changed \
-                 too, correct [[members]] in systole.toml on {me}, then: systole cluster restart"
-            )
-        });
-        Some(finding(ADDRESSES_WAIT, me, CERTAIN_MS, what, next).perhaps_slow())
     }
 }

@@ -6,22 +6,21 @@
 
 use crate::{
     attributes::CLOCK,
-    command::Severity,
     entry::Entry,
     history,
     ids::{Life, NodeName, Now},
     input::AgentOutcome,
-    member::Local,
+    member::{Facts, Outbox},
     message::Beat,
-    status::HeldStatus,
+    state::Replicated,
+    status::{HeldStatus, Own},
 };
 use cib::Element;
 use std::{borrow::Cow, collections::BTreeMap};
 
 /// A wall clock that deviates from the monotonic one by this much was set. Less may come from rounding.
 const STEP_S: i64 = 3;
-/// A step of this size is logged.
-const NOTABLE_S: i64 = 10;
+
 /// The clocks of two nodes that differ by less count as agreeing: the difference cannot be measured more exactly.
 const SKEW_S: i64 = 5;
 /// A heartbeat tells the time of its sender only if it answers one that was sent at most this long ago.
@@ -85,58 +84,68 @@ impl Clocks {
             self.booted_ms.insert(from.clone(), learned);
         }
     }
-}
 
-impl Local {
-    /// Follows the wall clock if it was set since the last input. Returns whether it was.
-    pub(crate) fn notice_step(&mut self) -> bool {
-        let by_s = zero_s(self.now).saturating_sub(self.clocks.zero_s);
+    /// Follows the wall clock if it was set since the last input. Returns by how many seconds.
+    pub(super) fn follow_step(&mut self, now: Now, state: &Replicated) -> Option<i64> {
+        let by_s = zero_s(now).saturating_sub(self.zero_s);
         if by_s.saturating_abs() < STEP_S {
-            return false;
+            return None;
         }
-        self.clocks.zero_s = zero_s(self.now);
-        self.clocks.began_s = self.clocks.began_s.saturating_add(by_s);
-        self.clocks.stepped_ms = Some(self.ms());
+        self.zero_s = zero_s(now);
+        self.began_s = self.began_s.saturating_add(by_s);
+        self.stepped_ms = Some(now.mono_ms);
         // A token is a credential, and time may really have passed: a virtual machine that is paused counts none.
         let stays = |dated: &Dated| by_s < 0 || !matches!(dated, Dated::Token(_));
-        for dated in self.all_dated().into_iter().filter(stays) {
-            let correction_s = self.clocks.corrections_s.entry(dated).or_default();
+        for dated in all_dated(state).into_iter().filter(stays) {
+            let correction_s = self.corrections_s.entry(dated).or_default();
             *correction_s = correction_s.saturating_add(by_s);
         }
-        self.tell_clock();
-        if by_s.saturating_abs() >= NOTABLE_S {
-            let text = format!(
-                "{}: the wall clock jumped by {by_s:+} s: check time synchronisation; only what the configuration \
-                 gives a date for is affected, such as rules and the lifetime of a move",
-                self.me()
-            );
-            self.log(Severity::Warning, text);
-        }
-        true
+        Some(by_s)
     }
 
     /// Publishes this node's clock. If the status was written by another one, its times move in the same change; the
     /// clock may also have been set while no daemon ran.
-    pub(crate) fn tell_clock(&mut self) {
-        let told_s = told_zero_s(self.own.status());
-        let by_s = told_s.map(|told_s| self.clocks.zero_s.saturating_sub(told_s));
-        if self.exiting || by_s.is_some_and(|by_s| by_s.saturating_abs() < STEP_S) {
+    pub(crate) fn tell(&self, own: &mut Own, out: &mut Outbox) {
+        let told_s = told_zero_s(own.status());
+        let by_s = told_s.map(|told_s| self.zero_s.saturating_sub(told_s));
+        if by_s.is_some_and(|by_s| by_s.saturating_abs() < STEP_S) {
             return;
         }
         if let Some(by_s) = by_s {
-            let mut status = self.own.status().clone();
+            let mut status = own.status().clone();
             shift(&mut status, by_s);
             for (name, history) in status.resources {
-                self.own.set_resource(&name, Some(history), &mut self.out);
+                own.set_resource(&name, Some(history), out);
             }
             for (name, value) in status.attributes {
-                self.own.set_attribute(&name, Some(value), &mut self.out);
+                own.set_attribute(&name, Some(value), out);
             }
         }
-        let zero_s = Some(self.clocks.zero_s.to_string());
-        self.own.set_attribute(CLOCK, zero_s, &mut self.out);
+        let zero_s = Some(self.zero_s.to_string());
+        own.set_attribute(CLOCK, zero_s, out);
     }
 
+    /// Notes what must be added to a new time in the replicated state.
+    pub(super) fn correct(&mut self, state: &Replicated, dated: Dated, by_s: i64) {
+        if !self.corrections_s.is_empty() {
+            let kept = all_dated(state);
+            let corrections_s = &mut self.corrections_s;
+            corrections_s.retain(|other, _| *other != dated && kept.contains(other));
+        }
+        if by_s != 0 {
+            self.corrections_s.insert(dated, by_s);
+        }
+    }
+
+    /// Notes when this daemon has caught up with the log.
+    pub(super) fn catch_up(&mut self, now_ms: u64, is_quorate: bool, leads: bool) {
+        let since_ms = self.quorate_since_ms.unwrap_or(now_ms);
+        self.quorate_since_ms = is_quorate.then_some(since_ms);
+        self.has_caught_up |= leads || now_ms >= since_ms + CAUGHT_UP_MS;
+    }
+}
+
+impl Facts {
     /// Corrects the time at which an operation began if the clock was set while it ran.
     pub(crate) fn by_present_clock(&self, mut outcome: AgentOutcome) -> AgentOutcome {
         let began_ms = self.ms().saturating_sub(outcome.exec_ms + FRESH_MS);
@@ -213,8 +222,8 @@ impl Local {
         seeming.collect()
     }
 
-    /// Notes by which clock an entry is dated. Call it before the entry is applied.
-    pub(crate) fn date(&mut self, entry: &Entry) {
+    /// What an entry dates, and how far this node's clock is ahead of that date. Call it before the entry is applied.
+    pub(super) fn dated_by(&self, entry: &Entry) -> Option<(Dated, i64)> {
         let ends_sooner = |digest: &String, at_s: i64| {
             let token = self.state.tokens.get(digest);
             token.is_some_and(|token| at_s < token.expires_s)
@@ -231,40 +240,13 @@ impl Local {
             Entry::Left { node, .. } if self.state.members.get(node).is_some_and(|m| !m.left) => {
                 Dated::Left(node.clone())
             }
-            _ => return,
+            _ => return None,
         };
         let by_s = match &dated {
             Dated::Left(node) => self.ahead_of_s(node),
             _ => self.ahead_of_cluster_s(),
         };
-        if !self.clocks.corrections_s.is_empty() {
-            let kept = self.all_dated();
-            let corrections_s = &mut self.clocks.corrections_s;
-            corrections_s.retain(|other, _| *other != dated && kept.contains(other));
-        }
-        if by_s != 0 {
-            self.clocks.corrections_s.insert(dated, by_s);
-        }
-    }
-
-    fn all_dated(&self) -> std::collections::BTreeSet<Dated> {
-        let state = &self.state;
-        let fencing = state
-            .fencing
-            .iter()
-            .map(|r| Dated::Fencing(r.intent.clone()));
-        let tokens = state.tokens.keys().cloned().map(Dated::Token);
-        let left = state.members.iter().filter(|(_, m)| m.left);
-        let left = left.map(|(node, _)| Dated::Left(node.clone()));
-        fencing.chain(tokens).chain(left).collect()
-    }
-
-    /// Notes when this daemon has caught up with the log.
-    pub(crate) fn note_catching_up(&mut self) {
-        let ms = self.ms();
-        let since_ms = self.clocks.quorate_since_ms.unwrap_or(ms);
-        self.clocks.quorate_since_ms = self.has_lease().then_some(since_ms);
-        self.clocks.has_caught_up |= self.leads.is_some() || ms >= since_ms + CAUGHT_UP_MS;
+        Some((dated, by_s))
     }
 
     /// Whether an entry that is being applied was committed after this daemon started. Its time is asked only while
@@ -280,6 +262,17 @@ impl Local {
     pub(crate) fn clock_setting(&self) -> i64 {
         self.clocks.zero_s
     }
+}
+
+fn all_dated(state: &Replicated) -> std::collections::BTreeSet<Dated> {
+    let fencing = state
+        .fencing
+        .iter()
+        .map(|r| Dated::Fencing(r.intent.clone()));
+    let tokens = state.tokens.keys().cloned().map(Dated::Token);
+    let left = state.members.iter().filter(|(_, m)| m.left);
+    let left = left.map(|(node, _)| Dated::Left(node.clone()));
+    fencing.chain(tokens).chain(left).collect()
 }
 
 fn zero_s(now: Now) -> i64 {

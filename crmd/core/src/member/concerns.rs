@@ -8,7 +8,7 @@ use crate::{
     attributes::{COMMITTED, CONCERNS},
     command::{ProposalId, Severity},
     ids::{Index, NodeName},
-    member::Local,
+    member::{Facts, Outbox, alerts::Alerts, watchdog::Watchdog},
     request::PRIVATE,
     view::{Alone, Concern, MISSING_SECRETS},
 };
@@ -96,52 +96,39 @@ pub(crate) struct Concerns {
     /// Since when each has lasted, by its words.
     since_ms: BTreeMap<String, u64>,
     alerted: BTreeSet<String>,
-    /// The last proposal of this node, while the log owes an answer to it.
-    awaited: Option<ProposalId>,
+
     /// The last applied entry at the last look.
     applied: Index,
     next_committed_ms: u64,
 }
 
 impl Concerns {
-    pub(crate) fn proposes(&mut self, proposal: ProposalId) {
-        self.awaited = Some(proposal);
-    }
-
-    /// The log answers in order.
-    pub(crate) fn answered(&mut self, proposal: ProposalId) {
-        self.awaited.take_if(|last| *last <= proposal);
-    }
-
-    /// Nothing is awaited of an earlier term.
-    pub(crate) fn leads_no_more(&mut self) {
-        self.awaited = None;
-    }
-}
-
-impl Local {
-    /// Looks for concerns if that is due; `of_cluster` finds the coordinator's.
-    pub(crate) fn concerns_step(&mut self, of_cluster: impl FnOnce(&Self) -> Vec<Finding>) {
-        let ms = self.ms();
-        let is_shown = self.own.status().attributes.contains_key(CONCERNS);
-        if self.exiting || ms < self.concerns.next_look_ms && !is_shown {
-            return;
+    /// Returns true once when the next look is due.
+    pub(super) fn take_due(&mut self, facts: &Facts) -> bool {
+        let ms = facts.ms();
+        let is_shown = facts.own.status().attributes.contains_key(CONCERNS);
+        if facts.exiting || ms < self.next_look_ms && !is_shown {
+            return false;
         }
-        self.concerns.next_look_ms = ms + LOOK_MS;
-        self.tell_committed();
-        let mut found = of_cluster(self);
-        found.extend(self.lack_of_quorum());
-        found.extend(self.pending_in_half());
-        found.extend(self.lack_of_progress());
-        found.extend(self.troubles_of_host());
-        found.extend(self.wiring_concerns());
-        found.extend(self.waiting_addresses());
-        self.concerns.applied = self.state.applied;
+        self.next_look_ms = ms + LOOK_MS;
+        true
+    }
+
+    /// Takes what a look has found, and alerts what has lasted. Returns what is to be published.
+    pub(super) fn update(
+        &mut self,
+        facts: &Facts,
+        found: Vec<Finding>,
+        alerts: &mut Alerts,
+        out: &mut Outbox,
+    ) -> Option<String> {
+        let ms = facts.ms();
+        self.applied = facts.state.applied;
         let lasts = |what: &String| found.iter().any(|f| f.concern.what == *what);
-        self.concerns.since_ms.retain(|what, _| lasts(what));
-        if self.has_lease() {
+        self.since_ms.retain(|what, _| lasts(what));
+        if facts.has_lease() {
             // Without a quorum, every new attempt to get one would make an old concern seem new.
-            self.concerns.alerted.retain(lasts);
+            self.alerted.retain(lasts);
         }
         let mut shown = Vec::new();
         for Finding {
@@ -150,29 +137,73 @@ impl Local {
             alerted_ms,
         } in found
         {
-            let lasted_ms = ms
-                - *self
-                    .concerns
-                    .since_ms
-                    .entry(concern.what.clone())
-                    .or_insert(ms);
-            if lasted_ms >= alerted_ms && self.concerns.alerted.insert(concern.what.clone()) {
+            let lasted_ms = ms - *self.since_ms.entry(concern.what.clone()).or_insert(ms);
+            if lasted_ms >= alerted_ms && self.alerted.insert(concern.what.clone()) {
                 if concern.is_hidden {
-                    self.log(
+                    out.log(
                         Severity::Warning,
                         format!("{}: {}", concern.what, concern.next),
                     );
                 }
-                self.alert_concern(&concern);
+                alerts.concern(facts, &concern, out);
             }
             shown.extend((lasted_ms >= shown_ms).then_some(concern));
         }
-        let json = serde_json::to_string(&shown)
+        serde_json::to_string(&shown)
             .ok()
-            .filter(|_| !shown.is_empty());
-        self.own.set_attribute(CONCERNS, json, &mut self.out);
+            .filter(|_| !shown.is_empty())
     }
 
+    /// Returns true once when the members are to be told how far they should be.
+    pub(super) fn take_committed_due(&mut self, facts: &Facts) -> bool {
+        let is_due = facts.leads.is_some() && facts.ms() >= self.next_committed_ms;
+        if is_due {
+            self.next_committed_ms = facts.ms() + LASTING_MS;
+        }
+        is_due
+    }
+
+    /// The log stands still although there is a quorum.
+    pub(super) fn lack_of_progress(
+        &self,
+        facts: &Facts,
+        awaited: Option<ProposalId>,
+    ) -> Option<Finding> {
+        let me = facts.me();
+        if !facts.has_lease() || self.applied != facts.state.applied {
+            return None;
+        }
+        let (kind, what) = if facts.leads.is_some() {
+            awaited?;
+            (
+                "commits",
+                format!(
+                    "Nothing that {me} proposes gets committed: changes, fencing and recovery wait"
+                ),
+            )
+        } else {
+            let committed = facts
+                .status_of(facts.coordinator()?)?
+                .attributes
+                .get(COMMITTED)?;
+            committed
+                .parse::<Index>()
+                .ok()
+                .filter(|index| *index > facts.state.applied)?;
+            (
+                "behind",
+                format!(
+                    "{me} does not receive what the cluster has committed: its configuration is out of date"
+                ),
+            )
+        };
+        let next =
+            "check the speed of the network between the nodes, their disks, and the log of crmd";
+        Some(finding(kind, me, LASTING_MS, what, next).perhaps_slow())
+    }
+}
+
+impl Facts {
     /// The concerns of this node and of those that it hears.
     pub(crate) fn known_concerns(&self) -> Vec<Concern> {
         let present = self
@@ -192,16 +223,7 @@ impl Local {
         told.flat_map(read).collect()
     }
 
-    /// Tells the members how far they should be.
-    fn tell_committed(&mut self) {
-        if self.leads.is_some() && self.ms() >= self.concerns.next_committed_ms {
-            self.concerns.next_committed_ms = self.ms() + LASTING_MS;
-            let applied = Some(self.state.applied.to_string());
-            self.own.set_attribute(COMMITTED, applied, &mut self.out);
-        }
-    }
-
-    fn lack_of_quorum(&self) -> Option<Finding> {
+    pub(super) fn lack_of_quorum(&self, alone: Option<Alone>) -> Option<Finding> {
         let me = self.me();
         if self.leads_in_vain() {
             let what = "A node was lost while the voters were being changed: nothing can be changed, fenced or recovered".to_owned();
@@ -210,7 +232,7 @@ impl Local {
             );
             return Some(finding("quorum", me, LASTING_MS, what, next));
         }
-        let alone = self.alone_state();
+
         if self.has_lease() && alone.is_none() {
             return None;
         }
@@ -281,9 +303,9 @@ impl Local {
     }
 
     /// Without a quorum: the nodes that this half will fence when a pause ends.
-    fn pending_in_half(&self) -> Vec<Finding> {
-        let is_waiting = self.pause_deadline().is_some()
-            && matches!(self.alone_state(), Some(Alone::FencesIn(_)));
+    pub(super) fn pending_in_half(&self, alone: Option<Alone>) -> Vec<Finding> {
+        let is_waiting =
+            self.pause_deadline().is_some() && matches!(alone, Some(Alone::FencesIn(_)));
         let half = self.half().filter(|_| is_waiting);
         let ends_ms = self.pauses().map(|(_, _, end_ms)| end_ms).max();
         let left_ms = ends_ms.unwrap_or(0).saturating_sub(self.ms());
@@ -294,42 +316,7 @@ impl Local {
             .collect()
     }
 
-    /// The log stands still although there is a quorum.
-    fn lack_of_progress(&self) -> Option<Finding> {
-        let me = self.me();
-        if !self.has_lease() || self.concerns.applied != self.state.applied {
-            return None;
-        }
-        let (kind, what) = if self.leads.is_some() {
-            self.concerns.awaited?;
-            (
-                "commits",
-                format!(
-                    "Nothing that {me} proposes gets committed: changes, fencing and recovery wait"
-                ),
-            )
-        } else {
-            let committed = self
-                .status_of(self.coordinator()?)?
-                .attributes
-                .get(COMMITTED)?;
-            committed
-                .parse::<Index>()
-                .ok()
-                .filter(|index| *index > self.state.applied)?;
-            (
-                "behind",
-                format!(
-                    "{me} does not receive what the cluster has committed: its configuration is out of date"
-                ),
-            )
-        };
-        let next =
-            "check the speed of the network between the nodes, their disks, and the log of crmd";
-        Some(finding(kind, me, LASTING_MS, what, next).perhaps_slow())
-    }
-
-    fn troubles_of_host(&self) -> Vec<Finding> {
+    pub(super) fn troubles_of_host(&self, watchdog: &Watchdog) -> Vec<Finding> {
         let (me, mut found) = (self.me(), Vec::new());
         if self.storage_trouble.is_some() {
             let what = format!(
@@ -361,7 +348,7 @@ impl Local {
                 .perhaps_slow(),
             );
         }
-        if self.watchdog.is_refused() {
+        if watchdog.is_refused() {
             let what = format!(
                 "{me} cannot use the watchdog that is configured there: only a device can fence it"
             );

@@ -1,13 +1,7 @@
 //! Dampened attributes (`attrd_updater --delay`): a change takes effect only once the value has been stable for a
 //! while, so that a gateway that is briefly unreachable does not move resources.
 
-use crate::{
-    command::Command,
-    ids::NodeName,
-    input::ClientId,
-    member::Local,
-    request::{Request, Response},
-};
+use crate::{ids::NodeName, request::Request};
 use std::collections::BTreeMap;
 
 /// The latest value of each waiting attribute, and when it takes effect.
@@ -48,25 +42,20 @@ impl Dampened {
         });
         due
     }
-}
 
-impl Local {
-    /// Stores a value and answers at once: the caller does not wait until it takes effect.
+    /// Stores a value that is to take effect at `due_ms`.
     pub(crate) fn dampen(
         &mut self,
-        client: ClientId,
+
         node: NodeName,
         name: String,
         value: Option<String>,
-        delay_ms: u64,
+        due_ms: u64,
     ) {
-        let due_ms = self.ms().saturating_add(delay_ms);
-        let waiting = self.dampened.0.entry((node, name)).or_default();
+        let waiting = self.0.entry((node, name)).or_default();
         // Agents repeat the same value: only a different one restarts the delay.
         if waiting.1 == 0 || waiting.0 != value {
             *waiting = (value, due_ms);
         }
-        let response = Response::Done;
-        self.out.push(Command::Reply { client, response });
     }
 }

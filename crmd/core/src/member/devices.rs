@@ -1,10 +1,12 @@
 //! What the core needs to know of the configured fence devices. Which one serves which node is stonithd's business.
 
-use cib::{Element, dates, options::OUT_OF_SERVICE_UNTIL};
+use crate::entry::Grade;
+use cib::{
+    Element, dates,
+    fencing::Kind,
+    options::{OUT_OF_SERVICE_UNTIL, fencing::HOST_LIST},
+};
 use std::collections::BTreeMap;
-
-/// Types that cut a node off from storage, whatever their `provides` says.
-const STORAGE_KINDS: [&str; 2] = ["fence_scsi", "fence_mpath"];
 
 /// The fence devices in the configuration.
 #[derive(Debug, Default)]
@@ -17,7 +19,9 @@ pub(crate) struct Devices {
 #[derive(Debug)]
 struct Device {
     setup: String,
-    cuts_no_power: bool,
+    kind: Kind,
+    parameters: BTreeMap<String, String>,
+    provides_unfencing: bool,
     out_until_s: Option<i64>,
 }
 
@@ -53,9 +57,65 @@ impl Devices {
         self.by_id.get(id).map_or("", |d| &d.setup)
     }
 
-    /// Whether it leaves the node running, because it only takes its storage away or checks a condition.
-    pub(crate) fn cuts_no_power(&self, id: &str) -> bool {
-        self.by_id.get(id).is_some_and(|d| d.cuts_no_power)
+    /// What a device does. One that was registered by hand is taken to switch power.
+    pub(crate) fn kind_of(&self, id: &str) -> Kind {
+        self.by_id.get(id).map_or(Kind::Power, |d| d.kind)
+    }
+
+    /// Whether a device has no host list, or one that names a node.
+    pub(super) fn may_serve(&self, id: &str, node: &str) -> bool {
+        let list = self
+            .by_id
+            .get(id)
+            .and_then(|d| HOST_LIST.text(&d.parameters));
+        list.is_none_or(|list| {
+            list.split([' ', ',', ';'])
+                .any(|name| name.eq_ignore_ascii_case(node))
+        })
+    }
+
+    /// Whether there are devices, but none of a kind that is asked about a node.
+    pub(super) fn are_never_asked(&self) -> bool {
+        !self.by_id.is_empty() && !self.any_is(Kind::Power) && !self.any_is(Kind::Access)
+    }
+
+    pub(crate) fn any_is(&self, kind: Kind) -> bool {
+        self.of_kind(kind).next().is_some()
+    }
+
+    /// The ids and parameters of the devices of a kind.
+    pub(super) fn of_kind(
+        &self,
+        kind: Kind,
+    ) -> impl Iterator<Item = (&str, &BTreeMap<String, String>)> {
+        let all = self.by_id.iter().filter(move |(_, d)| d.kind == kind);
+        all.map(|(id, d)| (id.as_str(), &d.parameters))
+    }
+
+    /// The devices of a kind in a level that has acted or answered.
+    pub(crate) fn among<'a>(&self, level: &'a str, kind: Kind) -> impl Iterator<Item = &'a str> {
+        ids_in(level).filter(move |id| self.kind_of(id) == kind)
+    }
+
+    /// Whether a level has verified that a node has lost its access, and has left it running.
+    pub(crate) fn has_cut_off(&self, level: &str, grade: Grade) -> bool {
+        let has = |kind| self.among(level, kind).next().is_some();
+        grade == Grade::VerifiedOff && has(Kind::Access) && !has(Kind::Power) && !has(Kind::Message)
+    }
+
+    /// Whether a device of this level is told to reboot a machine in one step.
+    pub(super) fn cycle(&self, level: &str) -> bool {
+        let mut devices = ids_in(level).filter_map(|id| self.by_id.get(id));
+        devices.any(|d| {
+            d.parameters
+                .get("method")
+                .is_some_and(|method| method.eq_ignore_ascii_case("cycle"))
+        })
+    }
+
+    /// Whether the scheduler has every node unfenced before it starts anything there.
+    pub(super) fn provide_unfencing(&self) -> bool {
+        self.by_id.values().any(|d| d.provides_unfencing)
     }
 
     /// The devices that are out of service, with the seconds until they are used again.
@@ -73,18 +133,28 @@ impl Device {
         let pairs = |set: &'static str| {
             let sets = parts.iter().flat_map(move |e| e.children_named(set));
             let pairs = sets.flat_map(Element::children);
-            pairs.filter_map(|pair| pair.attr("name").zip(pair.attr("value")))
+            pairs.filter_map(|pair| {
+                Some((
+                    pair.attr("name")?.to_owned(),
+                    pair.attr("value")?.to_owned(),
+                ))
+            })
         };
-        let meta: BTreeMap<&str, &str> = pairs("meta_attributes").collect();
+        let meta: BTreeMap<String, String> = pairs("meta_attributes").collect();
         let kind = parts.iter().find_map(|e| e.attr("type"));
         let kind = kind.unwrap_or_default();
-        let parameters: BTreeMap<&str, &str> = pairs("instance_attributes").collect();
+        let parameters: BTreeMap<String, String> = pairs("instance_attributes").collect();
         let until = meta.get(OUT_OF_SERVICE_UNTIL);
         Self {
-            setup: digest(parameters.into_iter().chain([("", kind)])),
-            cuts_no_power: STORAGE_KINDS.contains(&kind)
-                || kind.starts_with("fence_heuristics")
-                || meta.get("provides") == Some(&"unfencing"),
+            setup: digest(
+                parameters
+                    .iter()
+                    .map(|(name, value)| (&**name, &**value))
+                    .chain([("", kind)]),
+            ),
+            kind: Kind::of(kind, &parameters, &meta),
+            provides_unfencing: meta.get("provides").is_some_and(|what| what == "unfencing"),
+            parameters,
             out_until_s: until.and_then(|until| dates::parse_moment(until, 0)),
         }
     }

@@ -2,7 +2,7 @@
 
 use crate::{
     history::{self, FEATURE_SET},
-    request::PRIVATE,
+    request::{PRIVATE, set_and_name},
     status::HeldStatus,
 };
 use cib::{Element, options::cluster};
@@ -226,7 +226,9 @@ fn operations(id: &str, status: &HeldStatus) -> Element {
 
 fn transient(id: &str, status: &HeldStatus, standing: Standing) -> Element {
     let set = format!("status-{id}");
-    let mut attributes = Element::new("instance_attributes").with_attr("id", &set);
+    let mut sets = Element::new("transient_attributes")
+        .with_attr("id", id)
+        .with_child(Element::new("instance_attributes").with_attr("id", &set));
     // A node that fails while leaving has not left (safety.md, 14). A scheduler assumes that an absent node with
     // `shutdown` set had stopped everything first, and would not fence it.
     let fell = matches!(standing, Standing::Unclean | Standing::Held);
@@ -234,16 +236,19 @@ fn transient(id: &str, status: &HeldStatus, standing: Standing) -> Element {
     let reported = reported.filter(|(name, _)| !name.starts_with(PRIVATE));
     for (name, value) in reported.filter(|(name, _)| !(fell && *name == "shutdown")) {
         let [name, value] = [name, value].map(|text| cib::text::for_xml(text));
+        let (kind, shown) = set_and_name(&name);
+        let attributes = sets.child_or_insert(kind);
+        if attributes.id().is_none() {
+            attributes.set_attr("id", format!("{kind}-{set}"));
+        }
         attributes.push(
             Element::new("nvpair")
                 .with_attr("id", format!("{set}-{}", name.replace(['#', ':'], "-")))
-                .with_attr("name", name)
+                .with_attr("name", shown)
                 .with_attr("value", value),
         );
     }
-    Element::new("transient_attributes")
-        .with_attr("id", id)
-        .with_child(attributes)
+    sets
 }
 
 #[cfg(test)]

@@ -22,6 +22,7 @@ use crate::{
     history::{self, Execution},
     ids::{Incarnation, Life, NodeName, Now, Term},
     input::{AgentOutcome, ExecStatus},
+    invariant::{Checked, ensure},
     journal::JournalRecord,
     message::{Message, Order, OrderKind},
     status::Own,
@@ -139,6 +140,16 @@ struct Recurring {
 }
 
 impl Executor {
+    /// What always holds.
+    pub(crate) fn check(&self) -> Checked {
+        let is_busy = |name| self.slots.get(name).is_some_and(|s| s.current.is_some());
+        let busy: BTreeSet<&String> = self.running.values().collect();
+        let holds = busy.len() == self.running.len();
+        ensure(holds, "one agent at most runs for a resource")?;
+        let holds = busy.into_iter().all(is_busy);
+        ensure(holds, "a running agent keeps its resource busy")
+    }
+
     /// Creates an executor with nothing running.
     pub(crate) fn new(me: NodeName, life: Life, incarnation: Incarnation) -> Self {
         Self {
@@ -185,6 +196,16 @@ impl Executor {
             out.push(Command::Journal(JournalRecord::Term(term)));
         }
         true
+    }
+
+    /// Forgets the term of another generation, which cannot be compared with those of this node's log. Returns whether it had one.
+    pub(crate) fn enter_generation(&mut self, of: Term, out: &mut Vec<Command>) -> bool {
+        let is_other = of > 0 && !cib::term::same_generation(self.term, of);
+        if is_other {
+            self.term = 0;
+            self.adopt(cib::term::first_of(cib::term::generation(of)).max(1), out);
+        }
+        is_other
     }
 
     /// Voids the orders below `number`, because the coordinator of this term recalculates without them. Those that have

@@ -3,18 +3,10 @@
 //! What a daemon says holds for its own incarnation only: an older program that replaces it finds the attribute in the
 //! journal, and publishes it without knowing what it means.
 
-use super::Local;
+use super::{Facts, Local};
 use crate::{attributes::SUPPORTS, ids::NodeName, level::Level};
 
-impl Local {
-    /// Publishes the level that this daemon supports. Programs of level 1 say nothing.
-    pub(crate) fn tell_supported_level(&mut self) {
-        if self.supports > Level::ONE {
-            let value = format!("{} {}", self.supports, self.identity.incarnation);
-            self.own.set_attribute(SUPPORTS, Some(value), &mut self.out);
-        }
-    }
-
+impl Facts {
     /// The highest feature level that a member supports. Of one that is not heard nothing is known: it may come back
     /// with any version.
     pub(crate) fn supported_by(&self, node: &NodeName) -> Option<u32> {
@@ -33,5 +25,15 @@ impl Local {
         let said = said.filter(|(_, incarnation)| incarnation.parse() == Ok(daemon.incarnation));
         let level = said.and_then(|(level, _)| level.parse().ok());
         Some(level.unwrap_or(Level::ONE.number()))
+    }
+}
+
+impl Local {
+    /// Publishes the level that this daemon supports. Programs of level 1 say nothing.
+    pub(crate) fn tell_supported_level(&mut self) {
+        if self.supports > Level::ONE {
+            let value = format!("{} {}", self.supports, self.identity.incarnation);
+            self.set_attribute(SUPPORTS, Some(value));
+        }
     }
 }

@@ -4,13 +4,14 @@
 //! The node that fires measures it. So does every node that hears the target fall silent, because the coordinator may be
 //! the target. The next coordinator commits it.
 
-use super::Local;
+use super::{Facts, power::Power};
 use crate::{
     cause::Cause,
     entry::{Entry, FenceTime, Grade},
     ids::NodeName,
     message::Beat,
 };
+use cib::fencing::Action;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -68,9 +69,10 @@ struct Lap {
     took_ms: Option<u64>,
 }
 
-impl Local {
-    /// Follows the fencing in the log. Call it after the entry is applied.
-    pub(crate) fn time_fencing(&mut self, entry: &Entry) {
+impl Stopwatch {
+    /// Follows the fencing in the log. Call it after the entry is applied. Returns how long a device has taken, if the
+    /// entry ends a measurement.
+    pub(crate) fn follow_log(&mut self, facts: &Facts, entry: &Entry) -> Option<u64> {
         match entry {
             Entry::FenceIntent {
                 intent,
@@ -79,48 +81,49 @@ impl Local {
                 action,
                 origin,
                 ..
-            } if action != "on" && self.raft.has_started() => {
+            } if Action::of(action).fences() && facts.raft.has_started() => {
                 // The target may be gone before its next heartbeat is due.
-                let beat_ms = self.settings.heartbeat_interval_ms;
-                let speaks = self.membership.last_word_ms(target) + 2 * beat_ms > self.ms()
+                let beat_ms = facts.settings.heartbeat_interval_ms;
+                let speaks = facts.membership.last_word_ms(target) + 2 * beat_ms > facts.ms()
                     && Cause::of(intent, target, origin) != Cause::Loss;
                 let lap = Lap {
                     life_number: *life_number,
-                    began_ms: self.ms(),
+                    began_ms: facts.ms(),
                     took_ms: self
                         .lap_ms(target, *life_number)
                         .max(speaks.then_some(beat_ms)),
                 };
-                self.stopwatch.running.insert(target.clone(), lap);
+                self.running.insert(target.clone(), lap);
             }
             Entry::FenceResult { target, result, .. } => {
-                let lap = self.stopwatch.running.remove(target);
+                let lap = self.running.remove(target);
                 let has_worked = matches!(result, Ok(Grade::VerifiedOff | Grade::NewLife));
                 if let Some(took_ms) = lap.and_then(|l| l.took_ms).filter(|_| has_worked) {
-                    self.note_slow_device(took_ms);
                     let time = FenceTime {
                         target: target.clone(),
-                        setup: self.devices.setup.clone(),
+                        setup: facts.devices.setup.clone(),
                         took_ms,
                     };
-                    keep_longest(&mut self.stopwatch.measured, time);
+                    keep_longest(&mut self.measured, time);
+                    return Some(took_ms);
                 }
             }
             Entry::FenceCalledOff { target: node, .. } => {
-                self.stopwatch.running.remove(node);
+                self.running.remove(node);
             }
             Entry::MemberRemoved { node } => {
-                self.stopwatch.running.remove(node);
-                self.stopwatch.measured.remove(node);
+                self.running.remove(node);
+                self.measured.remove(node);
             }
             _ => {}
         }
+        None
     }
 
     /// A life that is being fenced is still heard: the device has not acted yet.
-    pub(crate) fn time_heartbeat(&mut self, from: &NodeName, beat: &Beat) {
-        let next_ms = self.ms() + self.settings.heartbeat_interval_ms;
-        let lap = self.stopwatch.running.get_mut(from);
+    pub(crate) fn time_heartbeat(&mut self, facts: &Facts, from: &NodeName, beat: &Beat) {
+        let next_ms = facts.ms() + facts.settings.heartbeat_interval_ms;
+        let lap = self.running.get_mut(from);
         if let Some(lap) = lap.filter(|l| l.life_number == beat.stamp.life.number) {
             lap.took_ms = lap.took_ms.max(Some(next_ms - lap.began_ms));
         }
@@ -128,33 +131,42 @@ impl Local {
 
     /// A device has switched a node off for this node. With a machine that has no power it may be done at once, which says
     /// nothing about the next time.
-    pub(crate) fn time_shot(&mut self, target: &NodeName, life_number: u64, took_ms: u64) {
-        if self.is_reported_off(target) {
+    pub(crate) fn time_shot(
+        &mut self,
+        facts: &Facts,
+        power: &Power,
+        target: &NodeName,
+        life_number: u64,
+        took_ms: u64,
+    ) {
+        if power.is_reported_off(facts, target) {
             return;
         }
         let lap = Lap {
             life_number,
-            began_ms: self.ms().saturating_sub(took_ms),
+            began_ms: facts.ms().saturating_sub(took_ms),
             took_ms: self.lap_ms(target, life_number).max(Some(took_ms)),
         };
-        self.stopwatch.running.insert(target.clone(), lap);
+        self.running.insert(target.clone(), lap);
     }
 
     /// What is measured so far. A life may be fenced twice: by a coordinator that is lost, and by its successor.
     fn lap_ms(&self, target: &NodeName, life_number: u64) -> Option<u64> {
-        let lap = self.stopwatch.running.get(target);
+        let lap = self.running.get(target);
         lap.filter(|l| l.life_number == life_number)?.took_ms
     }
 
     /// A time that this node has measured, and the log lacks.
-    pub(crate) fn unlogged_fence_time(&self) -> Option<&FenceTime> {
-        self.stopwatch.measured.values().find(|time| {
-            let known_ms = self.fence_time_ms(&time.target);
-            time.setup == self.devices.setup
+    pub(crate) fn unlogged_fence_time(&self, facts: &Facts) -> Option<&FenceTime> {
+        self.measured.values().find(|time| {
+            let known_ms = facts.fence_time_ms(&time.target);
+            time.setup == facts.devices.setup
                 && known_ms.is_none_or(|ms| ms + NOTICEABLE_MS < time.took_ms)
         })
     }
+}
 
+impl Facts {
     /// How long the present devices have taken to fence a node.
     pub(crate) fn fence_time_ms(&self, node: &NodeName) -> Option<u64> {
         self.if_current(self.state.fence_times.latest.get(node))

@@ -6,7 +6,7 @@
 use crate::{
     command::{Command, Severity},
     ids::NodeName,
-    member::Local,
+    member::{Facts, Outbox},
 };
 use std::collections::BTreeSet;
 
@@ -22,29 +22,33 @@ impl HandOver {
     pub(crate) fn next_ms(&self) -> u64 {
         self.0.as_ref().map_or(0, |(at_ms, _)| at_ms + AGAIN_MS)
     }
-}
 
-impl Local {
     /// Asks one of these nodes to lead: the next by name after the one asked last, or after this node.
-    pub(crate) fn hand_over(&mut self, to: &BTreeSet<NodeName>, why: &str) {
-        let ms = self.ms();
-        if ms < self.handed_over.next_ms() {
+    pub(crate) fn ask(
+        &mut self,
+        facts: &Facts,
+        to: &BTreeSet<NodeName>,
+        why: &str,
+        out: &mut Outbox,
+    ) {
+        let ms = facts.ms();
+        if ms < self.next_ms() {
             return;
         }
-        let me = self.me().clone();
-        let last = self.handed_over.0.as_ref().map_or(&me, |(_, to)| to);
+        let me = facts.me().clone();
+        let last = self.0.as_ref().map_or(&me, |(_, to)| to);
         let mut others = to.iter().filter(|n| **n != me);
         let after = others.clone().find(|n| *n > last);
         let Some(next) = after.or_else(|| others.next()).cloned() else {
             return;
         };
-        if let Some(member) = self.state.members.get(&next) {
+        if let Some(member) = facts.state.members.get(&next) {
             let to = member.member.raft_id;
-            self.out.push(Command::TransferLeadership { to });
+            out.push(Command::TransferLeadership { to });
             let text = format!("{me}: {why}: asking {next} to lead");
-            self.log(Severity::Info, text);
+            out.log(Severity::Info, text);
         }
-        self.handed_over = HandOver(Some((ms, next)));
+        self.0 = Some((ms, next));
     }
 }
 
@@ -69,17 +73,18 @@ mod tests {
             member: member("b", 2),
         };
         let moment = |mono_ms| Now { mono_ms, wall_s: 0 };
-        let mut node = Local::new(identity, Settings::default(), moment(10_000));
+        let mut node = Facts::new(identity, Settings::default(), moment(10_000));
         for (raft_id, name) in (1..).zip(["a", "b", "c"]) {
             let added = crate::entry::Entry::MemberAdded(member(name, raft_id));
             node.state.apply(raft_id, &added);
         }
         let all: BTreeSet<NodeName> = node.state.members.keys().cloned().collect();
+        let (mut hand_over, mut out) = (HandOver::default(), Outbox::default());
         let mut asked = Vec::new();
         for at_ms in [10_000, 11_000, 15_000, 20_000] {
             node.now = moment(at_ms);
-            node.hand_over(&all, "test");
-            let commands = node.out.drain(..);
+            hand_over.ask(&node, &all, "test", &mut out);
+            let commands = out.drain(..);
             asked.extend(commands.filter_map(|c| match c {
                 Command::TransferLeadership { to } => Some(to),
                 _ => None,

@@ -1,35 +1,12 @@
 //! A disk of this host that accepts no more writes: it is logged and shown to the other members in heartbeats, and the
 //! node should not lead (safety.md, 5).
 
-use crate::{command::Severity, member::Local};
+use crate::{
+    command::Severity,
+    member::{Facts, Local},
+};
 
-impl Local {
-    /// Takes note of the state of the disk that holds the log.
-    pub(crate) fn storage_is(&mut self, trouble: Option<String>) {
-        if trouble == self.storage_trouble {
-            return;
-        }
-        let me = self.me().clone();
-        match &trouble {
-            Some(text) => self.log(
-                Severity::Error,
-                format!(
-                    "{me}: {text}; resources keep running; another node with a healthy disk takes the lead, if there \
-                     is one, otherwise configuration changes are refused"
-                ),
-            ),
-            None => self.log(
-                Severity::Info,
-                format!("{me}: the disk is healthy again"),
-            ),
-        }
-        if trouble.is_some() && self.storage_trouble.is_none() {
-            self.counters.storage_troubles += 1;
-        }
-        self.storage_trouble = trouble;
-        self.membership.hurry(self.now.mono_ms);
-    }
-
+impl Facts {
     /// Returns why a change cannot be stored: this disk accepts no writes, and no other node is known to have a healthy
     /// one.
     pub(crate) fn unstorable(&self) -> Option<String> {
@@ -50,5 +27,33 @@ impl Local {
         }
         let beat = self.membership.peer(node).and_then(|p| p.beat.as_ref());
         beat.is_some_and(|b| b.storage_failing)
+    }
+}
+
+impl Local {
+    /// Takes note of the state of the disk that holds the log.
+    pub(crate) fn storage_is(&mut self, trouble: Option<String>) {
+        if trouble == self.storage_trouble {
+            return;
+        }
+        let me = self.me().clone();
+        match &trouble {
+            Some(text) => self.out.log(
+                Severity::Error,
+                format!(
+                    "{me}: {text}; resources keep running; another node with a healthy disk takes the lead, if there \
+                     is one, otherwise configuration changes are refused"
+                ),
+            ),
+            None => self.out.log(
+                Severity::Info,
+                format!("{me}: the disk is healthy again"),
+            ),
+        }
+        if trouble.is_some() && self.storage_trouble.is_none() {
+            self.counters.storage_troubles += 1;
+        }
+        self.facts.storage_trouble = trouble;
+        self.facts.membership.hurry(self.now.mono_ms);
     }
 }

@@ -13,6 +13,7 @@ use crate::{
     command::{Command, Severity},
     ids::{Life, NodeName, RaftId, Stamp, Term},
     input::HostFinding,
+    invariant::{Checked, ensure},
     message::{Beat, Message, PeerIdentity},
     settings::Settings,
     tolerance::Tolerance,
@@ -144,6 +145,12 @@ pub(crate) struct BeatContent {
 }
 
 impl Membership {
+    /// What always holds.
+    pub(crate) fn check(&self) -> Checked {
+        let holds = !self.peers.contains_key(&self.me);
+        ensure(holds, "a node is not its own peer")
+    }
+
     /// Creates a membership without peers.
     pub(crate) fn new(me: NodeName, settings: Settings, now_ms: u64) -> Self {
         Self {
@@ -317,7 +324,9 @@ impl Membership {
             // Without a reboot in between, the old life has not ended; nor has it while it is still heard.
             let has_booted = life.id != known.life.id;
             let over = has_booted && peer.is_silent() && !peer.is_copy(life);
-            let over = over || broken::is(Breakage::NewerLifeIsBelieved);
+            let over = over
+                || known.life.number <= ended_life
+                || broken::is(Breakage::NewerLifeIsBelieved);
             if life.number > known.life.number && !over {
                 let text = newer_life_beside_older(from, life, &known.life);
                 peer.ignore(life, Severity::Warning, text, out);

@@ -2,7 +2,13 @@
 //!
 //! Counting costs one addition per event; everything else is calculated only on request.
 
-use crate::{entry::Entry, history, ids::NodeName, member::Local, view::NodeView};
+use crate::{
+    entry::Entry,
+    history,
+    ids::NodeName,
+    member::{Facts, Local},
+    view::NodeView,
+};
 use cib::Element;
 use std::collections::BTreeMap;
 
@@ -91,26 +97,7 @@ fn state_of(history: &Element) -> &'static str {
     }
 }
 
-impl Local {
-    /// The node's metrics, calculated now.
-    pub(crate) fn figures(&self, view: NodeView) -> Figures {
-        let counters = &self.counters;
-        Figures {
-            view,
-            coordinates: self.leads.is_some(),
-            storage_failing: self.storage_trouble.is_some(),
-            resources: self.resources_by_state(),
-            fail_counts: self.all_fail_counts(),
-            operations: self.executor.operations().clone(),
-            fencing: counters.fencing.clone(),
-            fencing_pending: self.state.intents.len(),
-            transitions: counters.transitions,
-            steps: counters.steps,
-            losses: counters.losses,
-            storage_troubles: counters.storage_troubles,
-        }
-    }
-
+impl Facts {
     fn resources_by_state(&self) -> BTreeMap<(NodeName, &'static str), u64> {
         let mut counts = BTreeMap::new();
         for name in self.state.members.keys() {
@@ -137,6 +124,27 @@ impl Local {
             }
         }
         counts
+    }
+}
+
+impl Local {
+    /// The node's metrics, calculated now.
+    pub(crate) fn figures(&self, view: NodeView) -> Figures {
+        let counters = &self.counters;
+        Figures {
+            view,
+            coordinates: self.leads.is_some(),
+            storage_failing: self.storage_trouble.is_some(),
+            resources: self.resources_by_state(),
+            fail_counts: self.all_fail_counts(),
+            operations: self.executor.operations().clone(),
+            fencing: counters.fencing.clone(),
+            fencing_pending: self.state.intents.len(),
+            transitions: counters.transitions,
+            steps: counters.steps,
+            losses: counters.losses,
+            storage_troubles: counters.storage_troubles,
+        }
     }
 }
 

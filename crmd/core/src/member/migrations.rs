@@ -10,11 +10,11 @@ use crate::{
     history,
     ids::NodeName,
     journal::JournalRecord,
-    member::Local,
+    member::{Facts, Local},
     recovery_without_fencing::without_instance,
 };
 
-impl Local {
+impl Facts {
     /// Whether a node is the source or the target of a migration that is not settled.
     pub(crate) fn is_migrating(&self, node: &str) -> bool {
         let known = self.status_of(node);
@@ -23,42 +23,7 @@ impl Local {
 }
 
 // The target.
-impl Local {
-    /// Notes resources that other nodes migrate here. They keep the parameters they run with there, whatever the
-    /// configuration says by now.
-    pub(super) fn note_arrivals(&mut self, changes: &[JournalRecord]) {
-        for change in changes {
-            let JournalRecord::Moves {
-                resource,
-                with: Some(action),
-            } = change
-            else {
-                continue;
-            };
-            if action.migrates_to() == Some(self.me()) && !self.is_running_here(resource) {
-                self.executor.arrives(action, &mut self.out);
-                let me = self.me().clone();
-                self.isolated_moved(&me);
-                self.rehearse_soon();
-            }
-        }
-    }
-
-    /// Tells the other nodes what is being migrated here. What its source has given up is to be probed for.
-    pub(super) fn tell_arrivals(&mut self) {
-        let names: Vec<String> = self.executor.arriving().map(str::to_owned).collect();
-        for name in &names {
-            if self.has_lease() && self.is_abandoned(name) {
-                self.executor.source_ended(name, &mut self.out);
-            }
-        }
-        let expected = self.expected();
-        for (attribute, list) in [(ARRIVING, names), (EXPECTS, expected)] {
-            let value = (!list.is_empty()).then(|| list.join(" "));
-            self.own.set_attribute(attribute, value, &mut self.out);
-        }
-    }
-
+impl Facts {
     /// The transition keys of the migrations in progress that this node's journal covers.
     fn expected(&self) -> Vec<String> {
         let histories = self.others.all().flat_map(|source| {
@@ -97,22 +62,45 @@ impl Local {
     }
 }
 
-// The source.
 impl Local {
-    /// Begins the migrations that their targets expect, and fails those that have waited in vain.
-    pub(crate) fn departures_step(&mut self) {
-        let departures: Vec<Departure> = self.executor.departures().collect();
-        for departure in departures {
-            let resource = &departure.resource;
-            if let Some(reason) = self.reason_to_stay(&departure) {
-                self.executor
-                    .stay(self.now, resource, reason, &mut self.own, &mut self.out);
-            } else if self.is_expected(&departure) {
-                self.executor.depart(resource, &mut self.out);
+    /// Notes resources that other nodes migrate here. They keep the parameters they run with there, whatever the
+    /// configuration says by now.
+    pub(super) fn note_arrivals(&mut self, changes: &[JournalRecord]) {
+        for change in changes {
+            let JournalRecord::Moves {
+                resource,
+                with: Some(action),
+            } = change
+            else {
+                continue;
+            };
+            if action.migrates_to() == Some(self.me()) && !self.is_running_here(resource) {
+                self.facts.executor.arrives(action, &mut self.out);
+                let me = self.me().clone();
+                self.isolated.moved(&self.facts, &me);
+                self.rehearse_soon();
             }
         }
     }
 
+    /// Tells the other nodes what is being migrated here. What its source has given up is to be probed for.
+    pub(super) fn tell_arrivals(&mut self) {
+        let names: Vec<String> = self.executor.arriving().map(str::to_owned).collect();
+        for name in &names {
+            if self.has_lease() && self.is_abandoned(name) {
+                self.facts.executor.source_ended(name, &mut self.out);
+            }
+        }
+        let expected = self.expected();
+        for (attribute, list) in [(ARRIVING, names), (EXPECTS, expected)] {
+            let value = (!list.is_empty()).then(|| list.join(" "));
+            self.set_attribute(attribute, value);
+        }
+    }
+}
+
+// The source.
+impl Facts {
     /// When the next migration has waited long enough.
     pub(crate) fn departures_deadline(&self) -> Option<u64> {
         let departures = self.executor.departures();
@@ -148,5 +136,23 @@ impl Local {
         (self.waits_until_ms(departure) <= self.ms()).then(|| {
             format!("migration not started: {target} has not acknowledged it within {limit_ms} ms")
         })
+    }
+}
+
+impl Local {
+    /// Begins the migrations that their targets expect, and fails those that have waited in vain.
+    pub(crate) fn departures_step(&mut self) {
+        let departures: Vec<Departure> = self.executor.departures().collect();
+        for departure in departures {
+            let resource = &departure.resource;
+            if let Some(reason) = self.reason_to_stay(&departure) {
+                let (facts, out) = (&mut self.facts, &mut self.out);
+                facts
+                    .executor
+                    .stay(facts.now, resource, reason, &mut facts.own, out);
+            } else if self.is_expected(&departure) {
+                self.facts.executor.depart(resource, &mut self.out);
+            }
+        }
     }
 }

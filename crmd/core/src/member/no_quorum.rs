@@ -4,11 +4,12 @@
 //! never starts anything.
 
 use crate::{
-    command::{Command, RunId, Severity},
+    command::{AgentAction, Command, RunId, Severity},
     document::{self, Standing},
     history,
     ids::NodeName,
-    member::Local,
+    invariant::{Checked, ensure},
+    member::{Facts, Outbox, access, takeover::Takeover},
     transition::{self, Transition, agent_action},
 };
 use cib::Element;
@@ -34,14 +35,175 @@ pub(crate) struct Isolated {
     count: u64,
 }
 
+/// A stop or demote that this node has decided on by itself.
+pub(super) struct Stop {
+    pub(super) name: String,
+    pub(super) agent: AgentAction,
+    pub(super) transition_key: String,
+}
+
 fn brings_up(action: &Action) -> bool {
     let up = transition::brings_up(&action.operation) || action.operation == "monitor";
     action.kind == ActionKind::Resource && up
 }
 
-impl Local {
+impl Isolated {
+    /// What always holds.
+    pub(crate) fn check(&self) -> Checked {
+        let is_busy = self.run.is_some() || self.transition.is_some();
+        let action = |id: &u32| self.transition.as_ref()?.action(*id);
+        let holds = !is_busy || self.active && self.has_killed;
+        ensure(holds, "starts are ended before a node decides alone")?;
+        let holds = !self.begun.values().filter_map(action).any(brings_up);
+        ensure(holds, "nothing starts without a quorum")
+    }
+
+    pub(crate) fn deadline(&self, facts: &Facts, takeover: &Takeover) -> Option<u64> {
+        let from_ms = facts.isolated_from_ms(takeover);
+        (!self.active && from_ms > facts.ms()).then_some(from_ms)
+    }
+
+    pub(super) fn renumber_life(&mut self, facts: &Facts, number: u64, out: &mut Outbox) {
+        if std::mem::replace(&mut self.is_renumbered, true) {
+            return;
+        }
+        let text = format!(
+            "{} has booted from an old copy of its disk, or was wrongly declared down, in life {}: restarting in life {number}",
+            facts.me(),
+            facts.identity.life
+        );
+        out.log(Severity::Warning, text);
+        out.push(Command::RenumberLife { number });
+    }
+
+    /// Forgets everything, because the node has a quorum.
+    pub(super) fn end(&mut self, facts: &Facts, out: &mut Outbox) {
+        if std::mem::take(self).active {
+            let text = format!("{} has a quorum again", facts.me());
+            out.log(Severity::Info, text);
+        }
+    }
+
+    /// Begins to act without a quorum. Returns false if it has begun before.
+    pub(super) fn activate(&mut self, facts: &Facts, out: &mut Outbox) -> bool {
+        if self.active {
+            return false;
+        }
+        self.active = true;
+        self.dirty = true;
+        let policy = facts.options.no_quorum;
+        let text = format!(
+            "{} has no quorum: following no-quorum-policy={policy}",
+            facts.me()
+        );
+        out.log(Severity::Error, text);
+        true
+    }
+
+    /// Returns true the first time: what is coming up must be killed then.
+    pub(super) fn begin_stopping(&mut self) -> bool {
+        !std::mem::replace(&mut self.has_killed, true)
+    }
+
+    /// Whether the scheduler has to run now.
+    pub(super) fn needs_decision(&self, facts: &Facts) -> bool {
+        // Actions that have not started never will, because they would start a resource.
+        let transition = self.transition.as_ref();
+        let over = transition.is_none_or(|t| t.under_way().next().is_none());
+        self.dirty && self.run.is_none() && over && !facts.executor.is_changing()
+    }
+
+    /// Notes that the scheduler runs.
+    pub(super) fn awaits(&mut self, run: RunId) {
+        (self.dirty, self.run) = (false, Some(run));
+    }
+
+    /// Takes over a scheduler decision. Returns false if the run belongs to someone else.
+    pub(crate) fn scheduled(&mut self, run: RunId, decision: &Decision) -> bool {
+        if self.run.take_if(|r| *r == run).is_none() {
+            return false;
+        }
+        self.count += 1;
+        let id = self.count;
+        self.transition = Some(Transition::new(id, decision.graph.clone()));
+        self.begun.clear();
+        true
+    }
+
+    /// Returns the stops and demotes that can begin now.
+    pub(super) fn dispatch(&mut self, facts: &Facts) -> Vec<Stop> {
+        let mut stops = Vec::new();
+        while let Some(transition) = &mut self.transition {
+            let (begun, id) = (
+                transition.begin(&|action| !brings_up(action)),
+                transition.id,
+            );
+            if begun.is_empty() {
+                break;
+            }
+            stops.extend(begun.iter().filter_map(|a| self.begin(facts, id, a)));
+        }
+        stops
+    }
+
+    /// Starts an action if it is this node's own stop or demote. Actions of other nodes are skipped: no other node can
+    /// be asked.
+    fn begin(&mut self, facts: &Facts, transition: u64, action: &Action) -> Option<Stop> {
+        let mine = action.kind == ActionKind::Resource
+            && action.node.as_deref() == Some(&**facts.me())
+            && ["stop", "demote"].contains(&action.operation.as_str());
+        let agent = agent_action(action).filter(|_| mine);
+        let Some(agent) = agent else {
+            if let Some(t) = &mut self.transition {
+                t.complete(action.id);
+            }
+            return None;
+        };
+        let key = format!(
+            "{}:{transition}:0:isolated-{}-{}",
+            action.id, facts.identity.incarnation, facts.woke_ms
+        );
+        self.begun.insert(key.clone(), action.id);
+        Some(Stop {
+            name: action.key.clone(),
+            agent,
+            transition_key: key,
+        })
+    }
+
+    /// Finds the results of started actions in this node's own history.
+    pub(super) fn take_results(&mut self, facts: &Facts) {
+        let Some(transition) = &mut self.transition else {
+            return;
+        };
+        let histories = facts.own.status().resources.values();
+        for entry in histories.flat_map(|h| h.children_named("lrm_rsc_op")) {
+            let key = entry.attr("transition-key").unwrap_or_default();
+            let (Some(id), Some(status)) = (self.begun.get(key), entry.attr("op-status")) else {
+                continue;
+            };
+            match (status, entry.attr("rc-code")) {
+                ("-1", _) => {}
+                ("0", Some("0")) => {
+                    transition.complete(*id);
+                }
+                _ => {
+                    transition.fail(*id);
+                }
+            }
+        }
+    }
+
+    pub(crate) fn moved(&mut self, facts: &Facts, node: &NodeName) {
+        if *node == facts.identity.node {
+            self.dirty = true;
+        }
+    }
+}
+
+impl Facts {
     /// When a node without a lease starts to act on its own.
-    fn isolated_from(&self) -> u64 {
+    pub(super) fn isolated_from_ms(&self, takeover: &Takeover) -> u64 {
         if self.own_life_ended() {
             return 0;
         }
@@ -54,14 +216,9 @@ impl Local {
             false => 0,
         };
         // The others count the stall tolerance once, from the last lease. A later stall of this node does not renew it.
-        let anew_ms = self.woke_ms.max(self.takeover.in_half_ms);
+        let anew_ms = self.woke_ms.max(takeover.in_half_ms());
         let after_lease_ms = end_ms + self.quorum_grace_ms().max(lost_ms);
         after_lease_ms.max(anew_ms + self.settings.quorum_grace_ms.max(lost_ms))
-    }
-
-    pub(crate) fn isolated_deadline(&self) -> Option<u64> {
-        let from_ms = self.isolated_from();
-        (!self.isolated.active && from_ms > self.ms()).then_some(from_ms)
     }
 
     /// Whether any resource may be running here: according to the histories, because an operation is in progress, or
@@ -73,110 +230,23 @@ impl Local {
             || self.executor.may_arrive_late()
     }
 
-    pub(crate) fn isolated_step(&mut self) {
-        if self.has_lease() {
-            if std::mem::take(&mut self.isolated).active {
-                let text = format!("{} has a quorum again", self.me());
-                self.log(Severity::Info, text);
-            }
-            self.settle_unseen_in_turn();
-            return;
-        }
-        if self.own_life_ended() {
-            self.end_with_life();
-        }
-        if self.ms() < self.isolated_from() || !self.may_run_here() || self.may_run_on() {
-            return;
-        }
-        if !self.isolated.active {
-            self.isolated.active = true;
-            self.isolated.dirty = true;
-            let policy = self.options.no_quorum;
-            let text = format!(
-                "{} has no quorum: following no-quorum-policy={policy}",
-                self.me()
-            );
-            self.log(Severity::Error, text);
-            self.executor.drop_queued("the node has no quorum");
-        }
-        // A host that is shutting down stops its services in any case.
-        let goes_on = matches!(self.options.no_quorum, NoQuorum::Freeze | NoQuorum::Ignore);
-        if goes_on && !self.is_leaving(self.me()) && !self.own_life_ended() {
-            return;
-        }
-        if !std::mem::replace(&mut self.isolated.has_killed, true) {
-            // Otherwise a slow start would hold up every stop.
-            self.executor
-                .end_starts(self.now, &self.state.cib, &mut self.out);
-        }
-        self.settle_unseen(|_, _| true);
-        self.isolated_results();
-        self.isolated_dispatch();
-        self.isolated_decide();
-    }
-
-    /// Stops everything and exits, because the log declares this life over. Only a reboot brings the node back
-    /// (safety.md, 24).
-    fn end_with_life(&mut self) {
-        // Like a host that is shutting down, whatever no-quorum-policy says.
-        let since = self.now.wall_s.max(1).to_string();
-        let stays = !self.may_run_here() && self.life_number_after_restore().is_some();
-        if !self.is_leaving(self.me()) && !stays {
-            self.own
-                .set_attribute("shutdown", Some(since), &mut self.out);
-        }
-        if self.exiting || self.may_run_here() {
-            return;
-        }
-        if let Some(number) = self.life_number_after_restore() {
-            return self.renumber_life(number);
-        }
-        let text = format!(
-            "{} was declared down although it was up; it has stopped all its resources: reboot this host to make it a \
-             member again",
-            self.me()
-        );
-        self.log(Severity::Error, text);
-        self.exiting = true;
-    }
-
     /// The number that this life should have, if the log knows another boot under its number or a later one: the state
-    /// directory was restored from a backup. What has ended is that other boot (safety.md, 17).
-    fn life_number_after_restore(&self) -> Option<u64> {
+    /// directory was restored from a backup. What has ended is that other boot (safety.md, 17). A node that a generation
+    /// has left out on a mistaken word also goes on under a new number, once it has stopped everything (35).
+    pub(super) fn next_life_number(&self) -> Option<u64> {
         let (member, own) = (self.state.members.get(self.me())?, &self.identity.life);
         let admitted = member.admitted.as_ref()?;
         let is_other = admitted.id != own.id && admitted.number >= own.number;
-        (is_other && !member.is_active() && !self.gives_way())
+        let was_mistaken = member.ended_by_word && self.state.lineage.has_left_out(self.me());
+        ((is_other || was_mistaken) && !member.is_active() && !self.gives_way())
             .then(|| member.ended.max(admitted.number) + 1)
     }
 
-    fn renumber_life(&mut self, number: u64) {
-        if std::mem::replace(&mut self.isolated.is_renumbered, true) {
-            return;
-        }
-        let text = format!(
-            "{} has booted from an old copy of its disk, and counts this boot as life {}: restarting in life {number}",
-            self.me(),
-            self.identity.life
-        );
-        self.log(Severity::Warning, text);
-        self.out.push(Command::RenumberLife { number });
-    }
-
-    fn isolated_decide(&mut self) {
-        // Actions that have not started never will, because they would start a resource.
-        let transition = self.isolated.transition.as_ref();
-        let over = transition.is_none_or(|t| t.under_way().next().is_none());
-        if !self.isolated.dirty
-            || self.isolated.run.is_some()
-            || !over
-            || self.executor.is_changing()
-        {
-            return;
-        }
-        let cib = self.alone();
-        self.isolated.dirty = false;
-        self.isolated.run = Some(self.schedule(cib));
+    /// Whether the policy lets the resources run on without a quorum.
+    pub(super) fn runs_on_by_policy(&self) -> bool {
+        // A host that is shutting down stops its services in any case.
+        let goes_on = matches!(self.options.no_quorum, NoQuorum::Freeze | NoQuorum::Ignore);
+        goes_on && !self.is_leaving(self.me()) && !self.own_life_ended()
     }
 
     /// The cluster as a node without a quorum sees it: only this node. Resources being migrated here count as running
@@ -193,92 +263,9 @@ impl Local {
         let arrives = unseen.filter(|by| by.operation == "stop");
         let found = arrives.map(|by| history::found(&by, self.me(), self.now.wall_s));
         document::tell_of(&mut cib, self.me(), found.collect());
-        cib
-    }
-
-    /// Takes over a scheduler decision. Returns false if the run belongs to someone else.
-    pub(crate) fn isolated_scheduled(&mut self, run: RunId, decision: &Decision) -> bool {
-        if self.isolated.run.take_if(|r| *r == run).is_none() {
-            return false;
-        }
-        self.isolated.count += 1;
-        let id = self.isolated.count;
-        self.isolated.transition = Some(Transition::new(id, decision.graph.clone()));
-        self.isolated.begun.clear();
-        true
-    }
-
-    fn isolated_dispatch(&mut self) {
-        let me = self.me().clone();
-        loop {
-            let Some(mut transition) = self.isolated.transition.take() else {
-                return;
-            };
-            let begun = transition.begin(&|action| !brings_up(action));
-            let id = transition.id;
-            self.isolated.transition = Some(transition);
-            if begun.is_empty() {
-                return;
-            }
-            for action in begun {
-                self.isolated_begin(&me, id, &action);
-            }
-        }
-    }
-
-    /// Starts an action if it is this node's own stop or demote. Actions of other nodes are skipped: no other node can
-    /// be asked.
-    fn isolated_begin(&mut self, me: &NodeName, transition: u64, action: &Action) {
-        let mine = action.kind == ActionKind::Resource
-            && action.node.as_deref() == Some(&**me)
-            && ["stop", "demote"].contains(&action.operation.as_str());
-        let agent = agent_action(action).filter(|_| mine);
-        let Some(agent) = agent else {
-            if let Some(t) = &mut self.isolated.transition {
-                t.complete(action.id);
-            }
-            return;
-        };
-        let key = format!(
-            "{}:{transition}:0:isolated-{}-{}",
-            action.id, self.identity.incarnation, self.woke_ms
-        );
-        self.isolated.begun.insert(key.clone(), action.id);
-        self.log(
-            Severity::Warning,
-            format!("{} on {me}, without a quorum", action.key),
-        );
-        self.executor
-            .run_own(self.now, agent, key, &mut self.own, &mut self.out);
-    }
-
-    /// Finds the results of started actions in this node's own history.
-    fn isolated_results(&mut self) {
-        let Some(transition) = &mut self.isolated.transition else {
-            return;
-        };
-        let histories = self.own.status().resources.values();
-        for entry in histories.flat_map(|h| h.children_named("lrm_rsc_op")) {
-            let key = entry.attr("transition-key").unwrap_or_default();
-            let (Some(id), Some(status)) = (self.isolated.begun.get(key), entry.attr("op-status"))
-            else {
-                continue;
-            };
-            match (status, entry.attr("rc-code")) {
-                ("-1", _) => {}
-                ("0", Some("0")) => {
-                    transition.complete(*id);
-                }
-                _ => {
-                    transition.fail(*id);
-                }
-            }
-        }
-    }
-
-    pub(crate) fn isolated_moved(&mut self, node: &NodeName) {
-        if *node == self.identity.node {
-            self.isolated.dirty = true;
+        match self.runs_on_cut_off(self.me()) {
+            true => access::past_failed_stops(cib),
+            false => cib,
         }
     }
 }

@@ -1,19 +1,18 @@
 //! Fencing pauses on every node (safety.md, 26): the state recorded in the log, and when each pause ends by this
 //! machine's clock.
 //!
-//! A pause ends by itself, with or without a quorum: whoever wants to fence checks [`Local::fencing_returns_ms`].
+//! A pause ends by itself, with or without a quorum: whoever wants to fence checks `fencing_returns_ms`.
 
 use crate::{
     broken::{self, Breakage},
-    command::{Command, Severity},
     entry::Entry,
     ids::NodeName,
-    input::ClientId,
-    member::Local,
+    invariant::{Checked, ensure},
+    member::Facts,
     pause::{Held, Pause, PauseChange, PauseEvent, PauseEventKind},
-    request::{RefusalKind, Response, refused},
     view::PauseView,
 };
+use cib::fencing::Action;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
 
@@ -94,23 +93,37 @@ impl Pauses {
     }
 }
 
-impl Local {
-    /// Starts to count down a pause that the log has reported.
-    pub(crate) fn time_pause(&mut self, id: &str) {
+/// When each pause ends, by this machine's monotonic clock.
+#[derive(Debug, Default)]
+pub(crate) struct PauseEnds(BTreeMap<String, u64>);
+
+impl PauseEnds {
+    /// What always holds.
+    pub(crate) fn check(&self, facts: &Facts) -> Checked {
+        let mut pauses = facts.state.pauses.current.keys();
+        let holds = pauses.all(|id| self.0.contains_key(id));
+        ensure(holds, "every pause in the log is being counted down")
+    }
+
+    /// Sets the end of a pause, or forgets the pause.
+    pub(super) fn set(&mut self, id: &str, end_ms: Option<u64>) {
+        match end_ms {
+            Some(end_ms) => self.0.insert(id.to_owned(), end_ms),
+            None => self.0.remove(id),
+        };
+    }
+}
+
+impl Facts {
+    /// When a pause ends that the log has just reported.
+    pub(super) fn pause_end_ms(&self, id: &str) -> Option<u64> {
         let (ms, term) = (self.ms(), self.raft.term);
         let wall_s = self.now.wall_s.saturating_sub(self.ahead_of_cluster_s());
-        match self.state.pauses.current.get(id) {
-            Some(pause) => {
-                let committed_end_ms = ms + pause.remaining.left_ms(term, wall_s);
-                // Wall clocks differ between machines. They must not shorten what this node has been counting down.
-                let counted_ms = self.pause_ends.get(id).copied().unwrap_or(0);
-                let end_ms = counted_ms.clamp(committed_end_ms, ms + pause.remaining.ms);
-                self.pause_ends.insert(id.to_owned(), end_ms);
-            }
-            None => {
-                self.pause_ends.remove(id);
-            }
-        }
+        let pause = self.state.pauses.current.get(id)?;
+        let committed_end_ms = ms + pause.remaining.left_ms(term, wall_s);
+        // Wall clocks differ between machines. They must not shorten what this node has been counting down.
+        let counted_ms = self.pause_ends.0.get(id).copied().unwrap_or(0);
+        Some(counted_ms.clamp(committed_end_ms, ms + pause.remaining.ms))
     }
 
     /// The fencing requests held by a pause, if the entry ends that pause.
@@ -126,17 +139,10 @@ impl Local {
         pause.map_or_else(Vec::new, |pause| pause.held.clone())
     }
 
-    /// Recalculates all ends after the replicated state was replaced.
-    pub(crate) fn time_pauses(&mut self) {
-        self.pause_ends.clear();
-        let all: Vec<String> = self.state.pauses.current.keys().cloned().collect();
-        all.iter().for_each(|id| self.time_pause(id));
-    }
-
     /// All pauses, with the time at which each ends.
     pub(crate) fn pauses(&self) -> impl Iterator<Item = (&String, &Pause, u64)> {
         let all = self.state.pauses.current.iter();
-        all.map(|(id, pause)| (id, pause, self.pause_ends.get(id).copied().unwrap_or(0)))
+        all.map(|(id, pause)| (id, pause, self.pause_ends.0.get(id).copied().unwrap_or(0)))
     }
 
     /// The longest-lasting pause that covers a node, and when it ends.
@@ -177,42 +183,13 @@ impl Local {
     }
 
     /// Whether this fencing action on a node is disabled now. Switching a node on is always allowed.
-    pub(crate) fn is_paused(&self, node: &str, action: &str) -> bool {
-        action != "on" && self.fencing_returns_ms(node) > self.ms()
-    }
-
-    /// Whether an operator may end pauses here without the log: this is one of two nodes, and the pause keeps it from
-    /// fencing the other and so from having a quorum.
-    pub(crate) fn ends_pauses_alone(&self) -> bool {
-        let is_pair = self.half().is_some_and(|half| half.with.is_empty());
-        is_pair && self.fences_alone() && self.pause_deadline().is_some()
-    }
-
-    /// Ends the pause of a node, or all pauses, by this node's clock. The log follows once it leads.
-    pub(crate) fn end_pauses(&mut self, client: ClientId, node: Option<&NodeName>, who: &str) {
-        let ms = self.ms();
-        let meant = self
-            .pauses()
-            .filter(|(_, p, _)| node.is_none() || p.node.as_ref() == node);
-        let meant: Vec<String> = meant.map(|(id, ..)| id.clone()).collect();
-        let response = match meant.is_empty() {
-            true => refused(
-                RefusalKind::NotFound,
-                "that pause does not exist: enable fencing without naming a node",
-            ),
-            false => {
-                let text = format!("fencing is enabled again, without a quorum: {who}");
-                self.log(Severity::Warning, text);
-                Response::Done
-            }
-        };
-        self.pause_ends.extend(meant.into_iter().map(|id| (id, ms)));
-        self.out.push(Command::Reply { client, response });
+    pub(crate) fn is_paused(&self, node: &str, action: Action) -> bool {
+        action.fences() && self.fencing_returns_ms(node) > self.ms()
     }
 
     /// When the next pause ends.
     pub(crate) fn pause_deadline(&self) -> Option<u64> {
-        let ends = self.pause_ends.values().copied();
+        let ends = self.pause_ends.0.values().copied();
         ends.filter(|end_ms| *end_ms > self.ms()).min()
     }
 
@@ -234,5 +211,10 @@ impl Local {
                 .collect(),
         });
         views.collect()
+    }
+
+    /// Whether this is one of two voters, and a pause is in effect.
+    pub(super) fn is_paused_pair(&self) -> bool {
+        self.half().is_some_and(|half| half.with.is_empty()) && self.pause_deadline().is_some()
     }
 }

@@ -7,11 +7,11 @@
 use crate::{
     broken::{self, Breakage},
     command::{Command, Severity},
-    entry::Grade,
     ids::{NodeName, RaftId},
     input::DeviceSays,
-    member::Local,
-    membership::{Event, HEARD_BEATS, Peer, Reach},
+    invariant::{Checked, ensure},
+    member::{Facts, Outbox, wiring::Wiring},
+    membership::{HEARD_BEATS, Peer, Reach},
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -55,8 +55,7 @@ struct Watched {
     off_ms: Option<u64>,
     /// When any device last reported it "off", believed or not.
     last_off_ms: Option<u64>,
-    /// A device that keeps reporting it "off" although it is heard.
-    wrong: Option<String>,
+
     /// Number of questions since it fell silent.
     doubts: u32,
     /// Since when its devices have answered during the current silence, without two misses in a row.
@@ -65,9 +64,21 @@ struct Watched {
     was_deaf: bool,
     /// Number of consecutive questions that no device has answered; the device may only just have started.
     unanswered: u32,
+    /// Number of questions that have timed out during the current silence. Each gives the next one more time.
+    timeouts: u64,
+    /// People have been told that its devices do not answer during the current silence.
+    is_alerted: bool,
 }
 
 impl Watched {
+    /// The time for the next question. It grows, because the only device that is left may be a slow one.
+    fn timeout_ms(&self, facts: &Facts) -> u64 {
+        let usual_ms = facts.settings.power_timeout_ms;
+        (usual_ms * (1 + self.timeouts))
+            .min(facts.fencing_timeout_ms())
+            .max(usual_ms)
+    }
+
     /// Whether its devices are known to answer questions about its power.
     fn is_reported(&self) -> bool {
         !self.on.is_empty() || self.was_on_before_pause
@@ -91,6 +102,8 @@ pub(crate) struct Readiness {
     since_ms: Option<u64>,
     /// They left a question unanswered before that.
     pub(crate) was_deaf: bool,
+    /// The longest that another node takes to use devices that were silent for as long.
+    pub(crate) longest_ms: u64,
 }
 
 impl Readiness {
@@ -107,7 +120,27 @@ struct Question {
     in_doubt: bool,
 }
 
+/// A report that a silent node is off, by a device that is known to watch it.
+pub(super) struct OffReport {
+    pub(super) device: String,
+    /// When a device first said so.
+    first_ms: u64,
+    /// When the node was last heard.
+    spoke_ms: u64,
+}
+
 impl Power {
+    /// What always holds.
+    pub(crate) fn check(&self, facts: &Facts) -> Checked {
+        let holds = self.nodes.values().all(|w| w.on.is_empty() || w.was_tried);
+        ensure(
+            holds,
+            "only reports about a heard node make a device credible",
+        )?;
+        let holds = !self.nodes.contains_key(facts.me());
+        ensure(holds, "a node does not ask about its own power")
+    }
+
     /// Forgets a node that is no longer a member, or was replaced by another machine.
     pub(crate) fn forget(&mut self, node: &NodeName) {
         self.nodes.remove(node);
@@ -124,28 +157,24 @@ impl Power {
             watched.next_ms = watched.next_ms.min(soonest_ms);
         }
     }
-}
 
-impl Local {
     /// Asks about the nodes that this node might have to replace: the coordinator asks about all, other voters about
     /// the coordinator, and about all if they may find themselves in a half.
-    pub(crate) fn power_step(&mut self) {
-        if !self.may_shoot() || self.settings.power_check_ms == 0 {
+    pub(crate) fn step(&mut self, facts: &Facts, out: &mut Outbox) {
+        if !facts.may_shoot() || facts.settings.power_check_ms == 0 {
             return;
         }
-        let ms = self.ms();
-        let mut nodes = std::mem::take(&mut self.power.nodes);
-        let paused = nodes
-            .iter_mut()
-            .filter(|(node, _)| self.fencing_returns_ms(node) > ms);
+        let ms = facts.ms();
+        let nodes = self.nodes.iter_mut();
+        let paused = nodes.filter(|(node, _)| facts.fencing_returns_ms(node) > ms);
         paused.for_each(|(_, watched)| watched.pause());
-        self.power.nodes = nodes;
-        for node in self.watched() {
-            let Some(in_doubt) = self.is_doubtful(&node) else {
+
+        for node in facts.watched() {
+            let Some(in_doubt) = facts.is_doubtful(&node) else {
                 continue;
             };
-            let life_number = self.life_to_end(&node);
-            let watched = self.power.nodes.entry(node.clone()).or_default();
+            let life_number = facts.life_to_end(&node);
+            let watched = self.nodes.entry(node.clone()).or_default();
             if watched.life_number != life_number {
                 *watched = Watched {
                     life_number,
@@ -162,60 +191,30 @@ impl Local {
                 (watched.answer_since_ms, watched.off_ms) = (None, None);
                 watched.was_deaf = false;
             }
+            if begins || !in_doubt {
+                (watched.timeouts, watched.is_alerted) = (0, false);
+            }
             let asked_ms = ms;
             watched.open = Some(Question { asked_ms, in_doubt });
             watched.asked_ms = Some(ms);
-            self.out.push(Command::AskPower {
+            out.push(Command::AskPower {
                 target: node,
                 in_doubt,
-                timeout_ms: self.settings.power_timeout_ms,
+                timeout_ms: watched.timeout_ms(facts),
             });
         }
     }
 
-    fn watched(&self) -> Vec<NodeName> {
-        let me = self.me();
-        let votes = self.raft.may_vote(self.identity.member.raft_id);
-        let coordinator = self.obeyed.as_ref().map(|(_, name)| name);
-        let members = self.state.members.iter();
-        let members =
-            members.filter(|(name, m)| *name != me && m.is_active() && !self.is_witness(name));
-        let members = members.filter(|(name, _)| {
-            // A node that has just handed over the lead does not obey anyone yet.
-            let may_lead = coordinator.is_none_or(|c| c == *name || c == me);
-            self.leads.is_some() || votes && (may_lead || self.raft.is_even())
-        });
-        let members = members.filter(|(name, _)| self.fencing_returns_ms(name) <= self.ms());
-        members.map(|(name, _)| name.clone()).collect()
-    }
-
-    /// Whether a node is silent; `None`: there is no point in asking.
-    fn is_doubtful(&self, node: &NodeName) -> Option<bool> {
-        let peer = self.membership.peer(node)?;
-        match peer.reach {
-            Reach::Up => Some(self.ms() >= self.doubt_ms(peer)),
-            Reach::Lost { .. } if self.known_off(node).is_some() || self.is_shot_at(node) => None,
-            Reach::Lost { .. } => Some(true),
-            Reach::Unknown | Reach::DaemonDown { .. } => None,
-        }
-    }
-
-    /// When the first doubt about a peer comes: as soon as one heartbeat is missing, unless they have been late.
-    fn doubt_ms(&self, peer: &Peer) -> u64 {
-        let missing_ms = self.settings.heartbeat_interval_ms * 11 / 8;
-        peer.spoke_ms.max(self.woke_ms) + missing_ms + self.membership.slack_ms(peer) / 4
-    }
-
     /// Whether fence devices can prove each of these nodes off; `None`: that is not known yet. This node's own devices
     /// are assumed to be like the others'.
-    pub(crate) fn can_prove_off(&self, voters: &BTreeSet<RaftId>) -> Option<bool> {
-        if !self.options.fencing || self.settings.power_check_ms == 0 {
+    pub(crate) fn can_prove_off(&self, facts: &Facts, voters: &BTreeSet<RaftId>) -> Option<bool> {
+        if !facts.options.fencing || facts.settings.power_check_ms == 0 {
             return Some(false);
         }
-        let names = voters.iter().filter_map(|id| self.state.name_of(*id));
+        let names = voters.iter().filter_map(|id| facts.state.name_of(*id));
         let mut is_known = true;
-        for node in names.filter(|n| *n != self.me()) {
-            match self.power.nodes.get(node).filter(|w| w.was_tried) {
+        for node in names.filter(|n| *n != facts.me()) {
+            match self.nodes.get(node).filter(|w| w.was_tried) {
                 Some(watched) if watched.on.is_empty() => return Some(false),
                 Some(_) => {}
                 None => is_known = false,
@@ -225,16 +224,16 @@ impl Local {
     }
 
     /// When the next question is due.
-    pub(crate) fn power_deadline(&self) -> Option<u64> {
-        if !self.may_shoot() || self.settings.power_check_ms == 0 {
+    pub(crate) fn deadline(&self, facts: &Facts) -> Option<u64> {
+        if !facts.may_shoot() || facts.settings.power_check_ms == 0 {
             return None;
         }
         let due = |node: &NodeName| {
-            let watched = self.power.nodes.get(node);
+            let watched = self.nodes.get(node);
             let next_ms = watched.map_or(0, |w| w.next_ms);
-            match self.is_doubtful(node)? {
+            match facts.is_doubtful(node)? {
                 false => {
-                    let doubt_ms = self.doubt_ms(self.membership.peer(node)?);
+                    let doubt_ms = facts.doubt_ms(facts.membership.peer(node)?);
                     let is_open = watched.is_some_and(|w| w.open.is_some());
                     let next_ms = if is_open { u64::MAX } else { next_ms };
                     Some(next_ms.min(doubt_ms))
@@ -242,70 +241,83 @@ impl Local {
                 true => watched.is_some_and(|w| w.open.is_none()).then_some(next_ms),
             }
         };
-        let times = self.watched().into_iter().filter_map(|n| due(&n));
-        times.filter(|at| *at > self.ms()).min()
+        let times = facts.watched().into_iter().filter_map(|n| due(&n));
+        times.filter(|at| *at > facts.ms()).min()
     }
 
-    /// What is known about a node in its present life, if its devices are known to answer.
-    fn reported(&self, node: &NodeName) -> Option<&Watched> {
-        let watched = self.power.nodes.get(node);
-        watched.filter(|w| w.is_reported() && w.life_number == self.life_to_end(node))
+    /// What is known about a node in its present life, if its devices are known to answer. SBD is never asked, and works while all
+    /// others are silent.
+    fn reported(&self, facts: &Facts, node: &NodeName) -> Option<&Watched> {
+        let watched = self
+            .nodes
+            .get(node)
+            .filter(|_| !facts.obeys_a_message(node));
+        watched.filter(|w| w.is_reported() && w.life_number == facts.life_to_end(node))
     }
 
     /// When the devices of a silent node may be used; `None`: they do not answer. Devices that answered before but are
     /// silent too may come back at the same moment as the node, for example when a switch restarts, and fencing would
     /// then hit a healthy node.
-    pub(crate) fn readiness(&self, node: &NodeName) -> Option<Readiness> {
-        let Some(watched) = self.reported(node) else {
+    pub(crate) fn readiness(&self, facts: &Facts, node: &NodeName) -> Option<Readiness> {
+        let Some(watched) = self.reported(facts, node) else {
             return Some(Readiness::default());
         };
         let since_ms = watched.answer_since_ms.filter(|_| watched.unanswered == 0);
         since_ms.is_some().then_some(Readiness {
             since_ms,
             was_deaf: watched.was_deaf,
+            longest_ms: watched.timeout_ms(facts) + AGAIN_MAX_MS + SETTLED_MS,
         })
     }
 
-    /// The longest that any node takes to use devices that have begun to answer again.
-    pub(crate) fn longest_readiness_ms(&self) -> u64 {
-        self.settings.power_timeout_ms + AGAIN_MAX_MS + SETTLED_MS
-    }
-
     /// Whether the devices of a silent node used to answer but left the last question unanswered.
-    pub(crate) fn is_device_deaf(&self, node: &NodeName) -> bool {
-        let watched = self.reported(node);
+    pub(crate) fn is_device_deaf(&self, facts: &Facts, node: &NodeName) -> bool {
+        let watched = self.reported(facts, node);
         watched.is_some_and(|w| w.was_deaf && w.answer_since_ms.is_none())
     }
 
+    /// Returns true once in each silence, when the devices have left two questions in a row unanswered.
+    pub(super) fn has_just_given_up(&mut self, facts: &Facts, node: &NodeName) -> bool {
+        let is_deaf = self.is_device_deaf(facts, node);
+        let watched = self
+            .nodes
+            .get_mut(node)
+            .filter(|w| is_deaf && w.unanswered >= 2);
+        watched.is_some_and(|w| !std::mem::replace(&mut w.is_alerted, true))
+    }
+
     /// Whether people should be told that the devices of a node have stopped answering.
-    pub(crate) fn are_devices_silent(&self, node: &NodeName) -> bool {
-        let watched = self.power.nodes.get(node);
-        self.may_shoot() && watched.is_some_and(|w| w.was_ever_on && w.unanswered >= 2)
+    pub(crate) fn are_devices_silent(&self, facts: &Facts, node: &NodeName) -> bool {
+        let watched = self.nodes.get(node);
+        facts.may_shoot()
+            && watched.is_some_and(|w| w.was_ever_on && w.unanswered >= 2)
+            && !facts.devices.are_never_asked()
     }
 
     /// Whether a device has reported a node "off" since it was last heard.
-    pub(crate) fn is_reported_off(&self, node: &NodeName) -> bool {
-        let off_ms = self.power.nodes.get(node).and_then(|w| w.last_off_ms);
-        off_ms.is_some_and(|off_ms| off_ms > self.membership.last_word_ms(node))
+    pub(crate) fn is_reported_off(&self, facts: &Facts, node: &NodeName) -> bool {
+        let off_ms = self.nodes.get(node).and_then(|w| w.last_off_ms);
+        off_ms.is_some_and(|off_ms| off_ms > facts.membership.last_word_ms(node))
     }
 
-    /// The nodes that are heard although a device reports them "off", with that device.
-    pub(crate) fn wrongly_off(&self) -> impl Iterator<Item = (&NodeName, &String)> {
-        let all = self.power.nodes.iter();
-        let heard = all.filter(|(node, _)| self.may_shoot() && self.is_present(node));
-        heard.filter_map(|(node, watched)| Some((node, watched.wrong.as_ref()?)))
-    }
-
-    /// Handles the devices' answers, or the lack of them. Returns an event if they prove that the node is lost.
-    pub(crate) fn power_said(&mut self, node: &NodeName, said: &[DeviceSays]) -> Option<Event> {
-        let (ms, life_number) = (self.ms(), self.life_to_end(node));
-        let is_heard = self.is_doubtful(node) == Some(false);
-        let (check_ms, confirm_ms) = (self.settings.power_check_ms, self.settings.power_confirm_ms);
-        let spoke_ms = self.membership.last_word_ms(node).max(self.woke_ms);
-        let miswired = said.iter().filter(|s| self.is_miswired(&s.device, node));
+    /// Handles the devices' answers, or the lack of them. Returns a credible report that the node is off.
+    pub(super) fn take_answers(
+        &mut self,
+        facts: &Facts,
+        wiring: &Wiring,
+        node: &NodeName,
+        said: &[DeviceSays],
+    ) -> Option<OffReport> {
+        let (ms, life_number) = (facts.ms(), facts.life_to_end(node));
+        let is_heard = facts.is_doubtful(node) == Some(false);
+        let check_ms = facts.settings.power_check_ms;
+        let spoke_ms = facts.membership.last_word_ms(node).max(facts.woke_ms);
+        let miswired = said
+            .iter()
+            .filter(|s| wiring.is_miswired(facts, &s.device, node));
         let miswired: Vec<&DeviceSays> = miswired.collect();
-        let fresh_ms = (HEARD_BEATS + 1) * self.settings.heartbeat_interval_ms;
-        let watched = self.power.nodes.get_mut(node)?;
+
+        let watched = self.nodes.get_mut(node)?;
         let question = watched.open.take()?;
         watched.unanswered = if said.is_empty() {
             watched.unanswered + 1
@@ -326,6 +338,9 @@ impl Local {
             watched.last_off_ms = Some(ms);
         }
         watched.was_deaf |= question.in_doubt && said.is_empty();
+        let has_timed_out =
+            said.is_empty() && ms >= question.asked_ms + watched.timeout_ms(facts) * 9 / 10;
+        watched.timeouts += u64::from(question.in_doubt && has_timed_out);
         watched.answer_since_ms = match watched.unanswered {
             0 => watched.answer_since_ms.or(Some(ms)),
             1 => watched.answer_since_ms,
@@ -345,33 +360,50 @@ impl Local {
             return None;
         }
         let first_ms = *watched.off_ms.get_or_insert(ms);
-        let is_heard_elsewhere = self.is_undoubted_elsewhere(node, life_number);
-        let watched = self.power.nodes.get_mut(node)?;
-        if ms < first_ms + confirm_ms {
-            watched.next_ms = first_ms + confirm_ms;
-            return None;
+        Some(OffReport {
+            device: off.device.clone(),
+            first_ms,
+            spoke_ms,
+        })
+    }
+
+    /// Whether a report proves that the node is down. If it does not yet, the devices are asked again.
+    pub(super) fn confirm_off(
+        &mut self,
+        facts: &Facts,
+        node: &NodeName,
+        off: &OffReport,
+        is_heard_elsewhere: bool,
+        out: &mut Outbox,
+    ) -> bool {
+        let (ms, confirm_ms) = (facts.ms(), facts.settings.power_confirm_ms);
+        let fresh_ms = (HEARD_BEATS + 1) * facts.settings.heartbeat_interval_ms;
+        let Some(watched) = self.nodes.get_mut(node) else {
+            return false;
+        };
+        if ms < off.first_ms + confirm_ms {
+            watched.next_ms = off.first_ms + confirm_ms;
+            return false;
         }
         if is_heard_elsewhere {
             // For a moment, that may be old news.
-            if ms < first_ms + fresh_ms {
+            if ms < off.first_ms + fresh_ms {
                 watched.next_ms = ms + confirm_ms.max(1);
             }
-            return None;
+            return false;
         }
         let text = format!(
             "{node} is down: silent for {} ms, and {} reports it off",
-            ms.saturating_sub(spoke_ms),
+            ms.saturating_sub(off.spoke_ms),
             off.device
         );
-        self.log(Severity::Warning, text);
-        self.note_down(node, Grade::VerifiedOff, &off.device);
-        self.membership.found_off(node)
+        out.log(Severity::Warning, text);
+        true
     }
 
     /// Checks the reports about a node that is heard: they show whether the devices watch the right machine.
     fn heard_node_is(&mut self, node: &NodeName, said: &[DeviceSays]) {
-        let (ms, spoke_ms) = (self.ms(), self.membership.spoke_ms(node));
-        let Some(watched) = self.power.nodes.get_mut(node) else {
+        let Some(watched) = self.nodes.get_mut(node) else {
             return;
         };
         watched.doubts = 0;
@@ -382,27 +414,48 @@ impl Local {
         if watched.was_tried {
             watched.was_on_before_pause = false;
         }
-        let mut wrong = None;
         for says in said {
             let device = (says.device.clone(), says.config_hash);
-            if says.is_on {
-                watched.on.insert(device);
-                watched.was_ever_on = true;
-                watched.off_ms = None;
-                continue;
-            }
-            watched.on.remove(&device);
-            // It may have lost its power just now.
-            let first_ms = *watched.off_ms.get_or_insert(ms);
-            wrong = (first_ms < spoke_ms).then_some(&says.device).or(wrong);
+            match says.is_on {
+                true => watched.on.insert(device),
+                false => watched.on.remove(&device),
+            };
+            watched.was_ever_on |= says.is_on;
         }
-        watched.wrong = wrong.cloned();
-        if let Some(device) = wrong {
-            let text = format!(
-                "{device} reports {node} as off, but {node} is up: check which outlet the device controls; it may \
-                 switch off another machine"
-            );
-            self.log(Severity::Error, text);
+    }
+}
+
+impl Facts {
+    fn watched(&self) -> Vec<NodeName> {
+        let me = self.me();
+        let votes = self.raft.may_vote(self.identity.member.raft_id);
+        let coordinator = self.obeyed.as_ref().map(|(_, name)| name);
+        let members = self.state.members.iter();
+        let members =
+            members.filter(|(name, m)| *name != me && m.is_active() && !self.is_witness(name));
+        let members = members.filter(|(name, _)| {
+            // A node that has just handed over the lead does not obey anyone yet.
+            let may_lead = coordinator.is_none_or(|c| c == *name || c == me);
+            self.leads.is_some() || votes && (may_lead || self.raft.is_even())
+        });
+        let members = members.filter(|(name, _)| self.fencing_returns_ms(name) <= self.ms());
+        members.map(|(name, _)| name.clone()).collect()
+    }
+
+    /// Whether a node is silent; `None`: there is no point in asking.
+    pub(super) fn is_doubtful(&self, node: &NodeName) -> Option<bool> {
+        let peer = self.membership.peer(node)?;
+        match peer.reach {
+            Reach::Up => Some(self.ms() >= self.doubt_ms(peer)),
+            Reach::Lost { .. } if self.known_off(node).is_some() || self.is_shot_at(node) => None,
+            Reach::Lost { .. } => Some(true),
+            Reach::Unknown | Reach::DaemonDown { .. } => None,
         }
+    }
+
+    /// When the first doubt about a peer comes: as soon as one heartbeat is missing, unless they have been late.
+    fn doubt_ms(&self, peer: &Peer) -> u64 {
+        let missing_ms = self.settings.heartbeat_interval_ms * 11 / 8;
+        peer.spoke_ms.max(self.woke_ms) + missing_ms + self.membership.slack_ms(peer) / 4
     }
 }

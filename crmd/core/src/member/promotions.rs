@@ -40,7 +40,6 @@ impl Local {
         }
         lost.extend(lost_promotions(&self.own.status().attributes));
         let lost = lost.into_iter().collect::<Vec<_>>().join(" ");
-        self.own
-            .set_attribute(LOST_PROMOTIONS, Some(lost), &mut self.out);
+        self.set_attribute(LOST_PROMOTIONS, Some(lost));
     }
 }

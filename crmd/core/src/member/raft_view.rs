@@ -1,6 +1,6 @@
 //! What the core knows about Raft: who leads and who votes. The shell runs Raft itself.
 
-use crate::ids::{NodeName, RaftId, Term};
+use crate::ids::{Index, NodeName, RaftId, Term};
 use std::collections::BTreeSet;
 
 /// The last state that Raft reported.
@@ -13,6 +13,8 @@ pub(crate) struct Raft {
     pub(crate) learners: BTreeSet<RaftId>,
     /// The voters in the last membership entry of the log, committed or not.
     pub(crate) in_log: Vec<BTreeSet<RaftId>>,
+    /// The term and index of the last entry.
+    pub(crate) log_end: (Term, Index),
 }
 
 impl Raft {

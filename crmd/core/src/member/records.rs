@@ -1,6 +1,6 @@
 //! Keeps the history of who did what, as a part of the replicated state.
 
-use super::Local;
+use super::{Facts, Local};
 use crate::{
     command::Severity,
     entry::Entry,
@@ -35,7 +35,7 @@ impl Records {
     }
 }
 
-impl Local {
+impl Facts {
     pub(crate) fn history_of_cluster(&self) -> History {
         let Records { done, refused } = &self.state.records;
         // Each kind keeps the order of the log. Times only say where the refusals go between the others.
@@ -52,12 +52,15 @@ impl Local {
             fencing: self.state.fencing.iter().cloned().collect(),
         }
     }
+}
 
+impl Local {
     /// Logs the records of an entry, unless it is only replayed.
     pub(crate) fn log_records(&mut self, entry: &Entry) {
         for record in entry.records() {
             if self.raft.has_started() && self.is_news(record.at_s) {
-                self.log(Severity::Info, format!("for the history: {record}"));
+                self.out
+                    .log(Severity::Info, format!("for the history: {record}"));
             }
         }
     }

@@ -11,7 +11,7 @@ use crate::{
     command::RunId,
     history,
     ids::NodeName,
-    member::Local,
+    member::Facts,
     membership::Reach,
     transition,
     view::Waits,
@@ -25,7 +25,7 @@ use std::collections::BTreeSet;
 
 /// Published if some resources would keep running. Otherwise the published value is the time that the stops may take,
 /// in milliseconds.
-const RUNS_ON: &str = "runs-on";
+pub(super) const RUNS_ON: &str = "runs-on";
 /// Delay while fencing is enabled: the answer is needed only if fencing is disabled later, so several changes can be
 /// combined.
 const LAZY_MS: u64 = 5_000;
@@ -98,35 +98,50 @@ pub(crate) fn leaves_running(
     }
 }
 
-impl Local {
+impl NoQuorumForecast {
     /// Schedules a new calculation, because the configuration or the resources running here have changed.
-    pub(crate) fn rehearse_soon(&mut self) {
+    /// Returns whether what this node has published must be withdrawn until then.
+    pub(super) fn outdated(&mut self, facts: &Facts) -> bool {
         // With two halves, a change may affect which one is preferred; the last node must keep its resources running.
-        let is_urgent = self.raft.is_even() || self.is_last();
-        let wait_ms = if self.options.fencing && !is_urgent {
+        let is_urgent = facts.raft.is_even() || facts.is_last();
+        let wait_ms = if facts.options.fencing && !is_urgent {
             LAZY_MS
         } else {
             0
         };
-        let has_said = self.own.status().attributes.contains_key(WITHOUT_QUORUM);
-        if wait_ms > 0 && (has_said || self.executor.has_started_any()) {
-            // If this node is lost before it has recalculated, nobody may rely on what it published earlier, nor on its
-            // having published nothing.
-            self.own
-                .set_attribute(WITHOUT_QUORUM, Some(RUNS_ON.to_owned()), &mut self.out);
-        }
-        let due_ms = self.ms() + wait_ms;
-        let earlier = self.forecast.due_ms.unwrap_or(due_ms);
-        self.forecast.due_ms = Some(earlier.min(due_ms));
+        let has_said = facts.own.status().attributes.contains_key(WITHOUT_QUORUM);
+
+        let due_ms = facts.ms() + wait_ms;
+        let earlier = self.due_ms.unwrap_or(due_ms);
+        self.due_ms = Some(earlier.min(due_ms));
+        // If this node is lost before it has recalculated, nobody may rely on what it published earlier, nor on its
+        // having published nothing.
+        wait_ms > 0 && (has_said || facts.executor.has_started_any())
     }
 
-    /// The same because the voters have changed, if this node may now find itself in a half that keeps running.
-    pub(crate) fn rehearse_if_halved(&mut self) {
-        if self.may_be_in_half() {
-            self.rehearse_soon();
-        }
+    pub(crate) fn deadline(&self, facts: &Facts) -> Option<u64> {
+        let is_free = |_: &u64| self.run.is_none() && facts.has_lease();
+        self.due_ms.filter(is_free)
     }
 
+    /// Returns true once when a calculation is due.
+    pub(super) fn take_due(&mut self, facts: &Facts) -> bool {
+        let is_due = self.deadline(facts).is_some_and(|at| at <= facts.ms());
+        self.due_ms.take_if(|_| is_due).is_some()
+    }
+
+    /// Notes that the scheduler runs.
+    pub(super) fn awaits(&mut self, run: RunId) {
+        self.run = Some(run);
+    }
+
+    /// Ends the wait for a run of the scheduler. Returns false if the run belongs to someone else.
+    pub(super) fn take_run(&mut self, run: RunId) -> bool {
+        self.run.take_if(|r| *r == run).is_some()
+    }
+}
+
+impl Facts {
     pub(super) fn may_be_in_half(&self) -> bool {
         self.options.fencing && self.raft.is_even() && self.raft.is_more_than_pair()
     }
@@ -137,67 +152,35 @@ impl Local {
         said.is_some_and(|said| said == RUNS_ON)
     }
 
-    pub(crate) fn rehearsal_deadline(&self) -> Option<u64> {
-        let is_free = |_: &u64| self.forecast.run.is_none() && self.has_lease();
-        self.forecast.due_ms.filter(is_free)
+    /// How long each configured resource may take to stop here.
+    pub(super) fn stop_limits_ms(&self, decision: &Decision) -> Vec<(String, u64)> {
+        let actions = decision.graph.synapses.iter().flat_map(|s| &s.actions);
+        let stops = actions.filter(|a| is_stop(a, self.me()));
+        let limit = |a: &Action| Some((a.resource.as_ref()?.id.clone(), stop_ms(a, self.me())));
+        let limits = stops.filter_map(limit);
+        limits.filter(|(id, _)| self.is_configured(id)).collect()
     }
 
-    pub(crate) fn forecast_no_quorum(&mut self) {
-        let due = self.rehearsal_deadline().is_some_and(|at| at <= self.ms());
-        if !due {
-            return;
-        }
-        self.forecast.due_ms = None;
-        if !self.may_run_here() {
-            self.own.set_attribute(WITHOUT_QUORUM, None, &mut self.out);
-            self.tell_importance(0);
-            return;
-        }
-        let cib = self.alone();
-        self.forecast.run = Some(self.schedule(cib));
-    }
-
-    /// Takes over a scheduler decision. Returns false if the run belongs to someone else.
-    pub(crate) fn rehearsed(&mut self, run: RunId, decision: &Decision) -> bool {
-        if self.forecast.run.take_if(|r| *r == run).is_none() {
-            return false;
-        }
-        self.learn_stop_limits(decision);
-        let importance = decision.importance.get(&**self.me());
-        self.tell_importance(importance.copied().unwrap_or(0));
-        let left_alone = decision.left_alone.iter();
-        let here = left_alone.filter(|(node, _)| **node == **self.me());
-        self.executor.left_alone = here.map(|(_, name)| name.clone()).collect();
+    /// What this node publishes, given what the scheduler would decide without a quorum.
+    pub(super) fn promise_without_quorum(&self, decision: &Decision) -> String {
         let policy = self.options.no_quorum;
         let runs_on = self.may_be_in_half()
             || self.runs_on_as_last()
             || leaves_running(policy, decision, self.me(), &self.running());
-        let answer = if runs_on {
+        if runs_on {
             RUNS_ON.to_owned()
         } else {
             let graph = &decision.graph;
             let stops_ms = graph.longest(|action| stop_ms(action, self.me()));
             let unseen_ms = self.executor.unseen_ms(&self.own);
             (stops_ms + unseen_ms + self.executor.longest_ms()).to_string()
-        };
-        self.own
-            .set_attribute(WITHOUT_QUORUM, Some(answer), &mut self.out);
-        true
+        }
     }
 
-    fn learn_stop_limits(&mut self, decision: &Decision) {
-        let me = self.me().clone();
-        let actions = decision.graph.synapses.iter().flat_map(|s| &s.actions);
-        for action in actions.filter(|a| is_stop(a, &me)) {
-            let Some(resource) = &action.resource else {
-                continue;
-            };
-            if self.is_configured(&resource.id) {
-                let limit_ms = stop_ms(action, &me);
-                let limits = &mut self.executor.stop_limits_ms;
-                limits.insert(resource.id.clone(), limit_ms);
-            }
-        }
+    /// Whether a lost node must have stopped by now, but its host may still answer.
+    pub(super) fn is_host_in_doubt(&self, node: &NodeName) -> bool {
+        matches!(self.fate(node), Fate::StopsBy(at_ms) if at_ms <= self.ms())
+            && !self.is_taken_for_stopped(node)
     }
 
     /// The resources running here, without instance numbers.
@@ -290,18 +273,6 @@ impl Local {
         }
         let members = self.state.members.keys();
         members.filter(|n| self.is_lost(n)).cloned().collect()
-    }
-
-    /// Probes lost hosts: it must be known whether they still answer before their resources run elsewhere.
-    pub(crate) fn ask_lost_hosts(&mut self) {
-        let ms = self.ms();
-        for name in self.unfenced() {
-            if matches!(self.fate(&name), Fate::StopsBy(at_ms) if at_ms <= ms)
-                && !self.is_taken_for_stopped(&name)
-            {
-                self.membership.ask_host(ms, &name, &mut self.out);
-            }
-        }
     }
 
     /// When the next step for a lost node is due.

@@ -4,7 +4,7 @@
 //! for counts as running there too, and starts nowhere else.
 
 use crate::{
-    ids::NodeName, member::Local, recovery_without_fencing::without_instance, status::HeldStatus,
+    ids::NodeName, member::Facts, recovery_without_fencing::without_instance, status::HeldStatus,
 };
 use cib::Element;
 use scheduler::history::{is_promoted, is_running};
@@ -34,7 +34,7 @@ pub(super) fn primitive_ids(cib: &Element) -> BTreeSet<String> {
     ids.map(str::to_owned).collect()
 }
 
-impl Local {
+impl Facts {
     /// Whether a resource, or the clone's resource that it is an instance of, is in the configuration.
     pub(crate) fn is_configured(&self, resource: &str) -> bool {
         self.primitives.contains(without_instance(resource))

@@ -3,7 +3,12 @@
 //! Assembling it takes longer the more histories there are, and every operation changes one. So in a large cluster such
 //! changes are shown together; otherwise starting ten times the resources would cost a hundred times as much.
 
-use crate::{command::Command, document::Standing, ids::NodeName, member::Local};
+use crate::{
+    command::Command,
+    document::Standing,
+    ids::NodeName,
+    member::{Facts, Outbox},
+};
 
 /// Changes of a status wait one millisecond for so many histories.
 const HISTORIES_PER_MS: usize = 100;
@@ -19,9 +24,9 @@ pub(crate) struct Appearance {
 /// What was shown last, and what is to be shown.
 #[derive(Debug, Default)]
 pub(crate) struct Showing {
-    pub(crate) appearance: Appearance,
+    appearance: Appearance,
     /// A status has changed since.
-    pub(crate) is_stale: bool,
+    is_stale: bool,
     next_ms: u64,
 }
 
@@ -30,28 +35,36 @@ impl Showing {
     pub(crate) fn deadline(&self) -> Option<u64> {
         self.is_stale.then_some(self.next_ms)
     }
-}
 
-impl Local {
+    /// Notes that a status has changed.
+    pub(crate) fn outdate(&mut self) {
+        self.is_stale = true;
+    }
+
+    /// Whether the last document showed a quorum.
+    pub(crate) fn is_quorate(&self) -> bool {
+        self.appearance.quorate
+    }
+
     /// Has the document assembled anew, if that is due.
-    pub(crate) fn show(&mut self) {
-        let appearance = self.appearance();
-        let has_news = std::mem::take(&mut self.membership.has_news);
-        let is_urgent = has_news || appearance != self.showing.appearance;
+    pub(crate) fn show(&mut self, facts: &Facts, has_news: bool, out: &mut Outbox) {
+        let appearance = facts.appearance();
+
+        let is_urgent = has_news || appearance != self.appearance;
         // Whoever learns that something is done must find it in the document.
         let ends = |c: &Command| matches!(c, Command::Reply { .. } | Command::Transition(_));
-        let is_due = || self.ms() >= self.showing.next_ms || self.out.iter().any(ends);
-        if !(is_urgent || self.showing.is_stale && is_due()) {
+        let is_due = || facts.ms() >= self.next_ms || out.iter().any(ends);
+        if !(is_urgent || self.is_stale && is_due()) {
             return;
         }
-        let statuses = self.others.all().chain([self.own.status()]);
+        let statuses = facts.others.all().chain([facts.own.status()]);
         let histories: usize = statuses.map(|status| status.resources.len()).sum();
-        self.showing = Showing {
+        *self = Self {
             appearance,
             is_stale: false,
-            next_ms: self.ms() + (histories / HISTORIES_PER_MS) as u64,
+            next_ms: facts.ms() + (histories / HISTORIES_PER_MS) as u64,
         };
-        self.out.push(Command::Changed {
+        out.push(Command::Changed {
             configuration: false,
         });
     }

@@ -8,11 +8,10 @@
 use crate::{
     command::{Command, Severity},
     ids::NodeName,
-    member::Local,
-    membership::Membership,
+    invariant::{Checked, ensure},
+    member::{Facts, Outbox},
     message::Beat,
     state::MemberState,
-    status::Others,
 };
 use std::collections::BTreeSet;
 
@@ -28,103 +27,98 @@ pub(crate) struct SplitBrain {
     warned_of: BTreeSet<NodeName>,
 }
 
+/// Which of two clusters of one name goes on.
+pub(super) enum Rival {
+    /// The other one, for this reason.
+    Prevails(String),
+    /// That of this node.
+    Yields,
+}
+
 impl SplitBrain {
+    /// What always holds.
+    pub(crate) fn check(&self, facts: &Facts) -> Checked {
+        let holds = !self.distrusts_log || facts.state.quarantined.is_some();
+        ensure(holds, "a node that distrusts its log is quarantined")
+    }
+
     pub(crate) fn distrusts_log(&self) -> bool {
         self.distrusts_log
     }
+
+    /// Logs once that another cluster has to give way.
+    pub(super) fn warn_of(&mut self, me: &NodeName, from: &NodeName, out: &mut Outbox) {
+        if self.warned_of.insert(from.clone()) {
+            let text = format!(
+                "{from} was declared down but is up: it leads a separate cluster, and the resources running here may \
+                 also be running there until it gives way to {me}"
+            );
+            out.log(Severity::Error, text);
+        }
+    }
+
+    /// Gives way: this node's log has diverged from the cluster's, so it stops everything and starts over.
+    pub(crate) fn give_way(&mut self, me: &NodeName, why: &str, out: &mut Outbox) {
+        if self.gives_way || self.distrusts_log {
+            return;
+        }
+        let text = format!(
+            "{why}; {me} gives way: it stops all resources, and configuration changes made only here will be lost"
+        );
+        out.log(Severity::Error, text);
+        self.gives_way = true;
+        out.push(Command::DistrustLog);
+    }
+
+    /// Returns whether the log was distrusted before.
+    pub(super) fn set_distrust(&mut self, distrusts_log: bool) -> bool {
+        std::mem::replace(&mut self.distrusts_log, distrusts_log)
+    }
+
+    /// Notes that a member refuses this node. Returns whether that is news.
+    pub(super) fn refused_by(&mut self, by: &NodeName) -> bool {
+        self.disowned_by.replace(by.clone()).as_ref() != Some(by)
+    }
+
+    /// A member that sends heartbeats no longer refuses this node.
+    pub(super) fn accepted_by(&mut self, from: &NodeName) {
+        self.disowned_by.take_if(|by| by == from);
+    }
 }
 
-impl Local {
+impl Facts {
     /// Checks a heartbeat for signs of a rival cluster: within one cluster, no node leads in a life that has ended, nor
     /// while another node is the only voter.
-    pub(crate) fn hears_leader(&mut self, from: &NodeName, beat: &Beat, ended_life: u64) {
-        if self.split_brain.disowned_by.as_ref() == Some(from) {
-            self.split_brain.disowned_by = None;
-        }
+    pub(super) fn rival(&self, from: &NodeName, beat: &Beat, ended_life: u64) -> Option<Rival> {
         let leads = beat.coordinator.as_ref() == Some(from) && beat.lease_ms > 0;
         if leads && self.down_by_word_only().contains(&from) {
             // This node has started nothing since it booted, and the other one is serving.
-            return self.give_way(&format!(
+            return Some(Rival::Prevails(format!(
                 "{from} was declared down, but it is alive and leads the cluster"
-            ));
+            )));
         }
         let in_log = &self.raft.in_log;
         let own = self.identity.member.raft_id;
         let votes_alone = self.votes_alone() && in_log.iter().all(|set| set.iter().eq([&own]));
         let is_other = beat.stamp.life.number <= ended_life || votes_alone;
         if !leads || !is_other || self.gives_way() {
-            return;
+            return None;
         }
-        let me = self.me().clone();
+        let me = self.me();
         // A late heartbeat of a former leader has an older term.
         if beat.term > self.executor.term() {
             let text = format!(
                 "{from} was declared down but is up: it leads a separate cluster, in a later term than {me}, and the \
                  resources running here may also be running there"
             );
-            self.give_way(&text);
-        } else if self.may_coordinate() && self.split_brain.warned_of.insert(from.clone()) {
-            let text = format!(
-                "{from} was declared down but is up: it leads a separate cluster, and the resources running here may \
-                 also be running there until it gives way to {me}"
-            );
-            self.log(Severity::Error, text);
+            return Some(Rival::Prevails(text));
         }
-    }
-
-    /// Gives way: this node's log has diverged from the cluster's, so it stops everything and starts over.
-    pub(crate) fn give_way(&mut self, why: &str) {
-        if self.gives_way() || self.split_brain.distrusts_log {
-            return;
-        }
-        let me = self.me();
-        let text = format!(
-            "{why}; {me} gives way: it stops all resources, and configuration changes made only here will be lost"
-        );
-        self.log(Severity::Error, text);
-        self.split_brain.gives_way = true;
-        self.out.push(Command::DistrustLog);
-    }
-
-    /// Distrusts this node's log because it has diverged from the cluster's.
-    pub(crate) fn distrust(&mut self) {
-        self.split_brain.distrusts_log = true;
-        self.state.quarantined = Some(super::state::DIVERGED.to_owned());
-    }
-
-    /// Trusts the log again: the complete state of the other cluster has arrived, or an operator chose to keep this
-    /// node's.
-    pub(crate) fn trust(&mut self) {
-        if !std::mem::take(&mut self.split_brain.distrusts_log) {
-            return;
-        }
-        self.out.push(Command::TrustLog);
-        // The old log declared nodes down that are up, so their messages were ignored.
-        let (me, settings) = (self.me().clone(), self.settings.clone());
-        self.others = Others::default();
-        self.membership = Membership::new(me, settings, self.ms());
+        self.may_coordinate().then_some(Rival::Yields)
     }
 
     /// Whether this node is giving way to another cluster.
     pub(crate) fn gives_way(&self) -> bool {
         self.split_brain.gives_way
-    }
-
-    /// Handles a member that refuses this node because it was removed from the cluster there.
-    pub(crate) fn disowned(&mut self, by: &NodeName) {
-        if self.split_brain.disowned_by.as_ref() == Some(by) {
-            return;
-        }
-        self.split_brain.disowned_by = Some(by.clone());
-        if self.votes_alone() {
-            let me = self.me();
-            let text = format!(
-                "{by} has removed {me} from its cluster; {me} is now the only voter in its own and starts nothing, \
-                 because its resources may run there: run 'systole cluster leave' here and rejoin, or to drop {by}: \
-                 systole cluster takeover"
-            );
-            self.log(Severity::Error, text);
-        }
     }
 
     /// Whether a known member has a cluster that excludes this node.
@@ -140,11 +134,12 @@ impl Local {
 
     /// Whether this node is the only voter but another node may be leading a cluster of its own: that node refuses this
     /// one, this daemon has just started so that none can have refused it yet, or only an operator's word says that the
-    /// other node is down. The last also holds for a half.
+    /// other node is down. The last also holds for a half. Any voter that has booted may also have been left out of a generation.
     pub(crate) fn another_may_lead(&self) -> bool {
         let has_others = self.state.members.len() > 1;
         has_others && self.votes_alone() && (self.is_refused() || !self.has_listened())
             || !self.down_by_word_only().is_empty()
+            || self.is_held_back()
     }
 
     /// The other half, if only an operator's word says that it is down, and every voter has booted since. If the operator

@@ -5,7 +5,10 @@
 
 mod credentials;
 
-use super::{fence_times::FenceTimes, records::Records, wiring::Blamed};
+use super::{
+    access::CutOff, fence_times::FenceTimes, lineage::Lineage, records::Records, sbd::SbdDaemons,
+    wiring::Blamed,
+};
 pub use crate::entry::FenceRecord;
 use crate::{
     entry::{Entry, Grade, Member, Worth},
@@ -17,7 +20,7 @@ use crate::{
     status::HeldStatus,
     tolerance::Tolerance,
 };
-use cib::Element;
+use cib::{Element, fencing::Action};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -157,6 +160,14 @@ pub struct Replicated {
     level: Level,
     /// The latest step of the stall tolerance, and its index.
     tolerance: (Tolerance, Index),
+    /// The generations that the log has been through.
+    pub(crate) lineage: Lineage,
+    /// The members that run sbd.
+    pub(super) sbd: SbdDaemons,
+    /// The members that have not been unfenced since a device took their access away.
+    pub(super) cut_off: CutOff,
+    /// The members at the time when the level became 3, in the order of their names.
+    pub(super) fixed_positions: Vec<RaftId>,
 }
 
 /// The reason for a quarantine in which nothing of the state is trusted (safety.md, 18). Snapshots hold these words.
@@ -200,6 +211,14 @@ pub struct Snapshot {
     level: Level,
     #[serde(default)]
     tolerance: (Tolerance, Index),
+    #[serde(default, skip_serializing_if = "Lineage::is_empty")]
+    lineage: Lineage,
+    #[serde(default, skip_serializing_if = "SbdDaemons::is_empty")]
+    sbd: SbdDaemons,
+    #[serde(default, skip_serializing_if = "CutOff::is_empty")]
+    cut_off: CutOff,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    fixed_positions: Vec<RaftId>,
 }
 
 /// Why a snapshot was rejected.
@@ -239,6 +258,10 @@ impl Default for Replicated {
             quarantined: None,
             level: Level::ONE,
             tolerance: Default::default(),
+            lineage: Lineage::default(),
+            sbd: SbdDaemons::default(),
+            cut_off: CutOff::default(),
+            fixed_positions: Vec::new(),
         }
     }
 }
@@ -246,13 +269,27 @@ impl Default for Replicated {
 impl Replicated {
     /// Applies the next entry. Returns whether the configuration changed.
     pub fn apply(&mut self, index: Index, entry: &Entry) -> bool {
+        let has_changed = self.apply_content(index, entry);
+        self.trace_lineage(entry);
+        has_changed
+    }
+
+    fn apply_content(&mut self, index: Index, entry: &Entry) -> bool {
         self.applied = self.applied.max(index);
         self.blamed.forgive(entry);
         self.fence_times.apply(entry);
+        self.sbd.apply(entry);
         match entry {
-            Entry::Blank | Entry::FenceTook(_) => {}
+            Entry::Blank
+            | Entry::FenceTook(_)
+            | Entry::Continued(_)
+            | Entry::PromotionsHeld
+            | Entry::Sbd { .. } => {}
             Entry::Miswired(miswiring) => self.blamed.add(miswiring),
-            Entry::FeatureLevel { level } => self.level = self.level.max(*level),
+            Entry::FeatureLevel { level } => {
+                self.fix_positions(*level);
+                self.level = self.level.max(*level);
+            }
             Entry::Tolerance { after, tolerance } if *after == self.tolerance.1 => {
                 self.tolerance = (*tolerance, index);
             }
@@ -276,6 +313,7 @@ impl Replicated {
                     self.witnesses.remove(&gone.member.raft_id);
                 }
                 self.forget_key(node, "");
+                self.cut_off.forget(node);
             }
             Entry::Admitted { node, life } => self.admit(node, life),
             Entry::Left {
@@ -480,7 +518,7 @@ impl Replicated {
             || ("confirm".to_owned(), "operator".to_owned()),
             |i| (i.action, i.origin),
         );
-        if action != "on"
+        if Action::of(&action).fences()
             && frees(result)
             && let Some(state) = self.members.get_mut(target)
             && [0, state.member.raft_id].contains(&meant)
@@ -502,6 +540,9 @@ impl Replicated {
             by: by.clone(),
             at_s: *at_s,
         };
+        if self.level >= Level::THREE {
+            self.cut_off.note(&self.cib, &record);
+        }
         self.acknowledged.remove(intent);
         match self.fencing.iter_mut().rev().find(|r| r.intent == *intent) {
             Some(known) => *known = record,
@@ -541,11 +582,17 @@ impl Replicated {
         self.recent.get(request).is_some()
     }
 
+    /// The requests that were carried out last.
+    pub(super) fn last_requests(&self, count: usize) -> Vec<RequestId> {
+        let older = self.recent.requests().count().saturating_sub(count);
+        self.recent.requests().skip(older).cloned().collect()
+    }
+
     /// A committed operation that would end this node and is not known to have ended itself.
     pub fn intent_against(&self, node: &str) -> Option<(&String, &Intent)> {
         self.intents
             .iter()
-            .find(|(_, i)| *i.target == *node && i.action != "on")
+            .find(|(_, i)| *i.target == *node && Action::of(&i.action).fences())
     }
 
     /// The target of every fencing in progress, by intent.
@@ -607,6 +654,10 @@ impl Replicated {
             quarantined: self.quarantined.clone(),
             level: self.level,
             tolerance: self.tolerance,
+            lineage: self.lineage.clone(),
+            sbd: self.sbd.clone(),
+            cut_off: self.cut_off.clone(),
+            fixed_positions: self.fixed_positions.clone(),
         };
         serde_json::to_vec(&snapshot).unwrap_or_default()
     }
@@ -647,6 +698,10 @@ impl Replicated {
             quarantined: s.quarantined,
             level: s.level,
             tolerance: s.tolerance,
+            lineage: s.lineage,
+            sbd: s.sbd,
+            cut_off: s.cut_off,
+            fixed_positions: s.fixed_positions,
         })
     }
 }

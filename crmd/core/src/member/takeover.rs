@@ -7,33 +7,36 @@
 //! prove this node to be down.
 
 mod half;
+mod orders;
 mod positions;
 mod short_turn;
 mod shots;
 mod turn;
 
-pub(crate) use shots::FenceRequest;
+pub(crate) use orders::FenceRequest;
+pub(crate) use shots::Shots;
 
 use crate::{
-    attributes::HALF,
+    attributes::{APPLIED, HALF, NEXT_VOTERS, PATIENCE, PAUSED, PREFERENCE},
     command::{self, Command, Severity},
     entry::{Entry, Grade},
     ids::{NodeName, RaftId},
     input::ClientId,
-    member::Local,
+    invariant::{Checked, ensure},
+    member::{Facts, Outbox, power::Power},
     membership::Reach,
     view::{Alone, TakeoverView},
 };
 use half::Half;
 use positions::Rebooted;
-use shots::{Phase, Shot};
+use shots::Phase;
 use std::collections::{BTreeMap, BTreeSet};
 use turn::Weighing;
 
 /// Delay between two attempts to take over, and after the first failed fencing attempt.
-const AGAIN_MS: u64 = 1_000;
+pub(super) const AGAIN_MS: u64 = 1_000;
 /// Longest delay after a failed fencing attempt.
-const AGAIN_MAX_MS: u64 = 30_000;
+pub(super) const AGAIN_MAX_MS: u64 = 30_000;
 /// After this time, a command that a device only accepted is no longer expected to take effect.
 const ECHO_FORGOTTEN_MS: u64 = 600_000;
 
@@ -47,8 +50,7 @@ pub(crate) struct Takeover {
     /// Since when the other half has been lost.
     since_ms: Option<u64>,
     /// When this node last belonged to a half with other voters. Once that ends, a coordinator needs a moment to reach it.
-    pub(crate) in_half_ms: u64,
-    shots: BTreeMap<NodeName, Shot>,
+    in_half_ms: u64,
     /// Number of fencing attempts so far, for unique ids.
     count: u64,
     /// Number of failed attempts during the current silence.
@@ -60,7 +62,7 @@ pub(crate) struct Takeover {
     /// When to tell the other voters of this half (again) what is proven.
     share_ms: u64,
     /// Nodes that an operator has given up; they still have to be removed from the list of nodes.
-    pub(crate) given_up: Vec<NodeName>,
+    given_up: Vec<NodeName>,
     /// Callers that wait for fencing they requested without a quorum, by intent.
     asked: BTreeMap<String, ClientId>,
     /// Attempts for which a device only accepted the command: how many in a row, and when the last one was.
@@ -70,23 +72,297 @@ pub(crate) struct Takeover {
 }
 
 impl Takeover {
-    /// Ends the takeover because the lost nodes are back. Failed attempts must not make the next takeover fire at once.
-    fn reset(&mut self) {
-        self.since_ms = None;
-        self.next_ms = None;
-        self.failures = 0;
-        let failed = |shot: &Shot| matches!(shot.phase, Phase::Failed { .. });
-        self.shots.retain(|_, shot| !failed(shot));
+    /// What always holds.
+    pub(crate) fn check(&self, facts: &Facts) -> Checked {
+        let holds = self.since_ms.max(Some(self.in_half_ms)) <= Some(facts.ms());
+        ensure(holds, "a takeover counts from a time that has passed")?;
+        let holds = self.echoes.values().all(|(times, _)| *times > 0);
+        ensure(holds, "only an accepted command delays the next one")
+    }
+
+    /// When this node last belonged to a half with other voters.
+    pub(crate) fn in_half_ms(&self) -> u64 {
+        self.in_half_ms
+    }
+
+    /// Hands over the nodes that still have to be removed from the list of nodes.
+    pub(crate) fn take_given_up(&mut self) -> Vec<NodeName> {
+        std::mem::take(&mut self.given_up)
+    }
+
+    /// Notes that there is a new proof, which the other voters of this half get at once.
+    pub(super) fn share_soon(&mut self) {
+        self.share_ms = 0;
     }
 
     /// Forgets a node that is no longer a member, or was replaced by another machine.
     pub(crate) fn forget(&mut self, node: &NodeName) {
-        self.shots.remove(node);
         self.rebooted.remove(node);
+    }
+
+    /// The attributes from which the other voters learn how this node would act in a takeover.
+    pub(super) fn attributes(
+        &self,
+        facts: &Facts,
+        half: Option<&Half>,
+    ) -> [(&'static str, Option<String>); 6] {
+        let unless_zero = |number: u64| (number > 0).then(|| number.to_string());
+        let (applied, next_voters) = facts.position();
+        let has_others = half.is_some_and(|half| !half.with.is_empty());
+        [
+            (PREFERENCE, unless_zero(facts.preference())),
+            (PATIENCE, unless_zero(self.extra_patience_ms(facts))),
+            (PAUSED, facts.paused_members()),
+            (APPLIED, applied),
+            (NEXT_VOTERS, next_voters),
+            (HALF, has_others.then(|| "true".to_owned())),
+        ]
+    }
+
+    /// Stops counting, because this node is in no half that has lost the other. Returns whether the takeover is over.
+    pub(super) fn stand_down(&mut self, facts: &Facts) -> bool {
+        // A node is not back merely because the timing of its silence was restarted.
+        let is_back = |half: Half| half.rivals.iter().any(|n| facts.may_return(n));
+        let is_over = facts.has_lease() || facts.half().is_some_and(is_back);
+        if is_over {
+            (self.since_ms, self.next_ms, self.failures) = (None, None, 0);
+        } else if facts.raft.is_more_than_pair() && !facts.awaits_own_half() {
+            // The next half may be another one, and the other side counts from then, too.
+            self.since_ms = None;
+        }
+        is_over
+    }
+
+    /// Counts the time since the other half was lost. Returns whether this node fences for its half.
+    pub(super) fn count_down(&mut self, facts: &Facts, half: &Half, out: &mut Outbox) -> bool {
+        let ms = facts.ms();
+        if !half.with.is_empty() {
+            self.in_half_ms = ms;
+        }
+        if self.since_ms.is_none() {
+            self.since_ms = Some(ms);
+            if !facts.has_proven_all(half) && !facts.ignores_quorum() {
+                self.tell_of_takeover(facts, half, out);
+            }
+        }
+
+        let is_paused = facts.knows_of_pause(half) || facts.fencing_of_halves_returns_ms(half) > ms;
+        if is_paused {
+            // Both halves count from the end of the pause, so that only one of them fires first.
+            self.since_ms = Some(ms);
+        }
+        facts.rank_in(half) == 0 && !is_paused && self.is_agreed_on(facts, half)
+    }
+
+    /// Asks Raft for the takeover if the other half is proven down and it is this node's turn. Returns whether it did.
+    pub(super) fn conclude(&mut self, facts: &Facts, half: &Half, out: &mut Outbox) -> bool {
+        let (ms, rank, is_agreed) = (
+            facts.ms(),
+            facts.rank_in(half),
+            self.is_agreed_on(facts, half),
+        );
+        self.share_proofs(facts, half, out);
+        // What the log says may be old news to a node that is catching up.
+        let is_current = is_agreed || half.rivals.iter().all(|n| facts.known_off(n).is_some());
+        if !is_current || !facts.has_proven_all(half) {
+            return false;
+        }
+        // Only a node with the longest log of its half succeeds. They try in turn.
+        let first_ms = ms + rank * facts.settings.heartbeat_interval_ms;
+        let is_due = *self.next_ms.get_or_insert(first_ms) <= ms;
+        if is_due {
+            self.next_ms = Some(ms + AGAIN_MS);
+            self.take_over(facts, half, out);
+        }
+        is_due
+    }
+
+    fn take_over(&mut self, facts: &Facts, half: &Half, out: &mut Outbox) {
+        let (me, down) = (facts.me(), names(&half.rivals));
+        let text = match half.with.is_empty() {
+            true => format!("{down} is down: {me} now leads alone"),
+            false => format!("{down} are down: {me} continues with {}", names(&half.with)),
+        };
+        out.log(Severity::Warning, text);
+
+        let is_word = |node| {
+            facts
+                .proof(node)
+                .is_some_and(|proof| proof.grade == Grade::Human)
+        };
+        if facts.state.continues() && half.with.is_empty() && half.rivals.iter().any(is_word) {
+            // The person may be wrong, and only generations find together again by themselves.
+            let generation = facts.generation_after(facts.raft.term, me);
+            let founding = facts.founding(generation, &[me.clone()].into(), true);
+            return out.push(Command::FoundGeneration(founding));
+        }
+        out.push(Command::TakeOver(command::Takeover {
+            with: facts.raft_ids_of(&half.with),
+            down: facts.raft_ids_of(&half.rivals),
+            facts: Vec::new(),
+            by_person: false,
+        }));
+    }
+
+    /// Why an operator cannot make this node lead alone now.
+    pub(crate) fn obstacle_to_takeover(&self, facts: &Facts) -> Option<String> {
+        if facts.is_witness(facts.me()) {
+            return Some(
+                "this node is a witness and cannot run resources: use another node".into(),
+            );
+        }
+        let awaited = facts.awaited().join(", ");
+        if !awaited.is_empty() || !facts.has_listened() {
+            return Some(format!(
+                "this daemon has just started and is still looking for members ({awaited}): try again in a few seconds"
+            ));
+        }
+        self.who_may_know_more(facts)
+    }
+
+    /// What an operator's takeover would do now. The operator's tool asks before it switches anything off.
+    pub(crate) fn view(&self, facts: &Facts) -> Option<TakeoverView> {
+        facts
+            .is_stuck()
+            .then(|| match self.obstacle_to_takeover(facts) {
+                Some(reason) => TakeoverView::Refused(reason),
+                None => TakeoverView::Removes(facts.missing().map(|(node, _)| node).collect()),
+            })
+    }
+
+    /// Asks Raft to continue without these members, on an operator's word.
+    pub(super) fn remove_by_order(
+        &mut self,
+        facts: &Facts,
+        gone: Vec<(NodeName, RaftId)>,
+        who: &str,
+        out: &mut Outbox,
+    ) {
+        let mut entries = Vec::new();
+        for (node, raft_id) in &gone {
+            let life_number = facts.life_to_end(node);
+            let text = format!(
+                "{who} ordered {} to lead alone: {node} (life {life_number}) is declared down, NOT verified, and \
+                 removed from the cluster",
+                facts.me()
+            );
+            out.log(Severity::Error, text);
+            entries.push(Entry::FenceResult {
+                intent: format!("taken-over-{raft_id}-{life_number}"),
+                target: node.clone(),
+                life_number,
+                result: Ok(Grade::Human),
+                device: who.to_owned(),
+                by: None,
+                at_s: facts.now.wall_s,
+            });
+            entries.push(Entry::MemberRemoved { node: node.clone() });
+            self.given_up.push(node.clone());
+        }
+        out.push(Command::TakeOver(command::Takeover {
+            with: BTreeSet::new(),
+            down: gone.into_iter().map(|(_, raft_id)| raft_id).collect(),
+            facts: entries,
+            by_person: true,
+        }));
+    }
+
+    fn tell_of_takeover(&mut self, facts: &Facts, half: &Half, out: &mut Outbox) {
+        let ends_ms = facts.fencing_of_halves_returns_ms(half);
+        let left_s = ends_ms.saturating_sub(facts.ms()).div_ceil(1_000);
+        let me = facts.me().clone();
+        let side = half.with.iter().chain([&me]);
+        let first = side.min_by_key(|n| facts.raft_id_of(n)).unwrap_or(&me);
+        for rival in &half.rivals {
+            let next = match (facts.may_shoot(), facts.turn_ms(half)) {
+                (true, _) if left_s > 0 => format!(
+                    "fencing is disabled for another {left_s} s, so {me} keeps its resources running but starts \
+                     nothing; to continue now, make sure that {rival} is off, then run: stonith_admin --confirm {rival}"
+                ),
+                (false, _) => format!(
+                    "fencing is disabled (or maintenance mode is on), so nothing can prove that it is down; make sure \
+                     that it is off, then run: stonith_admin --confirm {rival}"
+                ),
+                (true, 0) => format!("{first} fences it now, then takes over"),
+                (true, wait_ms) => format!(
+                    "if it is up, it will fence {me} first; otherwise {first} will fence it in {wait_ms} ms, then take \
+                     over"
+                ),
+            };
+            let text = format!("{rival} is lost and there is no quorum: {next}");
+            out.log(Severity::Warning, text);
+        }
+    }
+
+    /// When the next step of the takeover is due.
+    pub(crate) fn deadline(&self, facts: &Facts, power: &Power) -> Option<u64> {
+        self.since_ms?;
+        let half = facts.parted_half()?;
+        let shots = half.rivals.iter();
+        let shots = shots.filter_map(|n| self.shot_due_ms(facts, power, &half, n));
+        let times = shots
+            .chain(self.next_ms)
+            .chain([facts.own_access.next_ms()]);
+        times.filter(|at| *at > facts.ms()).min()
+    }
+
+    /// What will happen to a node that has no quorum and hears no other voter, or only its half; for people.
+    pub(crate) fn outlook(&self, facts: &Facts, power: &Power) -> Option<Alone> {
+        if facts.is_disowned() {
+            return Some(Alone::Disowned);
+        }
+        if !facts.down_by_word_only().is_empty() {
+            return Some(Alone::ForPerson);
+        }
+        if facts.has_lease() {
+            return None;
+        }
+        match facts.half() {
+            Some(half) => {
+                let is_parted = half.rivals.iter().all(|n| facts.is_gone(n));
+                is_parted.then(|| self.prospect(facts, power, &half))
+            }
+            None => {
+                let voters = facts.voter_names();
+                let mut others = voters.iter().filter(|n| *n != facts.me());
+                let is_alone = !voters.is_empty() && others.all(|n| facts.is_gone(n));
+                is_alone.then_some(Alone::ForOthers)
+            }
+        }
+    }
+
+    /// Whether another voter of this half keeps it from fencing, with no end in sight.
+    fn is_held_back(&self, facts: &Facts, half: &Half) -> bool {
+        let ms = facts.ms();
+        let is_long = |since_ms| since_ms + facts.one_turn_ms() < ms;
+        self.since_ms.is_some_and(is_long) && !self.is_agreed_on(facts, half)
+            || facts.knows_of_pause(half) && facts.fencing_of_halves_returns_ms(half) <= ms
+    }
+
+    fn prospect(&self, facts: &Facts, power: &Power, half: &Half) -> Alone {
+        let open = || half.rivals.iter().filter(|n| !facts.is_proven_down(n));
+        let is_stuck = |node: &NodeName| {
+            let phase = facts.shot_at(node).map(|s| &s.phase);
+            let was_in_vain = matches!(phase, Some(Phase::Failed { .. } | Phase::Down { .. }));
+            was_in_vain || power.is_device_deaf(facts, node) || !facts.may_shoot()
+        };
+        let due_ms = open()
+            .filter_map(|n| self.shot_due_ms(facts, power, half, n))
+            .max();
+        // The node that fences for this half does not report its failures.
+        let is_overdue =
+            |due_ms| facts.rank_in(half) > 0 && due_ms + facts.one_turn_ms() < facts.ms();
+        match open().any(is_stuck)
+            || due_ms.is_some_and(is_overdue)
+            || self.is_held_back(facts, half)
+        {
+            true => Alone::ForPerson,
+            false => Alone::FencesIn(due_ms.unwrap_or(0).saturating_sub(facts.ms())),
+        }
     }
 }
 
-impl Local {
+impl Facts {
     /// Whether this node may keep its resources running without a quorum, because nobody can start them elsewhere
     /// without first proving it down. It belongs to a half, is the only voter and about to lead, or the only node left
     /// that can run resources.
@@ -117,72 +393,13 @@ impl Local {
         !sets.is_empty() && all.all(|set| set.len() == 1 && set.iter().all(is_own))
     }
 
+    pub(super) fn fencing_timeout_ms(&self) -> u64 {
+        u64::try_from(self.options.fencing_timeout_ms).unwrap_or(0)
+    }
+
     /// Whether this node may fence without a quorum. In maintenance mode it fences nobody.
     pub(crate) fn may_shoot(&self) -> bool {
         self.options.fencing && !self.options.maintenance
-    }
-
-    /// Proves the other half down, by fencing if necessary, and then takes over.
-    pub(crate) fn takeover_step(&mut self) {
-        self.tell_preference();
-        self.tell_patience();
-        self.tell_pause();
-        self.tell_position();
-        let half = self.parted_half();
-        let value = half
-            .iter()
-            .find(|h| !h.with.is_empty())
-            .map(|_| "true".to_owned());
-        self.own.set_attribute(HALF, value, &mut self.out);
-        let Some(half) = half else {
-            // A node is not back merely because the timing of its silence was restarted.
-            let is_back = |half: Half| half.rivals.iter().any(|n| self.may_return(n));
-            if self.has_lease() || self.half().is_some_and(is_back) {
-                self.takeover.reset();
-            } else if self.raft.is_more_than_pair() && !self.awaits_own_half() {
-                // The next half may be another one, and the other side counts from then, too.
-                self.takeover.since_ms = None;
-            }
-            return;
-        };
-        let ms = self.ms();
-        if !half.with.is_empty() {
-            self.takeover.in_half_ms = ms;
-        }
-        if self.takeover.since_ms.is_none() {
-            self.takeover.since_ms = Some(ms);
-            if !self.has_proven_all(&half) {
-                self.tell_of_takeover(&half);
-            }
-        }
-        let rank = self.rank_in(&half);
-        let is_paused = self.knows_of_pause(&half) || self.fencing_of_halves_returns_ms(&half) > ms;
-        if is_paused {
-            // Both halves count from the end of the pause, so that only one of them fires first.
-            self.takeover.since_ms = Some(ms);
-        }
-        let is_agreed = self.is_agreed_on(&half);
-        let may_fire = rank == 0 && !is_paused && is_agreed;
-        for rival in half.rivals.iter().filter(|_| may_fire) {
-            if self
-                .shot_due_ms(&half, rival)
-                .is_some_and(|due_ms| due_ms <= ms)
-            {
-                self.shoot(rival);
-            }
-        }
-        self.share_proofs(&half);
-        // What the log says may be old news to a node that is catching up.
-        let is_current = is_agreed || half.rivals.iter().all(|n| self.known_off(n).is_some());
-        if !is_current || !self.has_proven_all(&half) {
-            return;
-        }
-        // Only a node with the longest log of its half succeeds. They try in turn.
-        let first_ms = ms + rank * self.settings.heartbeat_interval_ms;
-        if *self.takeover.next_ms.get_or_insert(first_ms) <= ms {
-            self.takeover.next_ms = Some(ms + AGAIN_MS);
-            self.take_over(&half);
-        }
     }
 
     /// Whether this node's half lacks nothing but a daemon that is restarting. The other half counts on meanwhile.
@@ -195,28 +412,8 @@ impl Local {
         half.rivals.iter().all(|n| self.is_proven_down(n))
     }
 
-    fn take_over(&mut self, half: &Half) {
-        let (me, down) = (self.me(), names(&half.rivals));
-        let text = match half.with.is_empty() {
-            true => format!("{down} is down: {me} now leads alone"),
-            false => format!("{down} are down: {me} continues with {}", names(&half.with)),
-        };
-        self.log(Severity::Warning, text);
-        for rival in &half.rivals {
-            // The next coordinator need not wait to see whether it is still heard.
-            let life_number = self.life_to_end(rival);
-            self.membership.end_life(rival, life_number);
-        }
-        self.out.push(Command::TakeOver(command::Takeover {
-            with: self.raft_ids_of(&half.with),
-            down: self.raft_ids_of(&half.rivals),
-            facts: Vec::new(),
-            by_person: false,
-        }));
-    }
-
     /// Whether this node has looked for a member, in whatever state, and found it missing.
-    fn is_gone(&self, node: &NodeName) -> bool {
+    pub(super) fn is_gone(&self, node: &NodeName) -> bool {
         let peer = self.membership.peer(node);
         peer.is_some_and(|p| matches!(p.reach, Reach::Lost { .. }))
     }
@@ -234,82 +431,16 @@ impl Local {
         self.raft.has_started() && self.membership.has_listened(self.ms())
     }
 
-    /// Why an operator cannot make this node lead alone now.
-    pub(crate) fn obstacle_to_takeover(&self) -> Option<String> {
-        if self.is_witness(self.me()) {
-            return Some(
-                "this node is a witness and cannot run resources: use another node".into(),
-            );
-        }
-        let awaited = self.awaited().join(", ");
-        if !awaited.is_empty() || !self.has_listened() {
-            return Some(format!(
-                "this daemon has just started and is still looking for members ({awaited}): try again in a few seconds"
-            ));
-        }
-        self.who_may_know_more()
-    }
-
-    /// What [`Self::take_over_for`] would do now. The operator's tool asks before it switches anything off.
-    pub(crate) fn takeover_view(&self) -> Option<TakeoverView> {
-        self.is_stuck().then(|| match self.obstacle_to_takeover() {
-            Some(reason) => TakeoverView::Refused(reason),
-            None => TakeoverView::Removes(self.missing().map(|(node, _)| node).collect()),
-        })
-    }
-
     /// Whether this node has no quorum, or one that can commit nothing.
-    fn is_stuck(&self) -> bool {
+    pub(super) fn is_stuck(&self) -> bool {
         !self.has_lease() || self.leads_in_vain()
     }
 
     /// The members that an operator's takeover removes. A node that keeps its diverged log shares it with nobody.
-    fn missing(&self) -> impl Iterator<Item = (NodeName, RaftId)> {
+    pub(super) fn missing(&self) -> impl Iterator<Item = (NodeName, RaftId)> {
         let others = self.state.members.iter().filter(|(n, _)| *n != self.me());
         let gone = others.filter(|(n, _)| self.split_brain.distrusts_log() || !self.may_return(n));
         gone.map(|(node, m)| (node.clone(), m.member.raft_id))
-    }
-
-    /// Makes this node lead alone on an operator's order, although nothing proves that the others are down or that no
-    /// other node has newer data. Members that are not heard are removed, so that they cannot come back with a diverged
-    /// log.
-    pub(crate) fn take_over_for(&mut self, who: &str) {
-        // Whoever follows a coordinator cannot judge from whom it hears itself.
-        if !self.is_stuck() {
-            return;
-        }
-        let gone: Vec<(NodeName, RaftId)> = self.missing().collect();
-        if self.split_brain.distrusts_log() {
-            self.state.quarantined = None;
-            self.trust();
-        }
-        let mut facts = Vec::new();
-        for (node, raft_id) in &gone {
-            let life_number = self.life_to_end(node);
-            let text = format!(
-                "{who} ordered {} to lead alone: {node} (life {life_number}) is declared down, NOT verified, and \
-                 removed from the cluster",
-                self.me()
-            );
-            self.log(Severity::Error, text);
-            facts.push(Entry::FenceResult {
-                intent: format!("taken-over-{raft_id}-{life_number}"),
-                target: node.clone(),
-                life_number,
-                result: Ok(Grade::Human),
-                device: who.to_owned(),
-                by: None,
-                at_s: self.now.wall_s,
-            });
-            facts.push(Entry::MemberRemoved { node: node.clone() });
-            self.takeover.given_up.push(node.clone());
-        }
-        self.out.push(Command::TakeOver(command::Takeover {
-            with: BTreeSet::new(),
-            down: gone.into_iter().map(|(_, raft_id)| raft_id).collect(),
-            facts,
-            by_person: true,
-        }));
     }
 
     /// Whether this node leads with a quorum, but can commit nothing.
@@ -331,94 +462,8 @@ impl Local {
         let names = voters.iter().filter_map(|id| self.state.name_of(*id));
         2 * names.filter(|node| self.may_return(node)).count() > voters.len()
     }
-
-    fn tell_of_takeover(&mut self, half: &Half) {
-        let ends_ms = self.fencing_of_halves_returns_ms(half);
-        let left_s = ends_ms.saturating_sub(self.ms()).div_ceil(1_000);
-        let me = self.me().clone();
-        let side = half.with.iter().chain([&me]);
-        let first = side.min_by_key(|n| self.raft_id_of(n)).unwrap_or(&me);
-        for rival in &half.rivals {
-            let next = match (self.may_shoot(), self.turn_ms(half)) {
-                (true, _) if left_s > 0 => format!(
-                    "fencing is disabled for another {left_s} s, so {me} keeps its resources running but starts \
-                     nothing; to continue now, make sure that {rival} is off, then run: stonith_admin --confirm {rival}"
-                ),
-                (false, _) => format!(
-                    "fencing is disabled (or maintenance mode is on), so nothing can prove that it is down; make sure \
-                     that it is off, then run: stonith_admin --confirm {rival}"
-                ),
-                (true, 0) => format!("{first} fences it now, then takes over"),
-                (true, wait_ms) => format!(
-                    "if it is up, it will fence {me} first; otherwise {first} will fence it in {wait_ms} ms, then take \
-                     over"
-                ),
-            };
-            let text = format!("{rival} is lost and there is no quorum: {next}");
-            self.log(Severity::Warning, text);
-        }
-    }
-
-    /// When the next step of the takeover is due.
-    pub(crate) fn takeover_deadline(&self) -> Option<u64> {
-        self.takeover.since_ms?;
-        let half = self.parted_half()?;
-        let shots = half.rivals.iter();
-        let shots = shots.filter_map(|n| self.shot_due_ms(&half, n));
-        let times = shots.chain(self.takeover.next_ms);
-        times.filter(|at| *at > self.ms()).min()
-    }
-
-    /// What will happen to a node that has no quorum and hears no other voter, or only its half; for people.
-    pub(crate) fn alone_state(&self) -> Option<Alone> {
-        if self.is_disowned() {
-            return Some(Alone::Disowned);
-        }
-        if !self.down_by_word_only().is_empty() {
-            return Some(Alone::ForPerson);
-        }
-        if self.has_lease() {
-            return None;
-        }
-        match self.half() {
-            Some(half) => {
-                let is_parted = half.rivals.iter().all(|n| self.is_gone(n));
-                is_parted.then(|| self.prospect(&half))
-            }
-            None => {
-                let voters = self.voter_names();
-                let mut others = voters.iter().filter(|n| *n != self.me());
-                let is_alone = !voters.is_empty() && others.all(|n| self.is_gone(n));
-                is_alone.then_some(Alone::ForOthers)
-            }
-        }
-    }
-
-    /// Whether another voter of this half keeps it from fencing, with no end in sight.
-    fn is_held_back(&self, half: &Half) -> bool {
-        let ms = self.ms();
-        let is_long = |since_ms| since_ms + self.one_turn_ms() < ms;
-        self.takeover.since_ms.is_some_and(is_long) && !self.is_agreed_on(half)
-            || self.knows_of_pause(half) && self.fencing_of_halves_returns_ms(half) <= ms
-    }
-
-    fn prospect(&self, half: &Half) -> Alone {
-        let open = || half.rivals.iter().filter(|n| !self.is_proven_down(n));
-        let is_stuck = |node: &NodeName| {
-            let phase = self.shot_at(node).map(|s| &s.phase);
-            let was_in_vain = matches!(phase, Some(Phase::Failed { .. } | Phase::Down { .. }));
-            was_in_vain || self.is_device_deaf(node) || !self.may_shoot()
-        };
-        let due_ms = open().filter_map(|n| self.shot_due_ms(half, n)).max();
-        // The node that fences for this half does not report its failures.
-        let is_overdue = |due_ms| self.rank_in(half) > 0 && due_ms + self.one_turn_ms() < self.ms();
-        match open().any(is_stuck) || due_ms.is_some_and(is_overdue) || self.is_held_back(half) {
-            true => Alone::ForPerson,
-            false => Alone::FencesIn(due_ms.unwrap_or(0).saturating_sub(self.ms())),
-        }
-    }
 }
 
-fn names(nodes: &BTreeSet<NodeName>) -> String {
+pub(super) fn names(nodes: &BTreeSet<NodeName>) -> String {
     Vec::from_iter(nodes.iter().map(|n| &**n)).join(" and ")
 }

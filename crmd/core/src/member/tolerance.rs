@@ -2,7 +2,7 @@
 //!
 //! What this node grants itself follows from the tolerance; what it waits for in others follows from its bound.
 
-use super::Local;
+use super::{Facts, Local};
 use crate::{
     attributes::TOLERANCE,
     broken::{self, Breakage},
@@ -11,19 +11,7 @@ use crate::{
 /// Time to connect again and answer a query, after a stall that was only just ridden out.
 const ANSWERING_MS: u64 = 3_000;
 
-impl Local {
-    /// Puts the committed tolerance into effect.
-    pub(crate) fn take_tolerance(&mut self) {
-        self.membership.tolerance = self.state.tolerance();
-    }
-
-    /// Tells the coordinator which step of the tolerance this node has applied.
-    pub(crate) fn tell_tolerance(&mut self) {
-        let index = Some(self.state.tolerance_index()).filter(|index| *index > 0);
-        let value = index.map(|index| index.to_string());
-        self.own.set_attribute(TOLERANCE, value, &mut self.out);
-    }
-
+impl Facts {
     /// The tolerance, if the others expect this node to use it: before its admission its log may be months old.
     fn granted_ms(&self, follows: bool) -> u64 {
         match follows && self.is_admitted() && !broken::is(Breakage::StallEndsTheQuorum) {
@@ -54,5 +42,19 @@ impl Local {
             None => 0,
         };
         self.settings.answer_timeout_ms.max(least_ms)
+    }
+}
+
+impl Local {
+    /// Puts the committed tolerance into effect.
+    pub(crate) fn take_tolerance(&mut self) {
+        self.facts.membership.tolerance = self.state.tolerance();
+    }
+
+    /// Tells the coordinator which step of the tolerance this node has applied.
+    pub(crate) fn tell_tolerance(&mut self) {
+        let index = Some(self.state.tolerance_index()).filter(|index| *index > 0);
+        let value = index.map(|index| index.to_string());
+        self.set_attribute(TOLERANCE, value);
     }
 }

@@ -7,10 +7,10 @@
 use crate::{
     attributes::UNSEEN,
     broken::{self, Breakage},
-    command::{AgentAction, Severity},
+    command::AgentAction,
     evaluate,
     ids::NodeName,
-    member::Local,
+    member::Facts,
     recovery_without_fencing::without_instance,
 };
 use cib::{
@@ -27,7 +27,54 @@ const COORDINATOR_PROBES_MS: u64 = 10_000;
 /// Stands in place of a transition key in the orders of an operator's clean-up.
 pub(crate) const BY_OPERATOR: &str = "operator";
 
-impl Local {
+/// The wait for the coordinator's probes.
+#[derive(Debug, Default)]
+pub(crate) struct ProbeTimer {
+    /// Since when something may run here that no history shows.
+    since_ms: Option<u64>,
+}
+
+impl ProbeTimer {
+    /// Returns what may run here without a history, for the others. What is being migrated here is known to them.
+    pub(super) fn update(&mut self, facts: &Facts, has_seen_all: bool) -> Option<String> {
+        let names: BTreeSet<String> = match has_seen_all {
+            true => BTreeSet::new(),
+            false => {
+                let unseen = facts
+                    .unseen()
+                    .into_iter()
+                    .filter(|by| by.operation != "stop");
+                unseen
+                    .map(|by| without_instance(&by.resource).to_owned())
+                    .collect()
+            }
+        };
+        let since_ms = (!names.is_empty()).then_some(facts.ms());
+        self.since_ms = self.since_ms.or(since_ms).filter(|_| !names.is_empty());
+        let names = names.into_iter().collect::<Vec<_>>().join(" ");
+        Some(names).filter(|names| !names.is_empty())
+    }
+
+    /// The probes that no coordinator orders.
+    pub(super) fn due(&self, facts: &Facts) -> Vec<AgentAction> {
+        let forgets = broken::is(Breakage::DeletedIsForgotten);
+        let Some(since_ms) = self.since_ms.filter(|_| !facts.exiting && !forgets) else {
+            return Vec::new();
+        };
+        let nobody_else = !facts.options.probes
+            || facts.is_leaving(facts.me())
+            || facts.ms() >= since_ms + COORDINATOR_PROBES_MS;
+        facts.unseen_probes(|resource| nobody_else || !facts.is_configured(resource))
+    }
+
+    /// When the coordinator has had enough time to probe.
+    pub(crate) fn deadline(&self, facts: &Facts) -> Option<u64> {
+        let due_ms = self.since_ms? + COORDINATOR_PROBES_MS;
+        (due_ms > facts.ms()).then_some(due_ms)
+    }
+}
+
+impl Facts {
     /// The actions that settle whether anything runs here that the histories do not show. A node that has left erased
     /// its histories: what still runs there does so with everybody's knowledge.
     pub(super) fn unseen(&self) -> Vec<AgentAction> {
@@ -38,16 +85,8 @@ impl Local {
         }
     }
 
-    /// Gives up a resource whose history an operator has just erased, if it is deleted and the cluster is told not to
-    /// stop it. It may run on under another name, and would be stopped under the old one once that is allowed again.
-    pub(crate) fn refreshed(&mut self, resource: &str) {
-        if !self.is_configured(resource) && self.leaves_deleted_alone() {
-            self.executor.give_up(resource, &self.own, &mut self.out);
-        }
-    }
-
     /// Whether the cluster is told not to stop deleted resources on this node.
-    fn leaves_deleted_alone(&self) -> bool {
+    pub(super) fn leaves_deleted_alone(&self) -> bool {
         let cib = &self.state.cib;
         let values = |parent: Option<&Element>, kind: &str| {
             let read = |parent| scheduler::named_values(cib, parent, kind, self.now.wall_s);
@@ -69,31 +108,6 @@ impl Local {
             || transient.or(says(&of_node, &node::MAINTENANCE)) == Some(true)
             || says(&defaults, &resource::MAINTENANCE) == Some(true)
             || says(&defaults, &resource::IS_MANAGED) == Some(false)
-    }
-
-    /// Tells the other nodes what may run here without a history. What is being migrated here is known to them.
-    pub(crate) fn tell_unseen(&mut self) {
-        self.tell_arrivals();
-        let names: BTreeSet<String> = match self.executor.has_seen_all(&self.own) {
-            true => BTreeSet::new(),
-            false => {
-                let unseen = self
-                    .unseen()
-                    .into_iter()
-                    .filter(|by| by.operation != "stop");
-                unseen
-                    .map(|by| without_instance(&by.resource).to_owned())
-                    .collect()
-            }
-        };
-        let since_ms = (!names.is_empty()).then_some(self.ms());
-        self.unseen_since_ms = self
-            .unseen_since_ms
-            .or(since_ms)
-            .filter(|_| !names.is_empty());
-        let names = names.into_iter().collect::<Vec<_>>().join(" ");
-        let value = Some(names).filter(|names| !names.is_empty());
-        self.own.set_attribute(UNSEEN, value, &mut self.out);
     }
 
     /// Whether a node has reported that this resource may run there, although no history shows that.
@@ -118,42 +132,15 @@ impl Local {
         names.into_iter().flat_map(|names| names.split(' '))
     }
 
-    /// Probes for what no coordinator probes for.
-    pub(super) fn settle_unseen_in_turn(&mut self) {
-        let forgets = broken::is(Breakage::DeletedIsForgotten);
-        let Some(since_ms) = self.unseen_since_ms.filter(|_| !self.exiting && !forgets) else {
-            return;
-        };
-        let nobody_else = !self.options.probes
-            || self.is_leaving(self.me())
-            || self.ms() >= since_ms + COORDINATOR_PROBES_MS;
-        self.settle_unseen(|local, resource| nobody_else || !local.is_configured(resource));
-    }
-
-    /// When the coordinator has had enough time to probe.
-    pub(crate) fn unseen_deadline(&self) -> Option<u64> {
-        let due_ms = self.unseen_since_ms? + COORDINATOR_PROBES_MS;
-        (due_ms > self.ms()).then_some(due_ms)
-    }
-
-    /// Probes for those resources that may be running here unseen and that `concerns` names. Those being migrated here
+    /// The probes for resources that may be running here unseen and that `concerns` names. Those being migrated here
     /// are already in the scheduler's input.
-    pub(super) fn settle_unseen(&mut self, concerns: impl Fn(&Self, &str) -> bool) {
+    pub(super) fn unseen_probes(&self, concerns: impl Fn(&str) -> bool) -> Vec<AgentAction> {
         let mut unseen = self.unseen();
         unseen.retain(|by| {
             by.operation != "stop"
                 && !self.executor.is_busy_with(&by.resource)
-                && concerns(self, &by.resource)
+                && concerns(&by.resource)
         });
-        for action in unseen {
-            let text = format!(
-                "{} may be running here but has no history: probing for it",
-                action.resource
-            );
-            self.log(Severity::Warning, text);
-            let key = format!("0:0:7:isolated-{}-unseen", self.identity.incarnation);
-            self.executor
-                .run_own(self.now, action, key, &mut self.own, &mut self.out);
-        }
+        unseen
     }
 }

@@ -8,7 +8,8 @@ use crate::{
     attributes::WATCHDOG,
     broken::{self, Breakage},
     command::{Command, Severity},
-    member::Local,
+    invariant::{Checked, ensure},
+    member::{Facts, Outbox},
 };
 
 /// The watchdog is fed this often within its time-out, along with a heartbeat.
@@ -24,7 +25,7 @@ const MARGIN_MS: u64 = 250;
 #[derive(Debug, Default)]
 pub(crate) struct Watchdog {
     /// This run of the daemon has started it.
-    pub(crate) runs: bool,
+    runs: bool,
     next_ms: u64,
     /// It is not being fed, and that has been logged.
     starves: bool,
@@ -33,51 +34,82 @@ pub(crate) struct Watchdog {
 }
 
 impl Watchdog {
+    /// What always holds.
+    pub(crate) fn check(&self, facts: &Facts) -> Checked {
+        let holds = self.next_ms <= facts.ms() + facts.settings.watchdog_timeout_ms / FEEDINGS;
+        ensure(holds, "the next feeding is due well within the time-out")
+    }
+
     /// Whether it does not run although it should, or has only just been told to.
     pub(crate) fn is_refused(&self) -> bool {
         self.was_fed && !self.runs
     }
+
+    /// Notes that the shell has started it.
+    pub(crate) fn started(&mut self) {
+        self.runs = true;
+    }
+
+    /// Whether the others are told to rely on this watchdog.
+    pub(super) fn is_promised(&self, facts: &Facts) -> bool {
+        self.runs || facts.own.status().attributes.contains_key(WATCHDOG)
+    }
+
+    /// Feeds it if that is due, unless the host is to be reset.
+    pub(super) fn feed(&mut self, facts: &Facts, out: &mut Outbox) {
+        let (timeout_ms, is_promised) =
+            (facts.settings.watchdog_timeout_ms, self.is_promised(facts));
+        if facts.ms() < self.next_ms {
+            return;
+        }
+        let reason = facts.reason_to_starve();
+        self.tell_of_starving(facts, reason, out);
+        if reason.is_none() {
+            self.next_ms = facts.ms() + timeout_ms / FEEDINGS;
+            self.was_fed = true;
+            let until_ms = facts.ms() + FEEDING_MS;
+            out.push(Command::FeedWatchdog {
+                until_ms,
+                is_promised,
+            });
+        }
+    }
+
+    fn tell_of_starving(&mut self, facts: &Facts, reason: Option<&str>, out: &mut Outbox) {
+        let starved = std::mem::replace(&mut self.starves, reason.is_some());
+        let (me, timeout_ms) = (facts.me(), facts.settings.watchdog_timeout_ms);
+        match reason {
+            Some(reason) if !starved => {
+                let text = format!(
+                    "{me} no longer feeds its watchdog, which resets this host within {timeout_ms} ms: {reason}"
+                );
+                out.log(Severity::Warning, text);
+            }
+            None if starved => out.log(Severity::Info, format!("{me} feeds its watchdog again")),
+            _ => {}
+        }
+    }
+
+    /// Stops the watchdog because this node leaves. A node that was declared down lets it reset the host instead: only a
+    /// new life brings it back (safety.md, 24).
+    pub(super) fn stop(&mut self, facts: &Facts, out: &mut Outbox) {
+        if facts.settings.watchdog_timeout_ms > 0 && !facts.own_life_ended() {
+            out.push(Command::StopWatchdog);
+        }
+    }
 }
 
-impl Local {
+impl Facts {
     /// Whether a node with a watchdog counts as reset after a while.
     pub(crate) fn relies_on_watchdogs(&self) -> bool {
         self.options.fencing && self.options.watchdog_timeout_ms != 0
     }
 
     /// How long after this node was last heard it runs nothing any more, without the stall tolerance.
-    fn watchdog_promise_ms(&self) -> u64 {
+    pub(super) fn watchdog_promise_ms(&self) -> u64 {
         let s = &self.settings;
         let reset_ms = s.watchdog_timeout_ms + s.watchdog_timeout_ms / DRIFT;
         s.lease_ms + s.watchdog_grace_ms + FEEDING_MS + reset_ms + MARGIN_MS
-    }
-
-    /// Feeds the watchdog if that is due and allowed. A run of the daemon that has had no lease yet does not touch it: a
-    /// daemon that crashes again and again would keep its host alive.
-    pub(crate) fn watchdog_step(&mut self) {
-        let timeout_ms = self.settings.watchdog_timeout_ms;
-        if timeout_ms == 0 || self.exiting || self.lease_until().is_none() {
-            return;
-        }
-        let is_promised = self.watchdog.runs || self.own.status().attributes.contains_key(WATCHDOG);
-        if is_promised {
-            let promise = Some(self.watchdog_promise_ms().to_string());
-            self.own.set_attribute(WATCHDOG, promise, &mut self.out);
-        }
-        if self.ms() < self.watchdog.next_ms {
-            return;
-        }
-        let reason = self.reason_to_starve();
-        self.tell_of_starving(reason);
-        if reason.is_none() {
-            self.watchdog.next_ms = self.ms() + timeout_ms / FEEDINGS;
-            self.watchdog.was_fed = true;
-            let until_ms = self.ms() + FEEDING_MS;
-            self.out.push(Command::FeedWatchdog {
-                until_ms,
-                is_promised,
-            });
-        }
     }
 
     fn reason_to_starve(&self) -> Option<&'static str> {
@@ -115,28 +147,5 @@ impl Local {
             && self.may_run_here()
             && !self.votes_alone()
             && !self.half().is_some_and(|half| half.with.is_empty())
-    }
-
-    fn tell_of_starving(&mut self, reason: Option<&str>) {
-        let starved = std::mem::replace(&mut self.watchdog.starves, reason.is_some());
-        let (me, timeout_ms) = (self.me(), self.settings.watchdog_timeout_ms);
-        match reason {
-            Some(reason) if !starved => {
-                let text = format!(
-                    "{me} no longer feeds its watchdog, which resets this host within {timeout_ms} ms: {reason}"
-                );
-                self.log(Severity::Warning, text);
-            }
-            None if starved => self.log(Severity::Info, format!("{me} feeds its watchdog again")),
-            _ => {}
-        }
-    }
-
-    /// Stops the watchdog because this node leaves. A node that was declared down lets it reset the host instead: only a
-    /// new life brings it back (safety.md, 24).
-    pub(super) fn stop_watchdog(&mut self) {
-        if self.settings.watchdog_timeout_ms > 0 && !self.own_life_ended() {
-            self.out.push(Command::StopWatchdog);
-        }
     }
 }

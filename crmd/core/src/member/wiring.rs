@@ -1,23 +1,27 @@
 //! Fence devices that do not control the node they are configured for (safety.md, 24).
 //!
-//! A device is blamed if its target lives on after it has reported success. It is then neither fired at that node nor
+//! A device is blamed if its target lives on after it has reported success, or if it keeps reporting a running node as off.
+//! It is then neither fired at that node nor
 //! believed about it, until its parameters change or a person acknowledges the node's fencing history. The node that has
 //! found it out acts on it at once, with or without a quorum; the log tells all later coordinators.
 
 use super::{
-    Local,
+    Facts, Outbox,
     concerns::{Finding, finding},
     devices::ids_in,
+    sbd::Messages,
 };
 use crate::{
     broken::{self, Breakage},
-    command::{Command, FenceOrder},
+    command::{Command, FenceOrder, Severity},
     entry::{Entry, Grade, Miswiring},
     ids::NodeName,
-    message::Beat,
+    input::DeviceSays,
     view::WIRING,
 };
+use cib::fencing::Kind;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// The devices that are blamed: one entry at most for a device and a node.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -63,51 +67,198 @@ pub(crate) struct Claim {
     pub(crate) at_ms: u64,
 }
 
-impl Local {
-    /// Blames the devices whose targets are up long after their reports.
-    pub(crate) fn wiring_step(&mut self) {
-        for claim in self.open_claims() {
-            let target = &claim.target;
-            let heard = self.identity_of(target);
-            if heard.is_some_and(|i| i.life.number > claim.life_number) {
-                continue;
-            }
-            let member = self.state.members.get(target);
-            if member.is_some_and(|m| m.ended < claim.life_number) {
-                self.follow_hearsay(target, claim.life_number, claim.at_ms);
-            }
-            let word_ms = match target == self.me() {
-                true => self.ms(),
-                false => self.word_ms(target),
-            };
-            // What this node reads after a suspension may have been sent long before.
-            if word_ms > claim.at_ms.max(self.woke_ms) + self.settings.acknowledged_silence_ms {
-                self.close_claim(target);
-                self.blame(&claim);
+/// The devices that this node has found not to control their node, until the log says so.
+#[derive(Debug, Default)]
+pub(crate) struct Wiring {
+    blamed: Blamed,
+    /// The devices whose last word on a node that was heard is "off", by node and level.
+    suspects: BTreeMap<(NodeName, String), Suspect>,
+    pub(crate) messages: Messages,
+}
+
+#[derive(Debug)]
+struct Suspect {
+    life_number: u64,
+    /// The setup of all devices.
+    setup: String,
+    since_ms: u64,
+}
+
+impl Suspect {
+    fn is_current(&self, facts: &Facts, node: &NodeName) -> bool {
+        self.life_number == facts.life_to_end(node) && self.setup == facts.devices.setup
+    }
+
+    /// Whether this node has itself heard that life, so long after the report that the heartbeat cannot have been under way.
+    /// What others say may be older than it seems after a suspension.
+    fn is_refuted(&self, facts: &Facts, node: &NodeName) -> bool {
+        self.is_current(facts, node)
+            && facts
+                .identity_of(node)
+                .is_some_and(|i| i.life.number == self.life_number)
+            && facts.membership.last_word_ms(node)
+                > self.since_ms.max(facts.woke_ms) + facts.settings.acknowledged_silence_ms
+    }
+}
+
+impl Wiring {
+    /// Forgets what an entry makes obsolete.
+    pub(crate) fn forgive(&mut self, entry: &Entry) {
+        self.blamed.forgive(entry);
+    }
+
+    /// Blames the devices that should have ended a life which goes on.
+    pub(super) fn blame(&mut self, facts: &Facts, claim: &Claim) {
+        // A device that only accepts commands may yet act.
+        let in_life = Some(claim.life_number).filter(|_| claim.grade != Grade::VerifiedOff);
+        for device in ids_in(&claim.devices)
+            .filter(|id| !matches!(facts.devices.kind_of(id), Kind::Access | Kind::Heuristic))
+        {
+            self.blamed
+                .add(&facts.miswiring(&claim.target, device, in_life));
+        }
+    }
+
+    /// Checks what devices say about a node. One that has called it off while it was heard is not used until it says "on", and is blamed
+    /// if it repeats that.
+    pub(super) fn check_reports(
+        &mut self,
+        facts: &Facts,
+        node: &NodeName,
+        said: &[DeviceSays],
+        out: &mut Outbox,
+    ) {
+        self.suspects
+            .retain(|(node, _), suspect| suspect.is_current(facts, node));
+        for DeviceSays { device, is_on, .. } in said {
+            let key = (node.clone(), device.clone());
+            if *is_on
+                || facts.may_lack_access(node, device)
+                || self.is_miswired(facts, device, node)
+            {
+                self.suspects.remove(&key);
+            } else if self
+                .suspects
+                .get(&key)
+                .is_some_and(|suspect| suspect.is_refuted(facts, node))
+            {
+                let text = format!(
+                    "{device} reports {node} as off, but {node} is up: check which outlet the device controls; it may switch off another machine"
+                );
+                out.log(Severity::Error, text);
+                self.suspects.remove(&key);
+                ids_in(device).for_each(|id| self.blamed.add(&facts.miswiring(node, id, None)));
+            } else if facts.is_doubtful(node) == Some(false)
+                && facts.membership.last_word_ms(node) > facts.woke_ms
+            {
+                let (life_number, setup) = (facts.life_to_end(node), facts.devices.setup.clone());
+                self.suspects.entry(key).or_insert(Suspect {
+                    life_number,
+                    setup,
+                    since_ms: facts.ms(),
+                });
             }
         }
     }
 
-    /// Notes a heartbeat of a life that the log declares over. The membership ignores it.
-    pub(crate) fn hears_ended_life(&mut self, from: &NodeName, beat: &Beat, ended: u64) {
-        let is_known = || {
-            self.identity_of(from)
-                .is_some_and(|i| i.life == beat.stamp.life)
-        };
-        if beat.stamp.life.number <= ended && is_known() {
-            self.hearsay.note_word(from, self.now.mono_ms);
-        }
+    /// What this node has found out, and the log does not say.
+    pub(crate) fn unlogged_miswirings(&self, facts: &Facts) -> impl Iterator<Item = &Miswiring> {
+        let own = self.blamed.0.iter();
+        own.filter(|m| facts.holds(m) && !facts.state.blamed.0.contains(m))
     }
 
-    fn blame(&mut self, claim: &Claim) {
-        for device in ids_in(&claim.devices).filter(|id| !self.devices.cuts_no_power(id)) {
-            self.blamed.add(&Miswiring {
-                target: claim.target.clone(),
-                device: device.to_owned(),
-                setup: self.devices.setup_of(device).to_owned(),
-                // A device that only accepts commands may yet act.
-                in_life: Some(claim.life_number).filter(|_| claim.grade != Grade::VerifiedOff),
+    fn miswirings<'a>(&'a self, facts: &'a Facts) -> impl Iterator<Item = &'a Miswiring> {
+        let logged = facts.state.blamed.0.iter().filter(|m| facts.holds(m));
+        logged.chain(self.unlogged_miswirings(facts))
+    }
+
+    /// Whether a device, or one of those of a level, is blamed for this node.
+    pub(crate) fn is_miswired(&self, facts: &Facts, devices: &str, node: &NodeName) -> bool {
+        let mut all = self.miswirings(facts);
+        all.any(|m| m.target == *node && ids_in(devices).any(|id| id == m.device))
+    }
+
+    /// Gives an order to the fencing daemon, which is to leave out the devices whose success would prove nothing.
+    ///
+    /// # Errors
+    /// There is no other device; no order was given.
+    pub(crate) fn order_fencing(
+        &mut self,
+        facts: &Facts,
+        order: FenceOrder,
+        out: &mut Outbox,
+    ) -> Result<(), String> {
+        let mut left_out = BTreeMap::new();
+        let target = &order.target;
+        if order.action().fences() {
+            let unheeded = self.messages.send(facts, &order).into_iter();
+            left_out.extend(unheeded.map(|(id, why)| (id, format!("is not used, because {why}"))));
+            let why = format!(
+                "is not fired again: it has reported {target} as off while {target} kept running; {}",
+                remedy(target)
+            );
+            left_out.extend(
+                self.barred(facts, target)
+                    .map(|id| (id.to_owned(), why.clone())),
+            );
+        }
+        if left_out.is_empty() {
+            out.push(Command::Fence(order));
+        } else if facts.devices.ids().any(|id| !left_out.contains_key(id)) {
+            out.push(Command::FenceWithout {
+                order,
+                devices: left_out.into_keys().collect(),
             });
+        } else {
+            self.messages.forget(&order.intent);
+            return Err(
+                Vec::from_iter(left_out.iter().map(|(id, why)| format!("{id} {why}"))).join("; "),
+            );
+        }
+        Ok(())
+    }
+
+    fn barred<'a>(
+        &'a self,
+        facts: &'a Facts,
+        target: &'a NodeName,
+    ) -> impl Iterator<Item = &'a str> {
+        let blamed = self
+            .miswirings(facts)
+            .filter(|m| m.target == *target && facts.bars(m));
+        let suspects = self
+            .suspects
+            .iter()
+            .filter(|((node, _), suspect)| *node == *target && suspect.is_refuted(facts, node));
+        blamed
+            .map(|m| m.device.as_str())
+            .chain(suspects.flat_map(|((_, level), _)| ids_in(level)))
+    }
+
+    /// The devices that are blamed.
+    pub(super) fn concerns(&self, facts: &Facts) -> Vec<Finding> {
+        let known: Vec<&Miswiring> = match facts.leads.is_some() || !facts.has_lease() {
+            true => self.miswirings(facts).collect(),
+            false => self.unlogged_miswirings(facts).collect(),
+        };
+        let blamed = known.into_iter().map(|Miswiring { target, device, .. }| {
+            let what = format!(
+                "Fence device {device} has reported {target} as off, but {target} kept running: it may control another \
+                 machine, and is not fired at {target} again"
+            );
+            finding(WIRING, target, 0, what, remedy(target)).barring(device)
+        });
+        blamed.map(Finding::hidden).collect()
+    }
+}
+
+impl Facts {
+    fn miswiring(&self, target: &NodeName, device: &str, in_life: Option<u64>) -> Miswiring {
+        Miswiring {
+            target: target.clone(),
+            device: device.to_owned(),
+            setup: self.devices.setup_of(device).to_owned(),
+            in_life,
         }
     }
 
@@ -127,75 +278,6 @@ impl Local {
                 || self.ms() < self.word_ms(node) + silence_ms
                 || self.is_heard_elsewhere(node, life_number)
         })
-    }
-
-    /// What this node has found out, and the log does not say.
-    pub(crate) fn unlogged_miswirings(&self) -> impl Iterator<Item = &Miswiring> {
-        let own = self.blamed.0.iter();
-        own.filter(|m| self.holds(m) && !self.state.blamed.0.contains(m))
-    }
-
-    fn miswirings(&self) -> impl Iterator<Item = &Miswiring> {
-        let logged = self.state.blamed.0.iter().filter(|m| self.holds(m));
-        logged.chain(self.unlogged_miswirings())
-    }
-
-    /// Whether a device, or one of those of a level, is blamed for this node.
-    pub(crate) fn is_miswired(&self, devices: &str, node: &NodeName) -> bool {
-        let mut all = self.miswirings();
-        all.any(|m| m.target == *node && ids_in(devices).any(|id| id == m.device))
-    }
-
-    /// Gives an order to the fencing daemon, which is to leave out the devices that are blamed for the target.
-    ///
-    /// # Errors
-    /// There is no other device; no order was given.
-    pub(crate) fn order_fencing(&mut self, order: FenceOrder) -> Result<(), String> {
-        let all = self.miswirings();
-        let blamed = all.filter(|m| m.target == order.target && order.action != "on");
-        let blamed = blamed.filter(|m| self.bars(m));
-        let devices: Vec<String> = blamed.map(|m| m.device.clone()).collect();
-        let has_other = self
-            .devices
-            .ids()
-            .any(|id| !devices.iter().any(|d| d == id));
-        let command = match (devices.is_empty(), has_other) {
-            (true, _) => Command::Fence(order),
-            (false, true) => Command::FenceWithout { order, devices },
-            (false, false) => {
-                let (devices, target) = (devices.join(" and "), order.target);
-                return Err(format!(
-                    "{devices} is not fired again: it has reported success while {target} kept running; {}",
-                    remedy(&target)
-                ));
-            }
-        };
-        self.out.push(command);
-        Ok(())
-    }
-
-    /// The devices that are blamed, and those that report a running node as off.
-    pub(super) fn wiring_concerns(&self) -> Vec<Finding> {
-        let known: Vec<&Miswiring> = match self.leads.is_some() || !self.has_lease() {
-            true => self.miswirings().collect(),
-            false => self.unlogged_miswirings().collect(),
-        };
-        let blamed = known.into_iter().map(|Miswiring { target, device, .. }| {
-            let what = format!(
-                "Fence device {device} has reported success, but {target} kept running: it may control another \
-                 machine, and is not fired at {target} again"
-            );
-            finding(WIRING, target, 0, what, remedy(target)).barring(device)
-        });
-        let wrong = self.wrongly_off().filter(|_| self.leads.is_some());
-        let wrong = wrong.map(|(node, device)| {
-            let what = format!(
-                "Fence device {device} reports {node} as off, but {node} is up: it may control another machine"
-            );
-            let next = "correct its parameters or the cabling, then: systole fence check";
-            finding(WIRING, node, 0, what, next)
-        });
-        blamed.chain(wrong).map(Finding::hidden).collect()
     }
 }
 

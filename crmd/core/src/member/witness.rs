@@ -1,9 +1,9 @@
 //! Witnesses: members that vote but run no resources, so that a two-node cluster has three voters. The scheduler and
 //! the tools that list nodes do not see them. A silent witness is not fenced, and loses its vote after a while.
 
-use crate::{ids::NodeName, member::Local, membership::Reach};
+use crate::{ids::NodeName, member::Facts, membership::Reach};
 
-impl Local {
+impl Facts {
     /// Whether this member is a witness.
     pub(crate) fn is_witness(&self, node: &NodeName) -> bool {
         let mut witnesses = self.state.witnesses.iter();

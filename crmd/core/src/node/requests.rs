@@ -3,19 +3,15 @@
 use super::Node;
 use crate::{
     broken::{self, Breakage},
-    command::{Command, Severity},
+    command::Severity,
     entry::FenceRecord,
     input::ClientId,
     lead::Origin,
     level::Level,
-    member::takeover::FenceRequest,
+    member::{Local, takeover::FenceRequest},
     message::Message,
     request::{RefusalKind, Request, Response, refused},
-    requests::Open,
 };
-
-/// Delay before an unanswered request is resent: the first and the longest; it doubles in between.
-const RESEND_MS: [u64; 2] = [200, 1_600];
 
 impl Node {
     pub(crate) fn client(&mut self, client: ClientId, mut request: Request) {
@@ -33,16 +29,16 @@ impl Node {
                     ..record.clone()
                 });
                 let response = Response::FenceHistory(dated.collect());
-                self.local.out.push(Command::Reply { client, response });
+                self.local.out.reply(client, response);
             }
             Request::FencingPauses => {
                 let events = self.local.state.pauses.events.iter().cloned().collect();
                 let response = Response::FencingPauses(events);
-                self.local.out.push(Command::Reply { client, response });
+                self.local.out.reply(client, response);
             }
             Request::History => {
                 let response = Response::History(self.local.history_of_cluster());
-                self.local.out.push(Command::Reply { client, response });
+                self.local.out.reply(client, response);
             }
             Request::Tokens => {
                 let mut tokens = self.local.state.token_views();
@@ -53,15 +49,15 @@ impl Node {
                         .unwrap_or(token.expires_s);
                 }
                 let response = Response::Tokens(tokens);
-                self.local.out.push(Command::Reply { client, response });
+                self.local.out.reply(client, response);
             }
             Request::PrivateAttributes => {
                 let response = Response::PrivateAttributes(self.local.private_attributes());
-                self.local.out.push(Command::Reply { client, response });
+                self.local.out.reply(client, response);
             }
             Request::DampenedAttributes => {
                 let response = Response::PrivateAttributes(self.local.dampened.waiting());
-                self.local.out.push(Command::Reply { client, response });
+                self.local.out.reply(client, response);
             }
             // A monitor that reports about its own node needs nobody's consent, and does not wait.
             Request::Attribute { node, name, value }
@@ -69,21 +65,33 @@ impl Node {
             {
                 self.local.dampened.forget(&node, &name);
                 self.local.set_own_attribute(&name, value);
-                let response = Response::Done;
-                self.local.out.push(Command::Reply { client, response });
+                self.local.out.reply(client, Response::Done);
             }
             Request::DampenedAttribute {
                 node,
                 name,
                 value,
                 delay_ms,
-            } => self.local.dampen(client, node, name, value, delay_ms),
+            } => {
+                let due_ms = self.local.ms().saturating_add(delay_ms);
+                self.local.dampened.dampen(node, name, value, due_ms);
+                self.local.out.reply(client, Response::Done);
+            }
             Request::Fence {
                 target,
                 action,
                 timeout_ms,
                 origin,
-            } if self.local.fences_alone() && self.local.state.members.contains_key(&target) => {
+            } if self.local.takes_fence_request(&target) => {
+                let action = match self.local.requested_action(&target, &action) {
+                    Ok(action) => action,
+                    Err(text) => {
+                        return self
+                            .local
+                            .out
+                            .reply(client, refused(RefusalKind::Fencing, text));
+                    }
+                };
                 let wish = FenceRequest {
                     target,
                     action,
@@ -98,26 +106,27 @@ impl Node {
             Request::CancelFencing { .. } if self.local.state.level() < Level::TWO => {
                 let text = "a queued request can be cancelled only once every node is upgraded; it lapses when its node reboots";
                 let response = refused(RefusalKind::Other, text);
-                self.local.out.push(Command::Reply { client, response });
+                self.local.out.reply(client, response);
             }
             Request::Leave => self.wants_to_leave(client),
             Request::Stay => {
                 self.stay("on request");
-                let response = Response::Done;
-                self.local.out.push(Command::Reply { client, response });
+                self.local.out.reply(client, Response::Done);
             }
             request => {
                 match &request {
                     Request::ConfirmDown { target, origin }
-                        if self.local.confirmed_by_person(target, origin) =>
+                        if self.local.takes_word(target, origin) =>
                     {
                         let response = Response::Done;
-                        return self.local.out.push(Command::Reply { client, response });
+                        return self.local.out.reply(client, response);
                     }
                     Request::TakeOver { origin } => {
-                        if let Some(text) = self.local.obstacle_to_takeover() {
+                        if let Some(text) =
+                            self.local.takeover.obstacle_to_takeover(&self.local.facts)
+                        {
                             let response = refused(RefusalKind::Other, text);
-                            return self.local.out.push(Command::Reply { client, response });
+                            return self.local.out.reply(client, response);
                         }
                         self.local.take_over_for(origin);
                     }
@@ -133,18 +142,7 @@ impl Node {
         if let Request::Attribute { node, name, .. } = &request {
             self.local.dampened.forget(node, name);
         }
-        let id = self.local.requests.next;
-        self.local.requests.next += 1;
-        let open = Open {
-            client,
-            request,
-            deadline_ms: self.local.ms() + self.local.settings.request_timeout_ms,
-            sent: None,
-            reached: false,
-            again_ms: self.local.ms(),
-            pause_ms: RESEND_MS[0],
-        };
-        self.local.requests.open.insert(id, open);
+        let id = self.local.requests.open(&self.local.facts, client, request);
         self.carry(id);
     }
 
@@ -164,21 +162,20 @@ impl Node {
     /// Sends an open request, or resends it.
     pub(super) fn carry(&mut self, id: u64) {
         let target = self.local.whom_to_ask();
-        let ms = self.local.ms();
         let request_id = self.local.requests.request_id(id);
         let me = self.local.me().clone();
-        let Some(open) = self.local.requests.open.get_mut(&id) else {
+        let Some(request) = self.local.requests.note_sent(&self.local.facts, id) else {
             return;
         };
-        open.again_ms = ms + open.pause_ms;
-        open.pause_ms = (2 * open.pause_ms).min(RESEND_MS[1]);
-        let Some((term, name)) = target else {
-            let request = open.request.clone();
-            return self.local.repair(request_id, &request);
+        let Some((_, name)) = target else {
+            let Local {
+                quarantine,
+                facts,
+                out,
+                ..
+            } = &mut self.local;
+            return quarantine.repair(facts, request_id, &request, out);
         };
-        open.sent = Some((term, name.clone()));
-        open.reached |= name != me && self.local.membership.is_up(&name);
-        let request = open.request.clone();
         if name == me {
             let origin = Origin {
                 node: me,
@@ -189,7 +186,7 @@ impl Node {
                 lead.work_on(origin, request);
             }
         } else {
-            self.local.send(
+            self.local.out.send(
                 &name,
                 Message::Forward {
                     id,
@@ -203,17 +200,15 @@ impl Node {
     pub(crate) fn requests_tick(&mut self) {
         let ms = self.local.ms();
         let target = self.local.whom_to_ask();
-        let moved = |o: &Open| target.is_some() && o.sent != target;
-        let open = self.local.requests.open.iter();
-        let due: Vec<u64> = open
-            .filter(|(_, o)| o.again_ms <= ms || o.deadline_ms <= ms || moved(o))
-            .map(|(id, _)| *id)
-            .collect();
-        for id in due {
+        for id in self.local.requests.due(ms, target.as_ref()) {
             if self.local.grants_own_attribute(id) {
                 continue;
             }
-            if self.local.asks_in_vain(id) {
+            if self
+                .local
+                .requests
+                .asks_in_vain(&self.local.facts, id, self.local.alone_state())
+            {
                 let text = format!(
                     "{} has no quorum and cannot reach a coordinator",
                     self.local.me()
@@ -221,15 +216,12 @@ impl Node {
                 self.local.finish(id, refused(RefusalKind::NoQuorum, text));
                 continue;
             }
-            if self
-                .local
+            self.local
                 .requests
-                .open
-                .get(&id)
-                .is_some_and(|o| o.deadline_ms <= ms)
-            {
+                .extend_while_fencing(&self.local.facts, id);
+            if self.local.requests.has_timed_out(ms, id) {
                 if broken::is(Breakage::AskersAreForgotten) {
-                    self.local.requests.open.remove(&id);
+                    self.local.requests.close(id);
                     continue;
                 }
                 let text = "timed out waiting for a coordinator; the request may still take effect";
@@ -246,24 +238,20 @@ impl Node {
     }
 
     pub(super) fn wants_to_leave(&mut self, client: ClientId) {
-        self.local.requests.leaving.push(client);
-        self.local.requests.left_alone_ms = self.local.ms() + self.local.settings.lease_ms;
-        self.local.exiting |= self.local.may_go_unasked();
+        self.local.leavers.add(&self.local.facts, client);
+        self.local.facts.exiting |= self.local.leavers.may_go_unasked(&self.local.facts);
         if self.local.exiting {
             return;
         }
         let since = self.local.now.wall_s.max(1).to_string();
-        self.local
-            .own
-            .set_attribute("shutdown", Some(since), &mut self.local.out);
+        self.local.set_attribute("shutdown", Some(since));
         self.mark_dirty("this node is leaving");
     }
 
     /// The caller no longer waits. When the last caller that asked this node to leave has gone, the node stays.
     pub(crate) fn client_gone(&mut self, client: ClientId) {
-        let wished = !self.local.requests.leaving.is_empty();
         self.local.requests.gone(client);
-        if wished && self.local.requests.leaving.is_empty() {
+        if self.local.leavers.withdraw(client) {
             self.stay("the request to leave was withdrawn");
         }
     }
@@ -271,10 +259,8 @@ impl Node {
     pub(super) fn stay(&mut self, why: &str) {
         if !self.local.exiting && self.local.is_leaving(self.local.me()) {
             let text = format!("{} is no longer leaving: {why}", self.local.me());
-            self.local.log(Severity::Info, text);
-            self.local
-                .own
-                .set_attribute("shutdown", None, &mut self.local.out);
+            self.local.out.log(Severity::Info, text);
+            self.local.set_attribute("shutdown", None);
             self.mark_dirty("this node stays");
         }
     }

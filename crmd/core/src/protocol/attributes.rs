@@ -63,3 +63,11 @@ pub(crate) const SUPPORTS: &str = "private:systole-supports";
 
 /// The index of the latest step of the stall tolerance that this node has applied.
 pub(crate) const TOLERANCE: &str = "private:systole-tolerance";
+/// The action and the target of a fencing whose intent this coordinator cannot commit while the target's disk fails.
+pub(crate) const BLOCKED_FENCING: &str = "private:systole-blocked-fencing";
+
+/// This node's sbd daemon: a [`crate::entry::SbdDaemon`] in JSON.
+pub(crate) const SBD: &str = "private:systole-sbd";
+
+/// When this node was unfenced in this life. The scheduler reads it, so it is the only one that is not private.
+pub(crate) const UNFENCED: &str = "#node-unfenced";

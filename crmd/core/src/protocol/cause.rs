@@ -1,13 +1,10 @@
 //! Why a node is fenced. Decisions ask this, never the words that explain it to people.
 
 use crate::ids::RequestId;
+use cib::fencing::Purpose;
 
 /// How the origin of a fencing that no person requested begins.
 pub(crate) const THE_CLUSTER: &str = "the cluster";
-
-const REQUESTED: &str = "asked-";
-const LOSS: &str = ":loss";
-const RESOURCES: &str = ":resources";
 
 /// Why a node is fenced. It is part of the intent's id, which every version stores and hands on unchanged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,34 +20,34 @@ pub(crate) enum Cause {
 impl Cause {
     /// Reads the cause of an intent. Those of feature level 1 have it only at the beginning of their origin.
     pub(crate) fn of(intent: &str, target: &str, origin: &str) -> Self {
-        if intent.ends_with(LOSS) {
-            return Self::Loss;
-        }
-        if intent.ends_with(RESOURCES) {
-            return Self::Resources;
-        }
-        let reason = origin.strip_prefix(THE_CLUSTER);
-        match reason.filter(|_| !intent.starts_with(REQUESTED)) {
-            None => Self::Request,
-            Some(reason) if reason.starts_with(&format!(": {target} is lost")) => Self::Loss,
-            Some(_) => Self::Resources,
+        match (Purpose::of(intent), origin.strip_prefix(THE_CLUSTER)) {
+            (Some(Purpose::Loss), _) => Self::Loss,
+            (Some(Purpose::Resources), _) => Self::Resources,
+            (Some(Purpose::Request), _) | (_, None) => Self::Request,
+            (_, Some(reason)) if reason.starts_with(&format!(": {target} is lost")) => Self::Loss,
+            (_, Some(_)) => Self::Resources,
         }
     }
 }
 
 /// The id of the intent for a request. Every coordinator derives the same id from the same request.
 pub(crate) fn requested_intent(request: &RequestId) -> String {
-    format!("{REQUESTED}{}-{}", request.node, request.unique)
+    Purpose::Request.id(&format!("{}-{}", request.node, request.unique))
 }
 
 /// The id of the intent for a request that a pause has held back.
 pub(crate) fn held_intent(unique: &str) -> String {
-    format!("{REQUESTED}held-{unique}")
+    Purpose::Request.id(&format!("held-{unique}"))
 }
 
 /// The id of an intent that the cluster has decided on.
 pub(crate) fn decided_intent(unique: &str, is_lost: bool) -> String {
-    format!("{unique}{}", if is_lost { LOSS } else { RESOURCES })
+    if is_lost {
+        Purpose::Loss
+    } else {
+        Purpose::Resources
+    }
+    .id(unique)
 }
 
 #[cfg(test)]

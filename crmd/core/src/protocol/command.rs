@@ -3,13 +3,14 @@
 use crate::{
     cause::Cause,
     entry::Entry,
+    generation::Founding,
     ids::{NodeName, RaftId, Term},
     input::ClientId,
     journal::JournalRecord,
     message::Message,
     request::Response,
 };
-use cib::{Element, options::Setting};
+use cib::{Element, fencing::Action, options::Setting};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -154,6 +155,16 @@ pub enum Command {
         severity: Severity,
         /// What happened, to what, why, and what to do about it.
         text: String,
+    },
+    /// Begin a new generation (safety.md, 33).
+    FoundGeneration(Founding),
+    /// Replace this node's whole log by a copy of another member's, and restart the daemon (safety.md, 35). Save what
+    /// [`crate::state::Replicated::changes_missing_from`] finds first. Nobody gets a copy of this node's log meanwhile.
+    AdoptLog {
+        /// The other member.
+        from: NodeName,
+        /// Do nothing unless it is still in this term.
+        term: Term,
     },
 }
 
@@ -344,6 +355,10 @@ pub struct FenceOrder {
 }
 
 impl FenceOrder {
+    pub(crate) fn action(&self) -> Action {
+        Action::of(&self.action)
+    }
+
     /// Whether a person or a program has asked for it, and not the cluster itself.
     #[must_use]
     pub fn is_requested(&self) -> bool {

@@ -2,19 +2,24 @@
 
 use crate::{
     cause::Cause,
+    generation::Continuation,
     ids::{Index, Life, NodeName, RaftId, RequestId},
     level::Level,
     pause::PauseChange,
     record::Record,
     tolerance::Tolerance,
 };
+use cib::fencing::Action;
 use serde::{Deserialize, Serialize};
-use std::{collections::BTreeMap, iter::Sum};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    iter::Sum,
+};
 
 /// The log line for a node that is about to be fenced or switched on.
-pub(crate) fn intent_line(target: &str, action: &str, origin: &str) -> String {
+pub(crate) fn intent_line(target: &str, action: Action, origin: &str) -> String {
     match action {
-        "on" => format!("{target}: requesting 'on' from its fence devices, for {origin}"),
+        Action::On => format!("{target}: requesting 'on' from its fence devices, for {origin}"),
         _ => format!("fencing {target} ({action}), requested by {origin}"),
     }
 }
@@ -201,6 +206,36 @@ pub enum Entry {
     FenceTook(FenceTime),
     /// A member has other addresses or ports (safety.md, 32). Void if it was removed meanwhile. From feature level 2.
     MemberMoved(Member),
+    /// A generation begins (safety.md, 33). From feature level 3.
+    Continued(Continuation),
+    /// Constraints keep stale data from being promoted in this generation (safety.md, 36). From feature level 3.
+    PromotionsHeld,
+    /// A node runs an sbd daemon, or no longer (safety.md, 40). From feature level 3.
+    Sbd {
+        /// The node.
+        node: NodeName,
+        /// The life in which it is admitted.
+        life_number: u64,
+        /// The daemon.
+        daemon: Option<SbdDaemon>,
+    },
+}
+
+/// A daemon that resets its host when it reads a message on a shared disk.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SbdDaemon {
+    pub(crate) disks: BTreeSet<String>,
+    pub(crate) message_wait_ms: u64,
+}
+
+impl SbdDaemon {
+    /// `message_wait_ms`: the time after which a message on these disks has been obeyed.
+    pub fn new(disks: impl IntoIterator<Item = String>, message_wait_ms: u64) -> Self {
+        Self {
+            disks: disks.into_iter().collect(),
+            message_wait_ms,
+        }
+    }
 }
 
 /// A device has reported success, and its target has kept running.
@@ -393,6 +428,10 @@ pub struct FenceRecord {
 }
 
 impl FenceRecord {
+    pub(crate) fn action(&self) -> Action {
+        Action::of(&self.action)
+    }
+
     pub(crate) fn cause(&self) -> Cause {
         Cause::of(&self.intent, &self.target, &self.origin)
     }

@@ -173,6 +173,20 @@ pub enum Input {
     WatchdogRuns,
     /// Measured load of this host, as a fraction of its cores (1.0: all busy).
     Load(f64),
+    /// This node's log has another last entry, committed or not.
+    LogEnds {
+        /// Its term.
+        term: Term,
+        /// Its index.
+        index: Index,
+    },
+    /// The changes that [`crate::command::Command::AdoptLog`] has saved, and that nobody has removed yet.
+    SetAside {
+        /// The paths of their files.
+        patches: Vec<String>,
+    },
+    /// The sbd daemon of this host, if one runs. It is reported at the start, and whenever that changes.
+    Sbd(Option<crate::entry::SbdDaemon>),
 }
 
 /// Whether a node has power, as reported by one fence device, or by several together if the node has several power

@@ -23,8 +23,10 @@ impl Level {
     pub const ONE: Self = Self(1);
     /// The level and the stall tolerance are in the log, and members skip messages that they do not know.
     pub const TWO: Self = Self(2);
+    /// Members can go on without their voters in a new generation, and copy each other's log.
+    pub const THREE: Self = Self(3);
     /// The highest level that this program supports.
-    pub const SUPPORTED: Self = Self::TWO;
+    pub const SUPPORTED: Self = Self::THREE;
 
     /// Its number.
     #[must_use]

@@ -3,6 +3,7 @@
 use crate::{
     command::AgentAction,
     entry::Grade,
+    generation::Position,
     ids::{Incarnation, Life, NodeName, RaftId, RequestId, Stamp, Term},
     journal::JournalRecord,
     request::{Request, Response},
@@ -132,6 +133,8 @@ pub enum Message {
         /// How long ago; the highest number if the node no longer counts as up there.
         silent_ms: u64,
     },
+    /// Where the sender stands, for members without a quorum or of another generation. From feature level 3.
+    Position(Box<Position>),
 }
 
 /// What proves that a node is down, before the log can say so.

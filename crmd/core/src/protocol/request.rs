@@ -11,6 +11,18 @@ use serde::{Deserialize, Serialize};
 /// them for values that change often and concern nobody else.
 pub const PRIVATE: &str = "private:";
 
+/// Name prefix of transient attributes that are a node's capacities (`attrd_updater --utilization`).
+pub const UTILIZATION: &str = "#utilization:";
+
+/// Returns the kind of set in which the document shows a transient attribute, and its name there.
+#[must_use]
+pub fn set_and_name(attribute: &str) -> (&'static str, &str) {
+    match attribute.strip_prefix(UTILIZATION) {
+        Some(name) => ("utilization", name),
+        None => ("instance_attributes", attribute),
+    }
+}
+
 /// A request. It is forwarded to the coordinator if necessary, and answered when it has taken effect.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Request {

@@ -59,6 +59,12 @@ pub struct NodeView {
     /// The stall tolerance that this node uses, in milliseconds; `None`: it has a fixed failure time-out.
     #[serde(default)]
     pub stall_tolerance_ms: Option<u64>,
+    /// Whether `lost-voter-policy=continue` is in force; `None` from versions that do not have that option.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub continues_without_voters: Option<bool>,
+    /// The position of each member in the node list of `corosync-cmapctl`; empty from versions that go by the order of `members`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub positions: BTreeMap<NodeName, u64>,
     /// All members.
     pub members: Vec<MemberView>,
 }

@@ -163,7 +163,7 @@ fn fence_b(stage: &mut Stage, life_number: u64, reason: &str) {
     });
     stage.stalls = false;
     stage.pass(3_000);
-    let boot = ["", "2nd", "3rd", "4th"][life_number as usize];
+    let boot = ["", "2nd", "3rd", "4th", "5th"][life_number as usize];
     stage.lives.insert("b", (life_number + 1, boot, 1));
     stage.heard.insert("b");
     stage.pass(3_000);
@@ -204,6 +204,21 @@ fn a_node_that_is_fenced_again_and_again_is_named_and_slowed_down() {
     let stage = fenced_three_times("b is lost (silent)");
     let waits_ms = member(&stage, "b").fence_loop.map(|l| l.waits_ms);
     assert_eq!(waits_ms, Some(0), "it is only named");
+}
+
+#[test]
+fn a_node_that_is_fenced_despite_standby_is_not_probed_while_it_waits() {
+    let mut stage = fenced_three_times("stop of r on b failed");
+    fence_b(&mut stage, 4, "stop of r on b failed");
+    stage.obey = true;
+    let probes = r#"<nvpair id="p" name="enable-startup-probes" value="true"/>"#;
+    stage.ask(stage::change("modify", "crm_config", probes));
+    stage.ask(resource());
+    stage.pass(45_000);
+    assert!(!stage.was_ordered(0, "b", "monitor"));
+    assert_eq!(stage.starts().len(), 1, "the others do not wait for it");
+    stage.pass(15_000);
+    assert!(stage.was_ordered(0, "b", "monitor"));
 }
 
 fn runs_on_b(stage: &Stage) -> bool {

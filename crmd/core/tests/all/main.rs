@@ -3,6 +3,7 @@
 mod alerting;
 mod cold_start;
 mod coordinator;
+mod device_kinds;
 mod fencing;
 mod halves;
 mod joins;
@@ -15,4 +16,5 @@ mod pauses;
 mod races;
 mod stage;
 mod stories;
+mod tickets;
 mod witness;

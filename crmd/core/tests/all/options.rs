@@ -158,6 +158,30 @@ fn fencing_timeout_does_not_end_what_the_fencing_daemon_still_works_on() {
 }
 
 #[test]
+fn a_request_to_fence_is_answered_only_when_no_device_is_tried_any_more() {
+    let mut stage = serving("fencing-timeout", "10s", [r(""), prefers("b")]);
+    begin(&mut stage);
+    stage.answers.clear();
+    stage.ask(crmd_core::request::Request::Fence {
+        target: "c".into(),
+        action: "off".to_owned(),
+        timeout_ms: 10_000,
+        origin: "root".to_owned(),
+    });
+    stage.pass(1_000);
+    let intents = stage.node.view(stage.moment()).intents;
+    let intent = intents.into_keys().next().unwrap();
+    for _ in 0..30 {
+        let (intent, within_ms) = (intent.clone(), 10_000);
+        stage.tell(crmd_core::input::Input::FenceGoesOn { intent, within_ms });
+        stage.pass(5_000);
+    }
+    assert_eq!(stage.answers, []);
+    stage.pass(10_000);
+    assert_eq!(stage.answers.len(), 1);
+}
+
+#[test]
 fn start_failure_is_fatal() {
     let threshold = r#"<meta_attributes id="m"><nvpair id="m-t" name="migration-threshold" value="3"/></meta_attributes>"#;
     let tried = |fatal: &str| {

@@ -77,7 +77,7 @@ fn fires_after_timeouts(home: &str, timeouts: usize) -> u64 {
         while stage.asked_power.len() == asked && stage.now_ms < cut_ms + 60_000 {
             stage.pass(10);
         }
-        stage.pass(5_000);
+        stage.pass(stage.power_timeout_ms);
         let (peer, said) = ("b".into(), Vec::new());
         stage.tell(Input::PowerSaid { peer, said });
     }
@@ -99,7 +99,7 @@ fn devices_that_answer_late_do_not_make_both_fire() {
     ] {
         let first_ms = fires_after_timeouts("a", first);
         let second_ms = fires_after_timeouts("b", second);
-        assert!(second_ms.max(first_ms) < 60_000, "each does fire");
+        assert!(second_ms.max(first_ms) < 90_000, "each does fire");
         assert!(
             first_ms.abs_diff(second_ms) >= 5_000,
             "after {first} and {second} time-outs they fire at {first_ms} and {second_ms}"
@@ -502,4 +502,46 @@ fn the_voters_never_become_a_set_that_has_no_majority_here() {
     });
     stage.pass(500);
     assert_eq!(stage.voters.last(), Some(&[1, 2, 3].into()));
+}
+
+#[test]
+fn a_device_that_is_slower_than_the_usual_question_is_fired_in_the_end() {
+    const DEVICE_MS: u64 = 12_000;
+    let mut stage = pair("b");
+    (stage.power_hangs, stage.asked_power) = (usize::MAX, Vec::new());
+    stage.lose_b();
+    let end_ms = stage.now_ms + 120_000;
+    while stage.fenced.is_empty() && stage.now_ms < end_ms {
+        stage.pass(100);
+        if stage.asked_power.pop().is_some() {
+            let answers = stage.power_timeout_ms >= DEVICE_MS;
+            stage.pass(stage.power_timeout_ms.min(DEVICE_MS));
+            let says = crmd_core::input::DeviceSays {
+                device: "strip".to_owned(),
+                config_hash: 1,
+                is_on: true,
+            };
+            let (peer, said) = ("b".into(), Vec::from_iter(answers.then_some(says)));
+            stage.tell(Input::PowerSaid { peer, said });
+        }
+    }
+    assert_eq!(stage.fenced, ["b"]);
+}
+
+#[test]
+fn devices_that_stay_silent_cause_one_fencing_alert() {
+    let mut stage = pair("a");
+    let alerts = r#"<alerts><alert id="pager" path="/bin/true"/></alerts>"#;
+    stage.ask(crate::stage::change("create", "configuration", alerts));
+    stage.power = None;
+    stage.lose_b();
+    stage.pass(60_000);
+    let is_meant =
+        |alert: &&String| alert.starts_with("fencing b") && alert.contains("do not answer");
+    assert_eq!(
+        stage.alerts.iter().filter(is_meant).count(),
+        1,
+        "{:?}",
+        stage.alerts
+    );
 }

@@ -81,6 +81,8 @@ fn figures_have_their_names() {
         "systole_operations_total{operation=\"monitor\",result=\"ok\"} 4",
         "systole_operation_duration_seconds_sum{operation=\"monitor\",result=\"ok\"} 1.5",
         "systole_operation_duration_seconds_count{operation=\"monitor\",result=\"ok\"} 4",
+        "systole_operations_total{operation=\"stop\",result=\"failed\"} 0",
+        "systole_fencing_total{action=\"off\",result=\"confirmed\"} 0",
         "systole_transitions_total 3",
         "systole_fencing_total{action=\"reboot\",result=\"confirmed\"} 1",
         "systole_alerts_failed_total{alert=\"log\",reason=\"timed-out\"} 1",

@@ -725,6 +725,31 @@ pub mod raft_client {
                 .insert(GrpcMethod::new("systole.peer.v1.Raft", "TransferLeader"));
             self.inner.unary(req, path, codec).await
         }
+        /// The receiver's whole log, for a member of another generation that gives way. From feature level 3.
+        pub async fn copy_log(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RaftMessage>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::RaftMessage>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/systole.peer.v1.Raft/CopyLog",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("systole.peer.v1.Raft", "CopyLog"));
+            self.inner.server_streaming(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -760,6 +785,17 @@ pub mod raft_server {
             &self,
             request: tonic::Request<super::RaftMessage>,
         ) -> std::result::Result<tonic::Response<super::RaftMessage>, tonic::Status>;
+        /// Server streaming response type for the CopyLog method.
+        type CopyLogStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::RaftMessage, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// The receiver's whole log, for a member of another generation that gives way. From feature level 3.
+        async fn copy_log(
+            &self,
+            request: tonic::Request<super::RaftMessage>,
+        ) -> std::result::Result<tonic::Response<Self::CopyLogStream>, tonic::Status>;
     }
     /// Raft between the members. Each message is the JSON of openraft's own type.
     #[derive(Debug)]
@@ -1051,6 +1087,52 @@ pub mod raft_server {
                                 max_encoding_message_size,
                             );
                         let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/systole.peer.v1.Raft/CopyLog" => {
+                    #[allow(non_camel_case_types)]
+                    struct CopyLogSvc<T: Raft>(pub Arc<T>);
+                    impl<
+                        T: Raft,
+                    > tonic::server::ServerStreamingService<super::RaftMessage>
+                    for CopyLogSvc<T> {
+                        type Response = super::RaftMessage;
+                        type ResponseStream = T::CopyLogStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RaftMessage>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Raft>::copy_log(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CopyLogSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)

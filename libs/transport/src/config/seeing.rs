@@ -7,7 +7,7 @@ use std::{net::SocketAddr, path::PathBuf};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Recorder {
-    /// The disk space that it may take on this node, in MiB; the oldest entries make room. 0 switches it off.
+    /// The disk space for the record on this node, in MiB. Beyond it, the oldest entries are deleted. 0 switches recording off.
     pub size_mib: u32,
 }
 

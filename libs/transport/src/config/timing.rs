@@ -13,29 +13,30 @@ pub struct Timing {
     /// Silence after which a member counts as lost, if its heartbeats have been on time; 0: it follows the cluster option
     /// `stall-tolerance`.
     pub failure_timeout_ms: u64,
-    /// The same at most, if they have been late, or this node itself has.
+    /// A member gets more time, up to this, if its heartbeats or this node's own timers have been late.
     pub failure_timeout_max_ms: u64,
     /// How long a crashed daemon may take to return while its host is up.
     pub daemon_grace_ms: u64,
     /// How long a member that is still heard may leave a coordinator's question unanswered before it counts as lost.
     pub answer_timeout_ms: u64,
-    /// Longest time that a returning machine waits for the promotion that its loss made necessary; three times as long while
+    /// Longest time that a returning machine waits for another node to take over its promoted role; three times as long while
     /// that promotion is in progress.
     pub promotion_patience_ms: u64,
     /// How long a node must have been silent if a trusted device has only acknowledged its fencing, not verified it.
     pub acknowledged_silence_ms: u64,
-    /// How long a node can rely on having quorum without confirming it again.
+    /// How long a node can rely on having quorum without confirming it again. This time is called its lease.
     pub lease_ms: u64,
     /// How long after its lease ended a node waits for a new coordinator before it applies
-    /// `no-quorum-policy`.
+    /// `no-quorum-policy`. The stall tolerance is added, unless this setting is changed.
     pub quorum_grace_ms: u64,
     /// Longest time a node without quorum needs to stop everything.
     pub stop_budget_ms: u64,
     /// When two nodes lose each other, the one that is not preferred waits this long before it fences the other, unless nothing
-    /// answers there any more. Longer than a fence device takes to end a node. `priority-fencing-delay` replaces it.
+    /// answers there any more. It must be longer than a fence device takes to switch a node off.
+    /// `priority-fencing-delay` replaces it.
     pub takeover_delay_ms: u64,
     /// How long a fenced voter out of three keeps its vote, because it may boot again, unless the fence devices report power.
-    /// After that the other two are enough.
+    /// After that, the other two form a cluster of two.
     pub return_timeout_ms: u64,
     /// Interval at which fence devices are asked whether a node that is still heard has power; 0: never, so that a power loss is
     /// recognised by silence alone.
@@ -48,7 +49,8 @@ pub struct Timing {
     pub power_contradiction_ms: u64,
     /// How long a node that keeps being fenced for failed resources waits before it gets any again; doubled each time.
     pub fence_loop_delay_ms: u64,
-    /// How long after its lease has ended a node that runs resources still feeds its watchdog.
+    /// How long after its lease has ended a node that runs resources still feeds its watchdog. The stall tolerance is added,
+    /// unless this setting is changed.
     pub watchdog_grace_ms: u64,
     /// Wait after a cold start before nodes that were never seen are fenced.
     pub startup_grace_ms: u64,
@@ -60,7 +62,7 @@ pub struct Timing {
     pub request_timeout_ms: u64,
     /// If more nodes than this are lost at once, an alarm is raised and fencing waits for `mass_loss_delay_ms`.
     pub mass_loss_threshold: u32,
-    /// Delay before fencing in that case.
+    /// Delay before fencing when more than `mass_loss_threshold` nodes are lost at once.
     pub mass_loss_delay_ms: u64,
 
     // For Raft.
@@ -68,7 +70,7 @@ pub struct Timing {
     pub raft_heartbeat_ms: u64,
     /// Shortest silence of the leader after which a node stands for election.
     pub raft_election_min_ms: u64,
-    /// Longest such silence; each node picks a random time between the two.
+    /// Longest silence of the leader before an election. Each node picks a random time between the shortest and the longest.
     pub raft_election_max_ms: u64,
 
     /// A write to the Raft log that takes longer means trouble with the disk: the node stops leading.

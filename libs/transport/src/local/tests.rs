@@ -178,3 +178,27 @@ fn the_groups_of_users_are_known() {
         assert!(in_group(54_321, group.as_raw()));
     }
 }
+
+#[tokio::test]
+async fn a_user_whose_look_ups_hang_is_told_so_and_holds_up_nobody() {
+    let caller = Caller {
+        uid: 43_210,
+        gid: 43_210,
+        pid: None,
+        in_group: false,
+    };
+    let directory = std::sync::Arc::new(tokio::sync::RwLock::new(()));
+    let _hangs = directory.write().await;
+    let mut calls = JoinSet::new();
+    for _ in 0..40 {
+        let directory = directory.clone();
+        let question = move || drop(directory.blocking_read());
+        calls.spawn(users::look_up(caller.uid, Topic::Names, question));
+    }
+    assert_eq!(calls.join_all().await, [None; 40]);
+    let refusal = authorise(&caller).unwrap_err();
+    assert!(refusal.message().contains("does not answer"), "{refusal}");
+    for (uid, topic) in [(43_211, Topic::Names), (caller.uid, Topic::Membership)] {
+        assert_eq!(users::look_up(uid, topic, || 7).await, Some(7));
+    }
+}

@@ -314,6 +314,8 @@ fn record<'e>(
         state.on_fail = op.on_fail;
     }
     match entry.task {
+        // On a node that stays up, another instance would otherwise take the place of the one that failed to stop.
+        Task::Stop if op.on_fail != OnFail::Fence => ban_top(c, rsc, Some(node), "__stop_fail__"),
         Task::Stop => histories::ban(c, rsc, Some(node), "__stop_fail__"),
         Task::MigrateTo => migration::to_failure(c, rsc, node, entry),
         Task::MigrateFrom => migration::from_failure(c, rsc, node, entry),

@@ -360,7 +360,33 @@ pub(crate) fn pair(name: &str, value: impl ToString) -> (String, String) {
 /// Returns the document of a seed.
 #[must_use]
 pub(crate) fn document(seed: u64) -> String {
+    write(Maker::new(seed), seed)
+}
+
+/// Returns another document for a seed, in which most resources are tied to others by orderings and colocations.
+#[allow(
+    dead_code,
+    reason = "not every program that includes the generator needs it"
+)]
+#[must_use]
+pub(crate) fn interdependent(seed: u64) -> String {
     let mut maker = Maker::new(seed);
+    maker.features.extend([Feature::Order, Feature::Colocation]);
+    for feature in [
+        Feature::Groups,
+        Feature::Clones,
+        Feature::OrderRoles,
+        Feature::ColocationRoles,
+        Feature::Migratable,
+    ] {
+        if maker.dice.percent(25) {
+            maker.features.push(feature);
+        }
+    }
+    write(maker, seed)
+}
+
+fn write(mut maker: Maker, seed: u64) -> String {
     maker.make_nodes();
     let quorum = !maker.on(Feature::NoQuorum, 70);
     let options = maker.options();

@@ -54,6 +54,11 @@ const ELSEWHERE: &[(Setting, &str, &str)] = &[
         "a_node_is_ordered_only_so_much_at_once",
     ),
     (
+        cluster::LOST_VOTER_POLICY,
+        "crmd/core/src/member/lineage.rs",
+        "an_upgraded_cluster_waits_until_it_is_told_otherwise",
+    ),
+    (
         cluster::PRIORITY_FENCING_DELAY,
         "crmd/core/tests/all/pairs.rs",
         "priority_fencing_delay_takes_the_place_of_the_usual_wait",

@@ -11,6 +11,7 @@ use crate::{
     input::{CallResult, Grade, Now, Power, Reply},
     operation::{Attempt, Level, Next, Operation, Phase, Stage, Step, Unproven},
 };
+use cib::fencing::{Action, Kind};
 
 impl Fencer {
     /// A deadline of the operation has passed.
@@ -55,6 +56,7 @@ impl Fencer {
         if !self.registry.node_attributes.keys().any(is_third) {
             op.attempts.retain(|attempt| *attempt != Attempt::Elsewhere);
         }
+        self.plan_from_another_node(op);
         let is_last = op.attempts.is_empty() && !op.checks_again();
         if is_last || now.mono_ms >= op.end_ms {
             self.warn_of_what_stays_off(op);
@@ -88,8 +90,11 @@ impl Fencer {
         if is_late && op.request.term < self.term && !op.attempts.is_empty() {
             return self.give_up(now, op, "the coordinator has changed and will decide again");
         }
+        op.is_again = matches!(op.attempts.front(), Some(Attempt::Again(_)));
         match op.attempts.pop_front() {
-            Some(Attempt::Level(devices)) => self.begin_level(now, op, devices),
+            Some(Attempt::Level(devices) | Attempt::Again(devices)) => {
+                self.begin_level(now, op, devices)
+            }
             Some(Attempt::Elsewhere) => {
                 op.allow_until(now.mono_ms.saturating_add(self.relay_ms(op, None)));
                 self.ask(now, op, None);
@@ -107,8 +112,8 @@ impl Fencer {
         {
             return self.level_failed(now, op, reason);
         }
-        let phase = match op.request.action.as_str() {
-            "on" => Phase::On,
+        let phase = match op.request.action() {
+            Action::On => Phase::On,
             _ => Phase::Off,
         };
         op.level = Some(Level::new(devices, phase));
@@ -149,13 +154,15 @@ impl Fencer {
             return self.begin_turn(now, op, &id, device.as_ref());
         }
         match device {
-            Some(d) if d.unfences && op.request.action == "on" => match op.request.target.clone() {
-                target if target == self.node => self.call(now, op, &d),
-                target => {
-                    op.allow_until(now.mono_ms.saturating_add(self.relay_ms(op, Some(&id))));
-                    self.relay(now, op, target, Some(id), None);
+            Some(d) if d.unfences && op.request.action() == Action::On => {
+                match op.request.target.clone() {
+                    target if target == self.node => self.call(now, op, &d),
+                    target => {
+                        op.allow_until(now.mono_ms.saturating_add(self.relay_ms(op, Some(&id))));
+                        self.relay(now, op, target, Some(id), None);
+                    }
                 }
-            },
+            }
             Some(d) if self.is_for_us(&d, op) => self.call(now, op, &d),
             _ => self.elsewhere(now, op, &id),
         }
@@ -170,7 +177,9 @@ impl Fencer {
             Phase::Check => level.check.contains(id),
             Phase::On if op.answered => level.owed.contains(id),
             Phase::On if op.ends_a_reboot => !device.is_some_and(Device::stays_off),
-            Phase::On => !device.is_some_and(Device::is_condition),
+            Phase::On => device.is_none_or(|d| {
+                d.gives_access() || !matches!(d.effect(), Kind::Evidence | Kind::Heuristic)
+            }),
         };
         if !has_part {
             level.device_done();
@@ -204,7 +213,8 @@ impl Fencer {
             .device_nodes
             .get(&device.id)
             .is_some_and(|n| *n == self.node);
-        self.runs_here(device) && (!ourselves || asked || op.request.relayed)
+        let may_work = self.runs_here(device) && !op.passes_over(Some(&device.id), &self.node);
+        may_work && (!ourselves || asked || op.request.relayed)
     }
 
     fn elsewhere(&mut self, now: Now, op: &mut Operation, id: &str) {
@@ -297,8 +307,8 @@ impl Fencer {
                 self.device_done(now, op, Grade::VerifiedOff);
             }
             (_, Verb::Off, CallResult::Done) if device.verifies() => self.verify(now, op, &device),
-            (_, Verb::Off | Verb::Reboot | Verb::On, CallResult::Done) => {
-                self.device_done(now, op, device.unverified_grade());
+            (_, order @ (Verb::Off | Verb::Reboot | Verb::On), CallResult::Done) => {
+                self.device_done(now, op, device.grade_of(order));
             }
             // Its metadata has come only with this answer, and says that it reboots in a way of its own.
             (_, Verb::Off, CallResult::Unsupported)
@@ -401,6 +411,14 @@ impl Fencer {
             return;
         }
         let text = format!("{}: {reason} (tries: {calls})", device.id);
+        if !op.answered {
+            self.plan_from_another_node(op);
+        } else if self.passes_to_another_node(op) {
+            let target = &op.request.target;
+            let text = format!("cannot switch {target} on from here: {text}; asking other nodes");
+            self.log(Severity::Warning, text);
+            return self.next_call(now, op);
+        }
         self.level_failed(now, op, text);
     }
 
@@ -415,10 +433,11 @@ impl Fencer {
         if let Some(level) = &mut op.level
             && let Some(id) = level.device().map(str::to_owned)
         {
-            let is_rebooted = op.request.action == "reboot" && level.phase == Phase::Off;
+            let is_rebooted = op.request.action() == Action::Reboot && level.phase == Phase::Off;
             if is_rebooted && level.order == Verb::Off && !stays_off {
                 level.owed.insert(id.clone());
             }
+            op.failed_from.remove(&(Some(id.clone()), by.clone()));
             let weakest = level.grades.entry(id).or_insert(grade);
             *weakest = grade.max(*weakest);
             level.by.insert(by);
@@ -476,6 +495,15 @@ impl Fencer {
         );
         self.warn_of_what_stays_off(op);
         op.failures.push(reason);
+        // Power helps only a node that could not be asked to unfence itself.
+        if op.request.action() == Action::On
+            && self
+                .present_device(op)
+                .is_some_and(|d| d.gives_access() && !d.unfences)
+        {
+            op.attempts
+                .retain(|attempt| matches!(attempt, Attempt::Again(_)));
+        }
         self.next_attempt(now, op);
     }
 
@@ -502,7 +530,7 @@ impl Fencer {
         let goes_on = match grade {
             Grade::Asked => true,
             // What has been switched off must be switched on again first.
-            Grade::Acknowledged => !owes && op.request.action != "on",
+            Grade::Acknowledged => !owes && op.request.action().fences(),
             _ => false,
         };
         if goes_on && self.keep_what_may_prove(op, grade) {
@@ -523,8 +551,8 @@ impl Fencer {
         }
         // The answer does not wait until the target is on again: its state is proven now.
         self.finish(now, op, Ok(grade), devices, by);
-        match op.request.action.as_str() {
-            "reboot" => self.next_call(now, op),
+        match op.request.action() {
+            Action::Reboot => self.next_call(now, op),
             _ => op.step = Step::Ended,
         }
     }
@@ -535,7 +563,7 @@ impl Fencer {
         let is_better = |d: &Device| !d.is_condition() && d.proves() < grade;
         let proves = |id: &String| devices.get(id).is_some_and(is_better);
         op.attempts.retain(|attempt| match attempt {
-            Attempt::Level(ids) => ids.iter().any(proves),
+            Attempt::Level(ids) | Attempt::Again(ids) => ids.iter().any(proves),
             Attempt::Relist(id) => proves(id),
             Attempt::Elsewhere => false,
         });
@@ -560,13 +588,13 @@ impl Fencer {
             elapsed_ms: now.mono_ms.saturating_sub(op.started_ms),
         };
         let request = &op.request;
-        if request.action == "off" && request.is_whole() && reply.result.is_ok() {
+        if request.action() == Action::Off && request.is_whole() && reply.result.is_ok() {
             self.stays_off(&request.target);
         }
         self.history
             .ended(&request.intent, &request.target, &reply, now.wall_s);
         let (severity, outcome) = match &reply.result {
-            Ok(Grade::Asked) if request.action != "on" => (
+            Ok(Grade::Asked) if request.action().fences() => (
                 Severity::Warning,
                 format!(
                     "the node itself was asked by {} from {}, which proves nothing: its resources wait until it is seen to have rebooted or a person confirms that it is down",

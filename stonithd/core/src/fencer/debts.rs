@@ -4,15 +4,12 @@
 use super::Fencer;
 use crate::{
     command::Command,
+    device::Verb,
     input::{Now, Request},
+    operation::{Operation, Phase, Stage, Step},
 };
+use cib::fencing::{Action, Purpose};
 use std::collections::{BTreeMap, BTreeSet};
-
-/// Beginning of the intents with which a run finishes the reboots of an earlier one.
-const OWED: &str = "owed-";
-
-/// End of the intents with which crmd finishes the reboot of a node that it has found off.
-const FOUND_OFF: &str = "-on";
 
 /// Devices by node. An empty id stands for any device.
 type Devices = BTreeMap<String, BTreeSet<String>>;
@@ -55,8 +52,9 @@ impl Fencer {
     }
 
     /// A node has been switched off for good, so an earlier reboot is not finished.
-    pub(super) fn stays_off(&mut self, target: &str) {
+    pub fn stays_off(&mut self, target: &str) {
         self.debts.inherited.remove(target);
+        self.save_debts();
     }
 
     /// Starts to switch on one device that an earlier run left off. Returns whether there was one whose turn has come.
@@ -65,9 +63,9 @@ impl Fencer {
         let due = due.filter(|(target, _)| self.debts.due.contains(*target));
         let mut requests = due.filter_map(|(target, devices)| {
             Some(Request {
-                intent: format!("{OWED}{target}-{}", now.mono_ms),
+                intent: Purpose::LeftOff.id(&format!("{target}-{}", now.mono_ms)),
                 target: target.clone(),
-                action: "on".to_owned(),
+                action: Action::On.to_string(),
                 device: devices.first()?.clone(),
                 term: self.term,
                 origin: "an earlier run of stonithd that left it off".to_owned(),
@@ -90,12 +88,14 @@ impl Fencer {
 
     /// Whether a request to switch on is the second half of a reboot. Such a one must not give access back.
     pub(super) fn ends_a_reboot(&self, request: &Request) -> bool {
-        let whole = request.whole_intent();
         let mut earlier = self.history.entries();
-        let follows_off =
-            request.relayed && earlier.any(|e| e.intent == request.intent && e.action == "off");
-        request.action == "on"
-            && (whole.starts_with(OWED) || whole.ends_with(FOUND_OFF) || follows_off)
+        let follows_off = request.relayed
+            && earlier.any(|e| e.intent == request.intent && Action::of(&e.action) == Action::Off);
+        request.action() == Action::On
+            && (matches!(
+                request.purpose(),
+                Some(Purpose::LeftOff | Purpose::EndOfReboot)
+            ) || follows_off)
     }
 
     pub(super) fn owe(&mut self, target: &str, devices: BTreeSet<String>) {
@@ -108,13 +108,42 @@ impl Fencer {
         let operations = &self.operations;
         self.debts.running.retain(|target, _| {
             let mut all = operations.values().map(|op| (&op.request, op.answered));
-            all.any(|(r, answered)| r.target == *target && (answered || r.action == "on"))
+            all.any(|(r, answered)| r.target == *target && (answered || r.action() == Action::On))
         });
         self.save_debts();
     }
 
+    /// Returns the devices that would stay off if the daemon ended before an operation has its answer. They are written down
+    /// before the order is sent, because the target may be the only other node, and then nobody repeats the reboot.
+    fn at_stake(&self, op: &Operation) -> BTreeSet<String> {
+        if op.ends_a_reboot {
+            return [op.request.device.clone()].into();
+        }
+        let reboots = op.request.action() == Action::Reboot && !op.answered;
+        let Some(level) = op.level.as_ref().filter(|_| reboots) else {
+            return BTreeSet::new();
+        };
+        let is_ordered = matches!(op.step, Step::Relaying { .. })
+            || (level.order_until_ms.is_some() && level.stage != Stage::Probe);
+        let goes_off = is_ordered && level.phase == Phase::Off && level.order == Verb::Off;
+        let current = level.device().and_then(|id| self.registry.devices.get(id));
+        let current = current.filter(|d| goes_off && d.is_described() && !d.stays_off());
+        let ids = level.owed.iter().chain(current.map(|d| &d.id));
+        ids.cloned().collect()
+    }
+
     fn save_debts(&mut self) {
-        let all = || self.debts.running.iter().chain(&self.debts.inherited);
+        let operations = self
+            .operations
+            .values()
+            .filter(|op| op.request.target != self.node);
+        let at_stake = operations.map(|op| (op.request.target.clone(), self.at_stake(op)));
+        let at_stake: Devices = at_stake.filter(|(_, ids)| !ids.is_empty()).collect();
+        let all = || {
+            [&self.debts.running, &self.debts.inherited, &at_stake]
+                .into_iter()
+                .flatten()
+        };
         let lines = all().map(|(target, devices)| {
             let words: Vec<&str> = devices.iter().map(String::as_str).collect();
             format!("{target} {}", words.join(" ")).trim().to_owned()

@@ -43,12 +43,9 @@ pub struct DeviceChecks {
 impl Fencer {
     /// Returns every device that can fence a target, in the order in which they are tried.
     pub fn fencing_paths(&self, target: &str, timeout_ms: u64) -> Vec<FencingPath> {
-        let mut levels = self.registry.levels_for(target);
+        let mut levels = self.levels_for(target);
         if levels.is_empty() {
-            let devices = self.devices().filter(|d| self.knows(d, target).is_some());
-            let mut devices: Vec<&Device> = devices.collect();
-            devices.sort_by_key(|d| (self.knows(d, target) != Some(true), -d.priority));
-            levels = devices.iter().map(|d| vec![d.id.clone()]).collect();
+            levels = self.implied_levels(target);
         }
         let ways = (1..).zip(&levels).flat_map(|(level, devices)| {
             devices.iter().map(move |device| FencingPath {
@@ -59,6 +56,37 @@ impl Fencer {
             })
         });
         ways.collect()
+    }
+
+    /// Returns the levels of a target. There are none if any one of its devices is enough.
+    pub(super) fn levels_for(&self, target: &str) -> Vec<Vec<String>> {
+        let configured = self.registry.levels_for(target);
+        if !configured.is_empty() {
+            return configured;
+        }
+        let implied = self.implied_levels(target);
+        match implied.iter().any(|level| level.len() > 1) {
+            true => implied,
+            false => Vec::new(),
+        }
+    }
+
+    /// Without a topology, each device is a level. Those for access form one together, because each guards something else.
+    fn implied_levels(&self, target: &str) -> Vec<Vec<String>> {
+        let devices = self.devices().filter(|d| self.knows(d, target).is_some());
+        let mut devices: Vec<&Device> = devices.collect();
+        devices.sort_by_key(|d| (self.knows(d, target) != Some(true), -d.priority));
+        let guards = |d: &Device| d.effect() == cib::fencing::Kind::Access;
+        let mut together = Some(Vec::from_iter(
+            devices.iter().filter(|d| guards(d)).map(|d| d.id.clone()),
+        ));
+        devices
+            .iter()
+            .filter_map(|d| match guards(d) {
+                true => together.take(),
+                false => Some(vec![d.id.clone()]),
+            })
+            .collect()
     }
 
     fn checks(

@@ -6,6 +6,7 @@ use crate::{
     input::{Grade, Request},
     operation::{Attempt, Level, Phase},
 };
+use cib::fencing::{Action, Purpose};
 use std::collections::{BTreeSet, VecDeque};
 
 impl Fencer {
@@ -17,24 +18,44 @@ impl Fencer {
         if !request.device.is_empty() {
             return VecDeque::from([Attempt::Level(vec![request.device.clone()])]);
         }
-        let unfences = request.action == "on" && !self.ends_a_reboot(request);
-        let guards = self.devices().filter(|d| d.unfences && unfences);
-        let guards = guards.filter(|d| self.knows(d, &request.target).is_some());
-        let guards: Vec<String> = guards.map(|d| d.id.clone()).collect();
-        if guards.is_empty() {
-            return self.plan_by_levels(request);
+        let unfences = request.action() == Action::On && !self.ends_a_reboot(request);
+        let guards = self.devices().filter(|d| d.gives_access() && unfences);
+        let guards: Vec<&Device> = guards
+            .filter(|d| self.knows(d, &request.target).is_some())
+            .collect();
+        match guards.is_empty() {
+            true => self.plan_by_levels(request),
+            false => self.plan_unfencing(request, guards),
         }
-        // A node that answers needs access from all of them. One that does not may need power.
+    }
+
+    /// A node needs access from every device that guards something. A person may also mean that it needs power.
+    fn plan_unfencing(&self, request: &Request, mut guards: Vec<&Device>) -> VecDeque<Attempt> {
+        // The node may need an open port to reach the disk on which it unfences itself.
+        guards.sort_by_key(|d| d.unfences);
+        let mut ids: Vec<String> = guards.iter().map(|d| d.id.clone()).collect();
+        let is_up = request.purpose() == Some(Purpose::Resources) || request.target == self.node;
         let mut attempts = VecDeque::new();
-        if request.target != self.node {
-            attempts = self.plan_by_levels(request);
+        if !is_up && guards.iter().any(|d| d.unfences) {
+            let is_power = |attempt: &Attempt| !matches!(attempt, Attempt::Level(level) if level.iter().all(|id| ids.contains(id)));
+            attempts.extend(self.plan_by_levels(request).into_iter().filter(is_power));
+        } else if !is_up {
+            let mut levels = self.registry.levels_for(&request.target).into_iter();
+            let beside = levels
+                .find(|level| level.iter().any(|id| !ids.contains(id)))
+                .unwrap_or_default();
+            ids.extend(
+                beside
+                    .into_iter()
+                    .filter(|id| guards.iter().all(|d| d.id != *id)),
+            );
         }
-        attempts.push_front(Attempt::Level(guards));
+        attempts.push_front(Attempt::Level(ids));
         attempts
     }
 
     fn plan_by_levels(&self, request: &Request) -> VecDeque<Attempt> {
-        let levels = self.registry.levels_for(&request.target);
+        let levels = self.levels_for(&request.target);
         if !levels.is_empty() && !request.relayed {
             let levels = levels.iter().map(|ids| self.resets_last(request, ids));
             return levels.map(Attempt::Level).collect();
@@ -73,9 +94,13 @@ impl Fencer {
             .known(level)
             .filter(|d| !d.cuts_nothing() && !d.stays_off());
         let goes_off_with_others = supplies.count() > 1 && !device.only_resets();
-        match request.action.as_str() {
-            "on" => Verb::On,
-            "reboot" if device.own_reboot() && !goes_off_with_others => Verb::Reboot,
+        // A node without a quorum may go on only after a verified "off", which a cycle cannot give.
+        let cycles = device.cycles() && !(request.at_once && request.is_whole());
+        match request.action() {
+            Action::On => Verb::On,
+            Action::Reboot if (device.own_reboot() || cycles) && !goes_off_with_others => {
+                Verb::Reboot
+            }
             _ => Verb::Off,
         }
     }
@@ -122,7 +147,7 @@ impl Fencer {
             self.registry
                 .devices
                 .get(*id)
-                .is_some_and(Device::is_described)
+                .is_some_and(|d| d.is_described() && d.has_true_status())
         };
         let earlier = earlier.into_iter().filter(is_proven).filter(answers);
         match level.phase {

@@ -23,7 +23,7 @@ impl Fencer {
     /// Returns the supplies of a node whose devices can all be used here: the levels of its topology, or else each device that
     /// is known to have it.
     pub fn power_sources(&self, target: &str, timeout_ms: u64) -> Vec<PowerSource> {
-        let levels = self.registry.levels_for(target);
+        let levels = self.levels_for(target);
         let known = self.candidates(target).into_iter();
         let known = known.filter(|d| self.knows(d, target) == Some(true));
         let levels = match levels.is_empty() {
@@ -40,7 +40,7 @@ impl Fencer {
         }
         let ids: Vec<String> = self.proving(ids).into_iter().cloned().collect();
         let devices = ids.iter().map(|id| self.registry.devices.get(id));
-        let devices = devices.map(|d| d.filter(|d| self.runs_here(d)));
+        let devices = devices.map(|d| d.filter(|d| self.runs_here(d) && d.has_true_status()));
         let devices: Vec<_> = devices.collect::<Option<_>>()?;
         let mut config_hash = DefaultHasher::new();
         let call = |d: &&crate::Device| {

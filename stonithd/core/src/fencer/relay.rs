@@ -46,8 +46,9 @@ impl Fencer {
             Some(device) => offer.devices.contains(device),
             None => !offer.devices.is_empty(),
         };
+        let has_failed = op.passes_over(wanted.as_deref(), &offer.node);
         // The target is the last node to trust with its own fencing.
-        if !useful || offer.node == op.request.target {
+        if !useful || has_failed || offer.node == op.request.target {
             return;
         }
         match op.step.clone() {
@@ -88,7 +89,8 @@ impl Fencer {
                     .devices
                     .get(&id)
                     .is_some_and(|d| self.runs_here(d));
-                if usable && !op.device_nodes.contains_key(&id) {
+                let is_tried = op.passes_over(Some(&id), &self.node);
+                if usable && !is_tried && !op.device_nodes.contains_key(&id) {
                     op.device_nodes.insert(id, self.node.clone());
                     return self.next_call(now, op);
                 }
@@ -213,6 +215,10 @@ impl Fencer {
             Step::Relaying { asked, .. } => *asked,
             _ => None,
         };
+        op.failed_from.insert((device.clone(), node.to_owned()));
+        // The next node gets as much time as this one had.
+        let next_ms = self.relay_ms(op, device.as_deref());
+        op.allow_until(now.mono_ms.saturating_add(next_ms));
         if let Some(offer) = op.offers.pop_front() {
             op.failures.push(failure);
             return self.relay(now, op, offer.node, device, asked);

@@ -7,6 +7,7 @@ use crate::{
     input::{Now, Request},
     operation::{Attempt, Operation, Step},
 };
+use cib::fencing::Action;
 
 impl Fencer {
     /// The time of a device that sets none. A person who would wait longer than `fencing-timeout` waits for the last level.
@@ -45,14 +46,14 @@ impl Fencer {
             return self.settings.verify_timeout_ms;
         }
         let (target, usual_ms) = (&op.request.target, self.usual_ms(op));
-        let is_on = op.request.action == "on" || op.answered;
+        let is_on = op.request.action() == Action::On || op.answered;
         let needs = |device: &Device| match is_on {
             true => self.action_ms(op, device, Verb::On),
             false => {
                 let off_ms = self.action_ms(op, device, Verb::Off);
                 let own_way_ms = self.action_ms(op, device, Verb::Reboot);
-                let order_ms = match op.request.action.as_str() {
-                    "reboot" => off_ms.max(own_way_ms),
+                let order_ms = match op.request.action() {
+                    Action::Reboot => off_ms.max(own_way_ms),
                     _ => off_ms,
                 };
                 order_ms.saturating_add(device.power_timeout_ms().unwrap_or_default())
@@ -91,7 +92,7 @@ impl Fencer {
 
 /// Returns how long a device waits before it fences; 0 for switching on.
 pub(super) fn delay_ms(request: &Request, device: &Device) -> u64 {
-    match request.action != "on" && !request.at_once {
+    match request.action().fences() && !request.at_once {
         true => device.delay_ms(&request.target, request.random),
         false => 0,
     }
@@ -101,7 +102,7 @@ pub(super) fn delay_ms(request: &Request, device: &Device) -> u64 {
 /// if only one is configured, it applies to both.
 pub(super) fn bounds(op: &Operation, verb: Verb) -> [Verb; 2] {
     match verb {
-        Verb::Off if op.request.action == "reboot" => [Verb::Off, Verb::Reboot],
+        Verb::Off if op.request.action() == Action::Reboot => [Verb::Off, Verb::Reboot],
         Verb::Reboot => [Verb::Reboot, Verb::Off],
         _ => [verb; 2],
     }

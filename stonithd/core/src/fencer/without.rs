@@ -1,4 +1,4 @@
-//! Orders that leave out devices which the cluster has found to control another machine (safety.md, 24).
+//! Orders that leave out devices which control another machine, or whose message nobody would read (safety.md, 24 and 40).
 
 use super::Fencer;
 use crate::{input::Request, operation::Attempt};
@@ -33,7 +33,7 @@ impl Fencer {
             let (id, target) = (&device.id, &request.target);
             if request.device.starts_with('!') && request.device.split('!').any(|out| out == id) {
                 return Some(format!(
-                    "{id} is not used: it may control another machine than {target} (see: systole fence status)"
+                    "{id} is not used: its success would not prove that {target} is down (see: systole fence status)"
                 ));
             }
             let out = self.out_of_service(device)?;

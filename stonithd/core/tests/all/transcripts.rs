@@ -279,6 +279,7 @@ fn request(words: &[&str]) -> Request {
             "term" => request.term = number(),
             "random" => request.random = number(),
             "relayed" => request.relayed = true,
+            "at-once" => request.at_once = true,
             other => panic!("{other}"),
         }
     }

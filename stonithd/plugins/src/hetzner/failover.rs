@@ -11,13 +11,19 @@ use serde::Deserialize;
 use std::{
     collections::BTreeMap,
     net::{IpAddr, Ipv6Addr},
-    sync::{Mutex, PoisonError},
+    sync::{Mutex, MutexGuard, PoisonError},
     time::{Duration, Instant},
 };
 use tokio::time::sleep;
 
 /// How long an answer is reused.
 const FRESH: Duration = Duration::from_secs(5 * 60);
+/// For this long after a start, the order of a node that has died meanwhile may still take the address away.
+const UNSETTLED: Duration = Duration::from_secs(150);
+/// How long an answer from that time is reused.
+const FRESH_WHILE_UNSETTLED: Duration = Duration::from_secs(10);
+/// Time-out of an order, which leaves time for another if its connection has died.
+const ORDER_MS: u64 = 120_000;
 /// Time-out of a query during a change.
 const QUERY_MS: u64 = 10_000;
 /// First pause before a change is checked. It doubles each time.
@@ -28,16 +34,36 @@ const BETWEEN_ORDERS: Duration = Duration::from_secs(30);
 
 /// Error code: the address is already routed to this server.
 const DONE: &str = "FAILOVER_ALREADY_ROUTED";
-/// Error codes after which another order may succeed: another change is in progress, or this one broke off.
+/// Error codes after which another order may succeed: another change is in progress, this one broke off, or Robot is
+/// overloaded.
 const PASSING: &[&str] = &[
     "FAILOVER_LOCKED",
     "FAILOVER_NOT_COMPLETE",
     "FAILOVER_FAILED",
+    "INTERNAL_ERROR",
+    "RATE_LIMIT_EXCEEDED",
 ];
 
 /// The servers that addresses were last seen routed to, and when.
 #[derive(Debug, Default)]
-pub(super) struct Routes(Mutex<BTreeMap<IpAddr, (Instant, String)>>);
+pub(super) struct Routes(Mutex<BTreeMap<IpAddr, Seen>>);
+
+#[derive(Debug)]
+struct Seen {
+    server: String,
+    at: Instant,
+    /// When this daemon began to watch the address, or last began to route it.
+    since: Instant,
+}
+
+impl Seen {
+    fn is_fresh(&self, now: Instant) -> bool {
+        match self.at < self.since + UNSETTLED {
+            true => now < self.at + FRESH_WHILE_UNSETTLED,
+            false => now < self.at + FRESH,
+        }
+    }
+}
 
 #[derive(Deserialize)]
 struct Answer {
@@ -83,6 +109,7 @@ impl Routes {
         to: IpAddr,
         until: Until,
     ) -> Result<String, Fault> {
+        self.seen().remove(&address);
         let (mut pause, mut is_under_way) = (PAUSE, false);
         let mut hindrance = String::new();
         loop {
@@ -96,13 +123,19 @@ impl Routes {
             }
             if !is_under_way {
                 tracing::info!("rerouting {address} to {to}");
-                match self.order(robot, address, to).await {
+                match self.order(&robot.within(ORDER_MS), address, to).await {
                     Ok(server) if leads_to(&server, to) => return Ok(server),
                     Ok(server) => {
                         hindrance = format!("it is still routed to '{server}'");
                         is_under_way = true;
                     }
-                    Err(problem) if may_pass(&problem) => hindrance = problem.to_string(),
+                    Err(problem) if may_pass(&problem) => {
+                        if !problem.has_arrived {
+                            // It has not counted against Robot's limits, so the pause need not grow.
+                            pause = PAUSE;
+                        }
+                        hindrance = problem.to_string();
+                    }
                     Err(problem) => return Err(problem.into()),
                 }
             }
@@ -142,21 +175,30 @@ impl Routes {
 
     fn note(&self, address: IpAddr, server: Option<String>) -> String {
         let server = server.unwrap_or_default();
-        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        known.insert(address, (Instant::now(), server.clone()));
+        let (mut all, at) = (self.seen(), Instant::now());
+        let seen = Seen {
+            server: server.clone(),
+            at,
+            since: all.get(&address).map_or(at, |seen| seen.since),
+        };
+        all.insert(address, seen);
         server
     }
 
     fn known(&self, address: IpAddr) -> Option<String> {
-        let known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let (at, server) = known.get(&address)?;
-        (at.elapsed() < FRESH).then(|| server.clone())
+        let all = self.seen();
+        let seen = all.get(&address)?;
+        seen.is_fresh(Instant::now()).then(|| seen.server.clone())
+    }
+
+    fn seen(&self) -> MutexGuard<'_, BTreeMap<IpAddr, Seen>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 /// Whether an order is worth repeating. One that is carried out twice does no harm.
 fn may_pass(problem: &Problem) -> bool {
-    problem.leaves_open() || PASSING.contains(&problem.code.as_str())
+    problem.is_passing() || problem.leaves_open() || PASSING.contains(&problem.code.as_str())
 }
 
 /// In IPv6, Robot knows both failover addresses and servers by the address of their /64 subnet.
@@ -173,4 +215,28 @@ fn path(address: IpAddr) -> String {
 
 fn leads_to(server: &str, to: IpAddr) -> bool {
     server.parse() == Ok(to)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn monitors_ask_again_while_another_order_may_be_under_way() {
+        let since = Instant::now();
+        let mut seen = Seen {
+            server: String::new(),
+            at: since,
+            since,
+        };
+        let mut asked_s = Vec::new();
+        for second in (60..=600).step_by(60) {
+            let now = since + Duration::from_secs(second);
+            if !seen.is_fresh(now) {
+                seen.at = now;
+                asked_s.push(second);
+            }
+        }
+        assert_eq!(asked_s, [60, 120, 180, 480]);
+    }
 }

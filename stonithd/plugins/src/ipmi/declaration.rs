@@ -82,6 +82,12 @@ IPMI 2.0 with cipher suite 3 needs no other program. For all other settings, and
             "Address on the IPMB behind the BMC, if the BMC switches other machines (option -t of ipmitool)",
         ),
         parameter(
+            &["method"],
+            Kind::Word(&["onoff", "cycle"]),
+            "How a machine is rebooted; a cycle cannot be verified",
+        )
+        .default("onoff"),
+        parameter(
             &["power_wait"],
             Kind::Time,
             "How long a machine stays without power before it is switched on; this does not delay recovery",
@@ -118,7 +124,6 @@ IPMI 2.0 with cipher suite 3 needs no other program. For all other settings, and
                 "disable_timeout",
                 "ipmitool_path",
                 "ipmitool_timeout",
-                "method",
                 "plug_separator",
                 "port_as_ip",
                 "quiet",

@@ -7,7 +7,7 @@ use super::{
     session::{Failure, Link},
     settings::Settings,
 };
-use crate::{Until, fault::Fault};
+use crate::{THREADS, Until, fault::Fault};
 use ipmi_rs::{
     Ipmi, IpmiError,
     connection::{CompletionErrorCode, IpmiCommand, Message, NetFn},
@@ -16,7 +16,6 @@ use std::{
     convert::Infallible,
     io::ErrorKind,
     sync::{Arc, Weak},
-    thread,
 };
 use stonithd_core::Power;
 use tokio::{sync::oneshot, time::timeout};
@@ -29,6 +28,7 @@ const SET_PRIVILEGE: u8 = 0x3b;
 /// Chassis control: power off at once. (5 would be a soft shutdown, which a node may ignore.)
 const DOWN: u8 = 0;
 const UP: u8 = 1;
+const CYCLE: u8 = 0x02;
 
 type Answer = Result<Power, Fault>;
 
@@ -75,14 +75,7 @@ async fn in_thread<T: Send + 'static>(
         until,
         waits: Arc::downgrade(&waits),
     };
-    let started = thread::Builder::new()
-        .name(format!("ipmi {address}"))
-        .spawn(move || work(caller, answer));
-    started.map_err(|e| {
-        Fault::of_login(format!(
-            "cannot start a thread for the BMC at {address}: {e}"
-        ))
-    })?;
+    THREADS.run(move || work(caller, answer));
     match timeout(until.left(), answered).await {
         Ok(Ok(answer)) => answer,
         Ok(Err(_)) | Err(_) => Err(Fault::uncertain(explain(
@@ -133,12 +126,11 @@ impl Caller {
                 raised => raised.map_err(|e| self.failed(e))?,
             };
         }
-        let Order::Switch(wanted) = order else {
-            return self.status(ipmi);
-        };
-        let word = match wanted {
-            Power::Off => DOWN,
-            Power::On => UP,
+        let (word, wanted) = match order {
+            Order::Status | Order::Rehearse => return self.status(ipmi),
+            Order::Switch(Power::Off) => (DOWN, Power::Off),
+            Order::Switch(Power::On) => (UP, Power::On),
+            Order::Cycle => (CYCLE, Power::On),
         };
         match ipmi.send_recv(Raw(NetFn::Chassis, CHASSIS_CONTROL, vec![word])) {
             Ok(_) => Ok(wanted),

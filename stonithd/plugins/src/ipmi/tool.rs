@@ -44,12 +44,11 @@ pub(super) async fn ask(
     order: Order,
     until: Until,
 ) -> Result<Power, Fault> {
-    let Order::Switch(wanted) = order else {
-        return status(settings, address, until).await;
-    };
-    let word = match wanted {
-        Power::Off => "off",
-        Power::On => "on",
+    let (word, wanted) = match order {
+        Order::Status | Order::Rehearse => return status(settings, address, until).await,
+        Order::Switch(Power::Off) => ("off", Power::Off),
+        Order::Switch(Power::On) => ("on", Power::On),
+        Order::Cycle => ("cycle", Power::On),
     };
     let complaint = match run(settings, address, &["chassis", "power", word], until).await {
         Ok(_) => return Ok(wanted),

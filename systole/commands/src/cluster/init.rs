@@ -1,9 +1,14 @@
 //! `init`: creates a cluster with one member. The configuration file is written last: as long as it does not exist,
 //! there is no cluster.
 
-use super::{Failure, output::say};
+use super::{
+    Failure,
+    membership::{self, Wanted},
+};
+use crate::report::Report;
 use clap::Args;
 use nix::ifaddrs::getifaddrs;
+use serde_json::json;
 use std::{
     net::IpAddr,
     path::{Path, PathBuf},
@@ -41,13 +46,13 @@ pub(super) struct Place {
     pub(super) addresses: Vec<IpAddr>,
     /// Keep all files under this directory instead of under /etc, /var and /run.
     #[arg(long, value_name = "DIRECTORY", env = "SYSTOLE_ROOT")]
-    root: Option<PathBuf>,
+    pub(super) root: Option<PathBuf>,
     /// Also look for resource agents (PROVIDER/AGENT) in this directory.
     #[arg(long, value_name = "DIRECTORY", env = "SYSTOLE_AGENTS")]
     agents: Option<PathBuf>,
     /// Use four ports starting with this one instead of 5560 to 5563.
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..=65532))]
-    ports: Option<u16>,
+    pub(super) ports: Option<u16>,
     /// Discard an earlier membership of this node (its files are moved aside, not deleted).
     #[arg(long)]
     pub(super) force: bool,
@@ -102,14 +107,26 @@ pub(super) struct Init {
     name: String,
     #[command(flatten)]
     place: Place,
+    /// Only show whether anything would change.
+    #[arg(short = 'n', long)]
+    dry_run: bool,
 }
 
 impl Init {
-    pub(super) fn run(&self, path: &Path) -> Result<(), Failure> {
+    pub(super) async fn run(&self, path: &Path, report: &mut Report) -> Result<(), Failure> {
+        let wanted = Wanted {
+            cluster: &self.name,
+            authority: None,
+            witness: None,
+            place: &self.place,
+        };
+        if !wanted.is_to_be_made(path, self.dry_run, report).await? {
+            return Ok(());
+        }
         let paths = self.place.paths()?;
         let traces = obstacles(path, &paths, self.place.force)?;
-        put_aside(&traces, &paths)?;
         let config = self.config(paths)?;
+        put_aside(&traces, &config.paths, report)?;
         let dir = &config.paths.identity_dir;
         create_dirs(&config.paths)?;
         let Node { name: node, .. } = &config.node;
@@ -122,16 +139,18 @@ impl Init {
         Identity::load(dir, node, id)?;
         durable::write(&config.paths.cib(), EMPTY_CIB.as_bytes(), 0o640)?;
         save(&config, path)?;
-        say(format_args!(
+        report.set("changed", json!(true));
+        membership::describe(&config, report);
+        report.line(&format!(
             "Created cluster '{name}' (id {id}) with this node, '{node}', as its first member."
         ));
-        say(format_args!("  configuration  {}", path.display()));
-        say(format_args!("  identity       {}", dir.display()));
-        say(format_args!(
+        report.line(&format!("  configuration  {}", path.display()));
+        report.line(&format!("  identity       {}", dir.display()));
+        report.line(&format!(
             "  addresses      {}",
             list(&config.node.addresses)
         ));
-        say(
+        report.line(
             "Next: `systole cluster start`, then `systole cluster token` for each node to be added.",
         );
         Ok(())
@@ -213,10 +232,7 @@ pub(super) fn obstacles(path: &Path, paths: &Paths, force: bool) -> Result<Vec<P
         }
     }
     let traces = traces(path, paths);
-    if force || traces.is_empty() {
-        forget_what_ran(paths);
-    }
-    match traces.first() {
+    match traces.iter().find(|file| !is_of_unfinished_init(file, paths)) {
         Some(first) if !force => Err(format!(
             "this node already has files of a cluster ({}): leave it with `systole cluster leave`, or use --force to move the \
              files aside and forget it",
@@ -227,8 +243,17 @@ pub(super) fn obstacles(path: &Path, paths: &Paths, force: bool) -> Result<Vec<P
     }
 }
 
-/// Moves files to a numbered directory under the state directory.
-pub(super) fn put_aside(files: &[PathBuf], paths: &Paths) -> Result<(), Failure> {
+/// Returns whether a file is the initial document or its temporary copy, which is all that an interrupted `init` leaves.
+fn is_of_unfinished_init(file: &Path, paths: &Paths) -> bool {
+    let is_document = file
+        .to_string_lossy()
+        .starts_with(&*paths.cib().to_string_lossy());
+    is_document && std::fs::read(file).is_ok_and(|text| EMPTY_CIB.as_bytes().starts_with(&text))
+}
+
+/// Ends an earlier membership: moves its files to a numbered directory under the state directory.
+pub(super) fn put_aside(files: &[PathBuf], paths: &Paths, report: &Report) -> Result<(), Failure> {
+    forget_what_ran(paths);
     if files.is_empty() {
         return Ok(());
     }
@@ -250,7 +275,7 @@ pub(super) fn put_aside(files: &[PathBuf], paths: &Paths) -> Result<(), Failure>
             std::fs::remove_file(file)?;
         }
     }
-    say(format_args!(
+    report.line(&format!(
         "Moved the files of the earlier membership to {}",
         place.display()
     ));
@@ -258,9 +283,12 @@ pub(super) fn put_aside(files: &[PathBuf], paths: &Paths) -> Result<(), Failure>
 }
 
 /// Moves all files of the membership aside, for a node that has been removed.
-pub(super) fn forget_everything(path: &Path, paths: &Paths) -> Result<(), Failure> {
+pub(super) fn forget_everything(
+    path: &Path,
+    paths: &Paths,
+    report: &Report,
+) -> Result<(), Failure> {
     use transport::identity::files;
-    forget_what_ran(paths);
     let mut all = traces(path, paths);
     let identity = [
         files::NODE_KEY,
@@ -271,7 +299,7 @@ pub(super) fn forget_everything(path: &Path, paths: &Paths) -> Result<(), Failur
     ];
     let identity = identity.map(|file| paths.identity_dir.join(file));
     all.extend(identity.into_iter().filter(|p| p.exists()));
-    put_aside(&all, paths)
+    put_aside(&all, paths, report)
 }
 
 /// Deletes crmd's journal, which it keeps until the host reboots. It is useless in another cluster, where terms start
@@ -281,7 +309,7 @@ fn forget_what_ran(paths: &Paths) {
     let _ = std::fs::remove_file(paths.run_dir.join("crmd.journal"));
 }
 
-fn first_address() -> Result<IpAddr, Failure> {
+pub(super) fn first_address() -> Result<IpAddr, Failure> {
     let usable = |address: &IpAddr| match address {
         IpAddr::V4(v4) => !v4.is_loopback() && !v4.is_link_local(),
         IpAddr::V6(v6) => !v6.is_loopback() && !v6.is_unicast_link_local(),
@@ -297,7 +325,7 @@ fn first_address() -> Result<IpAddr, Failure> {
     first.ok_or_else(|| "this host has no usable address; specify one with --address".into())
 }
 
-pub(super) fn list(addresses: &[IpAddr]) -> String {
-    let texts: Vec<String> = addresses.iter().map(ToString::to_string).collect();
+pub(super) fn list(items: &[impl ToString]) -> String {
+    let texts: Vec<String> = items.iter().map(ToString::to_string).collect();
     texts.join(", ")
 }

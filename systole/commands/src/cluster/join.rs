@@ -4,14 +4,15 @@ use super::{
     Failure,
     call::{self, call},
     init::{Place, create_dirs, list, obstacles, put_aside, save},
-    output::say,
+    membership::{self, Wanted},
 };
+use crate::report::Report;
 use clap::Args;
 use crmd_core::{
     request::{Request, Response, TokenView},
     view::MemberView,
 };
-use jiff::SignedDuration;
+use serde_json::json;
 use std::{
     net::{IpAddr, SocketAddr, ToSocketAddrs, UdpSocket},
     path::{Path, PathBuf},
@@ -38,21 +39,18 @@ pub(super) struct MakeToken {
 }
 
 fn valid(text: &str) -> Result<Duration, String> {
-    let signed: SignedDuration = text
-        .parse()
-        .map_err(|e| format!("{e}; use for example 30m, 1h or 2d"))?;
-    match Duration::try_from(signed) {
-        Ok(time) if time >= Duration::from_secs(1) => Ok(time),
+    match client::values::duration_ms(text).map_err(|_| "expected a time such as 30m, 1h or 2d")? {
+        ms @ 1_000.. => Ok(Duration::from_millis(ms)),
         _ => Err("must be at least 1 s".to_owned()),
     }
 }
 
 impl MakeToken {
-    pub(super) async fn run(&self, config: &Config) -> Result<(), Failure> {
+    pub(super) async fn run(&self, config: &Config, report: &mut Report) -> Result<(), Failure> {
         match &self.cancel {
-            Some(id) => cancel(config, id).await?,
-            None if self.list => show(tokens(config).await?),
-            None => say(invitation(config, self.valid).await?),
+            Some(id) => cancel(config, id, report).await?,
+            None if self.list => show(tokens(config).await?, report),
+            None => invite(config, self.valid, report).await?,
         }
         Ok(())
     }
@@ -70,11 +68,15 @@ async fn tokens(config: &Config) -> Result<Vec<TokenView>, Failure> {
     }
 }
 
-fn show(mut tokens: Vec<TokenView>) {
-    if tokens.is_empty() {
-        return say("There are no join tokens.");
-    }
+fn show(mut tokens: Vec<TokenView>, report: &mut Report) {
     tokens.sort_by_key(|token| token.expires_s);
+    let listed = tokens.iter().map(|token| {
+        json!({"token_id": token_id(&token.digest), "expires_s": token.expires_s, "used_by": token.used_by})
+    });
+    report.set("tokens", listed.collect());
+    if tokens.is_empty() {
+        return report.line("There are no join tokens.");
+    }
     let now_s = jiff::Timestamp::now().as_second();
     for token in tokens {
         let end = scheduler::show_moment(token.expires_s);
@@ -83,11 +85,11 @@ fn show(mut tokens: Vec<TokenView>) {
             None if token.expires_s > now_s => format!("valid until {end}"),
             None => format!("expired at {end}"),
         };
-        say(format_args!("{}  {state}", token_id(&token.digest)));
+        report.line(&format!("{}  {state}", token_id(&token.digest)));
     }
 }
 
-async fn cancel(config: &Config, id: &str) -> Result<(), Failure> {
+async fn cancel(config: &Config, id: &str, report: &mut Report) -> Result<(), Failure> {
     let mut tokens = tokens(config).await?;
     tokens.retain(|token| id == "all" || token_id(&token.digest) == id);
     if tokens.is_empty() && id != "all" {
@@ -98,25 +100,25 @@ async fn cancel(config: &Config, id: &str) -> Result<(), Failure> {
     for TokenView { digest, .. } in tokens {
         let id = token_id(&digest);
         call(config, &Request::CancelToken { digest }, limit(config)).await?;
-        say(format_args!("Token {id} is cancelled."));
+        report.set("changed", json!(true));
+        report.line(&format!("Token {id} is cancelled."));
     }
     Ok(())
 }
 
-/// Returns the command with which one machine can join during this time.
+/// Prints the command with which one machine can join during this time.
 ///
 /// # Errors
 /// The cluster issues no token.
-pub(super) async fn invitation(config: &Config, valid: Duration) -> Result<String, Failure> {
+async fn invite(config: &Config, valid: Duration, report: &mut Report) -> Result<(), Failure> {
     let join_address = join_address(config).await?;
-    let Config { cluster, node, .. } = config;
-    let identity = Identity::load(&config.paths.identity_dir, &node.name, &cluster.id)?;
-    if identity.is_changing_authority() {
+    let (own, authorities) = identity::public_part(&config.paths.identity_dir)?;
+    let [authority] = authorities.as_slice() else {
         return Err("a renewal of the CA has not ended: wait, or run `systole cluster renew-keys --ca` again".into());
-    }
-    let mut token = Token::generate(&identity.ca_fingerprint(), &cluster.name);
+    };
+    let mut token = Token::generate(authority, &config.cluster.name);
     if config.paths.identity_dir.join(files::CA_KEY).exists() {
-        token = token.at(identity.named());
+        token = token.at(&own);
     }
     let request = Request::MakeToken {
         digest: token.digest(),
@@ -133,9 +135,14 @@ pub(super) async fn invitation(config: &Config, valid: Duration) -> Result<Strin
     {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
-    Ok(format!(
+    report.set("changed", json!(true));
+    report.set("member", json!(join_address));
+    report.set("token", json!(token.to_string()));
+    report.set("token_id", json!(token_id(&token.digest())));
+    report.line(&format!(
         "systole cluster join {join_address} --token {token}"
-    ))
+    ));
+    Ok(())
 }
 
 /// Returns the address at which a new node can join: this node's, or, if it is a witness, that of the member with the
@@ -195,6 +202,9 @@ pub(super) struct Join {
     witness: bool,
     #[command(flatten)]
     place: Place,
+    /// Only show whether anything would change.
+    #[arg(short = 'n', long)]
+    dry_run: bool,
 }
 
 impl Join {
@@ -212,8 +222,17 @@ impl Join {
         Ok(text.split_whitespace().last().unwrap_or_default().parse()?)
     }
 
-    pub(super) async fn run(&self, path: &Path) -> Result<(), Failure> {
+    pub(super) async fn run(&self, path: &Path, report: &mut Report) -> Result<(), Failure> {
         let token = self.token()?;
+        let wanted = Wanted {
+            cluster: &token.cluster_name,
+            authority: Some(&token.fingerprint),
+            witness: Some(self.witness),
+            place: &self.place,
+        };
+        if !wanted.is_to_be_made(path, self.dry_run, report).await? {
+            return Ok(());
+        }
         let member = resolve(&self.member)?;
         let paths = self.place.paths()?;
         // Check before the token is used up; the files are moved after that.
@@ -221,7 +240,7 @@ impl Join {
         let newcomer = self.newcomer(member)?;
         let timing = Timing::default();
         let joined = join(member, &token, &newcomer, &timing).await?;
-        put_aside(&traces, &paths)?;
+        put_aside(&traces, &paths, report)?;
         create_dirs(&paths)?;
         joined.save_identity(&paths.identity_dir)?;
         let config = configuration(&joined, newcomer, paths);
@@ -231,7 +250,9 @@ impl Join {
             &config.cluster.id,
         )?;
         save(&config, path)?;
-        say(format_args!(
+        report.set("changed", json!(true));
+        membership::describe(&config, report);
+        report.line(&format!(
             "This node, '{}' ({}), is now a member of cluster '{}' (id {}), which has {} members.",
             config.node.name,
             list(&config.node.addresses),
@@ -239,22 +260,27 @@ impl Join {
             config.cluster.id,
             config.members.len()
         ));
-        say(format_args!("  configuration  {}", path.display()));
+        report.line(&format!("  configuration  {}", path.display()));
+        let mut warnings = Vec::new();
         if let Some(key) = &token.member_key
             && let Err(reason) = transport::members::vouching::save_first_list(&config, key).await
         {
-            say(format_args!(
-                "  WARNING        {reason}, so this node knows the members only by their certificates until it has started once."
+            warnings.push(format!(
+                "{reason}, so this node knows the members only by their certificates until it has started once."
             ));
         }
         let others = config.members.iter().map(|m| m.addresses.len());
         if others.max() > Some(config.node.addresses.len()) {
-            say(
-                "  WARNING        other members have more addresses than this node, so it cannot fall back to their second \
-                 network. Give it one on each network, under [node] in systole.toml.",
+            warnings.push(
+                "other members have more addresses than this node, so it cannot fall back to their second \
+                 network. Give it one on each network, under [node] in systole.toml.".to_owned(),
             );
         }
-        say("Next: `systole cluster start`.");
+        for warning in &warnings {
+            report.line(&format!("  WARNING        {warning}"));
+        }
+        report.set("warnings", json!(warnings));
+        report.line("Next: `systole cluster start`.");
         Ok(())
     }
 
@@ -318,7 +344,7 @@ fn resolve(member: &str) -> Result<SocketAddr, Failure> {
 }
 
 /// Returns the address this host uses to reach `member`; nothing is sent.
-fn towards(member: SocketAddr) -> Result<IpAddr, Failure> {
+pub(super) fn towards(member: SocketAddr) -> Result<IpAddr, Failure> {
     let any = if member.is_ipv4() {
         "0.0.0.0:0"
     } else {

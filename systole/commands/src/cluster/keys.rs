@@ -18,7 +18,7 @@ use std::{
     time::{Duration, Instant},
 };
 use tokio::time::sleep;
-use transport::{config::Config, durable, identity::Authority};
+use transport::{config::Config, identity::Authority};
 
 /// The pause between two looks at something that is awaited.
 const AGAIN: Duration = Duration::from_millis(20);
@@ -125,7 +125,14 @@ impl CaKey {
         let authority = || authority(config, self.from.as_deref(), "--from");
         let cluster = Cluster::look(config).await?;
         if let Some(file) = &self.save {
-            durable::write(file, authority()?.key_pem().as_bytes(), 0o600)?;
+            let key = authority()?.key_pem().to_owned();
+            let is_own = file
+                .canonicalize()
+                .is_ok_and(|file| file.starts_with(&config.paths.identity_dir));
+            let is_copy =
+                |old: &str| old == key || !is_own && old.lines().next() == key.lines().next();
+            crate::private_file::save(file, &key, "a saved key", is_copy)
+                .map_err(|failure| failure.text)?;
             cluster
                 .record(format!("copy of the CA's key in {}", file.display()))
                 .await?;

@@ -8,6 +8,7 @@ use super::{
     stop,
     waiting::Active,
 };
+use crate::report::Report;
 use clap::Args;
 use crmd_core::{request::Request, view::MemberView};
 use std::{
@@ -33,16 +34,21 @@ pub(super) struct Leave {
     #[arg(long, value_name = "NAME")]
     node: Option<String>,
     /// How many seconds the resources may take to stop.
-    #[arg(long, value_name = "SECONDS", default_value_t = 1_200)]
+    #[arg(long, value_name = "TIME", value_parser = client::values::duration_s, default_value_t = 1_200)]
     timeout: u64,
 }
 
 impl Leave {
-    pub(super) async fn run(&self, config: &Config, path: &Path) -> Result<(), Failure> {
+    pub(super) async fn run(
+        &self,
+        config: &Config,
+        path: &Path,
+        report: &Report,
+    ) -> Result<(), Failure> {
         let limit = Duration::from_secs(self.timeout);
         match &self.node {
             Some(node) if *node != config.node.name => remove(config, node, limit).await,
-            _ => remove_self(config, path, limit).await,
+            _ => remove_self(config, path, limit, report).await,
         }
     }
 }
@@ -59,7 +65,12 @@ async fn remove(config: &Config, node: &str, limit: Duration) -> Result<(), Fail
 }
 
 /// Stops this node cleanly, then has another member remove it from the member list.
-async fn remove_self(config: &Config, path: &Path, limit: Duration) -> Result<(), Failure> {
+async fn remove_self(
+    config: &Config,
+    path: &Path,
+    limit: Duration,
+    report: &Report,
+) -> Result<(), Failure> {
     let own = &config.node.name;
     let others = others(config).await;
     let identity = Identity::load(&config.paths.identity_dir, own, &config.cluster.id)?;
@@ -68,7 +79,7 @@ async fn remove_self(config: &Config, path: &Path, limit: Duration) -> Result<()
     }
     stop::stop(config, Some(limit)).await?;
     struck_off(config, &identity, &others).await?;
-    forget_everything(path, &config.paths)?;
+    forget_everything(path, &config.paths, report)?;
     say(format_args!(
         "'{own}' is no longer a member of cluster '{}'.",
         config.cluster.name

@@ -31,7 +31,7 @@ const RETURN: Duration = Duration::from_secs(30);
 #[derive(Debug, Args)]
 pub(super) struct Restart {
     /// How many seconds to wait first for operations that are in progress here.
-    #[arg(long, value_name = "SECONDS", default_value_t = 300)]
+    #[arg(long, value_name = "TIME", value_parser = client::values::duration_s, default_value_t = 300)]
     wait: u64,
 }
 

@@ -3,12 +3,14 @@
 use super::{
     Failure,
     call::{self, call},
-    output::say,
+    status::DAEMONS,
 };
+use crate::report::Report;
 use crate::unit::{UNIT, unit_enabled, unit_installed};
 use clap::Args;
 use crmd_core::request::Request;
 use rustix::process::{Pid, Signal, kill_process};
+use serde_json::json;
 use std::{
     fs::{File, OpenOptions},
     io::{Read, Seek, SeekFrom},
@@ -33,18 +35,39 @@ const TAIL_BYTES: u64 = 64 * 1024;
 #[derive(Debug, Args)]
 pub(super) struct Start {
     /// Stay in the foreground and show the daemons' logs; ^C stops them.
-    #[arg(long)]
+    #[arg(long, conflicts_with_all = ["json", "dry_run"])]
     pub(super) foreground: bool,
     /// How many seconds to wait until crmd answers.
-    #[arg(long, value_name = "SECONDS", default_value_t = 20)]
+    #[arg(long, value_name = "TIME", value_parser = client::values::duration_s, default_value_t = 20)]
     wait: u64,
+    /// Only show whether anything would change.
+    #[arg(short = 'n', long)]
+    dry_run: bool,
 }
 
 impl Start {
-    pub(super) async fn run(&self, config: &Config, path: &Path) -> Result<(), Failure> {
+    pub(super) async fn run(
+        &self,
+        config: &Config,
+        path: &Path,
+        report: &mut Report,
+    ) -> Result<(), Failure> {
+        let (name, was_running) = (&config.node.name, is_running(config)?);
+        report.set("node", json!(name));
+        if self.dry_run {
+            report.set("would_change", json!(!was_running));
+            report.line(&match was_running {
+                true => format!("crmd is running on '{name}': unchanged."),
+                false => format!("The daemons would be started on '{name}' (--dry-run)."),
+            });
+            return Ok(());
+        }
         let until = Instant::now() + Duration::from_secs(self.wait);
         call_off_stops(config, until).await?;
         let started = begin(config, path)?;
+        // systemd may have waited long for sbd (`SBD_DELAY_START`).
+        let until = Instant::now() + Duration::from_secs(self.wait);
+        report.set("changed", json!(!was_running));
         loop {
             match call::state(config).await {
                 Ok(_) => break,
@@ -52,18 +75,22 @@ impl Start {
                 Err(_) => sleep(Duration::from_millis(20)).await,
             }
         }
-        let name = &config.node.name;
-        say(format_args!("crmd is running on '{name}' ({started})."));
-        if !is_admitted(config, until.min(Instant::now() + ADMISSION)).await {
-            say(
+        let unchanged = if was_running { ": unchanged" } else { "" };
+        report.line(&format!(
+            "crmd is running on '{name}' ({started}){unchanged}."
+        ));
+        let is_online = is_admitted(config, until.min(Instant::now() + ADMISSION)).await;
+        report.set("online", json!(is_online));
+        if !is_online {
+            report.line(
                 "The cluster has not admitted it yet: that requires quorum (see `systole status`).",
             );
         }
         match started {
-            Started::Unit if !unit_enabled() => say(format_args!(
+            Started::Unit if !unit_enabled() => report.line(&format!(
                 "It will not start at boot; to enable that: `systemctl enable {UNIT}`."
             )),
-            Started::Background(_) if unit_installed() => say(format_args!(
+            Started::Background(_) if unit_installed() => report.line(&format!(
                 "To start at boot, it needs a unit of its own: {UNIT} uses {}.",
                 config::DEFAULT_PATH
             )),
@@ -71,6 +98,17 @@ impl Start {
         }
         Ok(())
     }
+}
+
+/// Returns whether all daemons are running, and nobody is stopping them.
+pub(super) fn is_running(config: &Config) -> Result<bool, Failure> {
+    let holder = |name| lock::holder(&config.paths.lock_file(name));
+    for daemon in DAEMONS {
+        if holder(daemon)?.is_none() {
+            return Ok(false);
+        }
+    }
+    Ok(holder(STOPPING)?.is_none())
 }
 
 /// Waits until the cluster counts this node as a member that can run resources.

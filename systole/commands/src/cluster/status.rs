@@ -1,12 +1,14 @@
 //! `status`: shows the daemons of this node and the members that crmd sees.
 
 use super::{Failure, call, output::say};
+use crate::{report::Report, version};
 use crmd_core::view::NodeView;
 use serde_json::{Map, json};
+use std::path::Path;
 use supervise::SUPERVISOR;
 use transport::{config::Config, lock};
 
-const DAEMONS: [&str; 3] = [SUPERVISOR, "crmd", "stonithd"];
+pub(super) const DAEMONS: [&str; 3] = [SUPERVISOR, "crmd", "stonithd"];
 
 pub(super) async fn run(config: &Config) -> Result<(), Failure> {
     let (cluster, node) = (&config.cluster, &config.node.name);
@@ -14,6 +16,7 @@ pub(super) async fn run(config: &Config) -> Result<(), Failure> {
         "cluster '{}' (id {}), node '{node}'",
         cluster.name, cluster.id
     ));
+    say(format_args!("  {:<10} {}", "version", version::text()));
     for daemon in DAEMONS {
         match lock::holder(&config.paths.lock_file(daemon))? {
             Some(pid) => say(format_args!("  {daemon:<10} process {pid}")),
@@ -21,6 +24,12 @@ pub(super) async fn run(config: &Config) -> Result<(), Failure> {
         }
     }
     let view = call::state(config).await?;
+    if view.version != version::NUMBER {
+        say(format_args!(
+            "crmd still runs version {}: to replace it, run `systole cluster restart`",
+            view.version
+        ));
+    }
     let coordinator = view.coordinator.as_deref().unwrap_or("none");
     let quorum = if view.quorate { "with" } else { "WITHOUT" };
     say(format_args!("coordinator {coordinator}, {quorum} quorum"));
@@ -61,7 +70,11 @@ fn holders(view: &NodeView) -> Vec<(&str, bool)> {
 }
 
 /// The same for programs. If crmd does not answer, the daemons are printed all the same.
-pub(super) async fn as_json(config: &Config) -> Result<(), Failure> {
+pub(super) async fn as_json(path: &Path, report: &mut Report) -> Result<(), Failure> {
+    report.set("version", json!(version::NUMBER));
+    report.set("commit", json!(version::commit()));
+    report.set("configured", json!(path.exists()));
+    let config = &Config::load(path)?;
     let mut daemons = Map::new();
     for daemon in DAEMONS {
         let pid = lock::holder(&config.paths.lock_file(daemon))?;
@@ -73,18 +86,21 @@ pub(super) async fn as_json(config: &Config) -> Result<(), Failure> {
         |m| json!({"node": m.node, "state": m.state, "life": m.life, "silent_ms": m.silent_ms}),
     );
     let held_back_by = seen.into_iter().flat_map(holders).map(|(node, _)| node);
-    let report = json!({
+    let fields = json!({
         "cluster": config.cluster.name,
         "id": config.cluster.id,
         "node": config.node.name,
         "daemons": daemons,
+        "daemon_version": seen.map(|view| &view.version),
         "coordinator": seen.map(|view| &view.coordinator),
         "quorate": seen.is_some_and(|view| view.quorate),
         "feature_level": seen.and_then(|view| view.feature_level),
         "feature_level_held_back_by": held_back_by.collect::<Vec<_>>(),
         "members": members.collect::<Vec<_>>(),
     });
-    say(format_args!("{report:#}"));
+    for (name, value) in fields.as_object().into_iter().flatten() {
+        report.set(name, value.clone());
+    }
     view.map(drop)
 }
 

@@ -24,7 +24,7 @@ use transport::{
 #[derive(Debug, Args)]
 pub(super) struct Stop {
     /// How many seconds the resources may take to stop [default: the cluster's `shutdown-escalation`].
-    #[arg(long, value_name = "SECONDS")]
+    #[arg(long, value_name = "TIME", value_parser = client::values::duration_s)]
     timeout: Option<u64>,
     /// Stop the daemons without leaving the cluster: resources keep running unmonitored, and the other nodes treat this
     /// as a crash and fence this node.

@@ -89,6 +89,14 @@ pub(super) fn without_agent(node: &str) -> Finding {
     }
 }
 
+pub(super) fn failed(node: &str, reason: &str) -> Finding {
+    let what = format!("{node} was not checked: {reason}.");
+    Finding {
+        nodes: vec![node.to_owned()],
+        ..Finding::failure(what, "see whether the node is well: systole status")
+    }
+}
+
 pub(super) fn unchecked(node: &str, is_online: bool) -> Finding {
     let (why, next) = match is_online {
         true => (

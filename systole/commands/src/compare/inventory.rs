@@ -4,10 +4,13 @@ use super::{
     machine::{self, Unit},
     survey,
 };
-use crate::{configuration as config, ocf::compare};
+use crate::{
+    configuration as config,
+    ocf::compare,
+    validation::{self, Objection},
+};
 use cib::Element;
-use client::{agents, exit, time};
-use diagnosis::{operation_input, view};
+use client::{agents, time};
 use ocf_runner::{Action, Agent, Runner};
 use scheduler::{
     Reading,
@@ -461,12 +464,13 @@ impl Taker {
         let lacks = |i: &Item| i.required && i.state.is_none() && i.resources.contains(&need.id);
         let needs_a_mount =
             need.kind() != "Filesystem" && need.paths.values().any(|p| self.is_mounted(p));
-        // The validation of pgsql changes postgresql.conf.
-        let can_be_asked = need.agent.starts_with("ocf:") && need.kind() != "pgsql";
-        if !can_be_asked || needs_a_mount || need.is_on_drbd() || self.items.values().any(lacks) {
+        if needs_a_mount || need.is_on_drbd() || self.items.values().any(lacks) {
             return;
         }
-        if let Some(reason) = objection(need, document, node) {
+        let depth = (need.agent == config::ADDRESS_AGENT).then_some("20");
+        if let Some(Objection { reason, .. }) =
+            validation::objection(document, &need.id, node, depth)
+        {
             self.remarks.insert(Remark {
                 fails: true,
                 what: format!("{} cannot start: {reason}", need.id),
@@ -477,26 +481,6 @@ impl Taker {
             });
         }
     }
-}
-
-fn objection(need: &Need, document: &Element, node: &str) -> Option<String> {
-    let action =
-        operation_input::as_ordered(document, &need.id, "validate-all", node, time::now_s())
-            .ok()?;
-    let mut settings = agents::runner().config().clone();
-    if need.agent == config::ADDRESS_AGENT {
-        settings
-            .environment
-            .push(("OCF_CHECK_LEVEL".to_owned(), "20".to_owned()));
-    }
-    let runner = Runner::new(settings);
-    let outcome = agents::runtime()
-        .ok()?
-        .block_on(runner.run(&action, |_, _| {}));
-    let said = [&outcome.reason, &outcome.stderr].map(|text| text.lines().next_back());
-    let reason = said.into_iter().flatten().next().map(str::to_owned);
-    let is_fine = [0, i32::from(exit::UNIMPLEMENTED)].contains(&outcome.rc);
-    (!is_fine).then(|| reason.unwrap_or_else(|| view::outcome(outcome.rc.into(), None)))
 }
 
 /// The disks in libvirt's definition of a virtual machine.

@@ -1,40 +1,25 @@
 //! Gets the inventory of every node.
-//!
-//! The daemons run nothing but agents for a tool on another node. So the question is a resource that is never started:
-//! every node probes it, and the probe leaves the answer in a private attribute.
 
 use super::{
     findings::{self, Finding},
     inventory::Inventory,
+    legacy,
 };
-use crate::{configuration as config, progress::Progress};
-use cib::{Element, options::resource::TARGET_ROLE};
+use crate::{configuration as config, progress::Progress, tasks};
+use cib::Element;
 use client::{
     Failure, exit,
     source::{self, Source, of_daemon},
     time,
 };
 use crmd_core::request::{PRIVATE, Request, Response};
-use nix::sys::signal::{SigSet, Signal};
-use ocf_runner::OcfCode;
+use proto::tasks::task::Kind;
 use scheduler::view::{NodeKind, View};
-use std::{
-    collections::BTreeMap,
-    process, thread,
-    time::{Duration, Instant},
-};
+use std::collections::BTreeMap;
 
-pub(super) const AGENT: &str = "ocf:systole:compare";
-/// The id of a question is this, the time, and the process that asks.
-const QUESTION: &str = "systole-question-";
-/// The question about everything that is configured.
-const EVERYTHING: &str = "all";
-const LIMIT: Duration = Duration::from_secs(30);
-/// A question of this age was left by a program that was killed.
-const ABANDONED_S: i64 = 300;
+pub(crate) use legacy::remove_questions;
 
-/// The inventories by node, and the nodes that cannot answer because they lack the agent.
-type Answers = (BTreeMap<String, Inventory>, Vec<String>);
+pub(crate) const AGENT: &str = "ocf:systole:compare";
 
 /// What the nodes have answered.
 pub(crate) struct Survey {
@@ -46,23 +31,52 @@ pub(crate) struct Survey {
 /// Compares the nodes for the configured resources, or for `new` ones: a `<configuration>` that is about to be added.
 ///
 /// # Errors
-/// There is no running cluster, or its configuration cannot be changed.
+/// There is no running cluster, or this user may not compare the configured resources.
 pub(crate) fn ask(source: &mut Source, new: Option<&Element>) -> Result<Survey, Failure> {
+    match of_all_nodes(source, new) {
+        // Whoever may not add the resources can still see what they would do.
+        Err(denial) if new.is_some() && denial.code == exit::INSUFFICIENT_PRIVILEGE => Ok(Survey {
+            nodes: Vec::new(),
+            findings: vec![Finding::warning(
+                format!("No node was checked: {}.", denial.text),
+                "to check them, run this as root",
+            )],
+        }),
+        survey => survey,
+    }
+}
+
+fn of_all_nodes(source: &mut Source, new: Option<&Element>) -> Result<Survey, Failure> {
     source.live()?;
     let view = View::of_status(&source.document()?, time::now_s());
     let members = view.nodes.iter().filter(|n| n.kind == NodeKind::Member);
     let online = members.clone().filter(|n| n.online);
-    let online: Vec<&str> = online.map(|n| n.name.as_str()).collect();
-    let question = new.map_or_else(
-        || EVERYTHING.to_owned(),
-        |new| without_passwords(new).to_xml_compact(),
-    );
-    let (answers, lacking) = uninterrupted(|| put(source, &question, &online))?;
+    let online: Vec<String> = online.map(|n| n.name.clone()).collect();
+    let additions = new.map(Element::to_xml_compact).unwrap_or_default();
+    let progress = Progress::begin("Checking on every node");
+    let mut outcomes = tasks::request(
+        source,
+        Kind::Inventory(proto::tasks::Inventory { additions }),
+        &online,
+    )?;
+    drop(progress);
+    let (mut answers, lacking) = legacy::ask(source, new, &outcomes.older)?;
+    for (node, text) in outcomes.done {
+        match serde_json::from_str(&text) {
+            Ok(inventory) => drop(answers.insert(node, inventory)),
+            Err(error) => drop(
+                outcomes
+                    .failed
+                    .insert(node, format!("its answer cannot be read: {error}")),
+            ),
+        }
+    }
     let mut findings = findings::of(&answers);
     let silent = members.filter(|n| !answers.contains_key(&n.name));
-    findings.extend(silent.map(|n| match lacking.contains(&n.name) {
-        true => findings::without_agent(&n.name),
-        false => findings::unchecked(&n.name, n.online),
+    findings.extend(silent.map(|n| match outcomes.failed.get(&n.name) {
+        Some(reason) => findings::failed(&n.name, reason),
+        None if lacking.contains(&n.name) => findings::without_agent(&n.name),
+        None => findings::unchecked(&n.name, n.online),
     }));
     Ok(Survey {
         nodes: answers.into_keys().collect(),
@@ -70,38 +84,30 @@ pub(crate) fn ask(source: &mut Source, new: Option<&Element>) -> Result<Survey, 
     })
 }
 
-/// A question is stored under a name that does not mark it as secret, and stays in earlier versions of the configuration.
-fn without_passwords(element: &Element) -> Element {
-    let mut element = element.clone();
-    if element.name() == "nvpair" && element.attr("name").is_some_and(cib::secrets::is_sensitive) {
-        element.set_attr("value", "hidden");
-    }
-    for child in element.children_mut() {
-        *child = without_passwords(child);
-    }
-    element
-}
-
-/// Answers a question on this node.
+/// Returns this node's inventory as JSON: for the resources in `additions`, or if that is empty, for the configured ones.
 ///
 /// # Errors
-/// The question cannot be understood, or the daemon does not answer.
-pub(super) fn answer(source: &mut Source, id: &str, question: &str) -> Result<(), Failure> {
+/// The additions are not XML, or the daemon does not answer.
+pub(crate) fn answer(source: &mut Source, additions: &str) -> Result<String, Failure> {
+    to_json(&inventory(source, additions)?)
+}
+
+pub(super) fn inventory(source: &mut Source, additions: &str) -> Result<Inventory, Failure> {
     let (mut document, node) = (source.document()?, source.own_node());
-    let inventory = match question {
-        EVERYTHING => Inventory::of_configured(&document, &node),
-        xml => {
-            let new = source::parse(xml, "the question")?;
-            config::merge(document.child_or_insert("configuration"), &new);
-            Inventory::of_new(&document, &node, &new)
-        }
-    };
-    publish(source, id, &inventory)
+    if additions.is_empty() {
+        return Ok(Inventory::of_configured(&document, &node));
+    }
+    let new = source::parse(additions, "the new resources")?;
+    config::merge(document.child_or_insert("configuration"), &new);
+    Ok(Inventory::of_new(&document, &node, &new))
+}
+
+fn to_json(inventory: &Inventory) -> Result<String, Failure> {
+    serde_json::to_string(inventory).map_err(|e| Failure::new(exit::ERROR, e.to_string()))
 }
 
 pub(super) fn publish(source: &mut Source, name: &str, own: &Inventory) -> Result<(), Failure> {
-    let text = serde_json::to_string(own).map_err(|e| Failure::new(exit::ERROR, e.to_string()))?;
-    let node = source.own_node();
+    let (node, text) = (source.own_node(), to_json(own)?);
     config::set_transient(source, &node, &format!("{PRIVATE}{name}"), Some(text))
 }
 
@@ -127,93 +133,4 @@ pub(crate) fn private_attributes(
     Ok(all
         .map(|(node, name, value)| (node.to_string(), name, value))
         .collect())
-}
-
-/// Puts off Ctrl-C until the work is done, so that no question stays in the configuration.
-fn uninterrupted<T>(work: impl FnOnce() -> T) -> T {
-    let signals = SigSet::from_iter([Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP]);
-    // If the kernel refuses, the next comparison removes what is left.
-    let _ = signals.thread_block();
-    let result = work();
-    let _ = signals.thread_unblock();
-    result
-}
-
-fn put(source: &mut Source, question: &str, nodes: &[&str]) -> Result<Answers, Failure> {
-    let progress = Progress::begin("Checking on every node");
-    let id = format!("{QUESTION}{}-{}", time::now_s(), process::id());
-    let probe = config::operation(&id, "monitor", "0s", LIMIT.as_secs());
-    let resource = config::primitive(&id, AGENT, &[("question", question)], vec![probe]);
-    let resource = config::with_meta(resource, &[(TARGET_ROLE.name, "Stopped")]);
-    config::change(source, |c| c.child_or_insert("resources").push(resource))?;
-    let answers = wait(source, &id, nodes, &progress);
-    withdraw(source, &id)?;
-    answers
-}
-
-fn wait(
-    source: &mut Source,
-    id: &str,
-    nodes: &[&str],
-    progress: &Progress,
-) -> Result<Answers, Failure> {
-    let until = Instant::now() + LIMIT;
-    loop {
-        let answers = published(source, id)?;
-        let lacking = lacking_the_agent(&source.document()?, id);
-        let silent = nodes.iter().filter(|node| !answers.contains_key(**node));
-        let silent = silent.filter(|node| !lacking.iter().any(|lacks| lacks == **node));
-        let silent: Vec<&str> = silent.copied().collect();
-        if silent.is_empty() || Instant::now() >= until {
-            return Ok((answers, lacking));
-        }
-        progress.now(format!("Checking on {}", silent.join(", ")));
-        thread::sleep(Duration::from_millis(100));
-    }
-}
-
-/// The nodes whose probe of this resource has ended with "not installed".
-pub(crate) fn lacking_the_agent(document: &Element, id: &str) -> Vec<String> {
-    let not_installed = |op: &Element| {
-        let code = op.attr("rc-code").and_then(|code| code.parse().ok());
-        code.and_then(OcfCode::from_number) == Some(OcfCode::ErrInstalled)
-    };
-    let states = document
-        .child("status")
-        .into_iter()
-        .flat_map(Element::children);
-    let lacking = states.filter(|state| {
-        let history = state.find_id(id);
-        history.is_some_and(|history| history.children().any(not_installed))
-    });
-    let names = lacking.filter_map(|state| state.attr("uname"));
-    names.map(str::to_owned).collect()
-}
-
-fn withdraw(source: &mut Source, id: &str) -> Result<(), Failure> {
-    let is_over = |name: &str| name == id || is_abandoned(name);
-    // A probe that has answered may not have ended yet, and would then leave a history behind.
-    config::is_idle(source, Duration::from_secs(2))?;
-    config::change(source, |configuration| {
-        let resources = configuration.child_or_insert("resources");
-        resources.retain_children(|r| !r.id().is_some_and(is_over));
-    })?;
-    for (node, name, _) in private_attributes(source)? {
-        if is_over(&name) {
-            config::set_transient(source, &node, &format!("{PRIVATE}{name}"), None)?;
-        }
-    }
-    config::forget(source, id)
-}
-
-/// Removes the questions from a configuration that was saved while they were being asked.
-pub(crate) fn remove_questions(configuration: &mut Element) {
-    let resources = configuration.child_or_insert("resources");
-    resources.retain_children(|r| !r.id().is_some_and(|id| id.starts_with(QUESTION)));
-}
-
-fn is_abandoned(id: &str) -> bool {
-    let asked = id.strip_prefix(QUESTION).and_then(|id| id.split_once('-'));
-    let asked_s = asked.and_then(|(time, _)| time.parse::<i64>().ok());
-    asked_s.is_some_and(|asked_s| time::now_s() - asked_s > ABANDONED_S)
 }

@@ -1,8 +1,8 @@
 //! `systole config backup` and `restore`. A backup is one XML file: the configuration with its list of nodes, the node's
 //! `systole.toml`, and on request the secrets. It has no keys: a rebuilt cluster makes its own, so no old node can get into it.
 
-use super::change::{self, Change, Consent};
-use crate::report::Report;
+use super::change::{self, Change, Consent, Origin, Reach};
+use crate::{private_file, report::Report};
 use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
 use cib::Element;
 use clap::Args;
@@ -16,14 +16,15 @@ use client::{
 use crmd_core::view::QUARANTINE;
 use proto::fencing::KeepRequest;
 use serde_json::json;
+use sha2::{Digest as _, Sha256};
 use std::{
     collections::BTreeMap,
     fs, io,
     path::{Path, PathBuf},
 };
-use transport::{config::Config, durable, members::List};
+use transport::{config::Config, members::List};
 
-const ROOT: &str = "systole-backup";
+pub(super) const ROOT: &str = "systole-backup";
 /// Raised only if an earlier release would restore a backup wrongly.
 const FORMAT: &str = "1";
 
@@ -74,7 +75,9 @@ impl Save {
             refuse_incomplete(&document, &secrets, &dir)?;
         }
         let version = change::version(&document);
-        self.write(&backup.with_child(document))?;
+        backup.push(document);
+        backup.set_attr("sha256", checksum(&backup));
+        self.write(&backup)?;
         report.set("version", json!(version));
         report.set("secrets", json!(secrets.len()));
         let name = self.file.display();
@@ -93,20 +96,29 @@ impl Save {
     }
 
     fn write(&self, backup: &Element) -> Result<(), Failure> {
-        let refused = |text: String| Failure::new(exit::CANNOT_CREATE, text);
-        // The new file takes the place of the old, which must not be a device or a link.
-        if self.file.symlink_metadata().is_ok_and(|old| !old.is_file()) {
-            let name = self.file.display();
-            return Err(refused(format!("{name} exists and is not a plain file")));
+        if backup.child("secret").is_none()
+            && self.file.is_file()
+            && cib::store::read_text(&self.file).is_ok_and(|old| old.contains("<secret "))
+        {
+            let remedy = if self.with_secrets {
+                "delete it first"
+            } else {
+                "add --with-secrets"
+            };
+            let text = format!(
+                "{} holds secrets, and the new backup would have none: choose another name, or {remedy}",
+                self.file.display()
+            );
+            return Err(Failure::new(exit::CANNOT_CREATE, text));
         }
-        durable::write(&self.file, backup.to_xml().as_bytes(), 0o600)
-            .map_err(|error| refused(error.to_string()))
+        let is_backup = |old: &str| old.contains(&format!("<{ROOT}"));
+        private_file::save(&self.file, &backup.to_xml(), "a backup", is_backup)
     }
 }
 
 /// The document without its status: that of the running cluster, or else the copy on this node.
 fn document(config: &Config, report: &Report) -> Result<Element, Failure> {
-    let mut document = match Source::from_environment().and_then(|mut source| source.document()) {
+    let mut document = match Source::from_environment().and_then(whole_document) {
         Err(failure) if failure.code == exit::DISCONNECTED => {
             report.line("The cluster does not run here: using this node's last copy, which may be outdated.");
             source::read_file(&config.paths.cib())?
@@ -115,6 +127,39 @@ fn document(config: &Config, report: &Report) -> Result<Element, Failure> {
     };
     document.retain_children(|part| part.name() != "status");
     Ok(document)
+}
+
+fn whole_document(mut source: Source) -> Result<Element, Failure> {
+    let document = source.document()?;
+    if source.is_partial() {
+        let text = "access control lists hide a part of the cluster from you, so the backup would be incomplete: make it as root";
+        return Err(Failure::new(exit::INSUFFICIENT_PRIVILEGE, text));
+    }
+    Ok(document)
+}
+
+/// Covers the elements in a backup and their attributes, however the file is indented or encoded. It must never change.
+fn checksum(backup: &Element) -> String {
+    let mut digest = Sha256::new();
+    for element in backup
+        .children()
+        .flat_map(crate::configuration::with_descendants)
+    {
+        digest.update(format!(
+            "{}\0{}\0",
+            element.name(),
+            element.children().count()
+        ));
+        for (name, value) in BTreeMap::from_iter(element.attrs()) {
+            digest.update(format!("{name}={value}\0"));
+        }
+    }
+    BASE64.encode(digest.finalize())
+}
+
+/// Checks a whole backup.
+pub(super) fn verify(root: Element, name: &str) -> Result<(), Failure> {
+    Backup::of(root, name).map(drop)
 }
 
 /// The members' addresses, for whoever builds the machines again.
@@ -168,13 +213,18 @@ fn secrets(dir: &Path, report: &Report) -> Result<Secrets, Failure> {
     Ok(secrets)
 }
 
+/// A secret that the document refers to, and that is missing or damaged.
+fn lacking(document: &Element, secrets: &Secrets) -> Option<cib::secrets::Secret> {
+    cib::secrets::referenced(document)
+        .into_iter()
+        .find(|secret| {
+            let content = secrets.get(&secret.file());
+            content.is_none_or(|content| secret.open(&String::from_utf8_lossy(content)).is_none())
+        })
+}
+
 fn refuse_incomplete(document: &Element, secrets: &Secrets, dir: &Path) -> Result<(), Failure> {
-    let needed = cib::secrets::referenced(document);
-    let lacking = needed.iter().find(|secret| {
-        let content = secrets.get(&secret.file());
-        content.is_none_or(|content| secret.open(&String::from_utf8_lossy(content)).is_none())
-    });
-    lacking.map_or(Ok(()), |secret| {
+    lacking(document, secrets).map_or(Ok(()), |secret| {
         let file = dir.join(secret.file());
         let text = format!(
             "{} is missing or damaged: make the backup on another node",
@@ -187,7 +237,8 @@ fn refuse_incomplete(document: &Element, secrets: &Secrets, dir: &Path) -> Resul
 impl Restore {
     pub(super) fn run(&self, report: &mut Report) -> Result<u8, Failure> {
         report.set("changed", json!(false));
-        let backup = Backup::read(&self.file)?;
+        let name = self.file.display().to_string();
+        let backup = Backup::of(source::read_file(&self.file)?, &name)?;
         if self.settings {
             report.set("settings", json!(backup.settings));
             report.line(backup.settings.trim_end());
@@ -200,18 +251,23 @@ impl Restore {
         let document = source.document()?;
         let members = nodes::all(&document).into_iter().filter(|n| !n.is_remote());
         let members: Vec<String> = members.map(|node| node.name).collect();
-        let change = Change::to(&backup.configuration, document);
+        let saved = super::in_schema_of(&document, &backup.root, report);
+        let reach = self.consent.widen(match backup.secrets.is_empty() {
+            true => Reach::AllButProtectionsAndSecrets,
+            false => Reach::AllButProtections,
+        });
+        let change = Change::to(
+            super::configuration(&saved, &name)?,
+            document,
+            &Origin::Past,
+            reach,
+        );
         self.refuse_too_early(&change, &backup)?;
         let new = backup.secrets_unlike(&config.paths.secrets_dir());
         let names: Vec<&str> = new.keys().map(String::as_str).collect();
-        let shown = change.show(&mut source, &names, report)?;
+        let order = change.show(&mut source, &names, report)?;
         let title = "Secrets to store, or to replace, on every node";
-        change::list(
-            report,
-            "secrets",
-            title,
-            &new.keys().cloned().collect::<Vec<_>>(),
-        );
+        report.list("secrets", title, &new.keys().cloned().collect::<Vec<_>>());
         if backup.has_other_settings_than(&config) {
             report.line("This node's systole.toml has other settings than the backup, and is left alone; to see those: --settings");
         }
@@ -223,7 +279,9 @@ impl Restore {
             report.line("This node is quarantined. If all members are, the whole configuration is replaced, which ends that.");
         }
         let is_in_place = change.is_empty() && !is_quarantined;
-        if is_in_place && new.is_empty() || !shown.is_agreed(&self.consent, report)? {
+        if is_in_place && new.is_empty()
+            || !change.is_agreed(&mut source, &order, &self.consent, report)?
+        {
             return Ok(exit::OK);
         }
         // All of them: another node may lack what this one has.
@@ -231,7 +289,7 @@ impl Restore {
         report.set("changed", json!(true));
         match is_in_place {
             true => report.line("The secrets are stored."),
-            false => change.apply(&mut source, &shown, &self.consent, report)?,
+            false => change.apply(&mut source, &order, &self.consent, report)?,
         }
         Ok(exit::OK)
     }
@@ -280,14 +338,13 @@ fn store(secrets: &Secrets, nodes: &[String], own: &str, report: &Report) -> Res
 /// A backup that was read.
 struct Backup {
     root: Element,
-    configuration: Element,
     settings: String,
     secrets: Secrets,
 }
 
 impl Backup {
-    fn read(file: &Path) -> Result<Self, Failure> {
-        let (root, name) = (source::read_file(file)?, file.display().to_string());
+    /// Checks all of it, so that nothing of a damaged backup is used. Those of earlier releases have no checksum.
+    fn of(root: Element, name: &str) -> Result<Self, Failure> {
         let wrong = |why: &str| Failure::new(exit::DATA, format!("{name} {why}"));
         if root.name() != ROOT {
             return Err(wrong(
@@ -306,10 +363,37 @@ impl Backup {
             all.ok_or_else(|| wrong(&format!("is damaged in one of its <{kind}>")))
         };
         let settings = files("settings")?.into_values().next().unwrap_or_default();
+        if root
+            .attr("sha256")
+            .is_some_and(|saved| saved != checksum(&root))
+        {
+            return Err(wrong(
+                "is damaged: it does not match its checksum. If you have edited it, remove the attribute sha256",
+            ));
+        }
+        super::configuration(&root, name)?;
+        let secrets = files("secret")?;
+        if let Some(odd) = secrets
+            .keys()
+            .find(|name| Path::new(name).file_name() != Some(name.as_ref()))
+        {
+            return Err(wrong(&format!(
+                "is damaged: '{odd}' is not the name of a secret"
+            )));
+        }
+        if let Some(secret) = root
+            .child("cib")
+            .and_then(|document| lacking(document, &secrets))
+            .filter(|_| !secrets.is_empty())
+        {
+            return Err(wrong(&format!(
+                "is damaged: the secret {} is missing or altered",
+                secret.file()
+            )));
+        }
         Ok(Self {
-            configuration: super::configuration(&root, &name)?.clone(),
             settings: String::from_utf8_lossy(&settings).into_owned(),
-            secrets: files("secret")?,
+            secrets,
             root,
         })
     }

@@ -1,19 +1,23 @@
 //! Shows the way from the present configuration to a wanted one, checks it, and takes it in one step.
 
-use super::standing::{self, Merged};
+use super::{
+    baseline::{Applied, Shown},
+    protections,
+    standing::{self, Merged},
+};
 use crate::{
-    forecast::{Forecast, Goal},
-    order::Manner,
+    forecast::Goal,
+    merge,
+    order::{Manner, Order},
     report::Report,
 };
 use cib::{
-    Element, Version,
+    Element, Version, describe,
     edit::{self, Action, EditError, Operation},
     secrets,
 };
 use clap::Args;
-use client::{Failure, exit, source::Source, time};
-use diagnosis::verification::mistakes;
+use client::{Failure, exit, source::Source};
 use serde_json::json;
 use std::{collections::BTreeSet, io};
 
@@ -34,6 +38,47 @@ pub(super) struct Consent {
     /// Go on even if the checks find problems.
     #[arg(long)]
     pub(super) force: bool,
+    /// Overwrite everything, also what guards data: bans on promotion, the attributes of agents, and newer secrets.
+    #[arg(long)]
+    overwrite_all: bool,
+}
+
+impl Consent {
+    pub(super) fn widen(&self, reach: Reach) -> Reach {
+        if self.overwrite_all {
+            Reach::Everything
+        } else {
+            reach
+        }
+    }
+}
+
+/// Where a wanted configuration comes from.
+pub(super) enum Origin {
+    /// A file, with what it was made from if that is known.
+    File(Option<Shown>),
+    /// An earlier version or a backup.
+    Past,
+}
+
+/// What a wanted configuration may overwrite.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Reach {
+    /// Only what has not been changed by others since it was shown or applied.
+    Own,
+    AllButProtectionsAndSecrets,
+    AllButProtections,
+    Everything,
+}
+
+impl Reach {
+    /// Why something is beyond this reach, and the option that overwrites it.
+    fn why_kept(self) -> (&'static str, &'static str) {
+        match self {
+            Self::Own => ("it did not come from this file", "--overwrite"),
+            _ => ("it may guard data", "--overwrite-all"),
+        }
+    }
 }
 
 pub(super) struct Change {
@@ -42,30 +87,51 @@ pub(super) struct Change {
     merged: Merged,
     /// The differences in words.
     lines: Vec<String>,
-}
-
-/// What a change would do.
-pub(super) struct Shown {
-    forecast: Forecast,
-    has_problems: bool,
+    /// What others have written and stays, in words.
+    of_others: Vec<String>,
+    conflicts: Vec<String>,
+    /// The cluster's record of applied files, before and afterwards.
+    records: [Applied; 2],
+    is_past: bool,
+    reach: Reach,
 }
 
 impl Change {
-    pub(super) fn to(wanted: &Element, before: Element) -> Self {
+    pub(super) fn to(wanted: &Element, before: Element, origin: &Origin, reach: Reach) -> Self {
         let nothing = Element::new("configuration");
         let present = before.child("configuration").unwrap_or(&nothing);
-        let merged = standing::merge(present, wanted);
-        let (old, mut new) = (comparable(present), comparable(&merged.configuration));
-        keep_emptied_sets(&old, &mut new);
-        let mut lines = cib::describe::changes(&old, &new, usize::MAX);
-        if lines.is_empty() && old != new {
-            lines.push("the order or the text of elements".to_owned());
-        }
+        let mut merged = standing::merge(present, wanted);
+        // The record goes back with the configuration, so that a file can make its change again.
+        let past_record = matches!(origin, Origin::Past).then(|| Applied::read(wanted));
+        let [wanted, actual] = [&merged.configuration, present].map(standing::without);
+        let record = Applied::read(present);
+        let (result, new_record) = reconcile(&wanted, &actual, &record, origin, reach);
+        merged.configuration = standing::merge(present, &result.configuration).configuration;
         Self {
+            lines: differences(present, &merged.configuration, |old, new| {
+                describe::changes(old, new, usize::MAX)
+            }),
+            of_others: differences(
+                &wanted,
+                &result.configuration,
+                describe::changes_with_old_values,
+            ),
+            conflicts: if reach == Reach::Own {
+                result.conflicts
+            } else {
+                Vec::new()
+            },
+            records: [record, past_record.unwrap_or(new_record)],
+            is_past: matches!(origin, Origin::Past),
+            reach,
             before,
             merged,
-            lines,
         }
+    }
+
+    /// Whether the cluster is as the wanted configuration says.
+    pub(super) fn is_in_place(&self) -> bool {
+        self.is_empty() && self.of_others.is_empty()
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -91,9 +157,17 @@ impl Change {
         consent: &Consent,
         report: &mut Report,
     ) -> Result<u8, Failure> {
-        let shown = self.show(source, &[], report)?;
-        if !self.is_empty() && shown.is_agreed(consent, report)? {
-            self.apply(source, &shown, consent, report)?;
+        let order = self.show(source, &[], report)?;
+        if self.is_empty() {
+            // The file has caught up with the cluster. Unless that is noted, its next change would count as a conflict.
+            if self.records[0] != self.records[1] && !consent.manner.dry_run {
+                self.write(source).or_else(|failure| match failure.code {
+                    exit::INSUFFICIENT_PRIVILEGE | exit::QUORUM => Ok(()),
+                    _ => Err(failure),
+                })?;
+            }
+        } else if self.is_agreed(source, &order, consent, report)? {
+            self.apply(source, &order, consent, report)?;
         }
         Ok(exit::OK)
     }
@@ -107,93 +181,184 @@ impl Change {
         source: &mut Source,
         coming: &[&str],
         report: &mut Report,
-    ) -> Result<Shown, Failure> {
+    ) -> Result<Order, Failure> {
+        self.tell(report);
+        let after = edit::apply(&self.before, &self.operation(true, &self.records[1])).map_err(
+            |error| {
+                let mut failure = invalid(error);
+                if !self.of_others.is_empty() {
+                    failure.text.push_str(
+                        "\nIf the cause is among what is kept, delete that first, or use ",
+                    );
+                    failure.text.push_str(self.reach.why_kept().1);
+                }
+                failure
+            },
+        )?;
+        let missing = missing_secrets(source, &after, coming);
+        let mut order = Order::between(source, &self.before, (!self.is_empty()).then_some(after));
+        order.checks.problems.extend(missing);
+        if self.is_past {
+            order.checks.tolerate_slips();
+        }
+        order.show(source, report);
+        Ok(order)
+    }
+
+    fn tell(&self, report: &mut Report) {
         let (version, merged) = (self.version(), &self.merged);
         report.set("version", json!(version));
-        let after = match edit::apply(&self.before, &self.operation(true)) {
-            Ok(after) => after,
-            Err(error) => return Err(invalid(error)),
-        };
-        if self.is_empty() {
+        if self.is_in_place() {
             report.line(&format!("No difference from version {version}."));
+        } else if self.is_empty() {
+            report.line(&format!("Version {version} differs only in what is kept."));
         }
-        let title = format!("Changes from version {version}");
-        list(report, "changes", &title, &self.lines);
-        list(report, "kept", "Kept as it is in the cluster", &merged.kept);
-        list(report, "ignored", "Not taken over", &merged.ignored);
-        list(
-            report,
-            "not_members",
-            "Not members, so left out",
-            &merged.strangers,
+        let present = self.before.child("configuration").unwrap_or(&self.before);
+        let lines = differences(
+            present,
+            &merged.configuration,
+            describe::changes_with_old_values,
         );
-        let mut problems = missing_secrets(source, &after, coming);
-        problems.extend(&mistakes_in(&after) - &mistakes_in(&self.before));
-        let mut forecast = Forecast::default();
-        if !self.is_empty() {
-            forecast = Forecast::of(&self.before, &after);
-            forecast.tell(report);
+        report.set("changes", json!(self.lines));
+        report.list(
+            "differences",
+            &format!("Changes from version {version}"),
+            &lines,
+        );
+        let (why, option) = self.reach.why_kept();
+        let title = format!("Kept, because {why} (see {option})");
+        report.list("of_others", &title, &self.of_others);
+        report.list("kept", "Kept as it is in the cluster", &merged.kept);
+        report.list("ignored", "Not taken over", &merged.ignored);
+        report.list("not_members", "Not members, so left out", &merged.strangers);
+        report.list("conflicts", "CONFLICTS", &self.conflicts);
+    }
+
+    /// Returns false in a dry run.
+    ///
+    /// # Errors
+    /// There are conflicts or problems, or the person at the terminal says no.
+    pub(super) fn is_agreed(
+        &self,
+        source: &mut Source,
+        order: &Order,
+        consent: &Consent,
+        report: &mut Report,
+    ) -> Result<bool, Failure> {
+        if !self.conflicts.is_empty() {
+            let text = "nothing was changed, because the file conflicts with changes in the cluster: take those into the file, \
+                        or let the file win with --overwrite";
+            return Err(Failure::new(exit::OLD, text));
         }
-        list(report, "problems", "PROBLEMS", &problems);
-        Ok(Shown {
-            forecast,
-            has_problems: !problems.is_empty(),
-        })
+        order.pass(source, consent.force, report)?;
+        order.is_agreed(&consent.manner, Some("Apply this?"), report)
     }
 
     pub(super) fn apply(
         &self,
         source: &mut Source,
-        shown: &Shown,
+        order: &Order,
         consent: &Consent,
         report: &mut Report,
     ) -> Result<(), Failure> {
-        let applied = source.apply(&self.operation(source.is_file()));
-        applied.map_err(|failure| match failure.code {
-            exit::OLD => outdated(),
-            _ => failure,
-        })?;
-        let undo = format!("systole config rollback --to {}", self.version());
-        let goal = |_: &_| Goal::Reached;
-        match consent.manner.wait(source, &shown.forecast, report, goal) {
-            Ok(None) => {}
-            Ok(Some(_)) => report.line(&format!("Applied. To undo it: {undo}")),
-            Err(Failure { code, text }) => {
-                return Err(Failure::new(code, format!("{text}\nTo undo it: {undo}")));
+        let write = |source: &mut Source, report: &mut Report| {
+            self.write(source)?;
+            if !source.is_file() {
+                report.line(&format!(
+                    "To undo it: systole config rollback --to {}",
+                    self.version()
+                ));
             }
+            Ok(())
+        };
+        if order
+            .act(source, &consent.manner, report, write, |_| Goal::Reached)?
+            .is_some()
+        {
+            report.line("Applied.");
         }
         Ok(())
     }
 
+    /// A user whom access control lists keep from the record makes the change without it, like any other tool.
+    fn write(&self, source: &mut Source) -> Result<(), Failure> {
+        let [old, new] = &self.records;
+        let first = if source.is_partial() { old } else { new };
+        let mut with = |record| source.apply(&self.operation(source.is_file(), record));
+        let written = match with(first) {
+            Err(failure) if failure.code == exit::INSUFFICIENT_PRIVILEGE && first != old => {
+                with(old)
+            }
+            written => written,
+        };
+        written.map_err(|failure| match failure.code {
+            exit::OLD => outdated(),
+            _ => failure,
+        })
+    }
+
     /// Replaces the whole document. That is refused if the version in it has become an old one. Without a status, a cluster
     /// keeps its tickets.
-    fn operation(&self, with_status: bool) -> Operation {
+    fn operation(&self, with_status: bool, record: &Applied) -> Operation {
         let mut document = self.before.clone();
-        *document.child_or_insert("configuration") = self.merged.configuration.clone();
+        let configuration = document.child_or_insert("configuration");
+        *configuration = self.merged.configuration.clone();
+        configuration.nodes_mut().extend(record.comment());
         document.retain_children(|part| with_status || part.name() != "status");
         Operation::new(Action::Replace, Some(document))
     }
 }
 
-impl Shown {
-    /// Returns false in a dry run.
-    ///
-    /// # Errors
-    /// There are problems, or the person at the terminal says no.
-    pub(super) fn is_agreed(&self, consent: &Consent, report: &Report) -> Result<bool, Failure> {
-        if self.has_problems && !consent.force {
-            let text = "nothing was changed: correct the problems above, or go on with --force";
-            return Err(Failure::new(exit::CONFIG, text));
-        }
-        if consent.manner.dry_run {
-            report.line("Nothing was changed (--dry-run).");
-            return Ok(false);
-        }
-        if !consent.manner.yes {
-            report.confirm("Apply this?")?;
-        }
-        Ok(true)
+/// Merges two configurations, and returns the result with the record that a file would leave.
+///
+/// The base decides who wins: where it equals the present the wanted side does, and where it equals the wanted side the present does.
+fn reconcile(
+    wanted: &Element,
+    present: &Element,
+    record: &Applied,
+    origin: &Origin,
+    reach: Reach,
+) -> (merge::Merged, Applied) {
+    let [ours, theirs] = [wanted, present].map(merge::base_of);
+    let (shown, known) = match origin {
+        Origin::File(shown) => (shown.as_ref(), record.base(shown.as_ref())),
+        Origin::Past => (None, merge::Base::new()),
+    };
+    let is_known = |key: &_| shown.is_some() || known.contains_key(key);
+    let mut base = theirs.clone();
+    if reach == Reach::Own {
+        base.retain(|key, _| !is_known(key) && ours.contains_key(key));
+        base.extend(&known);
     }
+    let mut spared = match reach {
+        Reach::Everything => BTreeSet::new(),
+        _ => protections::keys(present, wanted, reach != Reach::AllButProtections),
+    };
+    // What somebody has edited in a file, or has added to one, is meant.
+    spared.retain(|key| match origin {
+        Origin::File(_) if is_known(key) => known.get(key) == ours.get(key),
+        Origin::File(_) => theirs.contains_key(key),
+        Origin::Past => !record.has_set(key, &theirs),
+    });
+    base.retain(|key, _| !spared.contains(key));
+    base.extend(ours.iter().filter(|(key, _)| spared.contains(*key)));
+    let (merged, mut record) = (merge::three_way(&base, wanted, present), record.clone());
+    record.record(&known, &ours, shown);
+    (merged, record)
+}
+
+fn differences(
+    old: &Element,
+    new: &Element,
+    describe: fn(&Element, &Element) -> Vec<String>,
+) -> Vec<String> {
+    let (old, mut new) = (comparable(old), comparable(new));
+    keep_emptied_sets(&old, &mut new);
+    let mut lines = describe(&old, &new);
+    if lines.is_empty() && old != new {
+        lines.push("the order or the text of elements".to_owned());
+    }
+    lines
 }
 
 /// The counters that a change of the configuration raises.
@@ -217,21 +382,6 @@ fn invalid(error: EditError) -> Failure {
         exit::CONFIG,
         format!("the configuration would be invalid{reasons}"),
     )
-}
-
-pub(super) fn list(report: &mut Report, field: &str, title: &str, lines: &[String]) {
-    report.set(field, json!(lines));
-    if !lines.is_empty() {
-        report.line(&format!("{title}:\n  {}", lines.join("\n  ")));
-    }
-}
-
-fn mistakes_in(document: &Element) -> BTreeSet<String> {
-    let ignored = scheduler::schedule(document, time::now_s()).problems;
-    mistakes::find(document)
-        .into_iter()
-        .chain(ignored)
-        .collect()
 }
 
 /// The secrets whose files this node lacks. Only root can tell.
@@ -330,11 +480,11 @@ mod tests {
             let mut wanted = before.child("configuration").unwrap().clone();
             let new = crate::configuration::primitive(id, "ocf:systole:Dummy", &[], Vec::new());
             wanted.child_or_insert("resources").push(new);
-            Change::to(&wanted, before)
+            Change::to(&wanted, before, &Origin::File(None), Reach::Own)
         };
         let (first, second) = (adding("first"), adding("second"));
-        source.apply(&first.operation(true)).unwrap();
-        let refused = source.apply(&second.operation(true)).unwrap_err();
+        first.write(&mut source).unwrap();
+        let refused = second.write(&mut source).unwrap_err();
         assert_eq!(refused.code, exit::OLD, "{}", refused.text);
         assert!(source.document().unwrap().find_id("first").is_some());
     }

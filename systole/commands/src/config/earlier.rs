@@ -1,6 +1,6 @@
 //! `systole config rollback`: goes back to one of the versions that this node keeps beside `cib.xml`.
 
-use super::change::{self, Change, Consent};
+use super::change::{self, Change, Consent, Origin, Reach};
 use crate::{compare::survey, report::Report};
 use cib::{Element, Version};
 use clap::Args;
@@ -34,9 +34,14 @@ impl Rollback {
             list(&present, &earlier, report);
             return Ok(exit::OK);
         }
+        // A secret goes back only if it is the last change.
+        let reach = self.consent.widen(match self.to {
+            Some(_) => Reach::AllButProtectionsAndSecrets,
+            None => Reach::AllButProtections,
+        });
         let is_meant = |old: &&Element| match &self.to {
             Some(to) => change::version(old) == *to,
-            None => !between(&present, old).is_empty(),
+            None => !between(&present, old, Reach::Everything).is_empty(),
         };
         let Some(old) = earlier.iter().find(is_meant) else {
             let which = self.to.as_deref().unwrap_or("that differs");
@@ -44,15 +49,63 @@ impl Rollback {
                 "this node has no earlier version {which}; another node may\nTo see what it has: systole config rollback --list"
             )));
         };
+        if self.to.is_none() && between(&present, old, reach).is_empty() {
+            let further = earlier
+                .iter()
+                .find(|old| !between(&present, old, reach).is_empty());
+            return Err(protected(
+                &between(old, &present, Reach::Everything),
+                further,
+            ));
+        }
         report.set("to", json!(change::version(old)));
         report.line(&format!("Going back to version {}.", heading(old)));
-        between(&present, old).make(&mut source, &self.consent, report)
+        let old = super::in_schema_of(&present, old, report);
+        between(&present, &old, reach).make(&mut source, &self.consent, report)
     }
 }
 
+/// The last change is a protection. Only the user knows whether that one is meant, or the one that `further` would undo.
+fn protected(last: &Change, further: Option<&Element>) -> Failure {
+    let mut text = format!(
+        "nothing was changed, because the last change may guard data:\n  {}\nTo undo it all the same: systole config rollback --overwrite-all",
+        last.lines().join("\n  ")
+    );
+    if let Some(version) = further.map(change::version) {
+        text += &format!(
+            "\nTo keep it and undo the change before it: systole config rollback --to {version}"
+        );
+    }
+    Failure::new(exit::UNSAFE, text)
+}
+
 /// The change from one document to the configuration of another.
-fn between(from: &Element, to: &Element) -> Change {
-    Change::to(to.child("configuration").unwrap_or(to), from.clone())
+fn between(from: &Element, to: &Element, reach: Reach) -> Change {
+    Change::to(
+        to.child("configuration").unwrap_or(to),
+        from.clone(),
+        &Origin::Past,
+        reach,
+    )
+}
+
+/// The configuration of which a whole `<cib>` is an edited copy, if this node still has that version.
+pub(super) fn original_of(
+    file: &Element,
+    present: &Element,
+    source: &mut Source,
+) -> Option<Element> {
+    file.attr("epoch")?;
+    let is_it = |document: &Element| heading(document) == heading(file);
+    if is_it(present) {
+        return present.child("configuration").cloned();
+    }
+    let earlier = stored(&source.live().ok()?.config().paths.state_dir, present).ok()?;
+    earlier
+        .into_iter()
+        .find(is_it)?
+        .child("configuration")
+        .cloned()
 }
 
 /// The versions before the present one, newest first.
@@ -107,7 +160,9 @@ fn list(present: &Element, earlier: &[Element], report: &mut Report) {
     let all: Vec<&Element> = [present].into_iter().chain(earlier).collect();
     let mut versions = Vec::new();
     for (at, document) in all.iter().enumerate().rev() {
-        let change = all.get(at + 1).map(|before| between(before, document));
+        let change = all
+            .get(at + 1)
+            .map(|before| between(before, document, Reach::Everything));
         if change.as_ref().is_some_and(Change::is_empty) {
             continue;
         }

@@ -58,6 +58,7 @@ pub(super) fn without(configuration: &Element) -> Element {
     let mut rest = configuration.clone();
     take(&mut rest, &removal::kept_by_agents(configuration));
     take_marks(&mut rest);
+    super::baseline::strip(&mut rest);
     rest
 }
 

@@ -69,6 +69,16 @@ pub(super) enum Act {
     Fence(String),
 }
 
+impl Act {
+    /// The node that is to be fenced.
+    pub(super) fn victim(&self) -> Option<&str> {
+        match self {
+            Self::Isolate { node, .. } | Self::Fence(node) => Some(node),
+            _ => None,
+        }
+    }
+}
+
 /// A fault on one cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Plan {
@@ -238,7 +248,7 @@ fn moving(view: &View, name: &str, to: Option<String>) -> Result<Ban, Failure> {
 
 /// The attribute `standby` cannot expire safely: tools would change the drill's value instead of setting their own. Fence devices
 /// stay, because a node does not use a device that is banned from it.
-fn standby(view: &View, node: String) -> Ban {
+pub(super) fn standby(view: &View, node: String) -> Ban {
     let services = view.top.iter().filter(|at| !is_device(view, **at));
     let services = services.filter_map(|at| view.resources.get(*at));
     Ban {

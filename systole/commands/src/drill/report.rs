@@ -98,6 +98,9 @@ impl Report {
         for line in self.broken() {
             text += &format!("  FAILED {line}\n");
         }
+        if self.seen.brought_back {
+            text += "  the resources were sent back to where they last worked\n";
+        }
         if !self.proved.is_empty() {
             text += &format!("  failover proved: {}\n", self.proved.join(", "));
         }
@@ -121,7 +124,7 @@ impl Report {
     }
 
     /// Keeps the figures where `systole availability` and the web page find them. Everybody may read them there, so events and
-    /// probes are left out.
+    /// the names of probes are left out.
     pub(super) fn keep(&self, config: &Config) -> Result<(), Failure> {
         let directory = config.paths.drills_dir();
         let time = self
@@ -149,13 +152,14 @@ impl Report {
 
     fn figures(&self) -> Value {
         let downtimes = self.seen.downtime_ms.clone().unwrap_or_default();
+        let waits = self.seen.probes.iter().flat_map(|probe| &probe.outages_ms);
         json!({
             "drill": self.name,
             "label": format!("{}, on this cluster", self.what),
             "live": true,
             "ok": self.ok,
             "proved": self.proved,
-            "runs": [{"downtime_per_resource_ms": downtimes}],
+            "runs": [{"downtime_per_resource_ms": downtimes, "clients_waited_ms": waits.max().unwrap_or(&0)}],
         })
     }
 
@@ -168,6 +172,8 @@ impl Report {
         run["probes"] = json!(self.seen.probes);
         run["checks"] = json!(self.checks);
         run["broken"] = json!(self.broken());
+        run["brought_back"] = json!(self.seen.brought_back);
+        run["still_wrong"] = json!(self.seen.still_wrong);
         run["events"] = json!(self.events);
         all
     }

@@ -6,7 +6,7 @@
 use super::{
     firewall,
     guard::{self, Leash},
-    plan::{Act, Plan},
+    plan::{self, Act, Plan},
     rights,
 };
 use crate::configuration;
@@ -65,6 +65,9 @@ pub(super) struct Traces {
     failed: Option<String>,
     /// The node whose traffic is dropped.
     cut: Option<String>,
+    /// The node that is to be fenced.
+    #[serde(default)]
+    victim: Option<String>,
     #[serde(skip)]
     _lock: Option<Lock>,
     #[serde(skip)]
@@ -95,6 +98,7 @@ impl Traces {
                 Act::Isolate { node, .. } => Some(node.clone()),
                 _ => None,
             },
+            victim: plan.act.victim().map(str::to_owned),
             _lock: lock,
             leash: None,
         };
@@ -128,6 +132,11 @@ impl Traces {
         Ok(lock)
     }
 
+    /// How the ids of this drill's constraints begin.
+    pub(super) fn owner(&self) -> String {
+        Ban::id(&self.token)
+    }
+
     /// Causes the fault, for at most `time`.
     pub(super) fn strike(
         &self,
@@ -135,6 +144,9 @@ impl Traces {
         act: &Act,
         time: Duration,
     ) -> Result<(), Failure> {
+        if let Some(node) = act.victim() {
+            self.ban_after_reboot(source, node, time)?;
+        }
         match act {
             Act::Ban(ban) => create(
                 source,
@@ -153,6 +165,27 @@ impl Traces {
             Act::Isolate { node, cut } => cut.make(Some(node), time),
             Act::Fence(node) => fence(node, time),
         }
+    }
+
+    /// A node that is back at once would take its own resources again, and no failover would have been tried.
+    fn ban_after_reboot(
+        &self,
+        source: &mut Source,
+        node: &str,
+        time: Duration,
+    ) -> Result<(), Failure> {
+        let view = View::of_status(&source.document()?, time::now_s());
+        let ban = plan::standby(&view, node.to_owned());
+        if ban.resources.is_empty() {
+            return Ok(());
+        }
+        configuration::set_transient(source, node, claim::ID, Some(self.token.clone()))?;
+        configuration::is_idle(source, RECOVERY_LIMIT)?;
+        create(
+            source,
+            "constraints",
+            ban.constraint_after_reboot(&self.token, end_s(time)),
+        )
     }
 
     /// Ends the fault. It tries for at most `time`, because the cluster may be choosing a coordinator.
@@ -186,7 +219,12 @@ impl Traces {
         if let Some(resource) = &self.failed {
             forget_failure(source, resource)?;
         }
-        remove_ban(source, &self.token)
+        remove_ban(source, &self.token)?;
+        if let Some(node) = &self.victim {
+            // A node that is down has lost the attribute, and without the ban it means nothing.
+            let _ = configuration::set_transient(source, node, claim::ID, None);
+        }
+        Ok(())
     }
 
     /// Does what a drill has left undone.
@@ -356,10 +394,12 @@ fn delete(source: &mut Source, xpath: String) -> Result<(), Failure> {
     }
 }
 
+/// Also removes the constraints that bring resources back.
 fn remove_ban(source: &mut Source, token: &str) -> Result<(), Failure> {
+    let id = Ban::id(token);
     delete(
         source,
-        format!("//constraints/rsc_location[@id='{}']", Ban::id(token)),
+        format!("//constraints/rsc_location[@id='{id}' or starts-with(@id, '{id}-')]"),
     )
 }
 

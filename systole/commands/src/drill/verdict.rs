@@ -28,6 +28,10 @@ pub(super) struct Seen {
     pub(super) silent_after: Vec<(String, String)>,
     /// What went wrong with the drill as a whole.
     pub(super) troubles: Vec<String>,
+    /// The resources were steered back to where they had last worked.
+    pub(super) brought_back: bool,
+    /// What is wrong at the end, and was not before the drill.
+    pub(super) still_wrong: Vec<String>,
 }
 
 /// The verdict on one thing.
@@ -68,6 +72,21 @@ pub(super) fn taken_over(forecast: &Forecast, seen: &Seen) -> Vec<String> {
     moved.map(|(name, _)| name.clone()).collect()
 }
 
+/// The resources whose earlier proofs no longer count. A probe belongs to no resource, so its failure counts against all that the
+/// fault has concerned, as does a failure that names no resource.
+pub(super) fn doubted(forecast: &Forecast, checks: &[Check]) -> Vec<String> {
+    let failed = |kind: &'static str| {
+        checks
+            .iter()
+            .filter(move |c| c.kind == kind && !c.broken.is_empty())
+    };
+    let mut names: BTreeSet<&String> = failed("resource").map(|check| &check.name).collect();
+    if failed("probe").count() > 0 || names.is_empty() && failed("cluster").count() > 0 {
+        names.extend(&forecast.touched);
+    }
+    names.into_iter().cloned().collect()
+}
+
 fn resource(
     name: &str,
     plan: &Plan,
@@ -88,6 +107,11 @@ fn resource(
         broken.push(format!("it {lack} while the fault lasts"));
     } else if matches!(plan.act, Act::Ban(_)) && predicted != before && during == before {
         broken.push("it did not move".to_owned());
+    } else if plan.act.victim().is_some()
+        && before.is_taken_over(&predicted)
+        && !before.is_taken_over(&during)
+    {
+        broken.push("no other node took it over".to_owned());
     }
     if let Some(lack) = before
         .lack(&after)
@@ -176,6 +200,11 @@ fn cluster(forecast: &Forecast, seen: &Seen) -> Check {
             .chain(strangers)
             .chain(spared)
             .chain(others)
+            .chain(
+                seen.still_wrong
+                    .iter()
+                    .map(|what| format!("STILL WRONG: {what}")),
+            )
             .collect(),
     }
 }
@@ -243,6 +272,14 @@ mod tests {
         assert_eq!(
             broken(|_, seen| seen.after = on("", "alpha")),
             ["web: it runs nowhere now"]
+        );
+    }
+
+    #[test]
+    fn a_restart_on_the_fenced_node_is_no_failover() {
+        assert_eq!(
+            broken(|_, seen| seen.during = on("beta", "alpha")),
+            ["web: no other node took it over"]
         );
     }
 

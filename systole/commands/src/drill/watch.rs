@@ -1,5 +1,5 @@
-//! Watches the cluster during and after a fault, and gathers what the verdict needs. It judges nothing, and a cluster that does
-//! not answer for a while is no error.
+//! Watches the cluster during and after a fault, gathers what the verdict needs, and sends a service back that has come to harm.
+//! A cluster that does not answer for a while is no error.
 
 use super::{
     plan::{Act, Plan},
@@ -7,10 +7,11 @@ use super::{
     verdict::Seen,
 };
 use crate::{
-    configuration,
+    configuration, interruption, order,
     parts::{IDLE_LOOKS, PAUSE},
     progress::Progress,
 };
+use cib::Element;
 use client::{
     Failure,
     source::{Source, of_daemon},
@@ -21,6 +22,7 @@ use dashboard::model::Entry;
 use diagnosis::{
     drill::{Forecast, Placement, failures, record::Line},
     history::Story,
+    status,
 };
 use recorder::{ledger::LOOK_BACK_MS, search::Query};
 use scheduler::view::View;
@@ -39,11 +41,21 @@ const LINK_MARGIN: Duration = Duration::from_secs(3);
 /// The time in which the other nodes' events reach this node's record.
 const RECORDING: Duration = Duration::from_millis(1_500);
 
+/// The time in which a node that has just joined reports a link that does not work.
+const LINK_REPORTING: Duration = Duration::from_secs(5);
+
+/// The part of a time limit that is not spent waiting for monitors, so that the last of them still runs under the fault.
+const HOLD_MARGIN: Duration = Duration::from_secs(3);
+
 pub(super) struct Watch<'d> {
     plan: &'d Plan,
     forecast: &'d Forecast,
     probing: &'d Probing,
     patience: Duration,
+    /// The longest interval of a monitor that is waited for.
+    longest_hold: Duration,
+    /// The last document in which everything is known to have worked.
+    last_good: Element,
     began: Instant,
     began_ms: i64,
     /// The members and the failures before the fault.
@@ -53,6 +65,15 @@ pub(super) struct Watch<'d> {
     live: NodeView,
     placement: Placement,
     seen: Seen,
+    stage: Stage,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Stage {
+    /// The fault lasts. Only then does a signal end the waiting.
+    Fault,
+    AfterFault,
+    AfterInterruption,
 }
 
 impl<'d> Watch<'d> {
@@ -62,8 +83,10 @@ impl<'d> Watch<'d> {
         forecast: &'d Forecast,
         probing: &'d Probing,
         max_downtime_ms: Option<u64>,
+        hold_ms: Option<u64>,
     ) -> Result<Self, Failure> {
         let first = source.live()?.state().map_err(of_daemon)?;
+        let document = source.document()?;
         Ok(Self {
             plan,
             forecast,
@@ -71,11 +94,14 @@ impl<'d> Watch<'d> {
             patience: max_downtime_ms.map_or(PATIENCE, Duration::from_millis),
             began: Instant::now(),
             began_ms: jiff::Timestamp::now().as_millisecond(),
-            old_failures: failures(&View::of(&source.document()?, time::now_s())),
+            old_failures: failures(&View::of(&document, time::now_s())),
+            longest_hold: hold_ms.map_or(Duration::MAX, Duration::from_millis),
+            last_good: document,
             live: first.clone(),
             first,
             placement: forecast.before.clone(),
             seen: Seen::default(),
+            stage: Stage::Fault,
         })
     }
 
@@ -86,22 +112,39 @@ impl<'d> Watch<'d> {
         limit: Duration,
         strike: impl FnOnce(&mut Source) -> Result<(), Failure>,
     ) {
-        let _progress = Progress::begin("Waiting for the cluster to deal with the fault");
+        let progress = Progress::begin("Waiting for the cluster to deal with the fault");
         self.began = Instant::now();
         let until = self.began + limit;
         if let Err(failure) = strike(source) {
             self.seen.troubles.push(failure.text);
-        } else if !self.settle(source, until, &self.forecast.during, Self::has_struck) {
+        } else if !self.settle(source, until, &self.forecast.during, Self::has_struck)
+            && !self.is_cut_short()
+        {
             let text = "the cluster had not dealt with the fault when its time was up (--limit)";
             self.seen.troubles.push(text.to_owned());
         }
         self.seen.during = self.placement.clone();
-        self.seen.silent_during = self.silent_probes(source, until, &self.forecast.during);
+        drop(progress);
+        if !self.is_cut_short() {
+            self.seen.silent_during = self.verify(source, until, &self.forecast.during);
+        }
+        if self.is_cut_short() {
+            self.longest_hold = self.longest_hold.min(order::LONGEST_HOLD);
+            self.stage = Stage::AfterInterruption;
+            return;
+        }
+        self.stage = Stage::AfterFault;
+        if !self.has_failed()
+            && let Ok(document) = source.document()
+        {
+            self.last_good = document;
+        }
     }
 
-    /// Watches until all nodes are back and the cluster is idle, for at most `limit`.
-    pub(super) fn after(&mut self, source: &mut Source, limit: Duration) {
-        let _progress = Progress::begin("Waiting for every node, and for the cluster to be idle");
+    /// Watches until all nodes are back and the cluster is idle, for at most `limit`. The ids of the constraints that bring a
+    /// service back begin with `owner`.
+    pub(super) fn after(&mut self, source: &mut Source, limit: Duration, owner: &str) {
+        let progress = Progress::begin("Waiting for every node, and for the cluster to be idle");
         let until = Instant::now() + limit;
         if !self.settle(source, until, &self.forecast.before, |w| {
             w.absent().is_empty()
@@ -111,12 +154,113 @@ impl<'d> Watch<'d> {
                 nodes => format!("{nodes} did not come back in time (--wait)"),
             });
         }
+        drop(progress);
+        let expected = &self.forecast.before;
+        // Clients that have had no answer during the fault are not kept waiting for a second verdict.
+        if self.seen.silent_during.is_empty() {
+            self.seen.silent_after = self.verify(source, until, expected);
+        }
+        if self.has_silent_probes() || order::is_harmed(source, &self.last_good) {
+            self.seen.brought_back = true;
+            let silent = self.seen.silent_after.iter();
+            self.seen.troubles.extend(silent.map(|(probe, why)| {
+                format!("{probe} did not work once the fault was lifted: {why}")
+            }));
+            let wrong = order::bring_back(source, &self.last_good, owner, limit);
+            self.seen.still_wrong = wrong.unwrap_or_else(|failure| vec![failure.text]);
+            let _ = self.look(source);
+            self.seen.silent_after = self.silent_probes(source, Instant::now() + limit, expected);
+        }
+        if !self.seen.failures.is_empty() {
+            crate::failures::note_recovery(source, &self.last_good);
+        }
         self.seen.after = self.placement.clone();
-        self.seen.silent_after = self.silent_probes(source, until, &self.forecast.before);
     }
 
-    /// Adds what the flight recorder knows, and returns the events since the fault.
-    pub(super) fn end(mut self, source: &mut Source) -> (Seen, Vec<Entry>) {
+    /// Tries the probes, waits for the next monitor of all that has been started, and tries them again. Returns the silent ones.
+    fn verify(
+        &mut self,
+        source: &mut Source,
+        until: Instant,
+        expected: &Placement,
+    ) -> Vec<(String, String)> {
+        let silent = self.silent_probes(source, until, expected);
+        if !silent.is_empty() || self.has_failed() {
+            return silent;
+        }
+        let left = until.saturating_duration_since(Instant::now() + HOLD_MARGIN);
+        let before = View::of(&self.last_good, time::now_s());
+        let failed = order::hold(source, &before, left.min(self.longest_hold), || {
+            self.is_cut_short()
+        });
+        let _ = self.look(source);
+        if self.seen.failures.is_empty() {
+            self.seen
+                .troubles
+                .extend(failed.unwrap_or_else(|failure| vec![failure.text]));
+        }
+        match self.is_cut_short() {
+            true => Vec::new(),
+            false => self.silent_probes(source, until, expected),
+        }
+    }
+
+    fn is_cut_short(&self) -> bool {
+        self.stage == Stage::Fault && interruption::has_arrived()
+    }
+
+    /// A drill that was interrupted can fail, but it cannot pass.
+    pub(super) fn has_verdict(&self) -> bool {
+        self.stage == Stage::AfterFault || self.seen.brought_back || self.has_failed()
+    }
+
+    fn has_silent_probes(&self) -> bool {
+        !self.seen.silent_during.is_empty() || !self.seen.silent_after.is_empty()
+    }
+
+    fn has_failed(&self) -> bool {
+        let is_flawless = self.seen.failures.is_empty() && self.seen.troubles.is_empty();
+        !is_flawless || self.has_silent_probes() || !self.serves(&self.forecast.before)
+    }
+
+    /// The problems that `systole status` finds besides the `known` ones. If all else has gone well, they get time to pass.
+    fn new_problems(&self, source: &mut Source, known: &[String]) -> Vec<String> {
+        // Counts and times change while a problem stays the same.
+        let gist = |text: &String| text.replace(|c: char| c.is_ascii_digit(), "");
+        let known: BTreeSet<String> = known.iter().map(gist).collect();
+        if !self.seen.fenced.is_empty() && self.live.members.iter().any(|m| m.addresses.len() > 1) {
+            sleep(LINK_REPORTING);
+        }
+        let until = Instant::now() + PATIENCE;
+        loop {
+            let found = source
+                .document()
+                .and_then(|cib| status::unintended_problems(&cib, &View::of(&cib, time::now_s())));
+            let mut new = found.map_or_else(
+                |failure| vec![failure.text],
+                |all| all.into_iter().map(|p| p.what).collect(),
+            );
+            new.retain(|what| !known.contains(&gist(what)));
+            if new.is_empty() || self.has_failed() || Instant::now() >= until {
+                return new;
+            }
+            sleep(RECORDING);
+        }
+    }
+
+    /// Adds what is still wrong and what the flight recorder knows, and returns the events since the fault.
+    pub(super) fn end(
+        mut self,
+        source: &mut Source,
+        known_problems: &[String],
+    ) -> (Seen, Vec<Entry>) {
+        if self.stage == Stage::AfterInterruption {
+            self.seen
+                .troubles
+                .push("the drill was interrupted".to_owned());
+        }
+        let problems = self.new_problems(source, known_problems);
+        self.seen.still_wrong.extend(problems);
         let until = Instant::now() + self.patience;
         // The next drill must not find a link still down.
         let (story, began_ms, events) = loop {
@@ -177,17 +321,17 @@ impl<'d> Watch<'d> {
         is_ready: impl Fn(&Self) -> bool,
     ) -> bool {
         let (mut looks, mut busy) = (0, Instant::now());
-        while Instant::now() < until {
+        while Instant::now() < until && !self.is_cut_short() {
             let is_idle = configuration::is_idle(source, PAUSE).unwrap_or(false);
             if self.look(source).is_ok() && is_idle && is_ready(self) {
                 looks += 1;
             } else {
                 (looks, busy) = (0, Instant::now());
             }
-            let is_final = self.serves(expected)
-                || !self.seen.failures.is_empty()
-                || busy.elapsed() > self.patience;
-            if looks >= IDLE_LOOKS && is_final {
+            let is_final = self.serves(expected) || busy.elapsed() > self.patience;
+            // A resource that keeps failing never leaves the cluster idle for long.
+            let has_failed = looks > 0 && !self.seen.failures.is_empty();
+            if has_failed || looks >= IDLE_LOOKS && is_final {
                 return true;
             }
             sleep(PAUSE);
@@ -208,7 +352,9 @@ impl<'d> Watch<'d> {
         let until = until.min(since + patience).max(since + PAUSE * 5);
         loop {
             let silent = self.probing.silent_since(since);
-            if silent.is_empty() || Instant::now() >= until {
+            let is_over =
+                Instant::now() >= until || self.is_cut_short() && since.elapsed() >= PAUSE * 5;
+            if silent.is_empty() || is_over {
                 return silent;
             }
             sleep(PAUSE);

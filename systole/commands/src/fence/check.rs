@@ -37,7 +37,7 @@ pub(super) struct Check {
 impl Check {
     pub(super) fn run(&self, output: &mut Output) -> Result<u8, Failure> {
         let mut source = Source::from_environment()?;
-        let Now { view, live, .. } = Now::look(&mut source)?;
+        let Now { view, live, cib } = Now::look(&mut source)?;
         let targets = self.targets(&live.members)?;
         let request = CheckRequest {
             targets: targets.clone(),
@@ -45,7 +45,7 @@ impl Check {
             everywhere: true,
         };
         let looks = Fencing::connect().and_then(|mut fencing| fencing.check(request));
-        let mut report = evaluation::evaluate(&looks.map_err(of_daemon)?, &live, &targets);
+        let mut report = evaluation::evaluate(&looks.map_err(of_daemon)?, &live, &cib, &targets);
         // Working devices are of no use if the cluster may not use them, or may not believe them.
         let lacks_witness = gaps::needs_witness(&report, &live.members);
         report.problems.extend(lacks_witness.then(gaps::witness));
@@ -95,7 +95,7 @@ pub(super) fn lines(report: &Report) -> Vec<String> {
             target
                 .levels
                 .iter()
-                .flat_map(|level| row(target, level, &report.from)),
+                .flat_map(|level| row(target, level, report)),
         );
         if target.has_watchdog {
             rows.push(
@@ -126,21 +126,26 @@ pub(super) fn lines(report: &Report) -> Vec<String> {
 fn heading(from: &[String]) -> Vec<String> {
     let fixed = ["Node", "Level", "Device"].map(str::to_owned);
     let from = from.iter().map(|node| format!("from {node}"));
-    fixed.into_iter().chain(from).collect()
+    fixed
+        .into_iter()
+        .chain(from)
+        .chain(["Kind".to_owned()])
+        .collect()
 }
 
 fn row<'r>(
     target: &'r Target,
     level: &'r Level,
-    from: &'r [String],
+    report: &'r Report,
 ) -> impl Iterator<Item = Vec<String>> + 'r {
     level.devices.iter().map(move |(device, answers)| {
         let fixed = [target.node.clone(), level.level.to_string(), device.clone()];
-        let cells = from.iter().map(|node| match answers.get(node) {
+        let cells = report.from.iter().map(|node| match answers.get(node) {
             Some(answer) => answer.cell(),
             None => "-".to_owned(),
         });
-        fixed.into_iter().chain(cells).collect()
+        let kind = report.kinds.get(device).map(|kind| (*kind).to_owned());
+        fixed.into_iter().chain(cells).chain(kind).collect()
     })
 }
 

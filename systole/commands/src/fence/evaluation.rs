@@ -1,11 +1,12 @@
 //! Evaluates the answers that all nodes got from all fence devices: which nodes can be fenced, from where, and what is wrong.
 
+use cib::{Element, fencing::Kind};
 use crmd_core::view::NodeView;
 use diagnosis::status::{Problem, is_cut, problem, proves_too_little, watchdogs};
 use proto::fencing::{Lookout, Way};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
-use stonithd_core::Grade;
+use stonithd_core::{Device, Grade, Registry};
 
 /// Where errors of a device are explained.
 const MEANING: &str = "what it means: docs/fencing.md, \"When it fails\"; to check again there: stonith_admin --query";
@@ -21,6 +22,8 @@ pub(super) struct Report {
     pub(super) notes: Vec<Problem>,
     /// The nodes that checked their devices.
     pub(super) from: Vec<String>,
+    /// What each configured device does to a node.
+    pub(super) kinds: BTreeMap<String, &'static str>,
 }
 
 /// A node that may have to be fenced.
@@ -82,17 +85,30 @@ impl Answer {
 }
 
 /// Evaluates the answers. `live`: the cluster as the node sees it that asked the others.
-pub(super) fn evaluate(looks: &[Lookout], live: &NodeView, targets: &[String]) -> Report {
+pub(super) fn evaluate(
+    looks: &[Lookout],
+    live: &NodeView,
+    cib: &Element,
+    targets: &[String],
+) -> Report {
+    let devices = &Registry::read(cib).0.devices;
     // A witness never fences, and has no passwords.
     let is_witness = |node: &str| live.members.iter().any(|m| m.witness && *m.node == *node);
     let looks = looks.iter().filter(|look| !is_witness(&look.node));
     let looks = &looks.cloned().collect::<Vec<_>>();
-    let seen = Seen { looks, live };
+    let seen = Seen {
+        looks,
+        live,
+        devices,
+    };
     let found: Vec<Target> = targets.iter().map(|node| seen.target(node)).collect();
     let unsafe_ones = found.iter().filter(|target| !target.can_be_fenced);
-    let (obeyed, others): (Vec<&Target>, Vec<&Target>) =
-        unsafe_ones.partition(|target| target.is_ended(Grade::Acknowledged));
-    let mut problems: Vec<Problem> = others.into_iter().map(Target::problem).collect();
+    let (obeyed, others): (Vec<&Target>, Vec<&Target>) = unsafe_ones
+        .partition(|target| target.is_ended(Grade::Acknowledged) && seen.acts_on(target));
+    let mut problems: Vec<Problem> = others
+        .into_iter()
+        .map(|target| target.problem(seen.acts_on(target)))
+        .collect();
     if !obeyed.is_empty() {
         let names: Vec<&str> = obeyed.iter().map(|target| target.node.as_str()).collect();
         problems.push(proves_too_little(&names));
@@ -106,12 +122,17 @@ pub(super) fn evaluate(looks: &[Lookout], live: &NodeView, targets: &[String]) -
         problems,
         notes,
         from: seen.from().map(str::to_owned).collect(),
+        kinds: devices
+            .values()
+            .map(|d| (d.id.clone(), d.effect().word()))
+            .collect(),
     }
 }
 
 struct Seen<'a> {
     looks: &'a [Lookout],
     live: &'a NodeView,
+    devices: &'a BTreeMap<String, Device>,
 }
 
 impl Seen<'_> {
@@ -119,6 +140,16 @@ impl Seen<'_> {
     fn from(&self) -> impl Iterator<Item = &str> {
         let looked = self.looks.iter().filter(|look| look.problem.is_empty());
         looked.map(|look| look.node.as_str())
+    }
+
+    fn kind_of(&self, device: &str) -> Kind {
+        self.devices.get(device).map_or(Kind::Power, Device::effect)
+    }
+
+    /// Whether any device of a node does something to it.
+    fn acts_on(&self, target: &Target) -> bool {
+        let mut devices = target.levels.iter().flat_map(|level| level.devices.keys());
+        devices.any(|id| !matches!(self.kind_of(id), Kind::Evidence | Kind::Heuristic))
     }
 
     fn is_here(&self, node: &str) -> bool {
@@ -186,7 +217,7 @@ impl Seen<'_> {
         }
         if self.live.barred_devices(target).any(|d| d == way.device) {
             return Some(format!(
-                "it has reported success while {target} kept running, and is not fired again"
+                "it is not used, because its success would not prove that {target} is down"
             ));
         }
         if let Some(other) = self.owner(way) {
@@ -238,6 +269,11 @@ impl Seen<'_> {
                 for (from, answer) in answers {
                     if answer.obeys() {
                         works.insert((device, &target.node));
+                    } else if answer.answer == "wrong"
+                        && self.kind_of(device) == Kind::Message
+                        && self.live.barred_devices(&target.node).any(|d| d == device)
+                    {
+                        // The daemon's own concern says what is missing.
                     } else if matches!(answer.answer.as_str(), "failed" | "wrong") {
                         let is_wrong = answer.answer == "wrong";
                         let complaint =
@@ -328,7 +364,7 @@ impl Target {
     }
 
     /// Why its resources could not start elsewhere.
-    fn problem(&self) -> Problem {
+    fn problem(&self, has_acting_device: bool) -> Problem {
         let node = &self.node;
         let waits =
             "if it is lost, its resources wait until it has rebooted or you confirm that it is off";
@@ -336,6 +372,12 @@ impl Target {
             [] => problem(
                 format!("No fence device covers {node}: {waits}."),
                 format!("add {node} to the pcmk_host_list or pcmk_host_map of a device"),
+            ),
+            _ if !has_acting_device => problem(
+                format!(
+                    "The fence devices of {node} only look for a crash or check a condition, and cannot stop it: {waits}."
+                ),
+                "add a device that switches its power: docs/fencing.md",
             ),
             _ if self.is_ended(Grade::Asked) => problem(
                 format!("{node} can only be asked to shut down, which proves nothing: {waits}."),
@@ -447,7 +489,12 @@ mod tests {
             concerns,
             ..NodeView::default()
         };
-        let report = evaluate(looks, &live, &names.map(str::to_owned));
+        let report = evaluate(
+            looks,
+            &live,
+            &Element::new("cib"),
+            &names.map(str::to_owned),
+        );
         let fenced = report.targets.iter().filter(|t| t.can_be_fenced);
         let fenced: Vec<&str> = fenced.map(|t| t.node.as_str()).collect();
         let said = report.problems.iter().chain(&report.notes);
@@ -472,7 +519,10 @@ mod tests {
         };
         let text = report_with(&well(), vec![caught]);
         assert!(text.starts_with("false; alpha beta\n"), "{text}");
-        assert!(text.contains("while gamma kept running"), "{text}");
+        assert!(
+            text.contains("would not prove that gamma is down"),
+            "{text}"
+        );
     }
 
     #[test]
@@ -549,7 +599,7 @@ mod tests {
         };
         let mut first_problem = |unheard: &str| {
             live.members[0].unheard = vec![unheard.to_owned()];
-            let report = evaluate(&looks, &live, &["gamma".to_owned()]);
+            let report = evaluate(&looks, &live, &Element::new("cib"), &["gamma".to_owned()]);
             report.problems[0].what.clone()
         };
         assert!(first_problem("gamma").contains("did not check"));

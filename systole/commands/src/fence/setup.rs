@@ -4,20 +4,26 @@
 mod device;
 pub(super) mod gaps;
 mod machines;
+mod sbd_disks;
+mod sbd_node;
 
 use super::{check, evaluation};
+use crate::report::Report;
 use clap::Args;
 use client::{
     Failure, ask, exit,
     fencing::Fencing,
-    output::Output,
     source::{Source, of_daemon},
     values,
 };
 use crmd_core::{request::Request, view::MemberView};
 use device::{Form, Parameters};
+use diagnosis::status::Problem;
 use proto::fencing::{CheckRequest, KeepRequest, Machine};
+use sbd_node::SbdNode;
+use serde_json::json;
 use std::time::Duration;
+use transport::config::{self, Config};
 
 /// The time limit for the new device to start on some node.
 const START_LIMIT: Duration = Duration::from_secs(60);
@@ -29,7 +35,7 @@ const START_LIMIT: Duration = Duration::from_secs(60);
 /// changes the device; without options it gives nodes that have joined since the files they need.
 #[derive(Debug, Args)]
 pub(super) struct Setup {
-    /// The type of the device: ipmi, hetzner-cloud, hetzner-robot, ssh, fence_apc, …
+    /// The type of the device: ipmi, hetzner-cloud, hetzner-robot, ssh, sbd, fence_scsi, fence_apc, …
     #[arg(value_name = "TYPE")]
     kind: Option<String>,
     /// A parameter of the device. Can be repeated. A file named by a parameter `…_file` is copied to every node.
@@ -50,56 +56,104 @@ pub(super) struct Setup {
     /// Time limit of the device for one node (10s, 1min).
     #[arg(long, value_name = "TIME", default_value = "20s", value_parser = values::time_ms)]
     timeout: u64,
+    /// Print one JSON object, for programs.
+    #[arg(long)]
+    pub(super) json: bool,
 }
 
 impl Setup {
-    pub(super) fn run(&self, output: &mut Output) -> Result<u8, Failure> {
+    pub(super) fn run(&self, output: &mut Report) -> Result<u8, Failure> {
+        output.set("changed", json!(false));
         let mut source = Source::from_environment()?;
         let live = source.live()?.state().map_err(of_daemon)?;
         let members = &live.members;
         let nodes: Vec<String> = check::may_be_fenced(members).map(str::to_owned).collect();
         let mut fencing = Fencing::connect().map_err(of_daemon)?;
         let machines = fencing.survey(nodes.clone()).map_err(of_daemon)?;
-        let Some(kind) = &self.kind else {
+        let Some(typed) = &self.kind else {
             let lines = machines::lines(&machines);
             lines.iter().for_each(|line| output.line(line));
+            output.set("advice", json!(lines));
             return Ok(exit::OK);
         };
+        let kind = if typed == "sbd" { "fence_sbd" } else { typed };
         let form = Form::of(kind)?;
         let id = self.id(kind);
-        let mut given = device::present(&source.document()?, &id);
+        let present = device::present(&source.document()?, &id);
+        let mut given = present.clone();
         if self.new_password {
             given.retain(|name, _| !device::holds_secret(name));
         }
         self.complete(&form, &machines, &nodes, &mut given)?;
+        let limit = Duration::from_millis(self.timeout);
+        let plan = |parameter| SbdNode::plan(parameter, &present, &mut given, limit);
+        let sbd = sbd::settings::disks_parameter(kind).map(plan).transpose()?;
         let mut keeper = Keeper {
             fencing: &mut fencing,
             members,
             nodes: &nodes,
             id: &id,
+            output,
+            has_changed: false,
         };
         keeper.files(&mut given)?;
         keeper.password(&form, &mut given)?;
+        let mut has_changed = keeper.has_changed;
         form.check(&given)?;
-        device::write(&mut source, &form, &id, &given, self.trusted)?;
-        println!(
-            "The device {id} is now in the configuration. Checking it from every node for every other node.\n"
-        );
+        if let Some(sbd) = &sbd {
+            has_changed |= sbd.carry_out(output)?;
+        }
+        has_changed |= device::write(&mut source, &form, &id, &given, self.trusted)?;
+        output.set("changed", json!(has_changed));
+        output.set("device", json!(id));
+        let state = if has_changed {
+            "now in the configuration"
+        } else {
+            "unchanged"
+        };
+        output.line(&format!(
+            "The device {id} is {state}. Checking it from every node for every other node.\n"
+        ));
+        let name = self.name.as_ref().map(|name| format!(" --name {name}"));
+        let again = format!("systole fence setup {typed}{}", name.unwrap_or_default());
+        if let Some(sbd) = &sbd {
+            sbd.wait_until_known(&mut source, &id)?;
+        }
+        let gaps = sbd.map(|sbd| sbd.gaps(&nodes, &again)).unwrap_or_default();
+        self.check(&mut source, &mut fencing, &id, gaps, output)
+    }
+
+    /// Checks the device from every node, and lists what is still unsafe after the `gaps` that are known.
+    fn check(
+        &self,
+        source: &mut Source,
+        fencing: &mut Fencing,
+        id: &str,
+        mut gaps: Vec<Problem>,
+        output: &mut Report,
+    ) -> Result<u8, Failure> {
         // If it does not start, the check below reports that.
         let _ = source.live()?.call(&Request::WaitIdle, Some(START_LIMIT));
+        let live = source.live()?.state().map_err(of_daemon)?;
+        let nodes: Vec<String> = check::may_be_fenced(&live.members)
+            .map(str::to_owned)
+            .collect();
         let request = CheckRequest {
             targets: nodes.clone(),
             timeout_ms: self.timeout,
             everywhere: true,
         };
         let looks = fencing.check(request).map_err(of_daemon)?;
-        let report = evaluation::evaluate(&looks, &live, &nodes);
+        let report = evaluation::evaluate(&looks, &live, &source.document()?, &nodes);
         check::lines(&report)
             .iter()
             .for_each(|line| output.line(line));
-        let gaps = gaps::find(&mut source, &report, members, &id)?;
+        let is_complete = report.ok && gaps.is_empty();
+        gaps.extend(gaps::find(source, &report, &live.members, id)?);
         gaps::lines(&gaps).iter().for_each(|line| output.line(line));
-        Ok(match report.ok {
+        output.set("check", json!(report));
+        output.set("gaps", json!(gaps));
+        Ok(match is_complete {
             true => exit::OK,
             false => exit::ERROR,
         })
@@ -132,6 +186,10 @@ impl Setup {
             given.insert(device::MAP.to_owned(), map.clone());
         }
         let known = given.contains_key(device::MAP) || device::names_a_node(given);
+        if !known && form.is_for_every_node() {
+            let check = cib::options::fencing::HOST_CHECK.name.to_owned();
+            given.entry(check).or_insert_with(|| "none".to_owned());
+        }
         if !known && !form.map.is_empty() {
             let map = match form.is_controller {
                 true => machines::controllers(machines, nodes),
@@ -158,6 +216,9 @@ struct Keeper<'a> {
     members: &'a [MemberView],
     nodes: &'a [String],
     id: &'a str,
+    output: &'a mut Report,
+    /// A secret differs from the one that this node had.
+    has_changed: bool,
 }
 
 impl Keeper<'_> {
@@ -210,6 +271,10 @@ impl Keeper<'_> {
     /// Stores a secret on all nodes. Returns its path, which is the same on each of them.
     fn keep(&mut self, what: &str, content: &[u8]) -> Result<String, Failure> {
         let name = format!("{}.{what}", self.id);
+        let config = Config::load(&config::path(None)).ok();
+        let before =
+            config.and_then(|config| std::fs::read(config.paths.secrets_dir().join(&name)).ok());
+        self.has_changed |= before.as_deref() != Some(content);
         let kept = self.fencing.keep(KeepRequest {
             name,
             secret: content.to_vec(),
@@ -217,13 +282,16 @@ impl Keeper<'_> {
             remove: false,
         });
         let kept = kept.map_err(of_daemon)?;
+        self.output.set("changed", json!(self.has_changed));
         let is_here = |node: &str| self.members.iter().any(|m| &*m.node == node && m.is_here());
         for file in kept.iter().filter(|file| !file.problem.is_empty()) {
             let text = format!("cannot store the {what} on {}: {}", file.node, file.problem);
             if is_here(&file.node) {
                 return Err(Failure::new(exit::ERROR, text));
             }
-            println!("{text}. Once the node is back, run this again without options.");
+            self.output.line(&format!(
+                "{text}. Once the node is back, run this again without options."
+            ));
         }
         let mut paths: Vec<&String> = kept.iter().map(|file| &file.path).collect();
         paths.retain(|path| !path.is_empty());

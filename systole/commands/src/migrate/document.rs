@@ -259,10 +259,7 @@ pub(super) fn why_not(definition: &Element) -> Option<(Fate, &'static str)> {
             Fate::Wrong,
             "the distributed lock manager works only with Corosync: shared file systems that need it do not work",
         ),
-        ("stonith", _, "fence_sbd" | "external/sbd" | "fence_watchdog") => (
-            Fate::Open,
-            "sbd is not used: configure another fence device, or a watchdog without a disk (docs/fencing.md)",
-        ),
+        ("stonith", _, "fence_watchdog") => report::WATCHDOG,
         ("stonith", _, kind) if !kind.starts_with("fence_") && !kind.starts_with("external/") => (
             Fate::Open,
             "fence plugins of cluster-glue that are libraries are not supported: use a fence agent; to list them: \

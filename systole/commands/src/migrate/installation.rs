@@ -9,6 +9,7 @@ use super::{
 };
 use cib::{Element, upgrade};
 use client::{Failure, exit, source};
+use sbd::settings::Settings;
 use std::{
     fs, io,
     path::{Path, PathBuf},
@@ -59,6 +60,8 @@ pub(super) struct Installation {
     pub(super) scripts: Scripts,
     /// The text of its `/etc/hosts`.
     pub(super) hosts: String,
+    /// The settings of sbd, if it is installed.
+    pub(super) sbd: Option<Settings>,
     pub(super) found: Found,
 }
 
@@ -97,6 +100,7 @@ pub(super) fn read(root: &Path) -> Result<Installation, Failure> {
             (document, false)
         }
     };
+    let sbd = reader.sbd(root)?;
     let candidates = [root.join(COROSYNC), ha_cf, groups].into_iter().chain(cibs);
     reader.left_aside(root, candidates);
     Ok(Installation {
@@ -107,6 +111,7 @@ pub(super) fn read(root: &Path) -> Result<Installation, Failure> {
         scripts,
         // Without it, names are still resolved in the usual way.
         hosts: cib::store::read_text(root.join("etc/hosts")).unwrap_or_default(),
+        sbd,
         found: reader.found,
     })
 }
@@ -203,6 +208,14 @@ impl Reader {
             }
         }
         Ok(())
+    }
+
+    fn sbd(&mut self, root: &Path) -> Result<Option<Settings>, Failure> {
+        let mut texts = Vec::new();
+        for file in sbd::settings::FILES {
+            texts.extend(self.text(&root.join(file))?);
+        }
+        Ok((!texts.is_empty()).then(|| Settings::parse(&texts.join("\n"))))
     }
 
     /// Reports the files that exist and were not read.

@@ -86,6 +86,7 @@ pub(super) fn agree(
 ) -> Vec<Member> {
     let mut entries = entries(configuration);
     let mut machines = std::mem::take(&mut found.machines);
+    let listed = machines.clone();
     let is_listed = !machines.is_empty() && !found.admits_others;
     let (had_entries, report) = (!entries.is_empty(), &mut found.report);
     pair(&mut entries, &mut machines, resolver, report);
@@ -120,6 +121,13 @@ pub(super) fn agree(
         let machine = Some(machine);
         entries.push(Entry { id, name, machine });
     }
+    // Members that join in the order of the old node list keep their keys of fence_scsi.
+    entries.sort_by_key(|entry| {
+        listed
+            .iter()
+            .take_while(|m| Some(*m) != entry.machine.as_ref())
+            .count()
+    });
     let members = entries.iter().map(|entry| member(entry, found, resolver));
     let members: Vec<Member> = members.collect();
     check(&members, &mut found.report);

@@ -32,10 +32,10 @@ pub(crate) struct RunArguments {
     #[command(flatten)]
     pub(super) subject: SubjectArguments,
     /// Timeout (20s, 500ms, 2min; 0 for none) instead of the configured one
-    #[arg(long, value_parser = time)]
+    #[arg(long, value_parser = client::values::duration_ms)]
     pub(super) timeout: Option<u64>,
     /// Run the monitor with this interval
-    #[arg(long, value_parser = time)]
+    #[arg(long, value_parser = client::values::duration_ms)]
     pub(super) interval: Option<u64>,
     /// With notify: pre- or post-, then start, stop, promote or demote, for example pre-promote
     #[arg(long, value_name = "WHEN-WHAT")]
@@ -125,7 +125,7 @@ pub(crate) struct TestArguments {
     #[arg(long)]
     pub(super) json: bool,
     /// Write the findings as JUnit XML, for build servers
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", value_parser = client::report_file::junit)]
     pub(super) junit: Option<PathBuf>,
     /// Print only warnings and failures
     #[arg(short, long)]
@@ -185,7 +185,7 @@ pub(crate) struct CompareArguments {
     #[arg(required_unless_present = "save")]
     pub(super) file: Option<PathBuf>,
     /// Write this machine's list; - for standard output
-    #[arg(long, value_name = "FILE", conflicts_with = "file")]
+    #[arg(long, value_name = "FILE", conflicts_with = "file", value_parser = client::report_file::json("agents"))]
     pub(super) save: Option<PathBuf>,
     /// Compare only the agents that this configuration uses
     #[arg(long, value_name = "FILE")]
@@ -210,9 +210,4 @@ pub fn whole() -> clap::Command {
 fn pair(text: &str) -> Result<(String, String), String> {
     let pairs = overrides(&[text.to_owned()]).map_err(|failure| failure.text)?;
     pairs.into_iter().next().ok_or_else(String::new)
-}
-
-fn time(text: &str) -> Result<u64, String> {
-    cib::value::duration_ms(text)
-        .ok_or_else(|| "expected a time such as 20s, 500ms or 2min".to_owned())
 }

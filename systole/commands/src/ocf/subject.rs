@@ -117,7 +117,7 @@ pub(super) fn note_unknown(runner: &Runner, action: &Action, parameters: &[(Stri
 /// There is none, or it cannot be read.
 pub(super) fn configuration(file: Option<&Path>) -> Result<Element, Failure> {
     let document = match file {
-        Some(file) => source::read_file(file)?,
+        Some(file) => source::read_document(file)?,
         None => at_hand()?,
     };
     let document = match document.name() {

@@ -3,14 +3,13 @@
 //! The resources stop while all nodes are still there, so that a failed stop can be fenced. The standby that does it ends when a
 //! node leaves, so the next start needs no clean-up.
 
-use super::{errand, plan::Plan};
+use super::{legacy, plan::Plan};
 use crate::{
-    compare::survey,
     configuration as config,
     forecast::{self, Forecast, Goal},
-    order,
     parts::PAUSE,
     progress::Progress,
+    tasks,
 };
 use client::{
     Failure, ask, exit,
@@ -18,17 +17,12 @@ use client::{
     source::{Source, of_daemon},
     time,
 };
-use dashboard::commands::Command;
+use proto::tasks::{Nothing, task::Kind};
 use scheduler::view::View;
 use std::{
     thread,
     time::{Duration, Instant},
 };
-
-pub(super) const ID: &str = "systole-rolling-stop";
-const GO: &str = "go";
-/// How long a node waits for the word of a command that may have been killed.
-const PATIENCE: Duration = Duration::from_secs(24 * 3600);
 
 /// Stops all resources, and the daemons of all other nodes but witnesses. `limit` holds for each of the two.
 ///
@@ -46,22 +40,23 @@ pub(crate) fn others(source: &mut Source, limit: Duration) -> Result<(), Failure
     let here = members.iter().filter(|m| m.is_here() && !m.witness);
     let nodes: Vec<String> = here.map(|m| m.node.to_string()).collect();
     let others: Vec<String> = nodes.iter().filter(|n| **n != own).cloned().collect();
+    let takes_tasks = tasks::are_supported(source, &nodes)?;
     if !ask::consent(&format!(
         "Stop EVERY service, and the cluster on {}?",
         nodes.join(", ")
     ))? {
         return Err(Failure::new(exit::ERROR, "nothing was changed"));
     }
-    // An earlier command may have been interrupted.
-    errand::withdraw(source, ID)?;
-    errand::send(source, errand::resource(ID, &[], &[]), &nodes)?;
-    errand::withdraw(source, ID)?;
-    errand::tell(source, ID, &own, None)?;
-    let stopped = stop_resources(source, &nodes, limit);
-    for node in &others {
-        errand::tell(source, ID, node, stopped.is_ok().then_some(GO))?;
+    if takes_tasks {
+        stop_resources(source, &nodes, limit)?;
+        let outcomes = tasks::request(source, Kind::Stop(Nothing {}), &others)?;
+        outcomes.check("the resources have stopped, but not every node has")?;
+    } else {
+        legacy::prepare_stop(source, &nodes)?;
+        let stopped = stop_resources(source, &nodes, limit);
+        legacy::finish_stop(source, &others, stopped.is_ok())?;
+        stopped?;
     }
-    stopped?;
     wait_until_gone(source, &others, limit)?;
     for witness in members
         .iter()
@@ -72,9 +67,17 @@ pub(crate) fn others(source: &mut Source, limit: Duration) -> Result<(), Failure
             witness.node
         ));
     }
-    print(&format!(
-        "'{own}' stops last, so start it first, or all together.\n"
-    ));
+    let continues = source
+        .live()?
+        .state()
+        .map_err(of_daemon)?
+        .continues_without_voters;
+    print(&match continues == Some(true) && members.len() > 2 {
+        true => {
+            "The resources start again when more than half of the nodes are started.\n".to_owned()
+        }
+        false => format!("'{own}' stops last, so start it first, or all together.\n"),
+    });
     Ok(())
 }
 
@@ -107,11 +110,23 @@ fn stop_resources(source: &mut Source, nodes: &[String], limit: Duration) -> Res
             )),
         }
     });
+    let stopped = stopped.and_then(|()| announce(source));
     stopped.or_else(|Failure { code, text }| {
         set(source, None)?;
         let text = format!("{text}\nNo node was stopped, and the resources start again.");
         Err(Failure::new(code, text))
     })
+}
+
+/// Tells the coordinator that all nodes are about to leave, so that they keep their votes.
+fn announce(source: &mut Source) -> Result<(), Failure> {
+    let (own, until_s) = (source.own_node(), time::now_s() + 60);
+    config::set_transient(
+        source,
+        &own,
+        crmd_core::generation::FULL_STOP,
+        Some(until_s.to_string()),
+    )
 }
 
 /// What is unmanaged keeps running, as in any stop of a node.
@@ -143,22 +158,5 @@ fn wait_until_gone(source: &mut Source, nodes: &[String], limit: Duration) -> Re
     nodes
         .iter()
         .for_each(|node| print(&format!("Stopped on '{node}'.\n")));
-    Ok(())
-}
-
-/// The process on each node.
-pub(super) fn wait_for_the_word(source: &mut Source) -> Result<(), Failure> {
-    let (own, began) = (source.own_node(), Instant::now());
-    while began.elapsed() < PATIENCE {
-        let all = survey::private_attributes(source)?;
-        let word = all
-            .iter()
-            .find(|(node, name, _)| *node == own && name == ID);
-        match word.map(|(.., word)| word.as_str()) {
-            Some(errand::READY) => thread::sleep(PAUSE),
-            Some(GO) => return order::run(&Command::of(&["systole", "cluster", "stop"]), None),
-            _ => break,
-        }
-    }
     Ok(())
 }

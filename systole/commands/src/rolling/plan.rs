@@ -1,19 +1,22 @@
 //! The plan of a rolling maintenance and how far it has come, as the configuration holds them.
 //!
-//! What is to be done is in the parameters of the resource: whoever may change only meta-attributes must not get to run commands.
+//! The plan only coordinates the nodes. What a node may run is in its [permit](super::permit).
 
-use super::errand;
+use super::{legacy, steering};
 use crate::configuration as config;
 use cib::Element;
 use client::{Failure, source::Source, time};
+use crmd_core::request::PRIVATE;
+use diagnosis::rolling::{HALT, LIMIT, SINCE, StoredPlan, property};
+use proto::tasks::RollingOrder;
+use std::time::Duration;
 
 pub(super) const ID: &str = cib::marks::ROLLING;
 
 const DONE: &str = "systole-nodes-done";
 const PHASE: &str = "systole-phase";
-const SINCE: &str = "systole-since";
 const LIFE: &str = "systole-life";
-const HALT: &str = "systole-halted";
+const TOKEN: &str = "id";
 
 /// What the node whose turn it is does.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -53,6 +56,10 @@ impl Phase {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Plan {
+    /// Tells this plan from all others. A resource has none.
+    pub(super) token: String,
+    /// It is stored as a resource, for the sake of [older nodes](legacy).
+    pub(super) is_resource: bool,
     pub(super) nodes: Vec<String>,
     pub(super) command: Option<String>,
     pub(super) reboots: bool,
@@ -72,16 +79,14 @@ pub(super) struct Plan {
 impl Plan {
     /// What cannot be read makes a plan that is long overdue.
     pub(super) fn of(document: &Element) -> Option<Self> {
-        let resource = config::section(document, "resources").find(|r| r.id() == Some(ID))?;
-        let parameter = |name: &str| {
-            let mut all = config::pairs(resource, "instance_attributes");
-            all.find(|(known, _)| *known == name)
-                .map_or("", |pair| pair.1)
-        };
-        let meta = |name: &str| config::meta(resource, name).unwrap_or_default();
+        let stored = StoredPlan::find(document)?;
+        let parameter = |name: &str| stored.setting(name);
+        let meta = |name: &str| stored.progress(name);
         let text = |text: &str| (!text.is_empty()).then(|| text.to_owned());
         let phase = PHASES.iter().find(|(_, name, _)| *name == meta(PHASE));
         Some(Self {
+            token: parameter(TOKEN).to_owned(),
+            is_resource: stored.is_resource(),
             nodes: parameter("nodes")
                 .split_whitespace()
                 .map(str::to_owned)
@@ -89,7 +94,7 @@ impl Plan {
             command: text(parameter("command")),
             reboots: parameter("reboot") == "true",
             is_forced: parameter("force") == "true",
-            limit_s: parameter("limit_s").parse().unwrap_or(0),
+            limit_s: parameter(LIMIT).parse().unwrap_or(0),
             done: meta(DONE).parse().unwrap_or(0),
             phase: phase.map(|known| known.0).unwrap_or_default(),
             since_s: phase.and_then(|_| meta(SINCE).parse().ok()).unwrap_or(0),
@@ -98,13 +103,13 @@ impl Plan {
         })
     }
 
-    pub(super) fn resource(&self) -> Element {
+    pub(super) fn element(&self) -> Element {
         let parameters = [
             ("nodes", &*self.nodes.join(" ")),
             ("command", self.command.as_deref().unwrap_or_default()),
             ("reboot", &self.reboots.to_string()),
             ("force", &self.is_forced.to_string()),
-            ("limit_s", &self.limit_s.to_string()),
+            (LIMIT, &self.limit_s.to_string()),
         ];
         let meta = [
             (DONE, &*self.done.to_string()),
@@ -113,17 +118,67 @@ impl Plan {
             (LIFE, &self.life.to_string()),
             (HALT, self.halt.as_deref().unwrap_or_default()),
         ];
-        errand::resource(ID, &parameters, &meta)
+        if self.is_resource {
+            return legacy::resource(ID, &parameters, &meta);
+        }
+        let fields = [(TOKEN, &*self.token)]
+            .into_iter()
+            .chain(parameters)
+            .chain(meta);
+        let pairs = fields.map(|(field, value)| {
+            let name = property(field);
+            config::element("nvpair", &name)
+                .with_attr("name", &name)
+                .with_attr("value", value)
+        });
+        pairs.fold(
+            config::element("cluster_property_set", ID),
+            Element::with_child,
+        )
     }
 
-    /// Writes its progress. A plan that was cancelled meanwhile stays gone.
+    /// The section of the configuration that holds it.
+    pub(super) fn section(&self) -> &'static str {
+        if self.is_resource {
+            "resources"
+        } else {
+            "crm_config"
+        }
+    }
+
+    /// What each node is asked to do.
+    pub(super) fn order(&self) -> RollingOrder {
+        RollingOrder {
+            plan: self.token.clone(),
+            command: self.command.clone().unwrap_or_default(),
+            reboot: self.reboots,
+        }
+    }
+
+    /// The word of the last node before it removes the plan, which tells that from a cancellation.
+    pub(super) fn last_word(&self) -> String {
+        format!("done{}", self.token)
+    }
+
+    /// Writes its progress. A plan that was cancelled meanwhile stays gone, and does not replace its successor.
     pub(super) fn save(&self, source: &mut Source) -> Result<(), Failure> {
+        let (new, token) = (self.element(), property(TOKEN));
         config::change(source, |configuration| {
-            let mut all = configuration.child_or_insert("resources").children_mut();
-            if let Some(stored) = all.find(|r| r.id() == Some(ID)) {
-                *stored = self.resource();
+            let mut all = configuration.child_or_insert(self.section()).children_mut();
+            if let Some(stored) =
+                all.find(|e| e.id() == Some(ID) && e.find_id(&token) == new.find_id(&token))
+            {
+                *stored = new;
             }
         })
+    }
+
+    /// Removes it from the configuration, with all its steering.
+    pub(super) fn remove(&self, source: &mut Source) -> Result<(), Failure> {
+        match self.is_resource {
+            true => legacy::withdraw(source, ID),
+            false => config::change(source, |configuration| steering::remove(configuration, ID)),
+        }
     }
 
     pub(super) fn turn(&self) -> Option<&str> {
@@ -141,6 +196,16 @@ impl Plan {
 
     pub(super) fn is_last(&self) -> bool {
         self.done + 1 >= self.nodes.len()
+    }
+
+    pub(super) fn limit(&self) -> Duration {
+        Duration::from_secs(self.limit_s.unsigned_abs())
+    }
+
+    /// How much longer the present phase may take.
+    pub(super) fn time_left(&self, now_s: i64) -> Duration {
+        self.limit()
+            .saturating_sub(Duration::from_secs(now_s.abs_diff(self.since_s)))
     }
 
     /// Why it must halt, if its phase has taken too long.
@@ -179,6 +244,21 @@ impl Plan {
     }
 }
 
+/// Sets the word that a node's process and the command exchange.
+pub(super) fn tell(
+    source: &mut Source,
+    id: &str,
+    node: &str,
+    word: Option<&str>,
+) -> Result<(), Failure> {
+    config::set_transient(
+        source,
+        node,
+        &format!("{PRIVATE}{id}"),
+        word.map(str::to_owned),
+    )
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -195,13 +275,20 @@ mod tests {
             ..Plan::default()
         };
         let plan = plan.in_phase(Phase::Rebooting, 1_000).halted("late");
-        let mut document = cib::edit::empty_document();
-        let configuration = document.child_or_insert("configuration");
-        configuration
-            .child_or_insert("resources")
-            .push(plan.resource());
-        let read = Plan::of(&Element::parse(&document.to_xml()).unwrap());
-        assert_eq!(read.as_ref(), Some(&plan));
+        for (is_resource, token) in [(true, ""), (false, "7-1")] {
+            let plan = Plan {
+                is_resource,
+                token: token.to_owned(),
+                ..plan.clone()
+            };
+            let mut document = cib::edit::empty_document();
+            let configuration = document.child_or_insert("configuration");
+            configuration
+                .child_or_insert(plan.section())
+                .push(plan.element());
+            let read = Plan::of(&Element::parse(&document.to_xml()).unwrap());
+            assert_eq!(read, Some(plan));
+        }
 
         let resumed = [Some(4), Some(5), None].map(|life| plan.resumed(life, 2_000).phase);
         assert_eq!(

@@ -7,7 +7,7 @@
 //!
 //! Agents choose what is promoted. No location here names a clone, or what is colocated with a promotable one.
 
-use super::{errand, plan::ID};
+use super::plan::ID;
 use crate::configuration as config;
 use cib::{Element, marks, options::resource::RESOURCE_STICKINESS};
 use diagnosis::{status::settled_document, view::in_service};
@@ -68,7 +68,7 @@ pub(super) fn staying(document: &Element, now_s: i64) -> Option<Places> {
     let (now, homes) = (places(document), homes(configuration));
     let is_home = |service: &String| homes.get(service) == now.get(service);
     let may_end = |steered: &Element| {
-        let ended = after(steered, &|configuration| errand::remove(configuration, ID))?;
+        let ended = after(steered, &|configuration| remove(configuration, ID))?;
         let (then, end) = (places(steered), places(&ended));
         Some(now.iter().all(|(service, node)| {
             let moves = [
@@ -98,9 +98,16 @@ pub(super) fn staying(document: &Element, now_s: i64) -> Option<Places> {
 
 /// Makes all services go home but these.
 pub(super) fn send_home(configuration: &mut Element, staying: &Places) {
-    errand::remove(configuration, &owner(HOLD));
-    errand::remove(configuration, &owner(PREFER));
+    remove(configuration, &owner(HOLD));
+    remove(configuration, &owner(PREFER));
     tie(configuration, STAY, staying);
+}
+
+/// Removes the marks of this owner.
+pub(super) fn remove(configuration: &mut Element, owner: &str) {
+    let stays = |e: &Element| !marks::is_of(owner, e.id().unwrap_or_default());
+    let sections = configuration.children_mut();
+    sections.for_each(|section| section.retain_children(stays));
 }
 
 fn owner((kind, _): Tie) -> String {
@@ -122,7 +129,7 @@ fn location(kind: Tie, node: &str, pattern: &str) -> Element {
 
 /// Replaces the locations of this kind. They name services by a pattern, so that one can still be deleted.
 fn tie(configuration: &mut Element, kind: Tie, places: &Places) {
-    errand::remove(configuration, &owner(kind));
+    remove(configuration, &owner(kind));
     let mut by_node: BTreeMap<&str, Vec<String>> = BTreeMap::new();
     for (service, node) in places {
         by_node
@@ -281,7 +288,7 @@ mod tests {
                 self.configure(|c| send_home(c, &staying));
             }
             assert_eq!(staying(&self.document, 0), None);
-            self.configure(|c| errand::remove(c, ID));
+            self.configure(|c| remove(c, ID));
             assert_eq!(constraints(&self), before);
             self.moves.remove("power");
             self.moves.into_values().collect()

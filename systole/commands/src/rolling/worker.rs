@@ -3,8 +3,9 @@
 //! It must never act on anything but the plan as it has just read it: it may be the successor of a worker that was killed.
 
 use super::{
-    errand,
-    plan::{ID, Phase, Plan},
+    permit::{Operation, Permit},
+    plan::{ID, Phase, Plan, tell},
+    recovery::{Checkpoint, end_of_standby},
     steering,
 };
 use crate::{
@@ -20,7 +21,7 @@ use client::{
     source::{Source, of_daemon},
     time,
 };
-use dashboard::commands::{self as tools, Command};
+use dashboard::commands as tools;
 use scheduler::view::{NodeKind, View};
 use std::{
     fs::OpenOptions,
@@ -31,7 +32,7 @@ use std::{
 use transport::lock;
 
 const LOOK: Duration = Duration::from_millis(500);
-/// After this time without a daemon the worker ends. The next daemon's probe starts another.
+/// After this time without a daemon the worker ends. The next daemon starts another.
 const ORPHANED: Duration = Duration::from_secs(120);
 
 /// What a worker sees.
@@ -93,23 +94,55 @@ fn decide(plan: &Plan, sight: &Sight) -> Step {
 pub(super) fn run(source: &mut Source) -> Result<(), Failure> {
     let file = source.live()?.config().paths.lock_file(ID);
     let _alone = lock::acquire(&file).map_err(|e| Failure::new(exit::EXISTS, e.to_string()))?;
-    let mut heard = Instant::now();
-    while heard.elapsed() < ORPHANED {
-        if let Ok(document) = source.document() {
+    let (mut heard, mut checkpoint) = (Instant::now(), Checkpoint::default());
+    while heard.elapsed() < ORPHANED || source.document().is_ok() {
+        if let Ok(Some(document)) = current_document(source) {
             heard = Instant::now();
             let Some(plan) = Plan::of(&document) else {
                 break;
             };
             // What fails, as during an election, is tried again until the plan is overdue.
-            let _ = look_at(source, &plan);
+            let _ = look_at(source, &plan, &mut checkpoint);
         }
         thread::sleep(LOOK);
     }
     Ok(())
 }
 
-fn look_at(source: &mut Source, plan: &Plan) -> Result<(), Failure> {
+/// Returns this node's document if it is the cluster's. After a restart of the daemon, it shows earlier plans for a while.
+fn current_document(source: &mut Source) -> Result<Option<Element>, Failure> {
+    let incarnation = |source: &mut Source| -> Result<Option<u64>, Failure> {
+        let state = source.live()?.state().map_err(of_daemon)?;
+        let own = state.members.iter().find(|m| *m.node == *state.node);
+        Ok(own
+            .filter(|m| state.keeps_up && m.state == "online")
+            .map(|m| m.incarnation))
+    };
+    let (before, document, after) = (
+        incarnation(source)?,
+        source.document()?,
+        incarnation(source)?,
+    );
+    Ok((before.is_some() && before == after).then_some(document))
+}
+
+/// Waits for a [current document](current_document). A node without a quorum has none, and returns what it knows after `limit`.
+pub(super) fn await_document(source: &mut Source, limit: Duration) -> Result<Element, Failure> {
+    let began = Instant::now();
+    while began.elapsed() < limit {
+        match current_document(source)? {
+            Some(document) => return Ok(document),
+            None => thread::sleep(PAUSE),
+        }
+    }
+    source.document()
+}
+
+fn look_at(source: &mut Source, plan: &Plan, checkpoint: &mut Checkpoint) -> Result<(), Failure> {
     let own = source.own_node();
+    if plan.halt.is_some() || plan.phase == Phase::Checking {
+        *checkpoint = Checkpoint::default();
+    }
     if plan.halt.is_some() {
         return Ok(());
     }
@@ -128,12 +161,18 @@ fn look_at(source: &mut Source, plan: &Plan) -> Result<(), Failure> {
         ..see(source, &document, plan)?
     };
     let step = decide(plan, &sight);
+    if matches!(step, Step::Run | Step::Reboot | Step::Pass) && checkpoint.watch(source, plan)? {
+        return Ok(());
+    }
+    if matches!(step, Step::Empty | Step::Return | Step::Pass) {
+        *checkpoint = Checkpoint::of(document.clone());
+    }
     if matches!(step, Step::Empty | Step::Run | Step::Reboot | Step::Return) {
         config::change(source, |configuration| {
             steering::hold(configuration, &View::of(&document, sight.now_s))
         })?;
     }
-    take(source, plan, step, &sight)
+    take(source, plan, step, &sight, checkpoint)
 }
 
 fn see(source: &mut Source, document: &Element, plan: &Plan) -> Result<Sight, Failure> {
@@ -161,7 +200,13 @@ fn see(source: &mut Source, document: &Element, plan: &Plan) -> Result<Sight, Fa
     })
 }
 
-fn take(source: &mut Source, plan: &Plan, step: Step, sight: &Sight) -> Result<(), Failure> {
+fn take(
+    source: &mut Source,
+    plan: &Plan,
+    step: Step,
+    sight: &Sight,
+    checkpoint: &Checkpoint,
+) -> Result<(), Failure> {
     let own = source.own_node();
     let next = |phase| Plan {
         life: sight.life,
@@ -169,24 +214,25 @@ fn take(source: &mut Source, plan: &Plan, step: Step, sight: &Sight) -> Result<(
     };
     match step {
         Step::Wait => Ok(()),
-        Step::Halt(why) => plan.halted(&why).save(source),
+        Step::Halt(why) => checkpoint.halt(source, plan, &why),
         Step::Empty => {
             order::run(&tools::standby(&own, true), None)?;
             next(Phase::Emptying).save(source)
         }
         Step::Run => {
             next(Phase::Running).save(source)?;
-            let ended = shell(source, plan.command.as_deref().unwrap_or_default());
-            after_the_command(source, ended)
+            let ended = shell(source, plan, Operation::Run);
+            after_the_command(source, ended, checkpoint)
         }
         Step::Reboot => {
             let plan = next(Phase::Rebooting);
             plan.save(source)?;
-            shell(source, "reboot").or_else(|why| plan.halted(&why).save(source))
+            shell(source, &plan, Operation::Reboot)
+                .or_else(|why| checkpoint.halt(source, &plan, &why))
         }
         Step::Return => {
-            let standby = Command::of(&["crm_standby", "--delete"]).with("node", &own);
-            order::run(&standby, None)?;
+            order::run(&end_of_standby(&own), None)?;
+            Permit::revoke(source, &plan.order())?;
             next(Phase::Settling).save(source)
         }
         Step::Pass if plan.is_last() => {
@@ -197,8 +243,8 @@ fn take(source: &mut Source, plan: &Plan, step: Step, sight: &Sight) -> Result<(
                 })?;
                 return next(Phase::Settling).save(source);
             }
-            errand::tell(source, ID, &own, Some(super::DONE))?;
-            errand::withdraw(source, ID)
+            tell(source, ID, &own, Some(&plan.last_word()))?;
+            plan.remove(source)
         }
         Step::Pass => {
             // Where resources run only on the nodes that are named for them, a preference would name one.
@@ -222,17 +268,21 @@ fn take(source: &mut Source, plan: &Plan, step: Step, sight: &Sight) -> Result<(
 }
 
 /// Records how the command has ended. It may have restarted the daemons, and the plan may have been halted or cancelled meanwhile.
-fn after_the_command(source: &mut Source, ended: Result<(), String>) -> Result<(), Failure> {
+fn after_the_command(
+    source: &mut Source,
+    ended: Result<(), String>,
+    checkpoint: &Checkpoint,
+) -> Result<(), Failure> {
     let (own, began) = (source.own_node(), Instant::now());
     loop {
-        let recorded = source.document().and_then(|document| {
+        let recorded = await_document(source, ORPHANED).and_then(|document| {
             let Some(plan) = Plan::of(&document).filter(|plan| plan.turn() == Some(&own)) else {
                 return Ok(());
             };
             match &ended {
                 // A plan that was resumed meanwhile begins this node again; one that was begun anew has not got here yet.
                 _ if plan.phase != Phase::Running => Ok(()),
-                Err(why) => plan.halted(why).save(source),
+                Err(why) => checkpoint.halt(source, &plan, why),
                 Ok(()) if !plan.reboots => {
                     plan.in_phase(Phase::Returning, time::now_s()).save(source)
                 }
@@ -247,8 +297,19 @@ fn after_the_command(source: &mut Source, ended: Result<(), String>) -> Result<(
 }
 
 /// Runs a command to its end, however long that takes: a package manager must not be killed.
-fn shell(source: &mut Source, command: &str) -> Result<(), String> {
+fn shell(source: &mut Source, plan: &Plan, operation: Operation) -> Result<(), String> {
     let own = source.own_node();
+    let command = match operation {
+        Operation::Run => plan.command.as_deref().unwrap_or_default(),
+        Operation::Reboot => "reboot",
+    };
+    // The reason for a halt reaches the status and the history.
+    let named = match cib::secrets::must_hide("command", command) {
+        true => "the command".to_owned(),
+        false => format!("'{command}'"),
+    };
+    Permit::spend(source, plan, operation)
+        .map_err(|refusal| format!("{own} does not run {named}: {}", refusal.text))?;
     let daemon = source.live().map_err(|failure| failure.text)?;
     let file = daemon.config().paths.log_dir.join("rolling.log");
     let mut options = OpenOptions::new();
@@ -262,10 +323,10 @@ fn shell(source: &mut Source, command: &str) -> Result<(), String> {
     match status {
         Ok(status) if status.success() => Ok(()),
         Ok(status) => Err(format!(
-            "'{command}' has failed on {own} ({status}); its output is in {file} there"
+            "{named} has failed on {own} ({status}); its output is in {file} there"
         )),
         Err(error) => Err(format!(
-            "{own} cannot run '{command}' with its output in {file}: {error}"
+            "{own} cannot run {named} with its output in {file}: {error}"
         )),
     }
 }

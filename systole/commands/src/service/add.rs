@@ -1,16 +1,25 @@
 //! `systole service add`: makes a configuration, shows it, checks it, applies it, and waits until the service runs.
 
-use super::{list::Service, outline, outlook, template, wish::Wish};
+use super::{
+    agents,
+    list::Service,
+    outline, outlook,
+    settings::PARAMETERS,
+    template,
+    wish::{Template, Wish},
+};
 use crate::{
     compare::{findings::Finding, survey},
     configuration as config,
+    forecast::Goal,
+    order::{Manner, Order},
     parts::{self, IDLE_LOOKS, PAUSE},
     progress::Progress,
     report::Report,
 };
 use cib::Element;
 use clap::Args;
-use client::{Failure, exit, source::Source, time, values};
+use client::{Failure, exit, source::Source, time};
 use diagnosis::explain;
 use scheduler::view::View;
 use serde_json::json;
@@ -19,62 +28,76 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Make a service from a template, check it on every node, and start it.
+/// Make a service from a template or from any agents, check it on every node, and start it.
 ///
 /// On a terminal, what is missing is asked for. For example: systole service add web --address 192.0.2.100 --unit nginx
 #[derive(Debug, Args)]
+#[command(mut_arg("timeout", |timeout| timeout.default_value("3min")))]
 pub(super) struct Add {
     #[command(flatten)]
     wish: Wish,
-    /// Show and check the service, but do not add it.
-    #[arg(short = 'n', long)]
-    dry_run: bool,
     /// Show the configuration as XML.
     #[arg(long)]
     xml: bool,
-    /// Do not ask before adding it.
-    #[arg(short, long)]
-    yes: bool,
     /// Add it even if the checks find problems.
     #[arg(long)]
     force: bool,
-    /// How long to wait for it to run.
-    #[arg(long, value_name = "TIME", default_value = "3min", value_parser = values::time_ms)]
-    timeout: u64,
+    #[command(flatten)]
+    manner: Manner,
 }
 
 impl Add {
     pub(super) fn run(mut self, report: &mut Report) -> Result<u8, Failure> {
         report.set("added", json!(false));
+        report.set("changed", json!(false));
         let mut source = Source::from_environment()?;
         let (name, template) = self.wish.complete(report)?;
         let document = source.document()?;
         let new = template::make(&name, template, &self.wish, &document)?;
         refuse_taken_ids(&document, &new)?;
         self.show(&name, &new, report);
-        let mut findings = check(&mut source, &document, &new, report)?;
+        let mut future = document.clone();
+        config::merge(future.child_or_insert("configuration"), &new);
+        let mut order = Order::between(&source, &document, Some(future.clone()));
+        // This command has the results of the checks among its findings.
+        let mut mistakes = std::mem::take(&mut order.checks).problems;
+        if template == Template::Agents {
+            let parts = new.descendants().filter(|e| e.name() == "primitive");
+            mistakes.extend(parts.flat_map(|part| {
+                agents::unfit_values(&outline::agent(part), config::pairs(part, PARAMETERS))
+            }));
+        }
+        order.show(&source, report);
+        let progress = Progress::begin("Checking the configuration and the fencing");
+        let findings = outlook::before(&mut source, &document, &future, mistakes);
+        drop(progress);
+        let mut findings = check_nodes(&mut source, findings, &new, report)?;
         if findings.iter().any(|finding| finding.fails) && !self.force {
             let text = format!(
                 "{name} was not added: correct the problems above, or add it anyway with --force"
             );
             return Err(Failure::new(exit::CONFIG, text));
         }
-        if self.dry_run {
+        if !order.is_agreed(&self.manner, Some(&format!("Add {name}?")), report)? {
             report.line(&format!("{name} was not added (--dry-run)."));
             return Ok(exit::OK);
         }
-        if !self.yes {
-            report.confirm(&format!("Add {name}?"))?;
-        }
-        config::change(&mut source, |configuration| {
-            config::merge(configuration, &new)
-        })?;
-        report.set("added", json!(true));
-        if source.is_file() {
+        let add = |source: &mut Source, report: &mut Report| {
+            config::change(source, |configuration| config::merge(configuration, &new))?;
+            report.set("added", json!(true));
+            report.set("changed", json!(true));
+            match source.is_file() {
+                true => Ok(()),
+                false => wait(source, &name, self.manner.limit()),
+            }
+        };
+        let Some((document, view)) =
+            order.act(&mut source, &self.manner, report, add, |_| Goal::Reached)?
+        else {
             report.line(&format!("{name} was added to the file."));
             return Ok(exit::OK);
-        }
-        let service = wait(&mut source, &name, Duration::from_millis(self.timeout))?;
+        };
+        let service = Service::of(&name, &document, &view);
         report.set("service", json!(service));
         report.line(&format!("{name} {}.", service.state()));
         let late = survival(&mut source, &new)?;
@@ -100,23 +123,20 @@ fn refuse_taken_ids(document: &Element, new: &Element) -> Result<(), Failure> {
     match ids.find(|id| configuration.is_some_and(|c| c.find_id(id).is_some())) {
         Some(id) => Err(Failure::new(
             exit::EXISTS,
-            format!("the configuration already has something called '{id}': choose another name"),
+            format!(
+                "the configuration already has something called '{id}': choose another name, or use 'systole service set'"
+            ),
         )),
         None => Ok(()),
     }
 }
 
-fn check(
+fn check_nodes(
     source: &mut Source,
-    document: &Element,
+    mut findings: Vec<Finding>,
     new: &Element,
     report: &mut Report,
 ) -> Result<Vec<Finding>, Failure> {
-    let mut future = document.clone();
-    config::merge(future.child_or_insert("configuration"), new);
-    let progress = Progress::begin("Checking the configuration and the fencing");
-    let mut findings = outlook::before(source, document, &future);
-    drop(progress);
     if source.is_file() {
         report.line("No node was checked, because the configuration is a file.");
     } else {
@@ -137,7 +157,7 @@ fn check(
     Ok(findings)
 }
 
-fn wait(source: &mut Source, name: &str, limit: Duration) -> Result<Service, Failure> {
+fn wait(source: &mut Source, name: &str, limit: Duration) -> Result<(), Failure> {
     let progress = Progress::begin(format!("Starting {name}"));
     let (until, mut idle_looks) = (Instant::now() + limit, 0);
     loop {
@@ -147,7 +167,7 @@ fn wait(source: &mut Source, name: &str, limit: Duration) -> Result<Service, Fai
         let service = Service::of(name, &document, &view);
         let is_late = Instant::now() >= until;
         if service.runs && (is_idle || is_late) {
-            return Ok(service);
+            return Ok(());
         }
         // An agent needs a few monitors to choose a primary, and the cluster is idle in between.
         let elects = !service.runs

@@ -4,9 +4,9 @@
 use super::subject::Subject;
 use crate::{
     forecast::{Forecast, Goal},
-    order::{self, Manner, Order, Patience},
+    instances,
+    order::{self, Manner, Order},
     parts,
-    progress::Progress,
     report::Report,
 };
 use cib::{Element, options::resource::TARGET_ROLE};
@@ -32,7 +32,7 @@ pub(super) struct Restart {
     #[arg(long)]
     node: Option<String>,
     #[command(flatten)]
-    patience: Patience,
+    manner: Manner,
 }
 
 #[derive(Debug, Args)]
@@ -59,24 +59,23 @@ pub(super) struct Cleanup {
     #[arg(long)]
     node: Option<String>,
     #[command(flatten)]
-    patience: Patience,
+    manner: Manner,
 }
 
 impl Switch {
     pub(super) fn run(&self, starts: bool, report: &mut Report) -> Result<u8, Failure> {
         let (mut source, document, subject) = look(&self.name, report)?;
         let role = if starts { "Started" } else { "Stopped" };
-        let steps = subject.ids.iter().map(|id| {
-            let command = tool("--meta", id).with("set-parameter", TARGET_ROLE.name);
-            command.with("parameter-value", role)
-        });
+        let steps = subject.ids.iter().map(|id| set_role(id, role));
         let goal = |view: &View| match starts {
             true => subject.has_started(view),
             false => subject.has_stopped(view).into(),
         };
         let meant = subject.parts(&View::of(&document, time::now_s()));
-        let order = Order::new(steps.collect(), &document, &self.manner)?;
-        if let Some((document, view)) = order.carry_out(&mut source, report, &meant, goal)? {
+        let order = Order::of_tools(&source, &document, steps.collect(), &self.manner)?;
+        if let Some((document, view)) =
+            order.carry_out(&mut source, &self.manner, report, &meant, goal)?
+        {
             subject.conclude(&document, &view, goal(&view), report)?;
         }
         Ok(exit::OK)
@@ -85,20 +84,36 @@ impl Switch {
 
 impl Restart {
     pub(super) fn run(&self, report: &mut Report) -> Result<u8, Failure> {
-        let (mut source, _, subject) = look(&self.name, report)?;
-        let limit = format!("{}ms", self.patience.limit().as_millis());
+        let (mut source, document, subject) = look(&self.name, report)?;
+        source.live()?;
+        let limit = format!("{}ms", self.manner.limit().as_millis());
         let step = tool("--restart", &self.name).with("timeout", &limit);
         let step = step.with("node", self.node.as_deref().unwrap_or_default());
-        let progress = Progress::begin(format!("Restarting {}", self.name));
-        order::run(&step, None)?;
-        drop(progress);
-        report.set("changed", json!(true));
-        report.line(&format!("{} was restarted.", self.name));
+        let mut order = Order::between(&source, &document, Some(document.clone())).by(vec![step]);
+        order.forecast = order.forecast.and_then(|_| self.forecast(&document));
         let goal = |view: &View| subject.has_started(view);
-        let (document, view) =
-            Forecast::default().wait(&mut source, self.patience.limit(), goal)?;
-        subject.conclude(&document, &view, goal(&view), report)?;
+        if let Some((document, view)) =
+            order.carry_out(&mut source, &self.manner, report, &[], goal)?
+        {
+            report.line(&format!("{} was restarted.", self.name));
+            subject.conclude(&document, &view, goal(&view), report)?;
+        }
         Ok(exit::OK)
+    }
+
+    /// Whatever would stop with it is restarted with it.
+    fn forecast(&self, document: &Element) -> Option<Forecast> {
+        let stop = match &self.node {
+            Some(node) => tool("--ban", &self.name).with("node", node),
+            None => set_role(&self.name, "Stopped"),
+        };
+        let stopped = order::on_a_copy(&[stop], document).ok()?;
+        let left = instances::of(&Forecast::of(document, &stopped).end?);
+        let present = instances::of(&View::of(document, time::now_s())).into_keys();
+        let names = present
+            .filter(|place| !left.contains_key(place))
+            .map(|(name, _)| name);
+        Some(Forecast::of_restart(document, &stopped, names.collect()))
     }
 }
 
@@ -108,9 +123,11 @@ impl Move {
         let present = View::of(&document, time::now_s());
         let id = subject.moved(&present);
         if self.clear {
-            let order = Order::new(vec![tools::clear(&id)], &document, &self.manner)?;
+            let order = Order::of_tools(&source, &document, vec![tools::clear(&id)], &self.manner)?;
             let goal = |_: &View| Goal::Reached;
-            if let Some((document, view)) = order.carry_out(&mut source, report, &[], goal)? {
+            if let Some((document, view)) =
+                order.carry_out(&mut source, &self.manner, report, &[], goal)?
+            {
                 subject.conclude(&document, &view, Goal::Reached, report)?;
             }
             return Ok(exit::OK);
@@ -128,12 +145,15 @@ impl Move {
             Goal::from(subject.only_node(view).is_ok_and(is_wanted))
         };
         let step = self.step(&id, to.as_deref(), subject.has_primary(&present));
-        let order = Order::new(vec![step], &document, &self.manner)?;
-        let end = order.rehearsal.as_ref().and_then(|(_, f)| f.end.as_ref());
+        let mut order = Order::of_tools(&source, &document, vec![step], &self.manner)?;
+        order.needs_goal = true;
+        let end = order.forecast.as_ref().and_then(|f| f.end.as_ref());
         if end.is_some_and(|end| goal(end) != Goal::Reached) {
             return Err(self.hopeless(&id, to.as_deref()));
         }
-        if let Some((document, view)) = order.carry_out(&mut source, report, &[], goal)? {
+        if let Some((document, view)) =
+            order.carry_out(&mut source, &self.manner, report, &[], goal)?
+        {
             subject.conclude(&document, &view, goal(&view), report)?;
             report.line(&self.what_remains(&from, to.as_deref()));
         }
@@ -192,15 +212,20 @@ impl Cleanup {
             .map(|name| Subject::find(&document, name));
         let subject = subject.transpose()?;
         let everything = [String::new()];
-        for id in subject.as_ref().map_or(&everything[..], |s| &s.ids) {
-            let node = self.node.as_deref().unwrap_or_default();
-            order::run(&tool("--cleanup", id).with("node", node), None)?;
-        }
-        report.set("changed", json!(true));
+        let ids = subject.as_ref().map_or(&everything[..], |s| &s.ids);
+        let node = self.node.as_deref().unwrap_or_default();
+        let steps = ids
+            .iter()
+            .map(|id| tool("--cleanup", id).with("node", node));
+        let after = self.without_failures(&document, subject.as_ref());
+        let order = Order::between(&source, &document, Some(after)).by(steps.collect());
         let failures = |view: &View| self.failures(view, subject.as_ref());
         let goal = |view: &View| Goal::from(failures(view).is_empty());
-        let (document, view) =
-            Forecast::default().wait(&mut source, self.patience.limit(), goal)?;
+        let Some((document, view)) =
+            order.carry_out(&mut source, &self.manner, report, &[], goal)?
+        else {
+            return Ok(exit::OK);
+        };
         if let failures @ [_, ..] = failures(&view).as_slice() {
             let text = format!(
                 "the failures were forgotten, but it has FAILED AGAIN:\n  {}",
@@ -215,10 +240,29 @@ impl Cleanup {
         Ok(exit::OK)
     }
 
+    /// The document after the clean-up, if the probes find each resource as it is known now.
+    fn without_failures(&self, document: &Element, subject: Option<&Subject>) -> Element {
+        let view = View::of(document, time::now_s());
+        let ids = subject.map_or_else(|| parts::tops(&view), |s| s.tops(&view));
+        crate::failures::without(document, &view, |resource, node| {
+            ids.contains(&view.resources[view.top_of(resource)].id)
+                && self
+                    .node
+                    .as_ref()
+                    .is_none_or(|only| only.eq_ignore_ascii_case(node))
+        })
+    }
+
     fn failures(&self, view: &View, subject: Option<&Subject>) -> Vec<String> {
         let tops = subject.map_or_else(|| parts::tops(view), |s| s.tops(view));
         parts::failed_operations_on(view, &tops, self.node.as_deref())
     }
+}
+
+fn set_role(id: &str, role: &str) -> Command {
+    tool("--meta", id)
+        .with("set-parameter", TARGET_ROLE.name)
+        .with("parameter-value", role)
 }
 
 fn tool(option: &str, id: &str) -> Command {

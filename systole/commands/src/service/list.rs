@@ -1,6 +1,7 @@
 //! The services of a cluster and their state; `systole service list`.
 
 use crate::{
+    compare::survey,
     configuration::{self as config, ADDRESS_AGENT, SERVICE, TEMPLATE},
     parts,
     report::Report,
@@ -24,6 +25,8 @@ pub(super) struct Service {
     pub(super) runs: bool,
     /// Where it runs, or has its primary.
     node: Option<String>,
+    /// All such nodes: a clone has several.
+    nodes: BTreeSet<String>,
     standbys: BTreeSet<String>,
     /// What has failed since the last clean-up, also if it runs.
     failures: Vec<String>,
@@ -31,14 +34,30 @@ pub(super) struct Service {
 
 pub(super) fn run(report: &mut Report) -> Result<u8, Failure> {
     let document = Source::from_environment()?.document()?;
-    let services = all(&document, &View::of(&document, time::now_s()));
+    let view = View::of(&document, time::now_s());
+    let (services, others) = (all(&document, &view), others(&document, &view));
     report.set("services", json!(services));
-    if services.is_empty() {
-        report.line("There are no services. 'systole service add' makes one; 'systole status' shows other resources.");
+    report.set("other_resources", json!(others));
+    if services.is_empty() && others.is_empty() {
+        report.line("There are no services. 'systole service add' makes one.");
     }
+    tell(&services, report);
+    tell(&others, report);
+    Ok(match services.iter().all(|service| service.runs) {
+        true => exit::OK,
+        false => exit::ERROR,
+    })
+}
+
+fn tell(services: &[Service], report: &Report) {
     let width = services.iter().map(|s| s.name.len()).max().unwrap_or(0);
-    for service in &services {
-        let (name, template) = (&service.name, &service.template);
+    for service in services {
+        let name = &service.name;
+        let template = if service.template.is_empty() {
+            "-"
+        } else {
+            &service.template
+        };
         report.line(&format!(
             "{name:<width$}  {template:<10}  {}",
             service.state()
@@ -47,10 +66,6 @@ pub(super) fn run(report: &mut Report) -> Result<u8, Failure> {
             report.line(&format!("{:width$}  {failure}", ""));
         }
     }
-    Ok(match services.iter().all(|service| service.runs) {
-        true => exit::OK,
-        false => exit::ERROR,
-    })
 }
 
 pub(super) fn all(document: &Element, view: &View) -> Vec<Service> {
@@ -62,12 +77,28 @@ pub(super) fn all(document: &Element, view: &View) -> Vec<Service> {
         .collect()
 }
 
+/// The resources that were made in XML or with other tools, each as a service. Fence devices and Systole's own helpers are left out.
+fn others(document: &Element, view: &View) -> Vec<Service> {
+    let tops = config::section(document, "resources")
+        .filter(|r| config::meta(r, SERVICE).is_none() && !cib::marks::is_mark(r));
+    let others = tops.filter_map(|top| Some(Service::of_resources(top.id()?, &[top], view)));
+    let serves_clients =
+        |part: &&Resource| !part.agent.starts_with("stonith:") && part.agent != survey::AGENT;
+    others
+        .filter(|other| parts::of(view, &other.resources).iter().any(serves_clients))
+        .collect()
+}
+
 impl Service {
     pub(super) fn of(name: &str, document: &Element, view: &View) -> Self {
         let tops = config::section(document, "resources");
         let tops: Vec<&Element> = tops
             .filter(|r| config::meta(r, SERVICE) == Some(name))
             .collect();
+        Self::of_resources(name, &tops, view)
+    }
+
+    fn of_resources(name: &str, tops: &[&Element], view: &View) -> Self {
         let resources: Vec<String> = tops
             .iter()
             .filter_map(|r| r.id())
@@ -94,6 +125,7 @@ impl Service {
                 .find_map(address),
             runs,
             node: nodes(false).pop_first(),
+            nodes: nodes(false),
             standbys: nodes(true),
             failures: parts::failed_operations(view, &resources),
             resources,
@@ -105,10 +137,10 @@ impl Service {
     }
 
     pub(super) fn state(&self) -> String {
-        let Some(node) = self.node.as_ref().filter(|_| self.runs) else {
+        if !self.runs || self.nodes.is_empty() {
             return format!("DOES NOT RUN; to see why: systole explain {}", self.name);
-        };
-        let mut state = format!("runs on {node}");
+        }
+        let mut state = format!("runs on {}", crate::forecast::listed(&self.nodes));
         if let Some(address) = &self.address {
             state.push_str(&format!(" at {address}"));
         }

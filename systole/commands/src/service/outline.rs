@@ -1,7 +1,7 @@
 //! Shows resources and constraints in words.
 
 use crate::configuration::{self as config, SERVICE, TEMPLATE};
-use cib::Element;
+use cib::{Element, options::clone::PROMOTABLE};
 
 /// The lines for a `<configuration>` that a template has made.
 pub(super) fn lines(new: &Element) -> Vec<String> {
@@ -15,8 +15,15 @@ fn lines_of(element: &Element, indent: &str) -> Vec<String> {
     let settings = ["instance_attributes", "meta_attributes"].into_iter();
     let settings = settings.flat_map(|kind| config::pairs(element, kind));
     let settings = settings.filter(|(name, _)| ![SERVICE, TEMPLATE].contains(name));
-    lines.extend(settings.map(|(name, value)| format!("{indent}{name} = {value}")));
-    let members = element.children_named("primitive");
+    lines.extend(
+        settings.map(|(name, value)| match cib::secrets::must_hide(name, value) {
+            true => format!("{indent}{name} = (hidden)"),
+            false => format!("{indent}{name} = {value}"),
+        }),
+    );
+    let members = element
+        .children()
+        .filter(|e| ["primitive", "group"].contains(&e.name()));
     lines.extend(members.flat_map(|member| lines_of(member, &indent)));
     lines
 }
@@ -26,11 +33,27 @@ fn headline(element: &Element) -> String {
     let id = of("id");
     match element.name() {
         "group" => format!("{id}: these run on one node, and start in this order"),
-        "clone" => format!("{id}: this runs on every node, and one is the primary"),
-        "rsc_colocation" if of("with-rsc-role").is_empty() => {
-            format!("{} runs where {} runs", of("rsc"), of("with-rsc"))
+        "clone" if config::meta(element, PROMOTABLE.name).is_none() => {
+            format!("{id}: this runs on every node")
         }
-        "rsc_colocation" => format!("{} runs with the primary of {}", of("rsc"), of("with-rsc")),
+        "clone" => format!("{id}: this runs on every node, and one is the primary"),
+        "rsc_colocation" => {
+            let whose = if of("rsc-role").is_empty() {
+                ""
+            } else {
+                "the primary of "
+            };
+            let never = if config::keeps_apart(element) {
+                " never"
+            } else {
+                ""
+            };
+            let place = match of("with-rsc-role") {
+                "" => format!("where {} runs", of("with-rsc")),
+                _ => format!("with the primary of {}", of("with-rsc")),
+            };
+            format!("{whose}{}{never} runs {place}", of("rsc"))
+        }
         "rsc_order" => format!(
             "first {} {}, then {} {}",
             of("first-action"),
@@ -39,15 +62,19 @@ fn headline(element: &Element) -> String {
             of("then")
         ),
         _ => {
-            let agent = ["class", "provider", "type"].map(|name| element.attr(name));
-            let agent: Vec<&str> = agent.into_iter().flatten().collect();
             let monitor = element
                 .descendants()
                 .find(|e| e.attr("name") == Some("monitor"));
             let every = monitor
                 .and_then(|op| op.attr("interval"))
                 .unwrap_or_default();
-            format!("{id}: {}, checked every {every}", agent.join(":"))
+            format!("{id}: {}, checked every {every}", agent(element))
         }
     }
+}
+
+/// The agent of a primitive, as `class:provider:type` or `class:type`.
+pub(super) fn agent(primitive: &Element) -> String {
+    let parts = ["class", "provider", "type"].map(|name| primitive.attr(name));
+    Vec::from_iter(parts.into_iter().flatten()).join(":")
 }

@@ -3,16 +3,31 @@
 use crate::compare::findings::Finding;
 use cib::{Element, schema::Problem};
 use client::{Failure, source::Source, time};
-use diagnosis::{status, verification::advice};
+use diagnosis::status;
 use scheduler::view::{NodeKind, View};
 
 const SET_UP_FENCING: &str = "systole fence setup";
 
 /// Findings about the `future` document, which is the `present` one with the service added.
-pub(super) fn before(source: &mut Source, present: &Element, future: &Element) -> Vec<Finding> {
+pub(super) fn before(
+    source: &mut Source,
+    present: &Element,
+    future: &Element,
+    mistakes: Vec<String>,
+) -> Vec<Finding> {
     let view = View::of_status(present, time::now_s());
     let mut found = new_advice(present, future);
-    found.extend(standstill(&view));
+    if source.is_partial() {
+        return found;
+    }
+    match standstill(&view) {
+        Some(finding) => found.push(finding),
+        None => found.extend(
+            mistakes
+                .into_iter()
+                .map(|what| Finding::failure(what, "see the configuration: --dry-run --xml")),
+        ),
+    }
     if !source.is_file() && !status::starts_nothing(&view) {
         found.extend(losses(source, present, &view));
     }
@@ -23,6 +38,9 @@ pub(super) fn before(source: &mut Source, present: &Element, future: &Element) -
 pub(super) fn after(source: &mut Source, ids: &[String]) -> Result<Vec<Finding>, Failure> {
     let view = View::of_status(&source.document()?, time::now_s());
     let mut found = Vec::new();
+    if source.is_partial() {
+        return Ok(found);
+    }
     for node in online(&view) {
         let is_ours = |cost: &String| {
             cost.split([' ', ','])
@@ -39,14 +57,10 @@ pub(super) fn after(source: &mut Source, ids: &[String]) -> Result<Vec<Finding>,
 }
 
 fn new_advice(present: &Element, future: &Element) -> Vec<Finding> {
-    let known = advice::find(present);
-    let is_new = |p: &Problem| !known.iter().any(|k| (&k.id, &k.text) == (&p.id, &p.text));
     // The user has no say in the constraints, and Redis is deliberately without an order.
     let is_chosen = |p: &Problem| p.element != "rsc_colocation";
-    let new = advice::find(future)
-        .into_iter()
-        .filter(is_new)
-        .filter(is_chosen);
+    let (choices, slips) = crate::order::new_advice(present, future);
+    let new = slips.into_iter().chain(choices).filter(is_chosen);
     new.map(|p| {
         Finding::failure(
             format!("{}: {}.", p.id.unwrap_or(p.element), p.text),

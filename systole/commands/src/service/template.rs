@@ -1,18 +1,32 @@
 //! The templates: from a wish to resources and constraints.
 
-use super::wish::{Server, Template, Wish};
+use super::{
+    agents,
+    relations::{Dependent, colocation, order},
+    settings::MONITOR_INTERVAL_S,
+    wish::{Server, Template, Wish},
+};
 use crate::configuration::{self as config, ADDRESS_AGENT, DRBD_AGENT, SERVICE, TEMPLATE};
 use cib::{
     Element,
-    options::{clone::CLONE_MAX, resource::RESOURCE_STICKINESS},
-    suggest,
+    options::{
+        clone::{CLONE_MAX, INTERLEAVE},
+        resource::{FAILURE_TIMEOUT, RESOURCE_STICKINESS},
+    },
 };
-use client::{Failure, time};
+use client::{Failure, time, values};
+use ocf_runner::metadata::ActionInfo;
 use scheduler::view::{NodeKind, View};
 use std::{collections::BTreeMap, fs, path::Path};
 
 /// The timeout of operations for which no agent recommends one. systemd itself waits 90 seconds for a unit.
 const TIMEOUT_S: u64 = 100;
+/// The shortest time for which a failed start bars a service from a node.
+const FAILURE_TIMEOUT_S: u64 = 30;
+/// The usual time for the stop after a failed start.
+const STOP_S: u64 = 10;
+/// A failure outlasts hanging starts on at most this many other nodes.
+const MOST_TURNS: usize = 3;
 /// Makes a standby notice within seconds that its primary is gone.
 const KEEPALIVES: &str =
     "connect_timeout=2 keepalives_idle=2 keepalives_interval=1 keepalives_count=3";
@@ -36,7 +50,8 @@ pub(super) fn make(
         document,
         view: View::of_status(document, time::now_s()),
     };
-    let (resources, constraints) = match template {
+    let (resources, mut constraints) = match template {
+        Template::Agents => maker.of_agents()?,
         Template::Address => (
             vec![maker.alone(maker.address().with_all(wish))],
             Vec::new(),
@@ -55,40 +70,86 @@ pub(super) fn make(
             maker.on_mirror(),
         ),
         Template::Vm => (vec![maker.alone(maker.machine())], Vec::new()),
-        Template::Job => (vec![maker.alone(maker.job())], maker.follows()?),
+        Template::Job => (vec![maker.alone(maker.job())], Vec::new()),
         Template::Redis => (maker.replicated(&maker.redis()), vec![maker.with_primary()]),
         Template::Postgresql => (
             maker.replicated(&maker.postgresql()?),
             maker.around_primary(),
         ),
     };
+    let own = Dependent {
+        id: name,
+        has_primary: resources
+            .first()
+            .is_some_and(|main| config::meta(main, PROMOTABLE[0].0).is_some()),
+        is_job: template == Template::Job,
+    };
+    constraints.extend(wish.relations.constraints(&own, &maker.view)?);
     let section = |name, all: Vec<Element>| {
         all.into_iter()
             .fold(Element::new(name), Element::with_child)
     };
-    Ok(Element::new("configuration")
+    let mut new = Element::new("configuration")
         .with_child(section("resources", resources))
-        .with_child(section("constraints", constraints)))
+        .with_child(section("constraints", constraints));
+    wish.settings.apply(&mut new, name)?;
+    Ok(new)
 }
 
 /// A primitive in the making.
 struct Part {
     /// The end of its id.
-    role: &'static str,
+    role: String,
     agent: String,
     parameters: BTreeMap<String, String>,
     /// In a promotable clone, how often a standby is checked, and how often the primary.
-    intervals: [&'static str; 2],
+    intervals: [String; 2],
+    /// How often it is checked otherwise.
+    interval: String,
 }
 
 impl Part {
-    fn new(role: &'static str, agent: &str) -> Self {
+    fn new(role: &str, agent: &str) -> Self {
         Self {
-            role,
+            role: role.to_owned(),
             agent: agent.to_owned(),
             parameters: BTreeMap::new(),
-            intervals: ["4s", "3s"],
+            intervals: ["4s", "3s"].map(str::to_owned),
+            interval: format!("{MONITOR_INTERVAL_S}s"),
         }
+    }
+
+    /// A part of the user's choice, with the intervals that its agent recommends.
+    fn chosen(chosen: agents::Chosen) -> Self {
+        let actions = actions(&chosen.agent);
+        let advised_s = |of_primary: bool| {
+            let monitors = actions.iter().filter(|a| {
+                a.name == "monitor" && a.depth.as_deref().is_none_or(|depth| depth == "0")
+            });
+            let of_role = monitors
+                .filter(|a| matches!(a.role.as_deref(), Some("Promoted" | "Master")) == of_primary);
+            of_role
+                .filter_map(|a| a.interval_ms)
+                .find(|ms| *ms > 0)
+                .map(|ms| ms.div_ceil(1000))
+        };
+        let usual_s = advised_s(false).unwrap_or(MONITOR_INTERVAL_S);
+        let primary_s = advised_s(true).unwrap_or(usual_s);
+        // The cluster tells two monitors apart only by their intervals.
+        let standby_s = usual_s + u64::from(usual_s == primary_s);
+        Self {
+            role: chosen.name,
+            agent: chosen.agent,
+            parameters: chosen.parameters,
+            intervals: [standby_s, primary_s].map(|s| format!("{s}s")),
+            interval: format!("{usual_s}s"),
+        }
+    }
+
+    fn can(&self, action: &str) -> bool {
+        actions(&self.agent)
+            .iter()
+            .any(|known| known.name == action)
     }
 
     fn unit(role: &'static str, unit: &str) -> Self {
@@ -115,7 +176,7 @@ impl Part {
 
     /// The primitive, with the timeouts that its agent recommends.
     fn primitive(&self, id: &str, is_promotable: bool) -> Element {
-        let actions = config::metadata(&self.agent).map_or_else(Vec::new, |m| m.actions);
+        let actions = actions(&self.agent);
         let operation = |name: &str, interval: &str| {
             let advised = actions.iter().filter(|action| action.name == name);
             let timeout_ms = advised.filter_map(|action| action.timeout_ms).max();
@@ -129,17 +190,21 @@ impl Part {
         let mut operations = vec![operation("start", "0s"), operation("stop", "0s")];
         if is_promotable {
             operations.extend(["promote", "demote", "notify"].map(|name| operation(name, "0s")));
-            let [standby, primary] = self.intervals;
+            let [standby, primary] = &self.intervals;
             operations.push(operation("monitor", standby));
             operations.push(operation("monitor", primary).with_attr("role", "Promoted"));
         } else {
-            operations.push(operation("monitor", "10s"));
+            operations.push(operation("monitor", &self.interval));
         }
         let parameters = self.parameters.iter();
         let parameters: Vec<(&str, &str)> =
             parameters.map(|(n, v)| (n.as_str(), v.as_str())).collect();
         config::primitive(id, &self.agent, &parameters, operations)
     }
+}
+
+fn actions(agent: &str) -> Vec<ActionInfo> {
+    config::metadata(agent).unwrap_or_default().actions
 }
 
 struct Maker<'m> {
@@ -214,7 +279,7 @@ impl Maker<'_> {
     /// The intervals are those that the agent recommends: the kernel replicates, and needs no monitor to notice a loss.
     fn drbd(&self) -> Part {
         Part {
-            intervals: ["20s", "10s"],
+            intervals: ["20s", "10s"].map(str::to_owned),
             ..Part::new("drbd", DRBD_AGENT).with_any("drbd_resource", self.wish.drbd.as_deref())
         }
     }
@@ -288,37 +353,133 @@ impl Maker<'_> {
     }
 
     fn group(&self, parts: [Part; 2]) -> Element {
-        let parts = self.file_system().into_iter().chain(parts);
-        let members = parts.map(|part| part.primitive(&self.id(part.role), false));
-        let group = members.fold(config::element("group", self.name), Element::with_child);
-        self.marked(group, self.stickiness())
+        let parts: Vec<Part> = self.file_system().into_iter().chain(parts).collect();
+        self.marked(self.grouped(self.name, &parts), self.stickiness())
     }
 
     fn replicated(&self, server: &Part) -> Vec<Element> {
         let clone = config::element("clone", self.name);
-        let clone = clone.with_child(server.primitive(&self.id(server.role), true));
+        let clone = clone.with_child(server.primitive(&self.id(&server.role), true));
         let address = self.address().primitive(&self.id("address"), false);
         vec![self.marked(clone, &PROMOTABLE), self.marked(address, &[])]
+    }
+
+    fn chosen_parts(&self) -> Result<Vec<Part>, Failure> {
+        let chosen = agents::parse(&self.wish.agent)?;
+        if chosen.len() > 1 && !self.wish.parameter.is_empty() {
+            return Err(Failure::usage(
+                "with several agents, write each NAME=VALUE behind its agent, without --parameter",
+            ));
+        }
+        let parts: Vec<Part> = chosen
+            .into_iter()
+            .map(|chosen| Part::chosen(chosen).with_all(self.wish))
+            .collect();
+        match parts
+            .iter()
+            .find(|part| self.wish.promotable && !part.can("promote"))
+        {
+            Some(part) => Err(Failure::usage(format!(
+                "--promotable needs an installed agent with the action 'promote', which {} is not",
+                part.agent
+            ))),
+            None => Ok(parts),
+        }
+    }
+
+    /// The resources and constraints for agents of the user's choice.
+    fn of_agents(&self) -> Result<(Vec<Element>, Vec<Element>), Failure> {
+        let mut parts = self.chosen_parts()?;
+        let address = self.wish.address.as_ref().map(|_| self.address());
+        if !self.wish.clone && !self.wish.promotable {
+            parts.splice(..0, address);
+            let main = match parts.as_slice() {
+                [only] => only.primitive(self.name, false),
+                _ => self.grouped(self.name, &parts),
+            };
+            return Ok((vec![self.marked(main, self.stickiness())], Vec::new()));
+        }
+        let clone = self.cloned(&parts);
+        let Some(address) = address else {
+            return Ok((vec![clone], Vec::new()));
+        };
+        let id = self.id(&address.role);
+        let constraints = vec![
+            self.with_primary(),
+            order((self.name, "promote"), (&id, "start")),
+        ];
+        Ok((
+            vec![clone, self.marked(address.primitive(&id, false), &[])],
+            constraints,
+        ))
+    }
+
+    fn cloned(&self, parts: &[Part]) -> Element {
+        let inner = match parts {
+            [only] => self.member(only),
+            _ => self.grouped(&self.id("group"), parts),
+        };
+        let [promotable, notify] = PROMOTABLE;
+        let mut meta = vec![(INTERLEAVE.name, "true")];
+        meta.extend(self.wish.promotable.then_some(promotable));
+        meta.extend(
+            parts
+                .iter()
+                .any(|part| part.can("notify"))
+                .then_some(notify),
+        );
+        self.marked(config::element("clone", self.name).with_child(inner), &meta)
+    }
+
+    fn grouped(&self, id: &str, parts: &[Part]) -> Element {
+        parts
+            .iter()
+            .map(|part| self.member(part))
+            .fold(config::element("group", id), Element::with_child)
+    }
+
+    fn member(&self, part: &Part) -> Element {
+        part.primitive(&self.id(&part.role), self.wish.promotable)
     }
 
     fn mirror(&self) -> Element {
         let drbd = self.drbd();
         let clone = config::element("clone", &self.id("mirror"));
-        let clone = clone.with_child(drbd.primitive(&self.id(drbd.role), true));
+        let clone = clone.with_child(drbd.primitive(&self.id(&drbd.role), true));
         self.marked(clone, &[&PROMOTABLE[..], &[(CLONE_MAX.name, "2")]].concat())
     }
 
     fn marked(&self, resource: Element, meta: &[(&str, &str)]) -> Element {
         let template = self.template.to_string();
         let marks = [(SERVICE, self.name), (TEMPLATE, template.as_str())];
-        config::with_meta(resource, &[marks.as_slice(), meta].concat())
+        let mut all = [marks.as_slice(), meta].concat();
+        let timeout = format!("{}s", self.failure_timeout_s(&resource));
+        if !self.has_default(FAILURE_TIMEOUT.name) {
+            all.push((FAILURE_TIMEOUT.name, &timeout));
+        }
+        config::with_meta(resource, &all)
+    }
+
+    /// Failures expire, or a passing fault on each node would leave a service with no node. They last until the last node has
+    /// had its turn, or two nodes on which the start hangs could hand the service back and forth.
+    fn failure_timeout_s(&self, resource: &Element) -> u64 {
+        let operations = resource.descendants().filter(|e| e.name() == "op");
+        let starts = operations.filter(|op| op.attr("name") == Some("start"));
+        let timeouts_ms = starts.filter_map(|op| values::time_ms(op.attr("timeout")?).ok());
+        let turn_s = timeouts_ms.max().unwrap_or_default() / 1000 + STOP_S;
+        let nodes_between = self.view.nodes.len().saturating_sub(2).min(MOST_TURNS);
+        FAILURE_TIMEOUT_S.max(turn_s * nodes_between as u64)
+    }
+
+    fn has_default(&self, name: &str) -> bool {
+        let mut defaults =
+            config::section(self.document, "rsc_defaults").flat_map(Element::children);
+        defaults.any(|pair| pair.attr("name") == Some(name))
     }
 
     /// A service should not be interrupted only because a node has returned. A default of the cluster takes precedence.
     fn stickiness(&self) -> &'static [(&'static str, &'static str)] {
-        let mut defaults =
-            config::section(self.document, "rsc_defaults").flat_map(Element::children);
-        match defaults.any(|pair| pair.attr("name") == Some(RESOURCE_STICKINESS.name)) {
+        match self.has_default(RESOURCE_STICKINESS.name) {
             true => &[],
             false => &[(RESOURCE_STICKINESS.name, "100")],
         }
@@ -350,45 +511,6 @@ impl Maker<'_> {
             order((&mirror, "promote"), (self.name, "start")),
         ]
     }
-
-    fn follows(&self) -> Result<Vec<Element>, Failure> {
-        let Some(other) = self.wish.with.as_deref() else {
-            return Ok(Vec::new());
-        };
-        let top = self.view.find(other).map(|at| self.view.top_of(at));
-        let Some(top) = top.and_then(|top| self.view.resources.get(top)) else {
-            let known = self.view.resources.iter().map(|r| r.name.as_str());
-            let hint = suggest(other, known).unwrap_or_else(|| "see 'systole status'".to_owned());
-            return Err(Failure::no_such(format!(
-                "there is no service or resource '{other}'; {hint}"
-            )));
-        };
-        // A job that cannot run must not move the service.
-        let together = colocation(self.name, &top.id).with_attr("influence", "false");
-        let (together, first) = match top.promotable {
-            true => (together.with_attr("with-rsc-role", "Promoted"), "promote"),
-            false => (together, "start"),
-        };
-        Ok(vec![
-            together,
-            order((&top.id, first), (self.name, "start")),
-        ])
-    }
-}
-
-fn colocation(resource: &str, with: &str) -> Element {
-    config::element("rsc_colocation", &format!("{resource}-with-{with}"))
-        .with_attr("rsc", resource)
-        .with_attr("with-rsc", with)
-        .with_attr("score", "INFINITY")
-}
-
-fn order((first, first_action): (&str, &str), (then, then_action): (&str, &str)) -> Element {
-    config::element("rsc_order", &format!("{then}-after-{first_action}-{first}"))
-        .with_attr("first", first)
-        .with_attr("first-action", first_action)
-        .with_attr("then", then)
-        .with_attr("then-action", then_action)
 }
 
 /// The version of the data, else the newest that is installed.
@@ -404,4 +526,32 @@ fn postgresql_version(data: Option<&str>) -> Result<u32, Failure> {
             "there is no PostgreSQL in {POSTGRESQL}: install it on every node"
         ))
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The `failure-timeout` of a unit's service in a cluster of this size.
+    fn failure_timeout(nodes: usize, defaults: &str) -> Option<String> {
+        let node = |n| format!(r#"<node id="{n}" uname="n{n}"/>"#);
+        let nodes: String = (1..=nodes).map(node).collect();
+        let xml = format!(
+            r#"<cib><configuration><nodes>{nodes}</nodes><resources/><rsc_defaults><meta_attributes id="d">{defaults}</meta_attributes></rsc_defaults></configuration><status/></cib>"#
+        );
+        let mut wish = Wish::default();
+        wish.unit = Some("backup".to_owned());
+        let made = make("job", Template::Job, &wish, &Element::parse(&xml).unwrap()).unwrap();
+        let mut all = made.descendants();
+        let pair = all.find(|e| e.attr("name") == Some(FAILURE_TIMEOUT.name))?;
+        pair.attr("value").map(str::to_owned)
+    }
+
+    #[test]
+    fn failures_expire_once_every_node_has_had_its_turn() {
+        let timeouts = [2, 3, 32].map(|nodes| failure_timeout(nodes, "").unwrap());
+        assert_eq!(timeouts, ["30s", "110s", "330s"]);
+        let never = r#"<nvpair id="n" name="failure-timeout" value="0"/>"#;
+        assert_eq!(failure_timeout(2, never), None);
+    }
 }

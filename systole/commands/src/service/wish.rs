@@ -1,5 +1,6 @@
 //! What the user wants: the options of `systole service add`, completed by asking.
 
+use super::{relations::Relations, settings::Settings};
 use crate::{configuration::DRBD_DEVICES, report::Report};
 use clap::{Args, ValueEnum};
 use client::{Failure, values};
@@ -23,6 +24,8 @@ pub(super) enum Template {
     Vm,
     /// A command that runs at regular times on one node, such as that of another service
     Job,
+    /// Any resource agents or systemd units, given with --agent
+    Agents,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -31,7 +34,7 @@ pub(super) enum Server {
     Nginx,
 }
 
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 pub(super) struct Wish {
     /// The name of the service.
     name: Option<String>,
@@ -74,9 +77,20 @@ pub(super) struct Wish {
     /// job: the user who runs it [default: root].
     #[arg(long)]
     pub(super) user: Option<String>,
-    /// job: run it where this service or resource runs, or has its primary.
-    #[arg(long, value_name = "SERVICE")]
-    pub(super) with: Option<String>,
+    /// A part of your own: AGENT [as PART] [NAME=VALUE]..., such as 'ocf:heartbeat:mysql as db datadir=/srv/db' or
+    /// 'systemd:nginx', without the quotes. Several parts run on one node, and start in the order given.
+    #[arg(long, value_name = "WORD", num_args = 1..)]
+    pub(super) agent: Vec<String>,
+    /// With --agent: run it on every node.
+    #[arg(long, conflicts_with_all = ["promotable", "address"])]
+    pub(super) clone: bool,
+    /// With --agent: run it on every node, with one primary. An --address follows the primary.
+    #[arg(long)]
+    pub(super) promotable: bool,
+    #[command(flatten)]
+    pub(super) relations: Relations,
+    #[command(flatten)]
+    pub(super) settings: Settings,
     /// Another parameter for the agent of the server, machine or job. Can be repeated.
     #[arg(short, long, value_name = "NAME=VALUE", value_parser = values::parameter)]
     pub(super) parameter: Vec<(String, String)>,
@@ -104,7 +118,8 @@ impl Template {
             Self::Nfs => &["address", "unit", "config", "device", "directory", "fstype"],
             Self::Drbd => &["address", "unit", "drbd", "device", "directory", "fstype"],
             Self::Vm => &["config"],
-            Self::Job => &["unit", "command", "every", "user", "with"],
+            Self::Job => &["unit", "command", "every", "user"],
+            Self::Agents => &["agent", "address", "clone", "promotable"],
         }
     }
 }
@@ -155,7 +170,9 @@ impl Wish {
             ("command", self.command.is_some()),
             ("every", self.every.is_some()),
             ("user", self.user.is_some()),
-            ("with", self.with.is_some()),
+            ("agent", !self.agent.is_empty()),
+            ("clone", self.clone),
+            ("promotable", self.promotable),
         ];
         options.into_iter().filter(|o| o.1).map(|o| o.0)
     }
@@ -163,17 +180,19 @@ impl Wish {
     fn suggested(&self, name: &str) -> Option<Template> {
         let has = |options: &[&str]| self.given().any(|given| options.contains(&given));
         match Template::from_str(name, true) {
-            Ok(template) => Some(template),
-            Err(_) if has(&["command", "every", "with"]) => Some(Template::Job),
-            Err(_) if has(&["drbd"]) => Some(Template::Drbd),
-            Err(_) if has(&["unit", "server"]) => Some(Template::Web),
-            Err(_) if has(&["data"]) => Some(Template::Postgresql),
-            Err(_) => self.given().eq(["address"]).then_some(Template::Address),
+            _ if has(&["agent"]) => Some(Template::Agents),
+            Ok(template) if template != Template::Agents => Some(template),
+            _ if has(&["command", "every"]) => Some(Template::Job),
+            _ if !self.relations.with.is_empty() && !has(&["address"]) => Some(Template::Job),
+            _ if has(&["drbd"]) => Some(Template::Drbd),
+            _ if has(&["unit", "server"]) => Some(Template::Web),
+            _ if has(&["data"]) => Some(Template::Postgresql),
+            _ => self.given().eq(["address"]).then_some(Template::Address),
         }
     }
 
     fn ask(&mut self, template: Template, report: &Report) -> Result<(), Failure> {
-        if template.options().contains(&"address") {
+        if template.options().contains(&"address") && template != Template::Agents {
             let question =
                 "Address at which clients reach it (a free one in the network of the nodes)";
             need(report, &mut self.address, "--address", question, address)?;
@@ -207,6 +226,19 @@ impl Wish {
                 let question = "Systemd unit of the server (dovecot, mariadb)";
                 need(report, &mut self.unit, "--unit", question, text)?;
                 through_drbd(self.device.as_deref().unwrap_or_default())
+            }
+            Template::Agents if self.agent.is_empty() => {
+                let (mut line, question) = (
+                    None,
+                    "Agent and its parameters (ocf:heartbeat:mysql datadir=/srv/db)",
+                );
+                need(report, &mut line, "--agent", question, text)?;
+                self.agent.extend(
+                    line.unwrap_or_default()
+                        .split_whitespace()
+                        .map(str::to_owned),
+                );
+                Ok(())
             }
             Template::Vm => {
                 let question = "File with the machine's definition (from 'virsh dumpxml')";
@@ -279,7 +311,7 @@ fn choose(report: &Report) -> Result<Template, Failure> {
     }
 }
 
-fn name(text: &str) -> Result<String, String> {
+pub(super) fn name(text: &str) -> Result<String, String> {
     let is_plain = text
         .chars()
         .all(|c| c.is_ascii_alphanumeric() || "-_".contains(c));

@@ -167,11 +167,12 @@ pub(super) struct Drills<'a> {
 
 impl<'a> Drills<'a> {
     pub(super) fn new(frame: Frame, report: &'a Availability) -> Self {
-        let drills = report
+        let mut drills: Vec<_> = report
             .drills
             .iter()
             .map(|drill| (drill, Bars::of(drill)))
             .collect();
+        drills.sort_by_key(|(drill, _)| std::cmp::Reverse(drill.began()));
         Self { frame, drills }
     }
 }

@@ -100,4 +100,15 @@ impl Ban {
             .with_child(names.fold(part("resource_set"), Element::with_child))
             .with_child(rule.with_child(place).with_child(time))
     }
+
+    /// The same constraint, but it spares the node while that has the transient attribute [`ID`], and so until it reboots.
+    pub fn constraint_after_reboot(&self, token: &str, until_s: i64) -> Element {
+        let rebooted = Element::new("expression")
+            .with_attr("id", format!("{}-rebooted", Self::id(token)))
+            .with_attr("attribute", ID)
+            .with_attr("operation", "not_defined");
+        let mut constraint = self.constraint(token, until_s);
+        constraint.child_or_insert("rule").push(rebooted);
+        constraint
+    }
 }

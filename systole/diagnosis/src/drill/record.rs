@@ -3,13 +3,20 @@
 
 use super::Placement;
 use crate::history::{self, Story};
-use client::{Failure, source::Source, time};
+use client::{Failure, daemon::Daemon, source::Source, time};
+use crmd_core::record::RecordKind;
 use recorder::search::Query;
 use scheduler::view::View;
-use std::{collections::BTreeMap, ops::RangeInclusive};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::RangeInclusive,
+};
 
 /// The length of a list of names that leaves room for the words before it: the history cuts a line at 200 characters.
 const NAMES_LENGTH: usize = 160;
+
+/// How the line begins that names the resources whose failover a drill has put in doubt.
+const WITHDRAWN: &str = "drill withdrew the proof of ";
 
 /// The kinds of line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,6 +59,15 @@ impl Line {
 
 /// The lines that say that the failover of these resources was proved.
 pub fn proved(resources: &[String]) -> Vec<String> {
+    naming(Line::Proved.words(), resources)
+}
+
+/// The lines that say that earlier proofs for these resources no longer count.
+pub fn withdrawn(resources: &[String]) -> Vec<String> {
+    naming(WITHDRAWN, resources)
+}
+
+fn naming(words: &str, resources: &[String]) -> Vec<String> {
     let mut lists: Vec<String> = Vec::new();
     for name in resources {
         match lists.last_mut() {
@@ -59,7 +75,7 @@ pub fn proved(resources: &[String]) -> Vec<String> {
             _ => lists.push(name.clone()),
         }
     }
-    lists.iter().map(|list| Line::Proved.about(list)).collect()
+    lists.iter().map(|list| format!("{words}{list}")).collect()
 }
 
 /// When drills ran, in milliseconds since the epoch, from [`Story::deeds`]. One that nobody saw to its end does not count: it may
@@ -88,43 +104,141 @@ pub(crate) struct Proof {
     drill: String,
 }
 
-/// The last proof of every configured resource, as far as the record reaches.
-pub(crate) fn last_proofs() -> Result<BTreeMap<String, Option<Proof>>, Failure> {
-    let mut source = Source::from_environment()?;
-    let view = View::of_status(&source.document()?, time::now_s());
-    source.live()?;
-    let story = Story::read(&Query::since(i64::MIN), Some(&mut source), None);
-    let mut known = proofs(story.deeds());
-    let all = Placement::of(&view).0.into_keys();
-    Ok(all
-        .map(|name| (name.clone(), known.remove(&name)))
-        .collect())
+/// A failed drill that no later one has made up for.
+#[derive(Debug, Default)]
+struct FailedDrill {
+    /// When, in milliseconds since the epoch.
+    at_ms: i64,
+    /// The resources that it has put in doubt, and whose failover has not been proved since.
+    doubted: BTreeSet<String>,
 }
 
-/// The same for people.
-pub(crate) fn lines(proofs: &BTreeMap<String, Option<Proof>>) -> Vec<String> {
-    let width = proofs.keys().map(String::len).max().unwrap_or(0);
-    let rows = proofs.iter().map(|(name, proof)| match proof {
-        Some(Proof { at_ms, drill }) => {
-            format!("  {name:width$}  {}  {drill}", history::shown(*at_ms))
-        }
-        None => format!("  {name:width$}  never, as far as the record reaches"),
-    });
-    let head = "Failover last proved by 'systole drill --live':".to_owned();
-    std::iter::once(head).chain(rows).collect()
+/// What drills have shown, as far as the record reaches.
+#[derive(Debug, Default)]
+pub(crate) struct Results {
+    /// The last proof of every configured resource, unless it has been withdrawn.
+    pub(crate) proofs: BTreeMap<String, Option<Proof>>,
+    /// The failed drills, by their fault.
+    failed: BTreeMap<String, FailedDrill>,
 }
 
-fn proofs<'t>(deeds: impl Iterator<Item = (i64, &'t str)>) -> BTreeMap<String, Proof> {
-    let (mut all, mut drill) = (BTreeMap::new(), "");
-    for (at_ms, text) in deeds {
-        drill = Line::Began.rest(text).unwrap_or(drill);
-        let names = Line::Proved.rest(text).into_iter();
-        for name in names.flat_map(|list| list.split(", ")) {
-            let drill = drill.to_owned();
-            all.insert(name.to_owned(), Proof { at_ms, drill });
-        }
+impl Results {
+    /// Reads them from the flight recorder.
+    pub(crate) fn of_record() -> Result<Self, Failure> {
+        let mut source = Source::from_environment()?;
+        let view = View::of_status(&source.document()?, time::now_s());
+        source.live()?;
+        let story = Story::read(&Query::since(i64::MIN), Some(&mut source), None);
+        Ok(Self::of(story.deeds(), Placement::of(&view).0.into_keys()))
     }
-    all
+
+    /// Reads them from the latest actions, which the daemon has in its memory.
+    pub(crate) fn of_latest(daemon: &mut Daemon, view: &View) -> Self {
+        let records = history::of_cluster(daemon).unwrap_or_default().records;
+        let done = records
+            .iter()
+            .filter(|record| record.kind == RecordKind::Done);
+        let deeds = done.filter_map(|record| {
+            Some((
+                record.at_s.saturating_mul(1_000),
+                record.what.first()?.as_str(),
+            ))
+        });
+        Self::of(deeds, Placement::of(view).0.into_keys())
+    }
+
+    /// The table for people.
+    pub(crate) fn lines(&self) -> Vec<String> {
+        let width = self.proofs.keys().map(String::len).max().unwrap_or(0);
+        let rows = self.proofs.iter().map(|(name, proof)| match proof {
+            Some(Proof { at_ms, drill }) => {
+                format!("  {name:width$}  {}  {drill}", history::shown(*at_ms))
+            }
+            None if self
+                .failed
+                .values()
+                .any(|drill| drill.doubted.contains(name)) =>
+            {
+                format!("  {name:width$}  not since a drill FAILED")
+            }
+            None => format!("  {name:width$}  never, as far as the record reaches"),
+        });
+        let head = "Failover last proved by 'systole drill --live':".to_owned();
+        std::iter::once(head)
+            .chain(rows)
+            .chain(self.failures())
+            .collect()
+    }
+
+    /// A sentence on each failed drill.
+    pub(crate) fn failures(&self) -> impl Iterator<Item = String> {
+        self.failed.iter().map(|(what, drill)| {
+            let doubt = match Vec::from_iter(drill.doubted.iter().map(String::as_str)).join(", ") {
+                none if none.is_empty() => none,
+                names => format!(", so {names} may not survive a failure"),
+            };
+            format!(
+                "The drill '{what}' FAILED at {}{doubt}.",
+                history::shown(drill.at_ms)
+            )
+        })
+    }
+
+    fn of<'t>(
+        deeds: impl Iterator<Item = (i64, &'t str)>,
+        configured: impl IntoIterator<Item = String>,
+    ) -> Self {
+        let (mut results, mut proofs, mut drill) = (Self::default(), BTreeMap::new(), "");
+        for (at_ms, text) in deeds {
+            drill = Line::Began.rest(text).unwrap_or(drill);
+            let names = |words| {
+                text.strip_prefix(words)
+                    .into_iter()
+                    .flat_map(|list: &'t str| list.split(", "))
+            };
+            for name in names(Line::Proved.words()) {
+                proofs.insert(
+                    name,
+                    Proof {
+                        at_ms,
+                        drill: drill.to_owned(),
+                    },
+                );
+                results.end_doubts(|doubted| doubted == name);
+            }
+            for name in names(WITHDRAWN) {
+                proofs.remove(name);
+                results.fail(drill, at_ms).doubted.insert(name.to_owned());
+            }
+            if let Some(what) = Line::Failed.rest(text) {
+                results.fail(what, at_ms);
+            } else if let Some(what) = Line::Passed.rest(text) {
+                results.failed.remove(what);
+            }
+        }
+        let proofs = BTreeMap::from_iter(
+            configured
+                .into_iter()
+                .map(|name| (name.clone(), proofs.remove(&*name))),
+        );
+        results.end_doubts(|doubted| !proofs.contains_key(doubted));
+        Self { proofs, ..results }
+    }
+
+    fn fail(&mut self, what: &str, at_ms: i64) -> &mut FailedDrill {
+        let drill = self.failed.entry(what.to_owned()).or_default();
+        drill.at_ms = at_ms;
+        drill
+    }
+
+    /// A failed drill is forgotten with the last of its doubts.
+    fn end_doubts(&mut self, is_over: impl Fn(&str) -> bool) {
+        self.failed.retain(|_, drill| {
+            let had_none = drill.doubted.is_empty();
+            drill.doubted.retain(|name| !is_over(name));
+            had_none || !drill.doubted.is_empty()
+        });
+    }
 }
 
 #[cfg(test)]
@@ -153,8 +267,43 @@ mod tests {
         let lines = proved(&names);
         assert!(lines.iter().all(|line| line.len() <= 200), "{lines:?}");
         let deeds = lines.iter().map(|line| (7, line.as_str()));
-        let read = proofs([(1, "drill began: fence beta")].into_iter().chain(deeds));
-        assert_eq!(read.len(), names.len());
-        assert_eq!(read["resource-39"].drill, "fence beta");
+        let read = Results::of(
+            [(1, "drill began: fence beta")].into_iter().chain(deeds),
+            names,
+        );
+        assert!(
+            read.proofs
+                .values()
+                .all(|proof| proof.as_ref().unwrap().drill == "fence beta")
+        );
+    }
+
+    #[test]
+    fn a_failed_drill_withdraws_a_proof_until_there_is_another() {
+        let lines = [
+            "drill began: standby alpha",
+            "drill proved the failover of web, mail",
+            "drill passed: standby alpha",
+            "drill began: move web",
+            "drill withdrew the proof of web",
+            "drill FAILED: move web",
+            "drill began: fence alpha",
+            "drill proved the failover of web",
+        ];
+        let after = |count: usize, names: &[&str]| {
+            let results = Results::of(
+                (0..).zip(lines).take(count),
+                names.iter().map(ToString::to_string),
+            );
+            (
+                results.proofs.values().flatten().count(),
+                results.failures().count(),
+            )
+        };
+        assert_eq!(
+            [3, 6, 8].map(|count| after(count, &["web", "mail"])),
+            [(2, 0), (1, 1), (2, 0)]
+        );
+        assert_eq!(after(6, &["mail"]), (1, 0));
     }
 }

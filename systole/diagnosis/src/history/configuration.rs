@@ -58,7 +58,7 @@ fn last_change(
 }
 
 /// Returns who did what; `None` if the access control lists do not let this user know.
-pub(super) fn of_cluster(daemon: &mut Daemon) -> Option<History> {
+pub(crate) fn of_cluster(daemon: &mut Daemon) -> Option<History> {
     match daemon.call(&Request::History, None) {
         Ok(Response::History(history)) => Some(history),
         _ => None,

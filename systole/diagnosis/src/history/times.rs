@@ -26,7 +26,11 @@ fn parse(text: &str, now: &Zoned) -> Option<i64> {
         "now" => Ok(now.clone()),
         "today" => now.start_of_day(),
         "yesterday" => now.yesterday().and_then(|day| day.start_of_day()),
-        _ => return relative(text, now).or_else(|| absolute(text, now)),
+        _ => {
+            return relative(text, now)
+                .or_else(|| absolute(text, now))
+                .or_else(|| ago(text, now));
+        }
     };
     Some(zoned.ok()?.timestamp().as_millisecond())
 }
@@ -47,6 +51,15 @@ fn relative(text: &str, now: &Zoned) -> Option<i64> {
         false => now.checked_sub(text.parse::<Span>().ok()?.abs()),
     };
     Some(zoned.ok()?.timestamp().as_millisecond())
+}
+
+/// Takes the durations that no calendar has, such as `1.5d`. A bare number could be meant as a time, and is refused.
+fn ago(text: &str, now: &Zoned) -> Option<i64> {
+    let duration =
+        Some(text.trim_end_matches(" ago")).filter(|text| text.ends_with(char::is_alphabetic))?;
+    now.timestamp()
+        .as_millisecond()
+        .checked_sub_unsigned(client::values::duration_ms(duration).ok()?)
 }
 
 fn absolute(text: &str, now: &Zoned) -> Option<i64> {
@@ -82,6 +95,7 @@ mod tests {
         for (text, back_ms) in [
             ("20 minutes ago", 1_200_000),
             ("2h", 7_200_000),
+            ("0.5d ago", 43_200_000),
             ("today", 5_400_000),
             ("yesterday", 91_800_000),
             ("1:20", 600_000),

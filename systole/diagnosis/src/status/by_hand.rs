@@ -1,6 +1,7 @@
 //! Stops, moves and bans that administrators made by hand and may have forgotten.
 
 use crate::{
+    rolling::StoredPlan,
     status::{
         is_disabled,
         problems::{Problem, problem},
@@ -27,14 +28,8 @@ pub(super) fn stops(view: &View) -> Vec<Problem> {
             _ => vec![*top],
         });
     let all = all.filter_map(|at| view.resources.get(at));
-    let stopped = all.filter(|r| is_disabled(view, r)).map(|r| {
+    let stopped = all.filter(|r| is_disabled(view, r) && r.name != ROLLING).map(|r| {
         let name = &r.name;
-        if name == ROLLING {
-            return problem(
-                "A rolling maintenance is under way, or has halted.".to_owned(),
-                "to see how far it has come: systole node rolling".to_owned(),
-            );
-        }
         problem(
             format!("{name} is configured to stay stopped (target-role=Stopped): the cluster does not start it."),
             format!("to start it again: crm_resource -r {name} -m -p target-role -v Started"),
@@ -56,6 +51,20 @@ pub(super) fn stops(view: &View) -> Vec<Problem> {
             )
         });
     stopped.chain(demoted).collect()
+}
+
+/// A rolling maintenance that goes on by itself, or waits for a person.
+pub(super) fn rolling(cib: &Element, now_s: i64) -> Option<Problem> {
+    Some(match StoredPlan::find(cib)?.halt(now_s) {
+        Some(why) => problem(
+            format!("A rolling maintenance has HALTED: {why}."),
+            "mend the cause, then: systole node rolling --resume; to give up: systole node rolling --cancel",
+        ),
+        None => problem(
+            "A rolling maintenance is under way.",
+            "to see how far it has come: systole node rolling",
+        ),
+    })
 }
 
 /// Whether its target role forbids promotion.

@@ -58,6 +58,7 @@ impl Watcher {
                 last: None,
                 ..fencing.clone()
             }),
+            is_limited: source.is_partial(),
             links: self.blocked.clone(),
             down_links: network::reported_down_links(source),
             ..Asked::of_view(live)
@@ -86,6 +87,10 @@ pub fn settled(document: &Element, now_s: i64) -> Option<Picture> {
 }
 
 fn of(document: &Element, asked: Asked, now_s: i64) -> Picture {
+    let visible = asked
+        .is_limited
+        .then(|| super::limited::without_hidden(document));
+    let document = visible.as_ref().unwrap_or(document);
     let (answer, view) = Answer::at(document, asked, now_s);
     let nodes = answer.nodes.iter().map(|state| node(state, ""));
     let witnesses = answer

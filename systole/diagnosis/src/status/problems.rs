@@ -84,7 +84,7 @@ fn stopped_by_options(view: &View) -> impl Iterator<Item = Problem> {
 /// Problems of the cluster as a whole.
 pub(super) fn whole(cib: &Element, view: &View, cluster: &Cluster) -> Vec<Problem> {
     let mut found = Vec::new();
-    found.extend(quorum(view, cluster));
+    found.extend(quorum(view, cluster).filter(|_| !cluster.is_absence_explained));
     found.extend(witnesses(cluster));
     let options = &view.summary.options;
     if options.maintenance {
@@ -107,7 +107,7 @@ pub(super) fn whole(cib: &Element, view: &View, cluster: &Cluster) -> Vec<Proble
         );
         found.push(finding.by(option(name, "true")));
     }
-    if starts_nothing(view) && !view.resources.is_empty() {
+    if starts_nothing(view) && !view.resources.is_empty() && !cluster.is_limited {
         let effect = match cluster.is_last {
             true => "once a second node joins, nothing more is started",
             false => "nothing is started",
@@ -170,7 +170,7 @@ fn problem_when_alone(view: &View, cluster: &Cluster, own: &str, alone: Alone) -
                  name. {own} starts nothing."
             ),
             format!(
-                "on {own}: systole cluster leave, then join again; only if {others} should go instead: systole cluster takeover"
+                "on {own}: systole cluster leave, then join again; only if {others} should go instead, stop it there, then: systole cluster takeover"
             ),
         ),
         Alone::ForOthers => problem(
@@ -289,6 +289,18 @@ fn quorum(view: &View, cluster: &Cluster) -> Option<Problem> {
             format!(
                 "check the cables, switch and firewall of {own}, and ask another node: systole status; start nothing here \
                  by hand, it may be running there"
+            ),
+        ));
+    }
+    if !cluster.missed.is_empty() && cluster.continues {
+        let missed = cluster.missed.join(" and ");
+        return Some(problem(
+            format!(
+                "Most nodes are online, but not the one that ran last. They will fence {missed}, and then go on by themselves."
+            ),
+            format!(
+                "wait, or start {missed} (on that node: systole cluster start); if nothing happens, run systole status on the other \
+                 online nodes: the one that fences says why"
             ),
         ));
     }
@@ -597,9 +609,9 @@ fn node(view: &View, cluster: &Cluster, node: &Node, running: &[&str]) -> Option
             format!("Node {name} is in standby because something failed there."),
             format!("once that is fixed: crm_resource --cleanup -N {name}"),
         ),
-        n if n.standby && view.find(cib::marks::ROLLING).is_some() => problem(
+        n if n.standby && cluster.is_rolling => problem(
             format!("Node {name} is in standby during a rolling maintenance: it runs nothing."),
-            "that ends when its work is done; after a halt, mend the cause and run: systole node rolling --resume",
+            "that ends when its work is done",
         ),
         n if n.standby => problem(
             format!("Node {name} is in standby: it runs nothing."),
@@ -640,6 +652,12 @@ pub(super) fn doubles(view: &View) -> Vec<Problem> {
         in_service::configured(view).filter(|at| view.primitives(*at).iter().any(is_double));
     let problems = doubles.filter_map(|at| {
         let name = &view.resources.get(at)?.name;
+        if view.resources.get(at)?.agent.starts_with("stonith:") {
+            return Some(problem(
+                format!("The fence device {name} is monitored from several nodes at once."),
+                format!("if that lasts: crm_resource --refresh -r {name}"),
+            ));
+        }
         Some(problem(
             format!("{name} is active on several nodes at once: its data may be damaged."),
             format!("see where: crm_resource -W -r {name}; stop the wrong one by hand"),

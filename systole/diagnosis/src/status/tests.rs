@@ -850,9 +850,35 @@ fn nothing_is_wrong_never_stands_beside_a_concern() {
 }
 
 #[test]
+fn a_halted_rolling_maintenance_is_told_from_one_that_goes_on() {
+    let status = |fields: &[(&str, &str)]| {
+        let pairs = fields.iter().map(|(field, value)| {
+            let pair = Element::new("nvpair").with_attr("id", field);
+            pair.with_attr("name", crate::rolling::property(field))
+                .with_attr("value", value)
+        });
+        let plan = Element::new("cluster_property_set").with_attr("id", cib::marks::ROLLING);
+        let mut cib = Element::parse(&three("", "", &[])).unwrap();
+        let options = cib
+            .child_or_insert("configuration")
+            .child_or_insert("crm_config");
+        options.push(pairs.fold(plan, Element::with_child));
+        shown(&cib.to_xml())
+    };
+    let in_time = ("limit_s", "99999999999");
+    let running = status(&[in_time]);
+    assert!(
+        running.contains("is under way") && !running.contains("--resume"),
+        "{running}"
+    );
+    assert!(status(&[in_time, ("halted", "it broke")]).contains("has HALTED: it broke"));
+    assert!(status(&[("since", "-9")]).contains("has HALTED: a step has taken too long"));
+}
+
+#[test]
 fn a_rolling_maintenance_is_no_service_and_ends_its_own_standby() {
     let plan = r#"<primitive id="systole-rolling" class="ocf" provider="systole" type="rolling"><meta_attributes id="m">
-        <nvpair id="n" name="target-role" value="Stopped"/></meta_attributes></primitive>"#;
+        <nvpair id="n" name="target-role" value="Stopped"/><nvpair id="h" name="systole-halted" value="late"/></meta_attributes></primitive>"#;
     let mut cib = Element::parse(&three(plan, "", &[])).unwrap();
     let standby = crate::what_if::Edit::Standby("gamma".to_owned(), true);
     standby.apply(&mut cib, 0).unwrap();

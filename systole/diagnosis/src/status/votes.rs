@@ -2,6 +2,7 @@
 
 use super::{
     loss::is_member,
+    lost_voters,
     network::{self, Cut},
 };
 use crmd_core::view::{MemberView, NodeView};
@@ -24,6 +25,8 @@ pub struct Votes {
     cuts: Vec<Cut>,
     /// Half of the voters can prove by fencing that the other half is down.
     can_fence: bool,
+    /// Any node goes on alone: fencing is disabled, and `no-quorum-policy` is `ignore`.
+    ignores_quorum: bool,
 }
 
 /// The votes of remaining nodes that have no quorum.
@@ -53,6 +56,7 @@ impl Votes {
             away: named(|m| m.votes && !m.is_here()),
             cuts: live.map_or_else(Vec::new, network::cuts),
             can_fence,
+            ignores_quorum: live.is_some_and(|live| lost_voters::every_side_serves(view, live)),
         }
     }
 
@@ -98,7 +102,10 @@ impl Votes {
     /// if all nodes have left cleanly.
     fn go_on(&self) -> bool {
         let are_more = has_majority(self.together(), self.all());
-        are_more || self.can_fence && self.is_half() || self.all() == 0
+        are_more
+            || self.ignores_quorum && !self.here.is_empty()
+            || self.can_fence && self.is_half()
+            || self.all() == 0
     }
 
     /// Whether exactly half of the voters are left, and no other node.

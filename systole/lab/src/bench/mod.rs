@@ -37,7 +37,7 @@ struct Command {
     #[arg(long, global = true, default_value_t = 3)]
     nodes: usize,
     /// Write the figures to this file as JSON.
-    #[arg(long, global = true)]
+    #[arg(long, global = true, value_parser = client::report_file::json("broken"))]
     json: Option<PathBuf>,
 }
 

@@ -51,7 +51,11 @@ pub(super) fn play(before: &mut Baseline<'_>) -> Result<Run, LabError> {
     run.span("monitored_again_ms", began, monitored);
     let alive = before
         .lab()
-        .exec(&node, &["kill", "-0", &start.pid.to_string()], TOOL_LIMIT)?
+        .exec(
+            &node,
+            &["sh", "-c", "kill -0 $0", &start.pid.to_string()],
+            TOOL_LIMIT,
+        )?
         .code
         == 0;
     let last = before.cluster.last_start(&resource)?;

@@ -20,7 +20,7 @@ const POLL: Duration = Duration::from_millis(50);
 /// The cluster before a fault.
 pub(super) struct Everything {
     cib: Element,
-    placement: Placement,
+    pub(super) placement: Placement,
     failures: BTreeSet<(String, String)>,
 }
 

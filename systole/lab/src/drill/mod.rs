@@ -419,7 +419,7 @@ struct Command {
     #[arg(long, value_enum, default_value = "lab")]
     power: Power,
     /// Write the report to this file as JSON.
-    #[arg(long)]
+    #[arg(long, value_parser = client::report_file::json("drill"))]
     json: Option<PathBuf>,
 }
 
@@ -485,7 +485,7 @@ fn drill(command: &Command) -> Result<Report, LabError> {
         Some(dir) => {
             let lab = Lab::open(Layout::new(dir.clone()))?;
             command.fits(lab.spec())?;
-            play_all(command, &Cluster::new(&lab), paint)
+            play_all(command, &Cluster::new(&lab), &[], paint)
         }
         None => {
             let rehearsal = Rehearsal::read(command.cib.as_deref())?;
@@ -506,7 +506,9 @@ fn drill(command: &Command) -> Result<Report, LabError> {
             rehearsal.notes.iter().for_each(|note| println!("  {note}"));
             let lab = own_lab(&guard, "drill", &spec)?;
             let made = Cluster::make(&lab, &configuration, &mut |step| println!("  {step}"));
-            let result = made.and_then(|cluster| play_all(command, &cluster, paint));
+            let result = made.and_then(|cluster| {
+                play_all(command, &cluster, &rehearsal.unfenceable(&spec), paint)
+            });
             guard.end();
             result
         }
@@ -527,7 +529,13 @@ pub(crate) fn own_lab(guard: &Guard, purpose: &str, spec: &Spec) -> Result<Lab, 
     })
 }
 
-fn play_all(command: &Command, cluster: &Cluster<'_>, paint: Paint) -> Result<Report, LabError> {
+/// `unfenceable`: the nodes that only the lab can fence.
+fn play_all(
+    command: &Command,
+    cluster: &Cluster<'_>,
+    unfenceable: &[String],
+    paint: Paint,
+) -> Result<Report, LabError> {
     let drill = command.drill();
     println!("Drill {} ({}). Expected:", drill.name(), drill.label());
     for expectation in drill.expectations() {
@@ -541,7 +549,11 @@ fn play_all(command: &Command, cluster: &Cluster<'_>, paint: Paint) -> Result<Re
     let runs = round.len() * command.runs as usize;
     for (number, chosen) in (1..).zip(round.into_iter().cycle().take(runs)) {
         let before = Baseline::look(cluster, number, command.half, chosen)?;
-        let run = drill.play_on(before, number)?;
+        let placement = before.everything.placement.clone();
+        let mut run = drill.play_on(before, number)?;
+        unfenceable
+            .iter()
+            .for_each(|node| run.without_fencing_of(node, &placement));
         println!("\nRun {number} of {runs}: {} on {}", run.resource, run.node);
         timeline::print(&run.events, run.began_ms, paint);
         report.add(run);

@@ -40,6 +40,28 @@ impl Run {
         }
     }
 
+    /// Fails the run if it has relied on the fencing of this node. Nothing is taken over then from the placement `before`.
+    pub(crate) fn without_fencing_of(&mut self, node: &str, before: &Placement) {
+        let was_fenced = self
+            .events
+            .iter()
+            .any(|e| e.event == "fence-request" && e.node == node);
+        let was_lost = self.survivors.is_some() && self.node == node;
+        if !was_fenced && !was_lost {
+            return;
+        }
+        self.broken.push(format!(
+            "no fence device in the file can fence {node}, so its resources would not be recovered"
+        ));
+        if let Some(survivors) = &mut self.survivors {
+            survivors.clone_from(before);
+            for place in survivors.0.values_mut() {
+                place.nodes.remove(node);
+                place.promoted.remove(node);
+            }
+        }
+    }
+
     /// Records a time span.
     pub(crate) fn span(&mut self, name: &str, from_ms: f64, to_ms: f64) {
         self.spans_ms.push((name.into(), round(to_ms - from_ms)));

@@ -20,9 +20,11 @@ pub(super) fn play(before: &mut Baseline<'_>) -> Result<Run, LabError> {
         node: node.clone(),
     })?;
     let began = Moment::now().boottime_ms;
-    before
-        .lab()
-        .exec(&node, &["kill", "-KILL", &pid], Duration::from_secs(5))?;
+    before.lab().exec(
+        &node,
+        &["sh", "-c", "kill -KILL $0", &pid],
+        Duration::from_secs(5),
+    )?;
     let noticed = before.wait_audit("the failed monitor", |e| {
         e.event == "monitor-failed" && e.resource == resource
     })?;

@@ -67,7 +67,8 @@ fn all(cluster: &Cluster) -> Vec<Key> {
     let view = &cluster.view;
     let mut keys = Vec::new();
     let mut add = |name: String, kind, value: String| keys.push((name, kind, value));
-    for (position, member) in view.members.iter().enumerate() {
+    for (by_name, member) in (0..).zip(&view.members) {
+        let position = *view.positions.get(&member.node).unwrap_or(&by_name);
         let node = format!("nodelist.node.{position}");
         add(format!("{node}.name"), "str", member.node.to_string());
         let id = cluster.id(&member.node).to_owned();

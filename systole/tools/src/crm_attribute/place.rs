@@ -6,12 +6,15 @@ use cib::{
     edit::{Action, Operation},
 };
 use client::{Failure, nodes::Node, source::Source};
+use crmd_core::request::UTILIZATION;
 
 /// A section that holds attributes; where it covers all nodes, the part of one node.
 #[derive(Debug)]
 pub(crate) enum Place {
     /// Attributes that a node keeps until it restarts.
     Transient(Node),
+    /// Capacities that a node keeps until it restarts.
+    TransientUtilization(Node),
     /// Permanent attributes of a node.
     Node(Node),
     /// The capacity of a node.
@@ -50,6 +53,7 @@ impl Place {
         Ok(match section {
             "nodes" if utilization => Self::Utilization(node()?),
             "nodes" => Self::Node(node()?),
+            "status" if utilization => Self::TransientUtilization(node()?),
             "status" => Self::Transient(node()?),
             "crm_config" => Self::Section("crm_config"),
             "rsc_defaults" => Self::Section("rsc_defaults"),
@@ -71,7 +75,7 @@ impl Place {
     /// Returns the section's name.
     pub(crate) fn section(&self) -> &'static str {
         match self {
-            Self::Transient(_) => "status",
+            Self::Transient(_) | Self::TransientUtilization(_) => "status",
             Self::Node(_) | Self::Utilization(_) => "nodes",
             Self::Section(section) => section,
         }
@@ -81,6 +85,7 @@ impl Place {
     pub(crate) fn default_set(&self) -> String {
         match self {
             Self::Transient(node) => format!("status-{}", node.id),
+            Self::TransientUtilization(node) => format!("utilization-status-{}", node.id),
             Self::Node(node) => format!("nodes-{}", node.id),
             Self::Utilization(node) => format!("nodes-{}-utilization", node.id),
             Self::Section("crm_config") => cib::options::BOOTSTRAP.to_owned(),
@@ -92,7 +97,7 @@ impl Place {
     fn set_name(&self) -> &'static str {
         match self {
             Self::Transient(_) | Self::Node(_) => "instance_attributes",
-            Self::Utilization(_) => "utilization",
+            Self::Utilization(_) | Self::TransientUtilization(_) => "utilization",
             Self::Section("crm_config") => "cluster_property_set",
             Self::Section(_) => "meta_attributes",
         }
@@ -120,7 +125,7 @@ impl Place {
     fn sets<'d>(&self, document: &'d Element) -> Vec<&'d Element> {
         let configuration = document.child("configuration");
         let holder = match self {
-            Self::Transient(node) => document
+            Self::Transient(node) | Self::TransientUtilization(node) => document
                 .child("status")
                 .into_iter()
                 .flat_map(|s| s.children_named("node_state"))
@@ -139,6 +144,15 @@ impl Place {
             .collect()
     }
 
+    /// Returns the node that keeps a transient attribute, and the name under which it does.
+    fn transient(&self, name: &str) -> Option<(&Node, String)> {
+        match self {
+            Self::Transient(node) => Some((node, name.to_owned())),
+            Self::TransientUtilization(node) => Some((node, format!("{UTILIZATION}{name}"))),
+            _ => None,
+        }
+    }
+
     /// Sets an attribute.
     ///
     /// # Errors
@@ -151,8 +165,8 @@ impl Place {
         id: &str,
         value: &str,
     ) -> Result<(), Failure> {
-        if let Self::Transient(node) = self {
-            return source.set_transient(node, name, Some(value));
+        if let Some((node, name)) = self.transient(name) {
+            return source.set_transient(node, &name, Some(value));
         }
         let pair = Element::new("nvpair")
             .with_attr("id", id)
@@ -172,7 +186,7 @@ impl Place {
                 };
                 element.with_child(set)
             }
-            Self::Section(_) | Self::Transient(_) => set,
+            Self::Section(_) | Self::Transient(_) | Self::TransientUtilization(_) => set,
         };
         let mut edit = Operation::new(Action::Modify, Some(element)).in_section(self.section());
         edit.allow_create = true;
@@ -184,8 +198,8 @@ impl Place {
     /// # Errors
     /// The change was refused.
     pub(crate) fn delete(&self, source: &mut Source, name: &str, id: &str) -> Result<(), Failure> {
-        if let Self::Transient(node) = self {
-            return source.set_transient(node, name, None);
+        if let Some((node, name)) = self.transient(name) {
+            return source.set_transient(node, &name, None);
         }
         let pair = Element::new("nvpair").with_attr("id", id);
         source.apply(&Operation::new(Action::Delete, Some(pair)).in_section(self.section()))

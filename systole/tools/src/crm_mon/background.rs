@@ -32,6 +32,17 @@ pub(super) fn begin(wanted: &Wanted, args: &[OsString]) -> Result<ExitCode, Fail
         );
         return Err(Failure::new(exit::EXISTS, text));
     }
+    if written(pid_file).is_none()
+        && pid_file
+            .metadata()
+            .is_ok_and(|old| old.is_file() && old.len() > 1)
+    {
+        let text = format!(
+            "{} exists and is not a pid file: use another --pid-file",
+            pid_file.display()
+        );
+        return Err(Failure::new(exit::CANNOT_CREATE, text));
+    }
     wanted.to.as_deref().map_or(Ok(()), check_writable)?;
     check_writable(pid_file)?;
     let mut child = start(args)?;

@@ -103,7 +103,7 @@ fn newest_only(events: &mut Vec<Fencing>) {
 
 /// Returns the program and the node that requested a fencing action, from `PROGRAM@NODE (user 0)`. For an action of the
 /// cluster itself, returns the reason instead.
-fn asked_by(origin: &str) -> (&str, &str) {
+pub(crate) fn asked_by(origin: &str) -> (&str, &str) {
     match origin.split_once('@') {
         Some((program, rest)) if !program.contains(' ') => {
             (program, rest.split([' ', ':']).next().unwrap_or_default())

@@ -238,23 +238,14 @@ pub(super) enum Background {
 /// # Errors
 /// The exit code to end with.
 pub(super) fn read(args: &[OsString]) -> Result<Wanted, ExitCode> {
+    let report = |error| client::report_parsing("crm_mon", args, &error);
     let matches = Arguments::command()
         .try_get_matches_from(command_line("crm_mon", args))
-        .map_err(|error| {
-            let _ = error.print();
-            ExitCode::from(if error.use_stderr() {
-                exit::USAGE
-            } else {
-                exit::OK
-            })
-        })?;
-    let arguments = Arguments::from_arg_matches(&matches).map_err(|error| {
-        let _ = error.print();
-        ExitCode::from(exit::USAGE)
-    })?;
+        .map_err(report)?;
+    let arguments = Arguments::from_arg_matches(&matches).map_err(report)?;
     wanted(arguments, &matches).map_err(|text| {
-        eprintln!("crm_mon: {text}");
-        ExitCode::from(exit::USAGE)
+        client::output::unparsed("crm_mon", args)
+            .finish(Err(client::Failure::new(exit::USAGE, text)))
     })
 }
 

@@ -4,7 +4,7 @@ use super::{arguments::Arguments, state::State};
 use cib::{Element, Node};
 use client::{
     Failure, exit,
-    output::Output,
+    output::{self, Output},
     resources::{self, Definition},
 };
 use diagnosis::view::{self, Filter, Scene, Section, Sections, Show};
@@ -45,12 +45,12 @@ pub(super) fn list_raw(state: &State, output: &mut Output) {
     let all = state.view.top.iter();
     let primitives = all.flat_map(|top| state.view.primitives(*top));
     let names = primitives.filter_map(|place| state.resource(place).map(|r| r.id.as_str()));
-    let mut list = Element::new("resources");
+    let mut items = Vec::new();
     for name in names {
         output.line(name);
-        list.push(Element::new("resource").with_attr("id", name));
+        items.push(output::text_element("item", name).with_attr("name", "resource"));
     }
-    output.element(list);
+    output.element(output::list("resource names", items));
 }
 
 /// Runs `--list-cts`, for programs that test clusters.

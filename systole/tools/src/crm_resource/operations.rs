@@ -55,7 +55,9 @@ pub(super) fn tell(
             }
         }
     }
-    output.element(list);
+    if !list.is_empty() {
+        output.element(list);
+    }
     Ok(())
 }
 

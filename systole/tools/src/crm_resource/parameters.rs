@@ -99,8 +99,7 @@ pub(super) fn get(
 fn item(name: &str, value: &str) -> Element {
     let mut item = Element::new("item").with_attr("name", name);
     item.push_node(cib::Node::Text(value.into()));
-    let list = Element::new("list").with_attr("name", "Attributes");
-    list.with_child(item)
+    client::output::list("Attributes", [item])
 }
 
 fn wanted<'a>(name: &'a str, arguments: &'a Arguments) -> Wanted<'a> {
@@ -320,11 +319,19 @@ pub(super) fn delete(
         source.apply(&Operation::new(Action::Delete, Some(pair)).in_section("resources"))?;
         let found = found.id();
         output.line(&format!("Deleted '{id}' option: id={found} name={name}"));
+        let holder = target
+            .element
+            .children()
+            .find(|set| set.children().any(|pair| pair.id() == Some(found)));
+        let Some(holder) = holder else {
+            continue;
+        };
+        let set = Element::new(holder.name()).with_attr("id", holder.id().unwrap_or_default());
         let gone = Element::new("nvpair").with_attr("id", found);
         settings.push(
             Element::new(target.element.name())
                 .with_attr("id", &id)
-                .with_child(gone.with_attr("name", name)),
+                .with_child(set.with_child(gone.with_attr("name", name))),
         );
     }
     output.element(settings);

@@ -50,8 +50,10 @@ pub(super) fn why(
                 true => unknown(&id, &host),
                 false => format!("Resource {id} is {not}running on host {host}"),
             });
-            let key = if here { "running_on" } else { "not_running_on" };
-            reason.set_attr(key, host);
+            match here {
+                true => reason.set_attr("running_on", host),
+                false => reason.set_attr("running", "false"),
+            }
             reason.push(check(place, Some(node)).tell(output));
         }
         (Some(name), None) => {

@@ -179,7 +179,7 @@ impl Options {
 /// # Errors
 /// The exit code to end with.
 pub(super) fn read(args: &[OsString]) -> Result<Options, ExitCode> {
-    let a: Arguments = client::arguments("crm_simulate", args.to_vec())?;
+    let a: Arguments = client::parse("crm_simulate", args)?;
     let from = match (a.xml_file, a.xml_pipe && !a.live_check) {
         (Some(file), _) if !a.live_check => match file.to_str() {
             Some("-") => From::Pipe,

@@ -67,7 +67,9 @@ fn state(parts: &ShownParts, view: &View, now_s: i64, names: (&str, &str), outpu
         filter: &filter,
     };
     if parts.xml {
-        let sections = view::status_xml(&scene);
+        let mut sections = view::status_xml(&scene);
+        // The schema has a history only before the transition.
+        sections.retain(|section| section.name() != "node_history" || names.1 == "cluster_status");
         output.element(
             sections
                 .into_iter()

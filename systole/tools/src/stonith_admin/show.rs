@@ -1,13 +1,12 @@
 //! Formats the results of `stonith_admin` as text and XML.
 
+use crate::crm_mon::asked_by;
 use cib::{Element, Node};
+use client::output::{Output, list, text_element};
 use crmd_core::{entry::Grade, state::FenceRecord};
 use jiff::{Timestamp, tz::TimeZone};
 use proto::fencing::{Device, FenceReply, HistoryEntry};
 use std::{collections::BTreeMap, fmt::Write};
-
-/// The version of the XML output schema (that of Pacemaker 3.0).
-const API_VERSION: &str = "2.38";
 
 /// The result of a command.
 #[derive(Debug)]
@@ -42,6 +41,8 @@ pub(super) enum CommandResult {
         valid: bool,
         said: String,
     },
+    /// A fence agent's metadata.
+    Metadata(String),
     /// Text to print unchanged.
     Text(String),
     /// Something does not exist.
@@ -180,7 +181,7 @@ impl CommandResult {
                 let result = if *valid { "succeeded" } else { "failed" };
                 format!("Validation of {agent} {result}\n{said}")
             }
-            Self::Text(text) => text.clone(),
+            Self::Metadata(text) | Self::Text(text) => text.clone(),
             Self::Missing(reason) => format!("{reason}\n"),
         }
     }
@@ -198,74 +199,51 @@ impl CommandResult {
         last.values().map(|at_s| format!("{at_s}\n")).collect()
     }
 
-    fn element(&self) -> Option<Element> {
-        Some(match self {
-            Self::Devices(devices) => {
-                let names = devices.iter().map(|d| d.id.as_str());
-                list("Registered fence devices", names.collect())
-            }
+    /// Adds the result to XML output.
+    pub(super) fn xml(&self, output: &mut Output) {
+        match self {
+            Self::Devices(devices) => output.element(list(
+                "Registered fence devices",
+                devices.iter().map(|d| item(&d.id)),
+            )),
             Self::Names { title, names, .. } => {
-                list(title, names.iter().map(String::as_str).collect())
+                output.element(list(title, names.iter().map(|name| item(name))))
             }
-            Self::Checked { device, problem } => Element::new("fence-device")
-                .with_attr("id", device)
-                .with_attr("works", problem.is_none().to_string())
-                .with_attr("reason", problem.clone().unwrap_or_default()),
-            Self::Fenced {
-                action,
-                target,
-                reply,
-            } => Element::new("fence-result")
-                .with_attr("target", target)
-                .with_attr("action", action)
-                .with_attr("done", reply.done.to_string())
-                .with_attr("grade", &reply.grade)
-                .with_attr("device", &reply.device)
-                .with_attr("delegate", &reply.by_node)
-                .with_attr("reason", &reply.reason),
             Self::History { events, .. } => {
-                events.iter().fold(Element::new("fence_history"), |all, e| {
-                    all.with_child(event_element(e))
-                })
+                output.element(list("fencing history", events.iter().map(event_element)))
             }
-            Self::Last { node, at_s } => Element::new("last-fenced")
-                .with_attr("target", node)
-                .with_attr("when", at_s.map(time).unwrap_or_default()),
-            Self::Validated { agent, valid, said } => Element::new("validate")
-                .with_attr("agent", agent)
-                .with_attr("valid", valid.to_string())
-                .with_child(command_output(*valid, said)),
-            Self::Text(_) | Self::Missing(_) => return None,
-        })
+            Self::Last { node, at_s } => output.element(
+                Element::new("last-fenced")
+                    .with_attr("target", node)
+                    .with_attr("when", at_s.map(time).unwrap_or_default()),
+            ),
+            Self::Validated { agent, valid, said } => output.element(
+                Element::new("validate")
+                    .with_attr("agent", agent)
+                    .with_attr("valid", valid.to_string())
+                    .with_child(command_output(*valid, said)),
+            ),
+            Self::Metadata(text) => output.document("metadata", text),
+            Self::Fenced { reply, .. } if !reply.done => output.message(&reply.reason),
+            Self::Fenced { reply, .. } => {
+                let facts = [
+                    ("grade", &reply.grade),
+                    ("device", &reply.device),
+                    ("delegate", &reply.by_node),
+                    ("reason", &reply.reason),
+                ];
+                let items =
+                    facts.map(|(name, text)| text_element("item", text).with_attr("name", name));
+                output.element(list("fence-result", items));
+            }
+            Self::Checked {
+                problem: Some(reason),
+                ..
+            }
+            | Self::Missing(reason) => output.message(reason),
+            Self::Checked { .. } | Self::Text(_) => {}
+        }
     }
-}
-
-/// The whole result as XML.
-pub(super) fn xml(
-    command_line: &str,
-    shown: Option<&CommandResult>,
-    code: u8,
-    problem: &str,
-) -> String {
-    let mut result = Element::new("pacemaker-result")
-        .with_attr("api-version", API_VERSION)
-        .with_attr("request", command_line);
-    if let Some(element) = shown.and_then(CommandResult::element) {
-        result = result.with_child(element);
-    }
-    let mut status = Element::new("status")
-        .with_attr("code", code.to_string())
-        .with_attr("message", if code == 0 { "OK" } else { "Error occurred" });
-    let errors = match shown {
-        Some(CommandResult::Fenced { reply, .. }) if !reply.done => reply.reason.as_str(),
-        Some(CommandResult::Missing(reason)) => reason,
-        _ => problem,
-    };
-    if !errors.is_empty() {
-        let error = Element::new("error").with_attr("text", errors);
-        status = status.with_child(Element::new("errors").with_child(error));
-    }
-    format!("{}\n", result.with_child(status).to_xml().trim_end())
 }
 
 fn command_output(valid: bool, said: &str) -> Element {
@@ -278,13 +256,9 @@ fn command_output(valid: bool, said: &str) -> Element {
     command.with_child(output)
 }
 
-fn list(title: &str, names: Vec<&str>) -> Element {
-    let empty = Element::new("list")
-        .with_attr("name", title)
-        .with_attr("count", names.len().to_string());
-    names.into_iter().fold(empty, |all, name| {
-        all.with_child(Element::new("item").with_attr("name", name))
-    })
+/// Programs written for Pacemaker read the text, and those written for Systole may read the attribute.
+fn item(name: &str) -> Element {
+    text_element("item", name).with_attr("name", name)
 }
 
 fn counted(lines: Vec<String>, what: &str) -> String {
@@ -386,14 +360,20 @@ fn event_line(e: &Event) -> String {
 }
 
 fn event_element(e: &Event) -> Element {
+    // The schema has no place of their own for the grade and the device. Programs look for the word "pending" here.
+    let details = match (e.state, e.device.as_str()) {
+        ("pending", _) => "pending".to_owned(),
+        (_, "") => e.grade.clone(),
+        (_, device) => format!("{} with {device}", e.grade),
+    };
     Element::new("fence_event")
         .with_attr("action", &e.action)
         .with_attr("target", &e.target)
         .with_attr("client", &e.client)
         .with_attr("delegate", &e.delegate)
-        .with_attr("device", &e.device)
+        .with_attr("origin", asked_by(&e.client).1)
         .with_attr("status", e.state)
-        .with_attr("grade", &e.grade)
+        .with_attr("extended-status", details.trim_start())
         .with_attr("exit-reason", &e.reason)
         .with_attr("completed", time(e.at_s))
 }
@@ -435,11 +415,6 @@ mod tests {
             "reboot of n2 done by n1 with power: verified-off\ntried before: no way\n"
         );
         assert_eq!(shown(false).text(false), "reboot of n2 failed: no way\n");
-        let text = xml("stonith_admin -B n2", Some(&shown(false)), 1, "");
-        let parsed = Element::parse(&text).unwrap();
-        let status = parsed.child("status").unwrap();
-        assert_eq!(status.attr("code"), Some("1"));
-        assert!(text.contains("no way"), "{text}");
     }
 
     #[test]

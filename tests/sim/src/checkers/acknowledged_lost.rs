@@ -1,5 +1,5 @@
 //! Checks that at the end every acknowledged write is in every member's configuration, unless a later write, or one with an
-//! unknown outcome, has replaced it; and that all configurations are identical.
+//! unknown outcome, has replaced it, or it is reported as set aside; and that all configurations are identical.
 
 use super::{ActualEvent, Checker};
 use std::collections::BTreeMap;
@@ -44,6 +44,11 @@ impl Checker for AcknowledgedLost {
             ActualEvent::Acknowledged { write } => {
                 if let Some(w) = self.writes.get_mut(write).filter(|w| !w.overwritten) {
                     w.acknowledged.get_or_insert(self.clock);
+                }
+            }
+            ActualEvent::SetAside(keys) => {
+                for write in self.writes.values_mut().filter(|w| keys.contains(&w.key)) {
+                    (write.overwritten, write.acknowledged) = (true, None);
                 }
             }
             ActualEvent::GivenUp => self.writes.clear(),

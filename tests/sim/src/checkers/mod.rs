@@ -86,9 +86,13 @@ pub fn watching(breakage: Breakage) -> Option<Vec<&'static str>> {
             Some(vec!["start-before-down"])
         }
         Breakage::StallIsALoss | Breakage::StallEndsTheQuorum => Some(vec!["stall-costs"]),
-        Breakage::HearsayIsIgnored => Some(vec!["start-before-down", "never-active-twice"]),
+        Breakage::UnreadMessageIsProof | Breakage::HearsayIsIgnored => {
+            Some(vec!["start-before-down", "never-active-twice"])
+        }
         Breakage::MiswiredIsFiredAgain => Some(vec!["loop-of-shots"]),
-        Breakage::DoubleStart => Some(vec!["never-active-twice"]),
+        Breakage::DoubleStart
+        | Breakage::AbsentAreNotFenced
+        | Breakage::MinorityServesAfterABoot => Some(vec!["never-active-twice"]),
         Breakage::ForgetAcknowledged => Some(vec!["acknowledged-lost"]),
         Breakage::NeverConverge | Breakage::WaitForAnswersForEver => Some(vec!["convergence"]),
         Breakage::LeaseOutlivesAPause => Some(vec!["unheard-start"]),
@@ -131,6 +135,10 @@ pub fn twist_for(breakage: Breakage) -> Option<Twist> {
     match breakage {
         Breakage::FedWithoutALease | Breakage::WatchdogIsNotAwaited => Some(Twist::Watchdogs),
         Breakage::StallIsALoss | Breakage::StallEndsTheQuorum => Some(Twist::Stalls),
+        Breakage::UnreadMessageIsProof => Some(Twist::OtherDevices),
+        Breakage::AbsentAreNotFenced | Breakage::MinorityServesAfterABoot => {
+            Some(Twist::LastVoters)
+        }
         Breakage::ClaimIsProof | Breakage::HearsayIsIgnored | Breakage::MiswiredIsFiredAgain => {
             Some(Twist::Miswired)
         }

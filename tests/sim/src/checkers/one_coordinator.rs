@@ -27,7 +27,7 @@ impl Checker for OneCoordinator {
             ));
         }
         let highest = self.highest.entry(by.clone()).or_insert(*term);
-        if term < highest {
+        if term < highest && cib::term::same_generation(*term, *highest) {
             return Err(format!(
                 "{} accepted an order of {from} in term {term} after one of term {highest}",
                 by.0

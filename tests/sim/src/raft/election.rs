@@ -6,6 +6,7 @@ use super::{
 };
 use crmd_core::{
     command::Takeover,
+    generation::{self, Founding},
     ids::{Index, RaftId, Term},
 };
 use std::sync::Arc;
@@ -52,8 +53,20 @@ impl Raft {
         if !takeover.is_allowed(self.me, &self.store.config().1.voters) {
             return;
         }
+        self.ask_side(now_ms, takeover, self.store.term);
+    }
+
+    /// The same for the members of a new generation, whoever votes.
+    pub(crate) fn found(&mut self, now_ms: u64, founding: Founding) {
+        if founding.log_end == self.store.last() {
+            let above = generation::first_term(founding.generation).max(self.store.term);
+            self.ask_side(now_ms, founding.into_takeover(self.me), above);
+        }
+    }
+
+    fn ask_side(&mut self, now_ms: u64, takeover: Takeover, above: Term) {
         let leap = self.rng.below(1_000_000);
-        self.adopt(self.store.term + 1 + leap);
+        self.adopt(above + 1 + leap);
         self.store.voted = Some(self.me);
         self.rest(now_ms);
         let vote = Wire::Vote {

@@ -187,7 +187,7 @@ impl Raft {
         if at > self.committed || !leading.ready {
             return;
         }
-        if let [_, new] = config.voters.as_slice() {
+        if let [_, .., new] = config.voters.as_slice() {
             // Like openraft, it goes on from the last set. After a takeover, that is not what is wanted.
             let is_forced =
                 !new.is_subset(&config.voters[0]) && config.voters.iter().all(|set| set.len() == 2);

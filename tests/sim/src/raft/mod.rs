@@ -85,6 +85,18 @@ pub(crate) enum Wire {
 }
 
 impl Wire {
+    /// Returns the sender's term.
+    pub(crate) fn term(&self) -> Term {
+        match self {
+            Self::Vote { term, .. }
+            | Self::VoteReply { term, .. }
+            | Self::Append { term, .. }
+            | Self::AppendReply { term, .. }
+            | Self::Install { term, .. }
+            | Self::TimeoutNow { term } => *term,
+        }
+    }
+
     /// Returns whether this is the answer to a call.
     pub(crate) fn is_answer(&self) -> bool {
         matches!(self, Self::VoteReply { .. } | Self::AppendReply { .. })

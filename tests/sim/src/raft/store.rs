@@ -3,6 +3,7 @@
 use crmd_core::{
     entry::Entry,
     ids::{Index, RaftId, Term},
+    state::Replicated,
 };
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -104,6 +105,17 @@ impl Store {
     pub(crate) fn last(&self) -> (Term, Index) {
         let index = self.base.1 + self.log.len() as u64;
         (self.log.last().map_or(self.base.0, |r| r.term), index)
+    }
+
+    /// Returns the state after the last entry.
+    pub(crate) fn state(&self) -> Replicated {
+        let mut state = Replicated::restore(&self.snapshot.data).unwrap_or_default();
+        for index in state.applied + 1..=self.last().1 {
+            if let Some(Payload::Fact(entry)) = self.get(index).map(|r| &r.payload) {
+                state.apply(index, entry);
+            }
+        }
+        state
     }
 
     /// Returns an entry.

@@ -2,15 +2,19 @@
 # Runs Debian's Corosync and Pacemaker on a node of a lab, as a service of the node's first process.
 # SIGTERM stops them cleanly, as 'systemctl stop corosync' does. The exit code is then 0, so they are not restarted.
 own=/run/node/peer
+# The configuration is on the same disk as ours would be.
+data=/run/node/root/var/pacemaker
 if ! [ -e /run/peer ]; then
-	mkdir -p /run/peer /run/crm "$own"/{pacemaker/{cib,pengine,cores,blackbox},corosync,log/{pacemaker,corosync},etc}
+	mkdir -p /run/peer /run/crm "$data"/{cib,pengine,cores,blackbox} "$own"/{corosync,log/{pacemaker,corosync},etc}
 	cp /run/lab/peer/corosync.conf "$own/etc/"
 	# First start: do not wait twenty seconds for nodes that are already there.
-	[ -e "$own/pacemaker/cib/cib.xml" ] || cp /run/lab/peer/cib.xml "$own/pacemaker/cib/"
-	chown -R hacluster:haclient /run/crm "$own/pacemaker" "$own/log/pacemaker"
-	chmod 750 "$own"/pacemaker/*
+	[ -e "$data/cib/cib.xml" ] || cp /run/lab/peer/cib.xml "$data/cib/"
+	chown -R hacluster:haclient /run/crm "$data" "$own/log/pacemaker"
+	chmod 750 "$data"/*
+	# A Pacemaker that panics must not reset the machine that carries the lab.
+	[ ! -e /proc/sysrq-trigger ] || mount --bind /dev/null /proc/sysrq-trigger
 	mount -t tmpfs -o mode=1777 shm /dev/shm
-	mount --bind "$own/pacemaker" /var/lib/pacemaker
+	mount --bind "$data" /var/lib/pacemaker
 	mount --bind "$own/corosync" /var/lib/corosync
 	mount --bind "$own/log" /var/log
 	mount --bind "$own/etc" /etc/corosync

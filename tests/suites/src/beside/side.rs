@@ -1,4 +1,4 @@
-//! One of the two clusters: three nodes of a lab that run either Debian's Corosync and Pacemaker or ours.
+//! One of the two clusters: the nodes of a lab, which run either Debian's Corosync and Pacemaker or ours.
 
 use super::sequence::{FENCE_AGENT, Item};
 use std::{
@@ -33,6 +33,8 @@ const UP_LIMIT: Duration = Duration::from_secs(180);
 const REST_LIMIT: Duration = Duration::from_secs(90);
 /// Time limit for a command, in seconds.
 const COMMAND_LIMIT_S: &str = "120";
+/// Interval between two looks at a cluster that forms. Each look starts several tools.
+const FORMING_POLL: Duration = Duration::from_secs(1);
 const POLL: Duration = Duration::from_millis(100);
 /// Prints the coordinator's state. (2.1.5's crmadmin may wait forever for a coordinator that is gone.)
 const STATE: &str = r#"dc=$(timeout 4 crmadmin -D 2>&1 | sed -n 's/^Designated Controller is: *//p'); [ -n "$dc" ] && timeout 4 crmadmin -S ${dc%% *} 2>&1"#;
@@ -74,9 +76,29 @@ pub(crate) enum Kind {
     Ours,
 }
 
+/// What a cluster is made of.
+#[derive(Clone, Copy)]
+pub(crate) struct Setup {
+    /// The first so many of the lab's names.
+    pub(crate) nodes: &'static [&'static str],
+    /// Corosync's `token`, in milliseconds, if not its default.
+    pub(crate) token_ms: Option<u64>,
+    /// The size of each node's own disk, if it has one.
+    pub(crate) disk_mib: Option<u32>,
+}
+
+impl Setup {
+    pub(crate) const USUAL: Self = Self {
+        nodes: &NODES,
+        token_ms: None,
+        disk_mib: None,
+    };
+}
+
 /// A running cluster. It ends when this value is dropped, or when this process ends for any reason.
 pub(crate) struct Side {
     pub(crate) kind: Kind,
+    setup: Setup,
     program: PathBuf,
     dir: PathBuf,
     /// The process that ends it, or `None` if it is kept.
@@ -95,21 +117,24 @@ pub(crate) struct Said {
 impl Side {
     /// Boots a cluster in a folder, or uses the one that was kept there. Returns when all nodes are members.
     pub(crate) fn up(kind: Kind, program: &Path, dir: &Path, keep: bool) -> Result<Self, String> {
-        Self::up_with(kind, program, dir, keep, None)
+        Self::up_with(kind, program, dir, keep, Setup::USUAL)
     }
 
-    /// The same with Corosync's `token`, in milliseconds.
+    /// The same for another cluster than the usual one.
     pub(crate) fn up_with(
         kind: Kind,
         program: &Path,
         dir: &Path,
         keep: bool,
-        token_ms: Option<u64>,
+        setup: Setup,
     ) -> Result<Self, String> {
-        let mut side = Self::boot(kind, program, dir, keep)?;
-        side.install(token_ms)
+        let mut side = Self::boot(kind, program, dir, keep, setup)?;
+        side.install()
             .map_err(|e| format!("{}: {e}", dir.display()))?;
-        let all = || side.everybody_is_there();
+        let all = || {
+            sleep(FORMING_POLL);
+            side.everybody_is_there()
+        };
         if !wait(UP_LIMIT, all) {
             return Err(format!(
                 "its nodes did not become members; see {}",
@@ -121,7 +146,13 @@ impl Side {
     }
 
     /// Boots the lab. Those of the peer run nothing yet.
-    pub(crate) fn boot(kind: Kind, program: &Path, dir: &Path, keep: bool) -> Result<Self, String> {
+    pub(crate) fn boot(
+        kind: Kind,
+        program: &Path,
+        dir: &Path,
+        keep: bool,
+        setup: Setup,
+    ) -> Result<Self, String> {
         let end = if keep {
             None
         } else {
@@ -129,6 +160,7 @@ impl Side {
         };
         let side = Self {
             kind,
+            setup,
             program: program.to_owned(),
             dir: dir.to_owned(),
             end: end.transpose().map_err(|e| format!("start a shell: {e}"))?,
@@ -136,12 +168,12 @@ impl Side {
             properties: String::new(),
         };
         if !dir.join("lab.json").exists() {
-            let bare: &[&str] = if kind == Kind::Peer {
-                &["up", "--bare"]
-            } else {
-                &["up"]
-            };
-            side.lab(bare)?;
+            let nodes = format!("--nodes={}", setup.nodes.len());
+            let disk = setup.disk_mib.map(|mib| format!("--disk-mib={mib}"));
+            let mut words = vec!["up", &nodes];
+            words.extend(disk.as_deref());
+            words.extend((kind == Kind::Peer).then_some("--bare"));
+            side.lab(&words)?;
         }
         Ok(side)
     }
@@ -154,7 +186,7 @@ impl Side {
         }
         // The peer's nodes copy their agents when they boot.
         let copy = format!("cp /run/lab/told/{name} /run/peer/with/usr/lib/ocf/resource.d/beside/");
-        for node in NODES.iter().filter(|_| self.kind == Kind::Peer) {
+        for node in self.setup.nodes.iter().filter(|_| self.kind == Kind::Peer) {
             self.run(node, &copy);
         }
         Ok(())
@@ -163,7 +195,12 @@ impl Side {
     /// Lets the nodes of a lab that runs nothing yet run this script.
     pub(crate) fn serve(&self, script: &str) -> Result<(), String> {
         let written = program(&self.dir.join("shared/peer/service"), script);
-        let begun = written.and_then(|()| NODES.iter().try_for_each(|n| self.begin_service(n)));
+        let begun = written.and_then(|()| {
+            self.setup
+                .nodes
+                .iter()
+                .try_for_each(|n| self.begin_service(n))
+        });
         begun.map_err(|e| format!("{}: {e}", self.dir.display()))
     }
 
@@ -172,6 +209,11 @@ impl Side {
             Kind::Ours => "shared/agents/beside",
             Kind::Peer => "shared/peer/add/usr/lib/ocf/resource.d/beside",
         })
+    }
+
+    /// The lab's directory.
+    pub(crate) fn dir(&self) -> &Path {
+        &self.dir
     }
 
     /// The folder that both see at `/run/lab/told`.
@@ -189,7 +231,7 @@ impl Side {
         self.dir.join("events.jsonl")
     }
 
-    fn install(&self, token_ms: Option<u64>) -> io::Result<()> {
+    fn install(&self) -> io::Result<()> {
         let shared = self.dir.join("shared");
         for folder in ["calls", "tell"] {
             fs::create_dir_all(self.exchange_dir().join(folder))?;
@@ -205,9 +247,12 @@ impl Side {
         let peer = shared.join("peer");
         program(&peer.join("add/usr/sbin/fence_lab"), FENCE)?;
         program(&peer.join("service"), SERVICE)?;
-        fs::write(peer.join("corosync.conf"), corosync(token_ms))?;
+        fs::write(peer.join("corosync.conf"), corosync(self.setup))?;
         fs::write(peer.join("cib.xml"), FIRST_CIB)?;
-        NODES.iter().try_for_each(|node| self.begin_service(node))
+        self.setup
+            .nodes
+            .iter()
+            .try_for_each(|node| self.begin_service(node))
     }
 
     /// Lets the node's first process start the daemons, and restart them if they fail.
@@ -295,17 +340,30 @@ impl Side {
             let begun = self.begin_service(node);
             return begun.map_err(|e| format!("start the daemons of {node}: {e}"));
         }
-        let pid = match self.kind {
-            Kind::Peer => "/run/peer/pid",
-            Kind::Ours => "/run/systole/supervise.lock",
-        };
-        self.run(node, &format!("kill $(cat {pid})"));
-        let file = self.dir.join("nodes").join(node).join("etc/service");
-        if wait(REST_LIMIT, || !file.exists()) {
+        self.run(node, self.stop_command());
+        if wait(REST_LIMIT, || self.has_stopped(node)) {
             Ok(())
         } else {
             Err(format!("the daemons of {node} did not end"))
         }
+    }
+
+    /// The shell line that tells a node's daemons to stop cleanly.
+    pub(crate) fn stop_command(&self) -> &'static str {
+        match self.kind {
+            Kind::Peer => "kill $(cat /run/peer/pid)",
+            Kind::Ours => "kill $(cat /run/systole/supervise.lock)",
+        }
+    }
+
+    /// Whether a node's daemons have stopped cleanly.
+    pub(crate) fn has_stopped(&self, node: &str) -> bool {
+        !self
+            .dir
+            .join("nodes")
+            .join(node)
+            .join("etc/service")
+            .exists()
     }
 
     /// Loads a whole configuration in a single change.
@@ -352,18 +410,18 @@ impl Side {
     /// Returns the first node whose daemons answer.
     pub(crate) fn living(&self) -> &'static str {
         let answers = |node: &&&str| self.run(node, "timeout 4 crmadmin -D").code == 0;
-        NODES.iter().find(answers).unwrap_or(&NODES[0])
+        self.setup.nodes.iter().find(answers).unwrap_or(&NODES[0])
     }
 
     /// Returns whether all nodes are members and the cluster is idle.
     pub(crate) fn everybody_is_there(&self) -> bool {
         let said = self.run(NODES[0], &format!("{STATE}; crm_mon -1"));
-        said.text.contains("S_IDLE") && said.text.contains("Online: [ alpha beta gamma ]")
+        said.text.contains("S_IDLE") && are_online(&said.text, self.setup.nodes)
     }
 
     /// Waits until the cluster is idle, and returns the output of `crm_mon`.
     pub(crate) fn rest(&self) -> Result<String, String> {
-        for node in NODES {
+        for node in self.setup.nodes {
             let said = self.run(node, REST);
             match said.code {
                 0 => return Ok(said.text),
@@ -387,6 +445,17 @@ impl Drop for Side {
             let _ = end.wait();
         }
     }
+}
+
+/// Whether the output of `crm_mon` lists all of these nodes as online.
+pub(crate) fn are_online(status: &str, nodes: &[&str]) -> bool {
+    let online = status
+        .lines()
+        .find(|line| line.contains("Online: ["))
+        .unwrap_or_default();
+    nodes
+        .iter()
+        .all(|node| online.split(' ').any(|word| word == *node))
 }
 
 /// Starts a shell that removes the lab when our end of its input is closed for any reason.
@@ -430,11 +499,14 @@ const NO_FENCING: &str =
 const FIRST_CIB: &str = r#"<cib admin_epoch="0" epoch="1" num_updates="0" validate-with="pacemaker-3.9"><configuration><crm_config><cluster_property_set id="cib-bootstrap-options"><nvpair id="cib-bootstrap-options-dc-deadtime" name="dc-deadtime" value="3s"/><nvpair id="cib-bootstrap-options-stonith-enabled" name="stonith-enabled" value="false"/><nvpair id="cib-bootstrap-options-load-threshold" name="load-threshold" value="10000%"/></cluster_property_set></crm_config><nodes/><resources/><constraints/></configuration><status/></cib>
 "#;
 
-fn corosync(token_ms: Option<u64>) -> String {
+fn corosync(setup: Setup) -> String {
     // Without the coefficient, the third node would lengthen the time-out.
-    let token = token_ms.map(|ms| format!(" token: {ms}\n token_coefficient: 0\n"));
+    let token = setup
+        .token_ms
+        .map(|ms| format!(" token: {ms}\n token_coefficient: 0\n"));
     let token = token.unwrap_or_default();
-    let nodes = (1..).zip(NODES).map(|(number, node)| {
+    let two_node = u8::from(setup.nodes.len() == 2);
+    let nodes = (1..).zip(setup.nodes).map(|(number, node)| {
         format!(
             " node {{\n  ring0_addr: 192.0.2.{number}\n  name: {node}\n  nodeid: {number}\n }}\n"
         )
@@ -442,7 +514,7 @@ fn corosync(token_ms: Option<u64>) -> String {
     format!(
         "totem {{\n version: 2\n cluster_name: lab\n transport: knet\n crypto_cipher: none\n crypto_hash: none\n{token}}}\n\
          logging {{\n to_syslog: no\n to_stderr: no\n to_logfile: yes\n logfile: /var/log/corosync/corosync.log\n timestamp: hires\n}}\n\
-         quorum {{\n provider: corosync_votequorum\n}}\nnodelist {{\n{}}}\n",
+         quorum {{\n provider: corosync_votequorum\n two_node: {two_node}\n}}\nnodelist {{\n{}}}\n",
         nodes.collect::<String>()
     )
 }

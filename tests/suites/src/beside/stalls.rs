@@ -4,7 +4,7 @@
 //! Each has three nodes in a lab and one service, which only notes when it is started and stopped. A stall is ridden out if
 //! there is no such note and nobody is fenced. A failover lasts from the lab's record of the fault to the start on another node.
 
-use super::side::{Kind, NODES, Side, wait};
+use super::side::{Kind, NODES, Setup, Side, wait};
 use crate::{beside::sequence::Item, programs::executable, run};
 use serde_json::Value;
 use std::{
@@ -175,10 +175,17 @@ impl Cluster {
     fn up(contender: Contender, program: &Path, dir: &Path) -> Result<Self, String> {
         let side = match contender {
             Contender::Systole(_) => Side::up(Kind::Ours, program, dir, false)?,
-            Contender::Pacemaker(token_ms) => {
-                Side::up_with(Kind::Peer, program, dir, false, token_ms)?
-            }
-            Contender::Keepalived => Side::boot(Kind::Peer, program, dir, false)?,
+            Contender::Pacemaker(token_ms) => Side::up_with(
+                Kind::Peer,
+                program,
+                dir,
+                false,
+                Setup {
+                    token_ms,
+                    ..Setup::USUAL
+                },
+            )?,
+            Contender::Keepalived => Side::boot(Kind::Peer, program, dir, false, Setup::USUAL)?,
         };
         side.add_agent("Stamp", STAMP)?;
         match contender {

@@ -17,10 +17,11 @@ const MAIL_STORE: &str = include_str!("../../../../examples/mail-store/README.md
 
 pub(super) struct Cluster {
     pub(super) nodes: [Guest; 2],
-    witness: OnceLock<Guest>,
+    gamma: OnceLock<Guest>,
     image: Image,
     pub(super) debs: Debs,
     stall_tolerance: Option<String>,
+    timing: Vec<String>,
 }
 
 impl Cluster {
@@ -28,14 +29,16 @@ impl Cluster {
         image: Image,
         debs: Debs,
         stall_tolerance: Option<String>,
+        timing: Vec<String>,
     ) -> Result<Self> {
         guest::prepare(&image)?;
         Ok(Self {
             nodes: [Guest::switch_on(0, &image)?, Guest::switch_on(1, &image)?],
-            witness: OnceLock::new(),
+            gamma: OnceLock::new(),
             image,
             debs,
             stall_tolerance,
+            timing,
         })
     }
 
@@ -66,23 +69,32 @@ impl Cluster {
         })
     }
 
-    /// Installs the first package, and makes a cluster with fencing and a web server.
+    /// Installs the first package, and makes a cluster.
     pub(super) fn set_up(&self) -> Result {
         let package = self.debs.old.as_ref().unwrap_or(&self.debs.new);
         self.on_both(|node| {
             node.boot_id()?;
             node.ask("hostname >/var/www/html/index.html")?;
+            // Debian enables sbd even without a disk, which keeps earlier releases from starting.
+            if self.debs.old.is_some() {
+                node.ask("systemctl disable sbd")?;
+            }
             node.install(package)
         })?;
         let [alpha, beta] = &self.nodes;
         alpha.types("systole cluster init --name pair --address 192.0.2.1")?;
-        alpha.types("systole cluster start")?;
+        self.start(alpha)?;
         if let Some(time) = &self.stall_tolerance {
             alpha.types(&format!(
                 "crm_attribute --name stall-tolerance --update {time}"
             ))?;
         }
-        self.join(beta, "")?;
+        self.join(beta, "")
+    }
+
+    /// Adds fencing by the BMCs, and a web server.
+    pub(super) fn add_bmcs_and_web(&self) -> Result {
+        let alpha = self.alpha();
         // The BMCs' addresses are found through the guests' own IPMI driver.
         let (user, password) = (bmc::USER, bmc::PASSWORD);
         alpha.types(&format!(
@@ -96,19 +108,37 @@ impl Cluster {
         web::node().map(drop)
     }
 
-    /// Boots a third guest, which only votes.
+    /// Makes the third guest a member that only votes.
     pub(super) fn add_witness(&self) -> Result {
-        let witness = Guest::switch_on(2, &self.image)?;
-        let witness = self.witness.get_or_init(|| witness);
+        let witness = self.gamma()?;
         witness.boot_id()?;
         witness.install(&self.debs.new)?;
         self.join(witness, "--witness")
+    }
+
+    /// Returns the third guest, which is switched on when it is first needed.
+    pub(super) fn gamma(&self) -> Result<&Guest> {
+        if let Some(gamma) = self.gamma.get() {
+            return Ok(gamma);
+        }
+        let gamma = Guest::switch_on(2, &self.image)?;
+        Ok(self.gamma.get_or_init(|| gamma))
     }
 
     fn join(&self, guest: &Guest, options: &str) -> Result {
         let command = self.alpha().ask("systole cluster token 2>/dev/null")?;
         println!("{}# systole cluster join … {options}", guest.name);
         guest.ask(&format!("{command} {options}"))?;
+        self.start(guest)
+    }
+
+    fn start(&self, guest: &Guest) -> Result {
+        if !self.timing.is_empty() {
+            let lines = self.timing.join("\n");
+            guest.ask(&format!(
+                "echo '[timing]\n{lines}' >>/etc/systole/systole.toml"
+            ))?;
+        }
         guest.types("systole cluster start")
     }
 
@@ -151,9 +181,15 @@ impl Cluster {
     pub(super) fn fenced(&self) -> Result<Vec<String>> {
         let history = self.xml("stonith_admin --history '*' --output-as xml")?;
         let events = history.descendants().filter(|e| e.name() == "fence_event");
-        let done = events.filter(|event| event.attr("status") == Some("success"));
+        let done = events.filter(|event| {
+            event.attr("status") == Some("success") && event.attr("action") != Some("on")
+        });
         // The history also lists a node that has proved its own end by booting.
-        let done = done.filter(|event| event.attr("grade") != Some("new-life"));
+        let done = done.filter(|event| {
+            !event
+                .attrs()
+                .any(|(_, value)| value.starts_with("new-life"))
+        });
         let targets = done.filter_map(|event| event.attr("target"));
         let mut targets: Vec<String> = targets.map(str::to_owned).collect();
         targets.sort();
@@ -161,7 +197,7 @@ impl Cluster {
     }
 
     pub(super) fn save_journals(&self) {
-        let guests = self.nodes.iter().chain(self.witness.get());
+        let guests = self.nodes.iter().chain(self.gamma.get());
         guests.for_each(Guest::save_journal);
     }
 

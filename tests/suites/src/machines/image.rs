@@ -20,10 +20,10 @@ export DEBIAN_FRONTEND=noninteractive
 chmod +x /usr/sbin/policy-rc.d
 eatmydata apt-get install -y --no-install-recommends linux-image-amd64 zstd systemd systemd-sysv udev dbus kmod \
   iproute2 iputils-ping iputils-arping procps psmisc curl openssh-server resource-agents ipmitool ipvsadm drbd-utils \
-  nginx-light dovecot-lmtpd dovecot-pop3d
+  nginx-light dovecot-lmtpd dovecot-pop3d sbd fence-agents sg3-utils open-iscsi targetcli-fb nftables
 apt-get clean
 systemctl enable systemd-networkd systemd-networkd-wait-online
-systemctl disable nginx dovecot ipvsadm logd
+systemctl disable nginx dovecot ipvsadm logd open-iscsi iscsid rtslib-fb-targetctl
 systemctl mask timers.target getty.target e2scrub_reap.service
 rm -f /usr/sbin/policy-rc.d /var/lib/apt/lists/*_* /etc/hostname /etc/resolv.conf
 : >/etc/machine-id
@@ -45,6 +45,7 @@ const FILES: [(&str, &str); 5] = [
     ("etc/ssh/sshd_config.d/quick.conf", "UsePAM no\n"),
 ];
 
+#[derive(Clone)]
 pub(super) struct Image(PathBuf);
 
 impl Image {

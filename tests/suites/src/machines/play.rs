@@ -5,7 +5,7 @@ use crate::tally::Tally;
 use clap::ValueEnum;
 use std::fmt::Debug;
 
-/// They run in this order, on the same cluster.
+/// They run in this order, on the same cluster. Each of those with shared disks gets a new one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(super) enum Play {
     /// Upgrade the package from the last release, one node after the other
@@ -24,6 +24,10 @@ pub(super) enum Play {
     Ipvs,
     /// Add a witness and watchdogs, and cut off the node of the mail store with its BMC
     Watchdog,
+    /// Cut off a node that writes to an iSCSI disk, and fence it with fence_scsi
+    Scsi,
+    /// Do the same with SBD, and then take its disks away
+    Sbd,
 }
 
 /// What a play has led to, apart from what it checks itself. Nodes are in alphabetical order.
@@ -52,6 +56,10 @@ impl Play {
             .collect()
     }
 
+    pub(super) fn shares_disks(self) -> bool {
+        matches!(self, Self::Scsi | Self::Sbd)
+    }
+
     fn script(self) -> (&'static str, Script) {
         match self {
             Self::Upgrade => ("upgrade", plays::upgrade::play),
@@ -62,6 +70,8 @@ impl Play {
             Self::PowerLoss => ("power-loss", plays::outages::power_loss),
             Self::Ipvs => ("ipvs", plays::ipvs::play),
             Self::Watchdog => ("watchdog", plays::watchdog::play),
+            Self::Scsi => ("scsi", plays::scsi::play),
+            Self::Sbd => ("sbd", plays::sbd::play),
         }
     }
 }
@@ -72,7 +82,7 @@ pub(super) fn all(plays: &[Play], cluster: &Cluster, tally: &mut Tally) -> Resul
     for play in plays {
         let (name, script) = play.script();
         // The last release has no template for the mail store.
-        if so_far.is_ok() && *play != Play::Upgrade && !has_mail {
+        if so_far.is_ok() && *play != Play::Upgrade && !play.shares_disks() && !has_mail {
             tally.group("set-up of the mail store");
             (so_far, has_mail) = (cluster.add_mail_store(), true);
         }
@@ -86,7 +96,7 @@ pub(super) fn all(plays: &[Play], cluster: &Cluster, tally: &mut Tally) -> Resul
             name,
             tally,
         };
-        so_far = stage.run(script, has_mail);
+        so_far = stage.run(script, !play.shares_disks(), has_mail);
         so_far = so_far.map_err(|error| format!("{name}: {error}").into());
     }
     so_far
@@ -106,13 +116,15 @@ impl Stage<'_> {
         self.check(what, found == wanted, found);
     }
 
-    fn run(&mut self, script: Script, has_mail: bool) -> Result {
+    fn run(&mut self, script: Script, has_web: bool, has_mail: bool) -> Result {
         let before = Record::of(self.cluster)?;
         let writer = has_mail.then(|| Writer::start(self.name));
         writer.iter().try_for_each(Writer::makes_progress)?;
         let expected = script(self)?;
         self.cluster.settle()?;
-        web::node()?;
+        if has_web {
+            web::node()?;
+        }
         if let Some(writer) = writer {
             self.check_mails(writer)?;
         }

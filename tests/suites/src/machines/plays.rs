@@ -2,6 +2,8 @@
 
 pub(super) mod ipvs;
 pub(super) mod outages;
+pub(super) mod sbd;
+pub(super) mod scsi;
 pub(super) mod upgrade;
 pub(super) mod watchdog;
 

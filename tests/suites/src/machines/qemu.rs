@@ -14,6 +14,7 @@ use std::{
     fs::File,
     io::{BufRead, BufReader, Write},
     net::{Ipv4Addr, TcpStream},
+    path::Path,
     thread,
     time::Duration,
 };
@@ -27,6 +28,9 @@ const SPARED: &str = "mitigations=off cryptomgr.notests norandmaps init_on_alloc
     systemd.mask=sys-fs-fuse-connections.mount";
 /// The size of the second disk, `/dev/vdb`.
 const DATA_BYTES: u64 = 128 << 20;
+/// The serial numbers of the disks that all machines share, and their size.
+pub(super) const SHARED_DISKS: [&str; 3] = ["shared1", "shared2", "shared3"];
+const SHARED_BYTES: u64 = 1 << 20;
 
 /// A machine, by the number of its guest. Its control ports are in the suite's own network.
 #[derive(Clone, Copy)]
@@ -81,6 +85,22 @@ impl Qemu {
         let bmc = ["ipmi-bmc-extern,id=bmc,chardev=bmc", "isa-ipmi-kcs,bmc=bmc"];
         for device in bmc.into_iter().chain(["i6300esb", "virtio-rng-pci"]) {
             qemu.args(["-device", device]);
+        }
+        for (serial, slot) in SHARED_DISKS.into_iter().zip(0x10..) {
+            let file = Path::new(files).with_file_name(serial);
+            File::options()
+                .create(true)
+                .append(true)
+                .open(&file)?
+                .set_len(SHARED_BYTES)?;
+            let file = file.to_string_lossy().replace(',', ",,");
+            qemu.arg("-drive").arg(format!(
+                "file={file},format=raw,if=none,id={serial},cache=unsafe"
+            ));
+            // In late slots, they leave the names of the other disks alone.
+            qemu.arg("-device").arg(format!(
+                "virtio-blk-pci,drive={serial},serial={serial},share-rw=on,addr={slot:x}"
+            ));
         }
         Background::start(&mut qemu, format!("{files}.qemu.log").as_ref())
     }

@@ -428,3 +428,47 @@ fn roots_lab_refuses_a_directory_of_somebody_else() {
     }
     assert_refused(&up, "belongs to");
 }
+
+#[test]
+#[ignore = "needs a lab"]
+fn a_partial_view_is_not_taken_for_the_cluster() {
+    let Some(site) = Site::with_users("a partial view") else {
+        return;
+    };
+    let says = |user: &str, line: &str, code, words: &str| {
+        let ended = site.by(user, line);
+        assert!(
+            ended.code == Some(code) && ended.text.contains(words),
+            "{line}: {:?} {}",
+            ended.code,
+            ended.text
+        );
+        ended.text
+    };
+    says("sys", "systole cluster token", 0, "--token");
+    site.enforce_lists();
+    says("sys", "systole cluster token", 1, "access control lists");
+    let deny = r#"<acl_role id="operator"><acl_permission id="no-devices" kind="deny" xpath="//primitive[@class=&apos;stonith&apos;]"/></acl_role>"#;
+    site.on("beta", &format!("cibadmin --modify -o acls -X '{deny}'"));
+    site.on(
+        "beta",
+        "systole config show | sed s/sesame/other/ | systole config apply --hold 0 -",
+    );
+    says("bin", "cibadmin -Q", 0, "systole-applied");
+    assert!(!says("sys", "cibadmin -Q", 0, "plain").contains("systole-applied"));
+    says(
+        "sys",
+        "systole config backup /tmp/partial.xml",
+        4,
+        "would be incomplete",
+    );
+    let status = says("sys", "systole status", 0, "hide a part");
+    assert!(!status.contains("fence-lab"), "{status}");
+    says("sys", "systole service move plain", 0, "plain runs on");
+    says(
+        "bin",
+        "systole service stop plain",
+        4,
+        "access control lists",
+    );
+}

@@ -7,7 +7,7 @@ use crate::{
     entry::Entry,
     ids::NodeName,
     journal::JournalRecord,
-    member::Local,
+    member::{Facts, Outbox, metrics::Counters},
     membership,
     view::Concern,
 };
@@ -27,31 +27,30 @@ pub(crate) struct Alerts {
     checked: Option<Element>,
 }
 
-impl Local {
-    fn alert(&mut self, event: &Event) {
+impl Alerts {
+    pub(crate) fn alert(&mut self, facts: &Facts, event: &Event, out: &mut Outbox) {
         let teller = Teller {
-            version: &self.identity.version,
-            sequence: self.alerts.sequence + 1,
-            now_s: self.now.wall_s,
+            version: &facts.identity.version,
+            sequence: self.sequence + 1,
+            now_s: facts.now.wall_s,
         };
-        let calls = calls(&self.state.cib, event, teller);
+        let calls = calls(&facts.state.cib, event, teller);
         if !calls.is_empty() {
-            self.alerts.sequence += 1;
-            self.out.push(Command::Alert(calls));
+            self.sequence += 1;
+            out.push(Command::Alert(calls));
         }
     }
 
     /// Reports a member coming or going.
-    pub(crate) fn alert_member(&mut self, event: &membership::Event) {
+    pub(crate) fn member(&mut self, facts: &Facts, event: &membership::Event, out: &mut Outbox) {
         match event {
-            membership::Event::Up(node) => self.alert_is_member(node, true),
+            membership::Event::Up(node) => self.membership(facts, node, true, out),
             membership::Event::Lost(node) => {
-                self.counters.losses += u64::from(!self.membership.left.contains(node));
-                self.alert_is_member(node, false);
+                self.membership(facts, node, false, out);
             }
             membership::Event::NewLife(node) => {
-                self.alert_is_member(node, false);
-                self.alert_is_member(node, true);
+                self.membership(facts, node, false, out);
+                self.membership(facts, node, true, out);
             }
             // The node is still a member.
             membership::Event::NewIncarnation(_) | membership::Event::DaemonDown(_) => {}
@@ -59,48 +58,56 @@ impl Local {
     }
 
     /// Reports each change once. A node that was never a member is not reported as lost.
-    pub(crate) fn alert_is_member(&mut self, node: &NodeName, member: bool) {
-        let before = self.alerts.members.insert(node.clone(), member);
+    pub(crate) fn membership(
+        &mut self,
+        facts: &Facts,
+        node: &NodeName,
+        member: bool,
+        out: &mut Outbox,
+    ) {
+        let before = self.members.insert(node.clone(), member);
         if before.unwrap_or(false) == member {
             return;
         }
         let event = Event::Node {
             node: node.clone(),
-            id: self.node_id(node),
+            id: facts.node_id(node),
             member,
         };
-        self.alert(&event);
-    }
-
-    /// Whether the result in this entry is already known. Call it before the entry is applied; [`Self::alert_applied`]
-    /// needs the answer.
-    pub(crate) fn is_known_fencing(&self, entry: &Entry) -> bool {
-        let Entry::FenceResult { intent, .. } = entry else {
-            return false;
-        };
-        let mut records = self.state.fencing.iter().rev();
-        records.any(|r| r.intent == *intent && r.result.is_some())
+        self.alert(facts, &event, out);
     }
 
     /// Reports an entry when this daemon applies it for the first time. At start, entries that an earlier run or life
     /// has already seen are replayed.
-    pub(crate) fn alert_applied(&mut self, entry: &Entry) {
+    pub(crate) fn applied(
+        &mut self,
+        facts: &Facts,
+        entry: &Entry,
+        counters: &mut Counters,
+        out: &mut Outbox,
+    ) {
         match entry {
-            Entry::FenceResult { at_s, .. } if self.is_news(*at_s) => {
-                self.alert_fencing(entry);
+            Entry::FenceResult { at_s, .. } if facts.is_news(*at_s) => {
+                self.alert_fencing(facts, entry, counters, out);
             }
             Entry::MemberRemoved { node } => {
-                if self.alerts.members.contains_key(node) {
-                    self.alert_is_member(node, false);
+                if self.members.contains_key(node) {
+                    self.membership(facts, node, false, out);
                 }
-                self.alerts.members.remove(node);
-                self.alerts.learned.remove(node);
+                self.members.remove(node);
+                self.learned.remove(node);
             }
             _ => {}
         }
     }
 
-    fn alert_fencing(&mut self, entry: &Entry) {
+    fn alert_fencing(
+        &mut self,
+        facts: &Facts,
+        entry: &Entry,
+        counters: &mut Counters,
+        out: &mut Outbox,
+    ) {
         let Entry::FenceResult {
             intent,
             target,
@@ -112,18 +119,15 @@ impl Local {
         else {
             return;
         };
-        let mut records = self.state.fencing.iter().rev();
+        let mut records = facts.state.fencing.iter().rev();
         let Some(record) = records.find(|r| r.intent == *intent) else {
             return;
         };
         // An operator's confirmation means that the node is off.
-        let action = match record.action.as_str() {
-            "confirm" => "off".to_owned(),
-            other => other.to_owned(),
-        };
+        let action = record.action().to_string();
         let origin = record.origin.clone();
-        self.counters.fenced(&action, entry);
-        if target == self.me() && action != "on" {
+        counters.fenced(&action, entry);
+        if target == facts.me() && record.action().fences() {
             return;
         }
         let event = Event::Fencing {
@@ -134,45 +138,50 @@ impl Local {
             by: by.clone(),
             result: result.clone(),
         };
-        self.alert(&event);
+        self.alert(facts, &event, out);
     }
 
     /// Reports that a person is needed.
-    pub(crate) fn alert_concern(&mut self, concern: &Concern) {
-        let (concern, id) = (concern.clone(), self.node_id(&concern.node));
-        self.alert(&Event::Concern { concern, id });
+    pub(crate) fn concern(&mut self, facts: &Facts, concern: &Concern, out: &mut Outbox) {
+        let (concern, id) = (concern.clone(), facts.node_id(&concern.node));
+        self.alert(facts, &Event::Concern { concern, id }, out);
     }
 
     /// Reports a fencing that has failed without a quorum, which no log entry will tell of.
-    pub(crate) fn alert_failure_alone(&mut self, target: &NodeName, reason: &str) {
-        let me = self.me().clone();
-        self.alert(&Event::Fencing {
-            target: target.clone(),
-            action: self.options.fencing_action.to_owned(),
-            origin: format!("{me}, which has no quorum"),
-            device: String::new(),
-            by: Some(me),
-            result: Err(reason.to_owned()),
-        });
-    }
-
-    /// Reports operations that have ended on this node.
-    pub(crate) fn alert_operations(&mut self) {
-        for event in self.executor.take_events() {
-            self.alert(&event);
-        }
+    pub(crate) fn failure_alone(
+        &mut self,
+        facts: &Facts,
+        target: &NodeName,
+        reason: &str,
+        out: &mut Outbox,
+    ) {
+        let me = facts.me().clone();
+        self.alert(
+            facts,
+            &Event::Fencing {
+                target: target.clone(),
+                action: facts.options.fencing_action.to_owned(),
+                origin: format!("{me}, which has no quorum"),
+                device: String::new(),
+                by: Some(me),
+                result: Err(reason.to_owned()),
+            },
+            out,
+        );
     }
 
     /// Reports changed attributes. Only the coordinator does, just as in Pacemaker the node that writes them into the
     /// CIB does. `whole`: this status replaces the one held before.
-    pub(crate) fn alert_attributes(
+    pub(crate) fn attributes(
         &mut self,
+        facts: &Facts,
         node: &NodeName,
         changes: &[JournalRecord],
         whole: bool,
+        out: &mut Outbox,
     ) {
-        let first = self.alerts.learned.insert(node.clone());
-        if (first && whole) || self.leads.is_none() {
+        let first = self.learned.insert(node.clone());
+        if (first && whole) || facts.leads.is_none() {
             return;
         }
         for change in changes {
@@ -181,25 +190,37 @@ impl Local {
             {
                 let event = Event::Attribute {
                     node: node.clone(),
-                    id: self.node_id(node),
+                    id: facts.node_id(node),
                     name: name.clone(),
                     value: value.clone(),
                 };
-                self.alert(&event);
+                self.alert(facts, &event, out);
             }
         }
     }
 
     /// Logs mistakes in the `<alerts>` section after the configuration has changed.
-    pub(crate) fn check_alerts(&mut self) {
-        let section = self.state.cib.child("configuration");
+    pub(crate) fn log_mistakes(&mut self, facts: &Facts, out: &mut Outbox) {
+        let section = facts.state.cib.child("configuration");
         let section = section.and_then(|c| c.child("alerts")).cloned();
-        if section == self.alerts.checked {
+        if section == self.checked {
             return;
         }
-        self.alerts.checked = section;
-        for text in problems(&self.state.cib, self.now.wall_s) {
-            self.log(Severity::Warning, text);
+        self.checked = section;
+        for text in problems(&facts.state.cib, facts.now.wall_s) {
+            out.log(Severity::Warning, text);
         }
+    }
+}
+
+impl Facts {
+    /// Whether the result in this entry is already known. Call it before the entry is applied; [`Alerts::applied`]
+    /// needs the answer.
+    pub(crate) fn is_known_fencing(&self, entry: &Entry) -> bool {
+        let Entry::FenceResult { intent, .. } = entry else {
+            return false;
+        };
+        let mut records = self.state.fencing.iter().rev();
+        records.any(|r| r.intent == *intent && r.result.is_some())
     }
 }

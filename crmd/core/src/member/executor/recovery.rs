@@ -13,7 +13,7 @@ impl Executor {
             self.started.recover(record);
             self.arrivals.recover(record);
             match record {
-                JournalRecord::Term(term) => self.term = self.term.max(*term),
+                JournalRecord::Term(term) => self.term = cib::term::latest(self.term, *term),
                 JournalRecord::Began {
                     exec,
                     action,

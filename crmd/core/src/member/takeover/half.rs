@@ -4,7 +4,7 @@ use crate::{
     broken::{self, Breakage},
     command::is_half,
     ids::{NodeName, RaftId},
-    member::Local,
+    member::Facts,
     membership::Reach,
 };
 use std::collections::BTreeSet;
@@ -18,7 +18,7 @@ pub(crate) struct Half {
     pub(crate) rivals: BTreeSet<NodeName>,
 }
 
-impl Local {
+impl Facts {
     /// This node's half. One of two voters always has one. Of four or six, the losses decide who is in it.
     pub(crate) fn half(&self) -> Option<Half> {
         let mut sets = self.raft.voters.iter().chain(&self.raft.in_log);
@@ -50,7 +50,7 @@ impl Local {
     }
 
     /// The same once all the others are lost, if Raft cannot elect a leader without them.
-    pub(super) fn parted_half(&self) -> Option<Half> {
+    pub(crate) fn parted_half(&self) -> Option<Half> {
         if !self.membership.has_lost_any() || !self.has_listened() {
             return None;
         }
@@ -72,10 +72,16 @@ impl Local {
             m.member.raft_id == self.identity.member.raft_id
                 && (m.is_active_in(&self.identity.life) || broken::is(Breakage::AloneAfterABoot))
         });
+        is_member && self.is_fit() && !self.is_witness(me)
+    }
+
+    /// Whether this node's log works, and the node stays in the cluster.
+    pub(crate) fn is_fit(&self) -> bool {
+        let me = self.me();
         let works = !self.is_untrusted() && self.storage_trouble.is_none();
         let stays =
             !self.exiting && !self.is_leaving(me) && !self.own_life_ended() && !self.is_refused();
-        is_member && works && stays && !self.is_witness(me)
+        works && stays
     }
 
     /// Whether every node that may run something votes. While voters are being exchanged, two of them may stand for
@@ -118,11 +124,11 @@ impl Local {
         before.range(..self.identity.member.raft_id).count() as u64
     }
 
-    pub(super) fn raft_ids_of(&self, nodes: &BTreeSet<NodeName>) -> BTreeSet<RaftId> {
+    pub(crate) fn raft_ids_of(&self, nodes: &BTreeSet<NodeName>) -> BTreeSet<RaftId> {
         nodes.iter().filter_map(|n| self.raft_id_of(n)).collect()
     }
 
-    pub(super) fn raft_id_of(&self, node: &NodeName) -> Option<RaftId> {
+    pub(crate) fn raft_id_of(&self, node: &NodeName) -> Option<RaftId> {
         self.state.members.get(node).map(|m| m.member.raft_id)
     }
 }

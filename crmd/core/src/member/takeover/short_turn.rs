@@ -1,12 +1,12 @@
 //! Of two nodes whose devices are known to be quick, the second need not wait the whole delay (safety.md, 19).
 
 use super::Half;
-use crate::{member::Local, settings::Settings};
+use crate::{member::Facts, settings::Settings};
 
 /// Covers how much later than the other a node may notice the same cut, twice.
 const MARGIN_MS: u64 = 3_000;
 
-impl Local {
+impl Facts {
     /// The time that the preferred half is given if both halves know the same preference entry, and so the same times. A
     /// delay that somebody has set is never shortened.
     pub(super) fn agreed_turn_ms(&self, half: &Half) -> u64 {

@@ -1,25 +1,30 @@
-//! Fencing without a quorum, and what is known to be down before the log can say so.
+//! What is known to be down before the log can say so.
 
-use super::{AGAIN_MAX_MS, AGAIN_MS, ECHO_FORGOTTEN_MS, Half, LAST_NODE};
+use super::Half;
 use crate::{
     broken::{self, Breakage},
-    cause::THE_CLUSTER,
-    command::{Command, FenceOrder, Severity},
+    command::FenceOrder,
     entry::Grade,
     ids::NodeName,
-    input::{ClientId, FenceOutcome},
-    member::{Local, wiring::Claim},
-    message::{Message, Proof},
-    request::{RefusalKind, Response, refused},
+    input::FenceOutcome,
+    invariant::{Checked, ensure},
+    member::{Facts, wiring::Claim},
+    message::Proof,
 };
+use cib::fencing::Action;
+use std::collections::BTreeMap;
 
-/// An operator's fencing request.
-#[derive(Debug)]
-pub(crate) struct FenceRequest {
+/// The last fencing attempt or report for each node.
+#[derive(Debug, Default)]
+pub(crate) struct Shots(BTreeMap<NodeName, Shot>);
+
+/// The attempt that an outcome belongs to.
+pub(crate) struct Attempt {
     pub(crate) target: NodeName,
-    pub(crate) action: String,
-    pub(crate) timeout_ms: u64,
-    pub(crate) origin: String,
+    pub(crate) life_number: u64,
+    pub(crate) fired_ms: u64,
+    /// It was ordered without a quorum.
+    pub(crate) alone: bool,
 }
 
 /// The last fencing attempt by this node against another one, or a report that the other one is down.
@@ -52,11 +57,121 @@ pub(super) enum Phase {
     },
 }
 
-impl Local {
+impl Shots {
+    /// What always holds.
+    pub(crate) fn check(&self) -> Checked {
+        let mut reports = self.0.values().filter(|s| s.intent.is_empty());
+        let holds = reports.all(|s| s.alone && matches!(s.phase, Phase::Down { .. }));
+        ensure(holds, "nobody waits for an attempt that has no intent")
+    }
+
+    /// Notes a fencing attempt that is about to start: its outcome counts even if the quorum is lost together with the
+    /// target.
+    pub(crate) fn note_shot(
+        &mut self,
+        now_ms: u64,
+        order: &FenceOrder,
+        deadline_ms: u64,
+        alone: bool,
+    ) {
+        if order.action() == Action::On {
+            return;
+        }
+        let shot = Shot {
+            intent: order.intent.clone(),
+            alone,
+            life_number: order.life_number,
+            fired_ms: now_ms,
+            is_refuted: false,
+            phase: Phase::Fired { deadline_ms },
+        };
+        self.0.insert(order.target.clone(), shot);
+    }
+
+    /// The fencing daemon has not given up yet.
+    pub(crate) fn goes_on(&mut self, intent: &str, until_ms: u64) {
+        let shots = self.0.values_mut();
+        let fired = shots.filter_map(|shot| match &mut shot.phase {
+            Phase::Fired { deadline_ms } if shot.intent == intent => Some(deadline_ms),
+            _ => None,
+        });
+        for deadline_ms in fired {
+            *deadline_ms = until_ms.max(*deadline_ms);
+        }
+    }
+
+    /// Notes that a node is reported down without this node fencing it.
+    pub(crate) fn accept(&mut self, now_ms: u64, proof: Proof) {
+        let (grade, device, by) = (proof.grade, proof.device, proof.by);
+        let shot = Shot {
+            intent: proof.intent,
+            alone: true,
+            life_number: proof.life_number,
+            fired_ms: now_ms,
+            is_refuted: false,
+            phase: Phase::Down {
+                outcome: FenceOutcome::Confirmed {
+                    grade,
+                    device,
+                    by,
+                    tried: String::new(),
+                },
+                at_ms: now_ms,
+            },
+        };
+        self.0.insert(proof.node, shot);
+    }
+
+    /// Notes that the last report about a node is refuted.
+    pub(crate) fn close_claim(&mut self, node: &NodeName) {
+        if let Some(shot) = self.0.get_mut(node) {
+            shot.is_refuted = true;
+        }
+    }
+
+    /// The attempt with this intent, unless a later one has replaced it.
+    pub(crate) fn attempt(&self, intent: &str) -> Option<Attempt> {
+        let (target, shot) = self.0.iter().find(|(_, s)| s.intent == intent)?;
+        Some(Attempt {
+            target: target.clone(),
+            life_number: shot.life_number,
+            fired_ms: shot.fired_ms,
+            alone: shot.alone,
+        })
+    }
+
+    /// Notes that a device reports the success of the last attempt.
+    pub(crate) fn confirm(&mut self, target: &NodeName, outcome: &FenceOutcome, at_ms: u64) {
+        if let Some(shot) = self.0.get_mut(target) {
+            let outcome = outcome.clone();
+            shot.phase = Phase::Down { outcome, at_ms };
+        }
+    }
+
+    /// Notes that the last attempt has failed.
+    pub(crate) fn fail(&mut self, target: &NodeName, again_ms: u64) {
+        if let Some(shot) = self.0.get_mut(target) {
+            shot.phase = Phase::Failed { again_ms };
+        }
+    }
+
+    /// Forgets the failed attempts, which must not make the next takeover fire at once.
+    pub(crate) fn forget_failures(&mut self) {
+        self.0
+            .retain(|_, s| !matches!(s.phase, Phase::Failed { .. }));
+    }
+
+    /// Forgets a node that is no longer a member, or was replaced by another machine.
+    pub(crate) fn forget(&mut self, node: &NodeName) {
+        self.0.remove(node);
+    }
+}
+
+impl Facts {
     /// The last attempt against a node, unless it was meant for an earlier life.
     pub(super) fn shot_at(&self, node: &NodeName) -> Option<&Shot> {
         let life_number = self.life_to_end(node);
-        let shot = self.takeover.shots.get(node);
+        let shot = self.shots.0.get(node);
         shot.filter(|s| s.life_number >= life_number)
     }
 
@@ -64,19 +179,41 @@ impl Local {
     /// quorum.
     pub(crate) fn known_off(&self, node: &NodeName) -> Option<FenceOutcome> {
         match &self.shot_at(node)?.phase {
-            Phase::Down { outcome, at_ms } if !self.spoke_since(node, *at_ms) => match outcome {
-                FenceOutcome::Confirmed { grade, .. } if grade.frees_leadership() => {
-                    Some(outcome.clone())
+            Phase::Down { outcome, at_ms }
+                if !self.spoke_since(node, *at_ms) || self.is_cut_off(node) =>
+            {
+                match outcome {
+                    FenceOutcome::Confirmed { grade, .. } if grade.frees_leadership() => {
+                        Some(outcome.clone())
+                    }
+                    _ => None,
                 }
-                _ => None,
-            },
+            }
             _ => None,
         }
     }
 
+    /// Whether a device was fired that has taken a node's access away. It may rightly still be heard.
+    fn is_cut_off(&self, node: &NodeName) -> bool {
+        let phase = self
+            .shot_at(node)
+            .filter(|shot| !shot.intent.is_empty() && !shot.is_refuted)
+            .map(|shot| &shot.phase);
+        matches!(phase, Some(Phase::Down { outcome: FenceOutcome::Confirmed { grade, device, .. }, .. }) if self.devices.has_cut_off(device, *grade))
+    }
+
+    /// Whether the last attempt was a power cycle, ordered while there was a quorum. Without one, the same device proves more.
+    pub(super) fn was_only_cycled(&self, node: &NodeName) -> bool {
+        let phase = self
+            .shot_at(node)
+            .filter(|shot| !shot.alone)
+            .map(|shot| &shot.phase);
+        matches!(phase, Some(Phase::Down { outcome: FenceOutcome::Confirmed { grade, device, .. }, .. }) if !grade.frees_leadership() && self.devices.cycle(device))
+    }
+
     /// The reports of devices that were fired, which would free resources and are not refuted.
     pub(crate) fn open_claims(&self) -> Vec<Claim> {
-        let shots = self.takeover.shots.iter();
+        let shots = self.shots.0.iter();
         let fired = shots.filter(|(_, shot)| !shot.intent.is_empty() && !shot.is_refuted);
         let claims = fired.filter_map(|(target, shot)| match &shot.phase {
             Phase::Down {
@@ -107,44 +244,23 @@ impl Local {
         claim.map_or(0, |claim| claim.at_ms + wait_ms)
     }
 
-    /// Notes that the last report about a node is refuted.
-    pub(crate) fn close_claim(&mut self, node: &NodeName) {
-        if let Some(shot) = self.takeover.shots.get_mut(node) {
-            shot.is_refuted = true;
+    /// When a node that is still heard may be fenced again. A device that has reported success is given `success_ms`.
+    pub(crate) fn next_shot_ms(&self, node: &NodeName, success_ms: u64) -> u64 {
+        match self
+            .shot_at(node)
+            .filter(|shot| !shot.is_refuted)
+            .map(|shot| &shot.phase)
+        {
+            Some(Phase::Fired { deadline_ms: ms } | Phase::Failed { again_ms: ms }) => *ms,
+            Some(Phase::Down { at_ms, .. }) => at_ms + success_ms,
+            None => 0,
         }
-    }
-
-    /// Notes how long a device has taken to fence a node.
-    pub(crate) fn note_slow_device(&mut self, took_ms: u64) {
-        self.takeover.slowest_ms = self.takeover.slowest_ms.max(took_ms);
     }
 
     /// Whether fencing of a node is in progress.
     pub(crate) fn is_shot_at(&self, node: &NodeName) -> bool {
         let phase = self.shot_at(node).map(|s| &s.phase);
         matches!(phase, Some(Phase::Fired { deadline_ms }) if *deadline_ms > self.ms())
-    }
-
-    /// Notes that a device or an operator reported a node down without this node fencing it.
-    pub(crate) fn note_down(&mut self, node: &NodeName, grade: Grade, says: &str) {
-        let shot = Shot {
-            intent: String::new(),
-            alone: true,
-            life_number: self.life_to_end(node),
-            fired_ms: self.ms(),
-            is_refuted: false,
-            phase: Phase::Down {
-                outcome: FenceOutcome::Confirmed {
-                    grade,
-                    device: says.to_owned(),
-                    by: self.me().clone(),
-                    tried: String::new(),
-                },
-                at_ms: self.ms(),
-            },
-        };
-        self.takeover.shots.insert(node.clone(), shot);
-        self.takeover.share_ms = 0;
     }
 
     /// Whether a device found a node without power, so that nobody switched it off on purpose and nobody will switch it
@@ -174,242 +290,17 @@ impl Local {
         member.is_some_and(|m| !m.is_active() && !m.left && life.is_some_and(|l| l <= m.ended))
     }
 
-    pub(super) fn is_proven_down(&self, rival: &NodeName) -> bool {
+    pub(crate) fn is_proven_down(&self, rival: &NodeName) -> bool {
         if self.is_over_in_log(rival) || broken::is(Breakage::AloneWithoutProof) {
             return true;
         }
         // A node that counts as lost for not answering may still send heartbeats.
         let silent_ms = self.word_ms(rival) + 2 * self.settings.heartbeat_interval_ms;
         let speaks = self.membership.is_lost_for_not_answering(rival) && self.ms() < silent_ms;
-        self.known_off(rival).is_some() && !speaks
+        self.known_off(rival).is_some() && (!speaks || self.is_cut_off(rival))
     }
 
-    pub(super) fn shoot(&mut self, rival: &NodeName) {
-        let timeout_ms = u64::try_from(self.options.fencing_timeout_ms).unwrap_or(0);
-        let action = self.options.fencing_action.to_owned();
-        let origin = format!("{THE_CLUSTER}: {rival} is lost and there is no quorum");
-        let order = self.order_alone(rival, action, timeout_ms, origin);
-        self.fire_shot(order, self.ms() + timeout_ms + AGAIN_MS, true);
-    }
-
-    fn order_alone(
-        &mut self,
-        target: &NodeName,
-        action: String,
-        timeout_ms: u64,
-        origin: String,
-    ) -> FenceOrder {
-        self.takeover.count += 1;
-        // A voter that has booted votes in its new life, although without a quorum the log still names the old one.
-        let heard = self.identity_of(target).map_or(0, |i| i.life.number);
-        let me = &self.identity;
-        let intent = format!(
-            "{}-{}-{}-alone-{}",
-            me.node, me.life, me.incarnation, self.takeover.count
-        );
-        FenceOrder {
-            intent,
-            target: target.clone(),
-            life_number: self.life_to_end(target).max(heard),
-            action,
-            timeout_ms,
-            delay_ms: 0,
-            at_once: true,
-            term: self.executor.term(),
-            origin,
-        }
-    }
-
-    /// Starts a fencing attempt. Returns its outcome if it has failed at once, because no device may be used.
-    pub(crate) fn fire_shot(
-        &mut self,
-        order: FenceOrder,
-        deadline_ms: u64,
-        alone: bool,
-    ) -> Option<FenceOutcome> {
-        self.note_shot(&order, deadline_ms, alone);
-        let intent = order.intent.clone();
-        let reason = self.order_fencing(order).err()?;
-        let outcome = FenceOutcome::Failed { reason };
-        self.shot_done(&intent, &outcome);
-        Some(outcome)
-    }
-
-    /// Notes a fencing attempt that is about to start: its outcome counts even if the quorum is lost together with the
-    /// target.
-    fn note_shot(&mut self, order: &FenceOrder, deadline_ms: u64, alone: bool) {
-        if order.action == "on" {
-            return;
-        }
-        let shot = Shot {
-            intent: order.intent.clone(),
-            alone,
-            life_number: order.life_number,
-            fired_ms: self.ms(),
-            is_refuted: false,
-            phase: Phase::Fired { deadline_ms },
-        };
-        self.takeover.shots.insert(order.target.clone(), shot);
-    }
-
-    /// The fencing daemon has not given up yet.
-    pub(crate) fn shot_goes_on(&mut self, intent: &str, until_ms: u64) {
-        let shots = self.takeover.shots.values_mut();
-        let fired = shots.filter_map(|shot| match &mut shot.phase {
-            Phase::Fired { deadline_ms } if shot.intent == intent => Some(deadline_ms),
-            _ => None,
-        });
-        for deadline_ms in fired.chain(self.late_shots.get_mut(intent)) {
-            *deadline_ms = until_ms.max(*deadline_ms);
-        }
-    }
-
-    /// Handles the outcome of a fencing attempt. Returns whether it is settled: no coordinator waits for it.
-    pub(crate) fn shot_done(&mut self, intent: &str, outcome: &FenceOutcome) -> bool {
-        let at_ms = self.ms();
-        let client = self.takeover.asked.remove(intent);
-        if let Some(client) = client {
-            let response = response_to(outcome);
-            self.out.push(Command::Reply { client, response });
-        }
-        let mut shots = self.takeover.shots.iter_mut();
-        let Some((target, shot)) = shots.find(|(_, s)| s.intent == intent) else {
-            return client.is_some();
-        };
-        let (target, alone, life_number) = (target.clone(), shot.alone, shot.life_number);
-        let text = match outcome {
-            FenceOutcome::Confirmed { grade, device, .. } => {
-                let took_ms = at_ms.saturating_sub(shot.fired_ms);
-                self.takeover.share_ms = 0;
-                shot.phase = Phase::Down {
-                    outcome: outcome.clone(),
-                    at_ms,
-                };
-                self.note_slow_device(took_ms);
-                if *grade == Grade::VerifiedOff {
-                    self.time_shot(&target, life_number, took_ms);
-                }
-                if !grade.frees_leadership() {
-                    let (times, last_ms) = self.takeover.echoes.entry(target.clone()).or_default();
-                    let goes_on = at_ms < *last_ms + ECHO_FORGOTTEN_MS;
-                    *times = if goes_on { *times + 1 } else { 1 };
-                    *last_ms = at_ms;
-                }
-                (!grade.frees_leadership()).then(|| {
-                    format!(
-                        "{device} cannot prove that {target} is down ({}), so this node may not take over: \
-                         make sure that {target} is off, then run: stonith_admin --confirm {target}",
-                        grade.in_words()
-                    )
-                })
-            }
-            FenceOutcome::Failed { reason } | FenceOutcome::Unreachable { reason } => {
-                let pause_ms = AGAIN_MS << self.takeover.failures.min(8);
-                self.takeover.failures += 1;
-                let pause_ms = pause_ms.min(AGAIN_MAX_MS);
-                shot.phase = Phase::Failed {
-                    again_ms: at_ms + pause_ms,
-                };
-                Some(format!(
-                    "fencing of {target} failed: {reason}; there is no quorum, so its resources are not recovered; \
-                     retrying in {pause_ms} ms; if you are sure that it is off, run: stonith_admin --confirm {target}"
-                ))
-            }
-        };
-        if let Some(text) = text.filter(|_| alone) {
-            self.log(Severity::Error, text);
-        }
-        if let FenceOutcome::Failed { reason } | FenceOutcome::Unreachable { reason } = outcome
-            && alone
-        {
-            self.alert_failure_alone(&target, reason);
-        }
-        alone
-    }
-
-    /// Whether this node must handle fencing requests itself: it is alone without a quorum, so nobody could commit
-    /// them.
-    pub(crate) fn fences_alone(&self) -> bool {
-        !self.has_lease() && self.alone_state().is_some()
-    }
-
-    /// Fences a node, or switches it on, on an operator's request without a quorum. The request suffices whatever the
-    /// options say; only a fencing pause is respected.
-    pub(crate) fn fence_for(&mut self, client: ClientId, wish: FenceRequest) {
-        if wish.target == *self.me() && wish.action != "on" {
-            let response = refused(RefusalKind::Fencing, LAST_NODE);
-            return self.out.push(Command::Reply { client, response });
-        }
-        let pause = self.tells_of_pause(&wish.target);
-        if let Some(pause) = pause.filter(|_| self.is_paused(&wish.target, &wish.action)) {
-            let earlier = match self.ends_pauses_alone() {
-                true => "to end that now, run: systole fence enable",
-                false => "it cannot be enabled earlier without a quorum",
-            };
-            let text = format!(
-                "{pause}; {earlier}; if you are sure that {target} is off, \
-                 run: stonith_admin --confirm {target}",
-                target = wish.target
-            );
-            let response = refused(RefusalKind::Fencing, text);
-            return self.out.push(Command::Reply { client, response });
-        }
-        let order = self.order_alone(&wish.target, wish.action, wish.timeout_ms, wish.origin);
-        let text = format!(
-            "fencing {} ({}) without a quorum, requested by {}",
-            order.target, order.action, order.origin
-        );
-        self.log(Severity::Warning, text);
-        self.takeover.asked.insert(order.intent.clone(), client);
-        let deadline_ms = self.ms() + order.timeout_ms + AGAIN_MS;
-        self.fire_shot(order, deadline_ms, true);
-    }
-
-    /// Handles an operator's confirmation that a node is down. If that node blocks a takeover, it counts at once,
-    /// because nobody could commit it. Returns whether it counts, and the takeover still waits for another node.
-    pub(crate) fn confirmed_by_person(&mut self, node: &NodeName, who: &str) -> bool {
-        let rivals = self.parted_half().map(|h| h.rivals).unwrap_or_default();
-        let is_rival = rivals.contains(node);
-        let waits = is_rival && rivals.iter().any(|n| n != node && !self.is_proven_down(n));
-        let is_unproven = self.has_listened() && self.down_by_word_only().contains(&node);
-        if self.has_lease() {
-            return false;
-        }
-        if !is_unproven && (!is_rival || self.is_proven_down(node)) {
-            return waits;
-        }
-        let life_number = self.life_to_end(node);
-        let text = format!(
-            "{who} declared {node} (life {life_number}) to be down: accepted, NOT verified"
-        );
-        self.log(Severity::Error, text);
-        self.note_down(node, Grade::Human, who);
-        if let Some(proof) = self.proof(node).filter(|_| is_unproven) {
-            // Another voter may be the one that leads.
-            let mut others = self.voter_names();
-            others.remove(self.me());
-            for voter in &others {
-                self.send(voter, Message::Down(proof.clone()));
-            }
-        }
-        waits
-    }
-
-    /// Tells the other voters of this half which nodes are known to be down: one of them may have the longer log.
-    pub(super) fn share_proofs(&mut self, half: &Half) {
-        if half.with.is_empty() || self.ms() < self.takeover.share_ms {
-            return;
-        }
-        self.takeover.share_ms = self.ms() + AGAIN_MS;
-        let proofs: Vec<Proof> = half.rivals.iter().filter_map(|n| self.proof(n)).collect();
-        for voter in &half.with {
-            for proof in &proofs {
-                self.send(voter, Message::Down(proof.clone()));
-            }
-        }
-    }
-
-    fn proof(&self, node: &NodeName) -> Option<Proof> {
+    pub(crate) fn proof(&self, node: &NodeName) -> Option<Proof> {
         let FenceOutcome::Confirmed {
             grade, device, by, ..
         } = self.known_off(node)?
@@ -427,53 +318,14 @@ impl Local {
         })
     }
 
-    /// Accepts the proof of another voter of this half, unless this node has heard a later life of that node.
-    pub(crate) fn proof_received(&mut self, from: &NodeName, proof: Proof) {
-        let node = proof.node;
-        let is_meant = |half: Half| half.with.contains(from) && half.rivals.contains(&node);
-        let heard = self.identity_of(&node).map_or(0, |i| i.life.number);
-        let is_current = proof.life_number >= heard.max(self.life_to_end(&node));
-        let is_wanted = self.half().is_some_and(is_meant) && !self.is_proven_down(&node)
-            || self.down_by_word_only().contains(&&node) && self.voter_names().contains(from);
-        if !is_current || !is_wanted {
-            return;
-        }
-        let (grade, device, by) = (proof.grade, proof.device, proof.by);
-        let shot = Shot {
-            intent: proof.intent,
-            alone: true,
-            life_number: proof.life_number,
-            fired_ms: self.ms(),
-            is_refuted: false,
-            phase: Phase::Down {
-                outcome: FenceOutcome::Confirmed {
-                    grade,
-                    device,
-                    by,
-                    tried: String::new(),
-                },
-                at_ms: self.ms(),
-            },
-        };
-        self.takeover.shots.insert(node, shot);
-    }
-}
-
-fn response_to(outcome: &FenceOutcome) -> Response {
-    match outcome {
-        FenceOutcome::Confirmed {
-            grade,
-            device,
-            by,
-            tried,
-        } => Response::Fenced {
-            grade: *grade,
-            device: device.clone(),
-            by: Some(by.clone()),
-            tried: tried.clone(),
-        },
-        FenceOutcome::Failed { reason } | FenceOutcome::Unreachable { reason } => {
-            refused(RefusalKind::Fencing, reason)
-        }
+    /// Whether the proof of another voter of this half counts: not if this node has heard a later life of that node.
+    pub(crate) fn accepts_proof(&self, from: &NodeName, proof: &Proof) -> bool {
+        let node = &proof.node;
+        let is_meant = |half: Half| half.with.contains(from) && half.rivals.contains(node);
+        let heard = self.identity_of(node).map_or(0, |i| i.life.number);
+        let is_current = proof.life_number >= heard.max(self.life_to_end(node));
+        let is_wanted = self.half().is_some_and(is_meant) && !self.is_proven_down(node)
+            || self.down_by_word_only().contains(&node) && self.voter_names().contains(from);
+        is_current && is_wanted
     }
 }

@@ -1,13 +1,14 @@
 //! The race: which half fences first, and how long the other one waits (safety.md, 19).
 
-use super::{AGAIN_MS, ECHO_FORGOTTEN_MS, Half, shots::Phase};
+use super::{AGAIN_MS, ECHO_FORGOTTEN_MS, Half, Takeover, shots::Phase};
 use crate::{
     attributes::{IMPORTANCE, PATIENCE, PAUSED, PREFERENCE},
     entry::{Entry, Worth},
     ids::{NodeName, Stamp},
-    member::Local,
+    member::{Facts, power::Power},
     membership::Peer,
 };
+use cib::fencing::Action;
 use std::{cmp::Reverse, collections::BTreeMap};
 
 /// Delay before a node is fenced again if the device only accepted the last reset command; doubled each time. The reset
@@ -23,50 +24,128 @@ pub(super) struct Weighing {
     worth: BTreeMap<NodeName, Worth>,
 }
 
-impl Local {
+impl Takeover {
     /// When a lost node is to be fenced (again); `None`: it is down, or must not be fenced.
-    pub(super) fn shot_due_ms(&self, half: &Half, rival: &NodeName) -> Option<u64> {
-        if !self.may_shoot() || self.is_over_in_log(rival) {
+    pub(crate) fn shot_due_ms(
+        &self,
+        facts: &Facts,
+        power: &Power,
+        half: &Half,
+        rival: &NodeName,
+    ) -> Option<u64> {
+        if !facts.may_shoot() || facts.is_over_in_log(rival) {
             return None;
         }
-        let shot = self.shot_at(rival);
-        let turn_ms = self.turn_ms(half);
-        let paused_ms = self.fencing_of_halves_returns_ms(half);
+        let shot = facts.shot_at(rival);
+        let turn_ms = facts.turn_ms(half);
+        let paused_ms = facts.fencing_of_halves_returns_ms(half);
         let due_ms = match shot.map(|s| &s.phase) {
             Some(Phase::Fired { deadline_ms }) => paused_ms.max(*deadline_ms) + turn_ms,
             Some(Phase::Failed { again_ms }) => paused_ms.max(*again_ms) + turn_ms,
-            Some(Phase::Down { at_ms, .. }) if !self.spoke_since(rival, *at_ms) => return None,
+            Some(Phase::Down { at_ms, .. })
+                if !facts.spoke_since(rival, *at_ms) && !facts.was_only_cycled(rival) =>
+            {
+                return None;
+            }
             Some(Phase::Down { .. }) | None => {
-                paused_ms.max(self.takeover.since_ms?) + turn_ms.max(self.echo_ms(rival))
+                paused_ms.max(self.since_ms?) + turn_ms.max(self.echo_ms(facts, rival))
             }
         };
-        let due_ms = due_ms.max(self.verdict_ms(rival));
-        if self.refuses(rival) {
+        let due_ms = due_ms.max(facts.verdict_ms(rival));
+        if facts.refuses(rival) {
             return Some(due_ms);
         }
-        let devices = self.readiness(rival)?;
-        let began_ms = paused_ms.max(self.takeover.since_ms?);
-        let one_turn_ms = self.one_turn_ms();
+        let devices = power.readiness(facts, rival)?;
+        let began_ms = paused_ms.max(self.since_ms?);
+        let one_turn_ms = facts.one_turn_ms();
         if turn_ms > 0 && devices.was_deaf {
             // Devices that did not answer have made this half late, and perhaps the other one, too.
-            let ready_ms = devices.after(turn_ms + self.longest_readiness_ms());
+            let ready_ms = devices.after(turn_ms + devices.longest_ms);
             let latest_ms = began_ms + turn_ms + 2 * one_turn_ms;
             return Some(due_ms.max(ready_ms).max(latest_ms));
         }
         let due_ms = due_ms.max(devices.after(turn_ms));
         // The preferred half may have waited for its devices, or for its other voters.
         let has_waited = devices.was_deaf || !half.with.is_empty() && shot.is_none();
-        let stalled_ms = self.lost_while_stalled_ms(half).filter(|_| shot.is_none());
+        let stalled_ms = facts.lost_while_stalled_ms(half).filter(|_| shot.is_none());
         let expected_ms = stalled_ms.map(|ms| ms.max(paused_ms));
         let expected_ms = expected_ms.or(has_waited.then_some(began_ms));
-        let has_passed = |ms: u64| due_ms.max(self.ms()) > ms + self.agreed_turn_ms(half) / 2;
+        let has_passed = |ms: u64| due_ms.max(facts.ms()) > ms + facts.agreed_turn_ms(half) / 2;
         let is_late = turn_ms == 0 && expected_ms.is_some_and(has_passed);
-        Some(match is_late && !self.is_out(half) {
+        Some(match is_late && !facts.is_out(half) {
             true => due_ms.max(began_ms + 2 * one_turn_ms),
             false => due_ms,
         })
     }
 
+    /// For how long the silence of a node may be the late effect of this node's last fencing command.
+    fn echo_ms(&self, facts: &Facts, rival: &NodeName) -> u64 {
+        let echo = self.echoes.get(rival);
+        let echo = echo.filter(|(_, at_ms)| facts.ms() < at_ms + ECHO_FORGOTTEN_MS);
+        echo.map_or(0, |(times, _)| {
+            (ECHO_MS << (times - 1).min(8)).min(ECHO_MAX_MS)
+        })
+    }
+
+    pub(super) fn extra_patience_ms(&self, facts: &Facts) -> u64 {
+        let rivals = self.echoes.keys();
+        let echo_ms = rivals
+            .map(|rival| self.echo_ms(facts, rival))
+            .max()
+            .unwrap_or(0);
+        let slack_ms = match facts.raft.is_even() {
+            true => facts.membership.most_slack_ms(),
+            false => 0,
+        };
+        echo_ms + slack_ms
+    }
+
+    /// The entry that states what the voters run and the slowest device, if the log does not say so yet.
+    pub(crate) fn new_preference(&mut self, facts: &Facts) -> Option<Entry> {
+        if facts.raft.voters.len() != 1 || !facts.raft.is_even() {
+            return None;
+        }
+        self.weigh_voters(facts);
+        let all = &self.weighing.worth;
+        let best = all
+            .iter()
+            .max_by_key(|(n, worth)| (**worth, Reverse(facts.raft_id_of(n))));
+        let node = best?.0.clone();
+        // Of two voters, it only matters which one runs more.
+        let worth = Some(all)
+            .filter(|all| all.len() > 2)
+            .cloned()
+            .unwrap_or_default();
+        let known = facts.state.preferred.as_ref();
+        let known_ms = known.map_or(0, |p| p.slowest_ms);
+        // Ignore small differences.
+        let is_slower = self.slowest_ms > known_ms + known_ms / 4 + AGAIN_MS;
+        let times = &facts.state.fence_times;
+        let changes = is_slower
+            || !times.are_agreed()
+            || known.is_none_or(|p| p.node != node || p.worth != worth);
+        changes.then_some(Entry::Preferred {
+            node,
+            slowest_ms: self.slowest_ms.max(known_ms).max(times.slowest_ms()),
+            worth,
+        })
+    }
+
+    /// Called for every input, but recalculates only when a voter's status has changed, because there may be thousands
+    /// of resources.
+    fn weigh_voters(&mut self, facts: &Facts) {
+        let voters = facts.voter_names();
+        let stamp = |n: &NodeName| (n.clone(), facts.status_of(n).map(|k| k.stamp.clone()));
+        let stamps: Vec<_> = voters.iter().map(stamp).collect();
+        if stamps != self.weighing.stamps {
+            let worth = voters.iter().map(|n| (n.clone(), facts.worth_of(n)));
+            let worth = worth.collect();
+            self.weighing = Weighing { stamps, worth };
+        }
+    }
+}
+
+impl Facts {
     /// When the other half may have lost this node, if this node has stood still since that half last acknowledged it.
     /// It has then counted the silence anew, and the other half cannot know.
     fn lost_while_stalled_ms(&self, half: &Half) -> Option<u64> {
@@ -83,13 +162,11 @@ impl Local {
         ends.max().unwrap_or(0)
     }
 
-    /// For how long the silence of a node may be the late effect of this node's last fencing command.
-    fn echo_ms(&self, rival: &NodeName) -> u64 {
-        let echo = self.takeover.echoes.get(rival);
-        let echo = echo.filter(|(_, at_ms)| self.ms() < at_ms + ECHO_FORGOTTEN_MS);
-        echo.map_or(0, |(times, _)| {
-            (ECHO_MS << (times - 1).min(8)).min(ECHO_MAX_MS)
-        })
+    /// Whether the other half has had its turn, and the devices have yet to say whether it has taken this node's access away.
+    pub(crate) fn may_have_lost_race(&self, half: &Half, due_ms: u64) -> bool {
+        self.has_access_to_lose()
+            && self.turn_ms(half) > 0
+            && !self.own_access.is_checked_since(due_ms)
     }
 
     /// Whether nothing is left on a lost node that could fence anyone.
@@ -175,98 +252,25 @@ impl Local {
     }
 
     /// Index of the latest preference entry that this node knows.
-    fn preference(&self) -> u64 {
+    pub(super) fn preference(&self) -> u64 {
         self.state.preferred.as_ref().map_or(0, |p| p.index)
     }
 
-    pub(super) fn tell_preference(&mut self) {
-        let value = Some(self.preference()).filter(|index| *index > 0);
-        let value = value.map(|index| index.to_string());
-        self.own.set_attribute(PREFERENCE, value, &mut self.out);
-    }
-
-    pub(super) fn tell_patience(&mut self) {
-        let rivals = self.takeover.echoes.keys();
-        let echo_ms = rivals.map(|rival| self.echo_ms(rival)).max().unwrap_or(0);
-        let slack_ms = match self.raft.is_even() {
-            true => self.membership.most_slack_ms(),
-            false => 0,
-        };
-        let value = Some(echo_ms + slack_ms).filter(|ms| *ms > 0);
-        let value = value.map(|ms| ms.to_string());
-        self.own.set_attribute(PATIENCE, value, &mut self.out);
-    }
-
-    pub(super) fn tell_pause(&mut self) {
+    pub(super) fn paused_members(&self) -> Option<String> {
         // Whoever votes here: a node whose log is behind may still count this one in its half.
         let members = &self.state.members;
         let may_be_paused = self.pause_deadline().is_some() && members.len() > 2;
         let paused = members
             .keys()
-            .filter(|n| may_be_paused && self.is_paused(n, "off"));
+            .filter(|n| may_be_paused && self.is_paused(n, Action::Off));
         let names = Vec::from_iter(paused.map(|n| &**n)).join(" ");
-        let value = Some(names).filter(|names| !names.is_empty());
-        self.own.set_attribute(PAUSED, value, &mut self.out);
+        Some(names).filter(|names| !names.is_empty())
     }
 
     /// Whether another voter of this half knows that fencing of any voter is paused.
     pub(super) fn knows_of_pause(&self, half: &Half) -> bool {
         let mut paused = half.with.iter().flat_map(|n| self.named_by(n, PAUSED));
         paused.any(|n| half.rivals.contains(n) || half.with.contains(n) || *n == **self.me())
-    }
-
-    pub(crate) fn tell_importance(&mut self, sum: i64) {
-        let value = Some(sum).filter(|sum| *sum != 0);
-        let value = value.map(|sum| sum.to_string());
-        self.own.set_attribute(IMPORTANCE, value, &mut self.out);
-    }
-
-    /// The entry that states what the voters run and the slowest device, if the log does not say so yet.
-    pub(crate) fn new_preference(&mut self) -> Option<Entry> {
-        if self.raft.voters.len() != 1 || !self.raft.is_even() {
-            return None;
-        }
-        self.weigh_voters();
-        let all = &self.takeover.weighing.worth;
-        let best = all
-            .iter()
-            .max_by_key(|(n, worth)| (**worth, Reverse(self.raft_id_of(n))));
-        let node = best?.0.clone();
-        // Of two voters, it only matters which one runs more.
-        let worth = Some(all)
-            .filter(|all| all.len() > 2)
-            .cloned()
-            .unwrap_or_default();
-        let known = self.state.preferred.as_ref();
-        let known_ms = known.map_or(0, |p| p.slowest_ms);
-        // Ignore small differences.
-        let is_slower = self.takeover.slowest_ms > known_ms + known_ms / 4 + AGAIN_MS;
-        let times = &self.state.fence_times;
-        let changes = is_slower
-            || !times.are_agreed()
-            || known.is_none_or(|p| p.node != node || p.worth != worth);
-        changes.then_some(Entry::Preferred {
-            node,
-            slowest_ms: self
-                .takeover
-                .slowest_ms
-                .max(known_ms)
-                .max(times.slowest_ms()),
-            worth,
-        })
-    }
-
-    /// Called for every input, but recalculates only when a voter's status has changed, because there may be thousands
-    /// of resources.
-    fn weigh_voters(&mut self) {
-        let voters = self.voter_names();
-        let stamp = |n: &NodeName| (n.clone(), self.status_of(n).map(|k| k.stamp.clone()));
-        let stamps: Vec<_> = voters.iter().map(stamp).collect();
-        if stamps != self.takeover.weighing.stamps {
-            let worth = voters.iter().map(|n| (n.clone(), self.worth_of(n)));
-            let worth = worth.collect();
-            self.takeover.weighing = Weighing { stamps, worth };
-        }
     }
 
     fn worth_of(&self, node: &NodeName) -> Worth {

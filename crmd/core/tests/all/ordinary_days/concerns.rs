@@ -200,6 +200,13 @@ fn a_resource_that_the_cluster_has_given_up_on_needs_a_person() {
     ends_in(&mut stage, "resource a", "no node left to start it on");
 
     let mut stage = only_on_a();
+    let from_template = r#"<primitive id="r"><meta_attributes id="m"><nvpair id="m1" name="systole-service" value="r"/><nvpair id="m2" name="failure-timeout" value="1h"/></meta_attributes></primitive>"#;
+    stage.ask(stage::change("modify", "resources", from_template));
+    stage.failing.insert("r");
+    stage.ask(prefers("a"));
+    ends_in(&mut stage, "resource a", "no node left to start it on");
+
+    let mut stage = only_on_a();
     stage.stuck.insert("r");
     stage.ask(prefers("a"));
     stage.ask(option("stop-all-resources", "true"));

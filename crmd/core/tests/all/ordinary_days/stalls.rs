@@ -282,3 +282,25 @@ fn a_change_that_waits_for_a_member_is_shown() {
         "stall-tolerance is set to 60000 ms, but 6000 ms apply: c has not confirmed the change";
     assert_eq!(Vec::from_iter(concerns.iter().map(|c| &*c.what)), [said]);
 }
+
+#[test]
+fn a_monitor_that_sets_an_attribute_does_not_wait_for_a_silent_coordinator() {
+    let mut stage = serving("a", Settings::default());
+    let (term, leader) = (stage.term + 1, Some("b".into()));
+    stage.heard.remove("b");
+    stage.tell(Input::Leader { term, leader });
+    stage.answers.clear();
+    stage.ask(Request::Attribute {
+        node: "a".into(),
+        name: "master-r".to_owned(),
+        value: Some("1000".to_owned()),
+    });
+    stage.pass(2_000);
+    assert!(matches!(&stage.answers[..], [Response::Done]));
+    let document = stage.node.document();
+    assert!(
+        document
+            .descendants()
+            .any(|e| e.attr("name") == Some("master-r"))
+    );
+}

@@ -1,6 +1,6 @@
 //! Members are upgraded one by one, and the feature level follows.
 
-use super::stage::{SUPPORTS, Stage, TERM};
+use super::stage::{SUPPORTS, Stage, TERM, change};
 use crmd_core::{
     entry::{Entry, Ports},
     level::Level,
@@ -34,7 +34,7 @@ fn the_level_is_raised_when_the_last_member_is_upgraded() {
     let mut stage = with_old("c");
     assert_eq!(level(&stage), Level::ONE);
     upgrade(&mut stage, "c");
-    assert_eq!(level(&stage), Level::TWO);
+    assert_eq!(level(&stage), Level::SUPPORTED);
 }
 
 #[test]
@@ -55,7 +55,7 @@ fn a_member_that_is_down_holds_the_level_back_until_it_is_removed() {
     assert_eq!(level(&stage), Level::ONE, "c may return with any version");
     stage.apply(Entry::MemberRemoved { node: "c".into() });
     stage.pass(1_000);
-    assert_eq!(level(&stage), Level::TWO);
+    assert_eq!(level(&stage), Level::SUPPORTED);
 }
 
 #[test]
@@ -91,7 +91,8 @@ fn an_old_program_does_not_inherit_the_level_of_the_one_it_replaces() {
     assert_eq!(level(&stage), Level::ONE);
     let members = stage.node.view(stage.moment()).members;
     let supports: Vec<_> = members.iter().map(|m| m.supports).collect();
-    assert_eq!(supports, [Some(2), Some(2), Some(1)]);
+    let newest = Some(Level::SUPPORTED.number());
+    assert_eq!(supports, [newest, newest, Some(1)]);
 }
 
 #[test]
@@ -108,4 +109,29 @@ fn the_level_is_never_lowered_and_a_later_one_is_not_decoded() {
     assert!(error.to_string().contains("feature level 99"), "{error}");
     assert!(Level::of_snapshot(later.as_bytes()).is_err());
     assert!(serde_json::from_str::<Entry>(r#"{"FeatureLevel":{"level":99}}"#).is_err());
+}
+
+#[test]
+fn no_join_changes_the_keys_of_fence_scsi_while_versions_are_mixed() {
+    let mut stage = with_old("c");
+    let scsi = r#"<primitive id="disk" class="stonith" type="fence_scsi"/>"#;
+    stage.ask(change("create", "resources", scsi));
+    let (digest, valid_s) = ("token".to_owned(), 60);
+    stage.ask(Request::MakeToken { digest, valid_s });
+    let join = |stage: &mut Stage| {
+        stage.ask(Request::Join {
+            digest: "token".to_owned(),
+            key: "key".to_owned(),
+            node: "bb".into(),
+            addresses: vec!["192.0.2.4".to_owned()],
+            ports: Ports::default(),
+            witness: false,
+        });
+        stage.pass(1_000);
+        Vec::from_iter(stage.node.view(stage.moment()).positions.into_values())
+    };
+    assert_eq!(join(&mut stage), [0, 1, 2]);
+    assert!(format!("{:?}", stage.answers).contains("the key by which disk fences c"));
+    upgrade(&mut stage, "c");
+    assert_eq!(join(&mut stage), [0, 1, 3, 2]);
 }

@@ -23,7 +23,7 @@ pub(crate) fn reboot_b() -> Request {
 fn blames(stage: &Stage) -> bool {
     let concerns = stage.node.view(stage.moment()).concerns;
     let mut all = concerns.iter();
-    all.any(|c| c.is_hidden && c.what.contains("Fence device power") && &*c.node == "b")
+    all.any(|c| c.is_hidden && c.what.contains("Fence device power has reported b as off"))
 }
 
 fn b_still_serves(stage: &Stage) -> bool {
@@ -159,7 +159,13 @@ fn a_device_that_reports_a_running_node_as_off_is_named() {
     stage.power = Some(("power", false));
     stage.pass(90_000);
     assert!(blames(&stage));
+    // The machine that it really controls may have been switched on.
     stage.power = Some(("power", true));
+    stage.pass(20_000);
+    assert!(blames(&stage));
+    stage.ask(Request::ForgetFencing {
+        target: Some("b".into()),
+    });
     stage.pass(20_000);
     assert!(!blames(&stage));
 }

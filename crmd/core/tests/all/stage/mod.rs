@@ -76,8 +76,12 @@ pub(crate) struct Stage {
     pub(crate) fenced_life: u64,
     /// This many of the next questions hang: the test answers them.
     pub(crate) power_hangs: usize,
+    /// The device reports this node itself as off.
+    pub(crate) is_cut_off: bool,
     /// The nodes that the device was asked about, and whether they were silent.
     pub(crate) asked_power: Vec<(String, bool)>,
+    /// The time that the last of these questions was given.
+    pub(crate) power_timeout_ms: u64,
     /// The log accepts everything but commits nothing, because its disks stall.
     pub(crate) stalls: bool,
     /// The entries it has accepted since.
@@ -217,7 +221,9 @@ impl Stage {
             forgetful: false,
             fenced_life: 0,
             power_hangs: 0,
+            is_cut_off: false,
             asked_power: Vec::new(),
+            power_timeout_ms: 0,
             stalls: false,
             held: Vec::new(),
             last_held: 0,
@@ -310,6 +316,7 @@ impl Stage {
 
     pub(crate) fn tell(&mut self, input: Input) {
         self.node.handle(self.moment(), input);
+        assert_eq!(self.node.check_invariants(), Ok(()));
         while let Some(command) = self.node.poll_command() {
             self.carry_out(command);
         }
@@ -410,8 +417,11 @@ impl Stage {
                 }
             }
             Command::AskPower {
-                target, in_doubt, ..
+                target,
+                in_doubt,
+                timeout_ms,
             } => {
+                self.power_timeout_ms = timeout_ms;
                 self.asked_power.push((target.to_string(), in_doubt));
                 if self.power_hangs > 0 {
                     self.power_hangs -= 1;
@@ -420,7 +430,7 @@ impl Stage {
                 let says = |(device, is_on): (&str, bool)| DeviceSays {
                     device: device.to_owned(),
                     config_hash: 1,
-                    is_on,
+                    is_on: is_on && !(self.is_cut_off && *target == *"a"),
                 };
                 let forgets = self.forgetful && self.asked_power.len().is_multiple_of(2);
                 let power = self.power.filter(|_| !forgets);

@@ -50,6 +50,8 @@ pub(super) struct Form {
     pub(super) map: &'static str,
     /// The map gives the address of a management controller.
     pub(super) is_controller: bool,
+    /// A node must be switched on by it before any resource starts there.
+    unfences: bool,
 }
 
 /// A parameter that takes a file with a password.
@@ -87,7 +89,13 @@ impl Form {
             names: names.collect(),
             map,
             is_controller: map.contains("BMC"),
+            unfences: metadata.descendants().any(is_unfencing),
         })
+    }
+
+    /// Whether it fences any node by its name, but cannot list the nodes.
+    pub(super) fn is_for_every_node(&self) -> bool {
+        self.kind == "fence_scsi"
     }
 
     /// The parameter that still needs a password. `None` if the device has one, or needs none.
@@ -143,6 +151,12 @@ impl Form {
     }
 }
 
+/// Whether an element of the metadata is an action `on` that each node has to run for itself.
+fn is_unfencing(action: &Element) -> bool {
+    action.attr("name") == Some("on")
+        && action.attr("on_target").and_then(value::boolean) == Some(true)
+}
+
 /// Whether the parameters name the nodes of the device.
 pub(super) fn names_a_node(given: &Parameters) -> bool {
     NODE.iter().any(|name| given.contains_key(*name))
@@ -184,7 +198,7 @@ pub(super) fn present(document: &Element, id: &str) -> Parameters {
         .collect()
 }
 
-/// Writes the device into the configuration. Replaces a device with the same id.
+/// Writes the device into the configuration. Replaces a device with the same id. Returns whether anything has changed.
 ///
 /// # Errors
 /// Something else has that id, or the cluster refuses the change.
@@ -194,7 +208,7 @@ pub(super) fn write(
     id: &str,
     given: &Parameters,
     trusted: bool,
-) -> Result<(), Failure> {
+) -> Result<bool, Failure> {
     let document = source.document()?;
     let present = document.find_id(id);
     if present.is_some_and(|p| p.attr("class") != Some("stonith")) {
@@ -206,8 +220,27 @@ pub(super) fn write(
         None => Action::Create,
         Some(_) => Action::Replace,
     };
-    let device = element(present, &form.kind, id, given, trusted);
-    source.apply(&Operation::new(action, Some(device)).in_section("resources"))
+    let mut device = element(present, &form.kind, id, given, trusted);
+    if form.unfences {
+        set_meta(&mut device, "provides", "unfencing");
+    }
+    if present == Some(&device) {
+        return Ok(false);
+    }
+    source.apply(&Operation::new(action, Some(device)).in_section("resources"))?;
+    Ok(true)
+}
+
+/// Leaves a meta attribute in its place if it has this value already.
+fn set_meta(device: &mut Element, name: &str, value: &str) {
+    let is_it = |pair: &Element| pair.attr("name").zip(pair.attr("value")) == Some((name, value));
+    if !device
+        .children_named("meta_attributes")
+        .flat_map(Element::children)
+        .any(is_it)
+    {
+        device_pause::set(device, name, Some(value));
+    }
 }
 
 /// Builds the device. Keeps everything of an existing one except its parameters.
@@ -231,7 +264,7 @@ fn element(
     }
     device.insert_child(0, set);
     if trusted {
-        device_pause::set(&mut device, "trusted", Some("true"));
+        set_meta(&mut device, "trusted", "true");
     }
     if device.child("operations").is_none() {
         let monitor = Element::new("op")
@@ -261,6 +294,7 @@ mod tests {
             names: names.iter().map(|n| (*n).to_owned()).collect(),
             map: "",
             is_controller: false,
+            unfences: false,
         }
     }
 

@@ -184,6 +184,7 @@ mod tests {
 
     fn report(target: Target) -> Report {
         Report {
+            kinds: [].into(),
             ok: true,
             targets: vec![target],
             problems: Vec::new(),

@@ -69,7 +69,7 @@ pub(super) fn lines(machines: &[Machine]) -> Vec<String> {
             address => format!(", its BMC is at {address}"),
         };
         let name = match name.trim() {
-            "" => "a machine without a name",
+            "" => "its vendor and model are unknown",
             name => name,
         };
         lines.push(format!("{node}: {name}{controller}"));
@@ -83,7 +83,11 @@ pub(super) fn lines(machines: &[Machine]) -> Vec<String> {
         ));
     }
     lines.push(
-        "\nWhat each type needs and proves: docs/fencing.md; stonith_admin --metadata --agent TYPE"
+        "\nNodes with a shared disk can also use sbd or fence_scsi: docs/shared-storage.md"
+            .to_owned(),
+    );
+    lines.push(
+        "What each type needs and proves: docs/fencing.md; stonith_admin --metadata --agent TYPE"
             .to_owned(),
     );
     lines
@@ -132,7 +136,7 @@ mod tests {
             beta: QEMU Standard PC
             gamma: Hetzner vServer
             delta: ASUS
-            eta: a machine without a name
+            eta: its vendor and model are unknown
             zeta: unknown (no answer within 10 s)
 
             delta: a dedicated Hetzner server.
@@ -150,6 +154,7 @@ mod tests {
             beta: a virtual machine; its hypervisor can prove that it is off, if you can log in there.
                -> systole fence setup ssh -o hypervisor=HOST -o identity_file=KEY
 
+            Nodes with a shared disk can also use sbd or fence_scsi: docs/shared-storage.md
             What each type needs and proves: docs/fencing.md; stonith_admin --metadata --agent TYPE"#]]
         .assert_eq(&lines(&all).join("\n"));
         let names = ["alpha", "beta"].map(str::to_owned);

@@ -179,7 +179,12 @@ fn nodes_keep_the_names_of_the_cib() {
             &[(ids[0], "oak"), (ids[1], "elm")],
             hosts,
         );
-        assert_eq!(done.passes(&[]).members(), expected, "{nodes:?} {ids:?}");
+        // They join in the order of the node list.
+        let mut members = done.passes(&[]).members();
+        if nodes[0].contains("192.0.2.2") || nodes[0].contains("elm") {
+            members.reverse();
+        }
+        assert_eq!(members, expected, "{nodes:?} {ids:?}");
     }
 }
 
@@ -300,4 +305,36 @@ fn no_rule_limits_maintenance() {
     let past = r#"<rule id="r" score="0"><date_expression id="d" operation="lt" end="2001-01-01"/></rule>"#;
     let done = with_content([&format!("{past}{NO_FENCING}"), "", ""]);
     assert!(scheduler::Options::of(&done.migration.document, 1_800_000_000).maintenance);
+}
+
+#[test]
+fn sbd_is_taken_over_if_its_daemon_watches_the_disks_of_the_device() {
+    let agent = r#"<primitive id="pill" class="stonith" type="fence_sbd"><instance_attributes id="i">
+        <nvpair id="d" name="devices" value="/dev/b,/dev/a"/></instance_attributes></primitive>"#;
+    let plugin = r#"<primitive id="pill" class="stonith" type="external/sbd"/>"#;
+    let both = "SBD_DEVICE=\"/dev/a;/dev/b\"\nSBD_PACEMAKER=yes\n";
+    for file in sbd::settings::FILES {
+        let with = |device: &str, settings: &str| {
+            let cib = cib(PAIR, ["", device, ""]);
+            migrated(&[(COROSYNC, THREE), (CIBS[0], &cib), (file, settings)])
+        };
+        for device in [agent, plugin] {
+            with(device, both)
+                .passes(&["pill: SBD on /dev/a, /dev/b", "resets itself"])
+                .hides(&["no fence device works"]);
+            with(device, "").fails("one to three disks");
+        }
+        with(agent, "SBD_DEVICE=/dev/a").fails("but sbd watches /dev/a");
+        with(agent, &format!("{both}SBD_WATCHDOG_DEV=/dev/null")).fails("without a watchdog");
+        with(APP, "").tells(Fate::Open, &["sbd without a disk"]);
+    }
+    with_content(["", agent, ""]).tells(Fate::Open, &["settings of sbd are missing"]);
+}
+
+#[test]
+fn nodes_join_in_the_order_that_keeps_their_keys() {
+    let scsi = r#"<primitive id="disk" class="stonith" type="fence_scsi"/>"#;
+    let cib = cib(&[PAIR[1], PAIR[0]], ["", scsi, ""]);
+    migrated(&[(COROSYNC, THREE), (CIBS[0], &cib)])
+        .passes(&["disk: the nodes keep their keys", "2. On oak:"]);
 }

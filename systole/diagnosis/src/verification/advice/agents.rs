@@ -38,14 +38,18 @@ pub(super) fn find(document: &Element) -> Vec<Problem> {
         if !seen.insert(primitive.id()) {
             continue;
         }
-        let agent = (primitive.attr("provider"), primitive.attr("type"));
-        let (Some("ocf"), (Some(provider), Some(kind))) = (primitive.attr("class"), agent) else {
+        let template = primitive
+            .attr("template")
+            .and_then(|id| resources?.find_id(id));
+        let definition = template.unwrap_or(primitive);
+        let agent = (definition.attr("provider"), definition.attr("type"));
+        let (Some("ocf"), (Some(provider), Some(kind))) = (definition.attr("class"), agent) else {
             continue;
         };
         let agent = known.entry((provider, kind));
         match agent.or_insert_with(|| Agent::of(&runner, provider, kind)) {
             Agent::Described(metadata) => {
-                parameters(primitive, metadata, &mut found);
+                parameters(primitive, definition, metadata, &mut found);
                 required(document, &mut reading, primitive, metadata, &mut found);
                 operations(primitive, metadata, &mut found);
             }
@@ -125,12 +129,18 @@ fn unknown_parameter(
     Some((text, expected))
 }
 
-fn parameters(primitive: &Element, metadata: &Metadata, found: &mut Vec<Problem>) {
+/// `definition` names the agent: it is the primitive or its template.
+fn parameters(
+    primitive: &Element,
+    definition: &Element,
+    metadata: &Metadata,
+    found: &mut Vec<Problem>,
+) {
     let names = || metadata.parameters.iter().map(|p| p.name.as_str());
     let sets = primitive.children_named("instance_attributes");
     for pair in sets.flat_map(|set| set.children_named("nvpair")) {
         let unknown = pair.attr("name");
-        let unknown = unknown.and_then(|name| unknown_parameter(primitive, metadata, name));
+        let unknown = unknown.and_then(|name| unknown_parameter(definition, metadata, name));
         found.extend(unknown.map(|(text, expected)| problem(pair, text, expected)));
     }
     let sets = primitive.children_named("meta_attributes");
@@ -147,7 +157,7 @@ fn parameters(primitive: &Element, metadata: &Metadata, found: &mut Vec<Problem>
     }
 }
 
-/// Reports required parameters that are not set. `reading` keeps the document for the next call once it had to be read.
+/// Reports required parameters that are not set, or empty. `reading` keeps the document for the next call once it had to be read.
 fn required<'d>(
     document: &'d Element,
     reading: &mut Option<Reading<'d>>,
@@ -162,9 +172,29 @@ fn required<'d>(
     let reading = reading.get_or_insert_with(|| Reading::of(document, client::time::now_s()));
     let id = primitive.id().unwrap_or_default();
     let values = reading.values(id, None).unwrap_or_default();
-    for missing in required.filter(|p| !values.parameters.contains_key(&p.name)) {
-        let text = format!("{} needs the parameter '{}'", metadata.name, missing.name);
-        let expected = format!("add it: {}", missing.shortdesc);
+    // A set with a rule may empty a parameter on only one node.
+    let sets = primitive.children_named("instance_attributes");
+    let own = sets
+        .flat_map(Element::children)
+        .filter_map(|pair| pair.attr("name").zip(pair.attr("value")));
+    let all = own.chain(
+        values
+            .parameters
+            .iter()
+            .map(|(name, value)| (&**name, &**value)),
+    );
+    let empty: BTreeSet<&str> = all
+        .filter(|(_, value)| value.trim().is_empty())
+        .map(|(name, _)| name)
+        .collect();
+    for parameter in required {
+        let remedy = match &parameter.name {
+            name if empty.contains(&**name) => "it is empty, so give it a value",
+            name if !values.parameters.contains_key(name) => "add it",
+            _ => continue,
+        };
+        let text = format!("{} needs the parameter '{}'", metadata.name, parameter.name);
+        let expected = format!("{remedy}: {}", parameter.shortdesc);
         found.push(problem(primitive, text, expected));
     }
 }

@@ -47,7 +47,7 @@ pub(in crate::machines) fn play(stage: &mut Stage) -> Result<Expected> {
     let only_heavy = BTreeMap::from([(name(HEAVY), REQUESTS)]);
     stage.same("a dead server gets no requests", shares()?, only_heavy);
 
-    alpha.types("systole config apply --yes before.xml")?;
+    alpha.types("systole config apply --yes --overwrite before.xml")?;
     cluster.settle()?;
     has_no_table(stage, second)?;
     Ok(Expected::default())

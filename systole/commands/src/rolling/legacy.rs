@@ -1,20 +1,34 @@
-//! Gets a process started on every node, without ssh.
+//! Work on nodes as 794a4bc2 does it, which takes no tasks. It is used only while a node runs that release, and for a plan that
+//! was begun then.
 //!
-//! The daemons run nothing but agents for a tool on another node. So an errand is a resource that is never started: its probe
-//! starts the process, again after each reboot, and the process answers in a private attribute.
+//! The work is a resource that is never started: its probe starts a process, again after each reboot, and the process answers in a
+//! private attribute.
 
-use super::{full_stop, plan, worker};
-use crate::{compare::survey, configuration as config, parts::PAUSE, progress::Progress};
-use cib::{Element, marks, options::resource::TARGET_ROLE};
+use super::{
+    plan::{self, tell},
+    steering, worker,
+};
+use crate::{
+    compare::{legacy::lacking_the_agent, survey},
+    configuration as config, order,
+    parts::PAUSE,
+    progress::Progress,
+};
+use cib::{Element, options::resource::TARGET_ROLE};
 use client::{Failure, exit, source::Source};
-use crmd_core::request::PRIVATE;
+use dashboard::commands::Command;
 use std::{
     thread,
     time::{Duration, Instant},
 };
 
 const AGENT: &str = "ocf:systole:rolling";
-pub(super) const READY: &str = "ready";
+/// The resource of `cluster stop --all`.
+const STOP: &str = "systole-rolling-stop";
+const READY: &str = "ready";
+const GO: &str = "go";
+/// How long a node waits for the word of a command that may have been killed.
+const PATIENCE: Duration = Duration::from_secs(24 * 3600);
 const LIMIT: Duration = Duration::from_secs(30);
 
 pub(super) fn resource(id: &str, parameters: &[(&str, &str)], meta: &[(&str, &str)]) -> Element {
@@ -32,6 +46,7 @@ pub(super) fn send(
     nodes: &[String],
 ) -> Result<(), Failure> {
     let id = resource.id().unwrap_or_default().to_owned();
+    authorise(source)?;
     for node in nodes {
         tell(source, &id, node, None)?;
     }
@@ -47,7 +62,7 @@ pub(super) fn send(
         let Some(silent) = nodes.iter().find(|node| !has_answered(node)) else {
             return Ok(());
         };
-        let lacking = survey::lacking_the_agent(&source.document()?, &id);
+        let lacking = lacking_the_agent(&source.document()?, &id);
         let why = match lacking.iter().find(|node| nodes.contains(node)) {
             Some(node) => format!("{node} lacks the agent {AGENT}; is it upgraded?"),
             None if began.elapsed() >= LIMIT => {
@@ -66,34 +81,15 @@ pub(super) fn send(
     }
 }
 
-/// Removes all that errands have in the configuration, and the history of this one.
+/// Removes all marks from the configuration, and the history of this resource.
 pub(super) fn withdraw(source: &mut Source, id: &str) -> Result<(), Failure> {
+    authorise(source)?;
     // A probe that has not ended yet would leave a history behind.
     config::is_idle(source, Duration::from_secs(2))?;
-    config::change(source, |configuration| remove(configuration, plan::ID))?;
+    config::change(source, |configuration| {
+        steering::remove(configuration, plan::ID)
+    })?;
     config::forget(source, id)
-}
-
-/// Removes the marks of this owner.
-pub(super) fn remove(configuration: &mut Element, owner: &str) {
-    let stays = |e: &Element| !marks::is_of(owner, e.id().unwrap_or_default());
-    let sections = configuration.children_mut();
-    sections.for_each(|section| section.retain_children(stays));
-}
-
-/// Sets the word that a node's process and the command exchange.
-pub(super) fn tell(
-    source: &mut Source,
-    id: &str,
-    node: &str,
-    word: Option<&str>,
-) -> Result<(), Failure> {
-    config::set_transient(
-        source,
-        node,
-        &format!("{PRIVATE}{id}"),
-        word.map(str::to_owned),
-    )
 }
 
 /// The process on a node.
@@ -105,9 +101,51 @@ pub(super) fn work(id: &str) -> Result<(), Failure> {
     tell(&mut source, id, &own, Some(READY))?;
     match id {
         plan::ID => worker::run(&mut source),
-        full_stop::ID => full_stop::wait_for_the_word(&mut source),
+        STOP => wait_for_the_word(&mut source),
         _ => Err(Failure::usage(format!(
             "'{id}' is not a resource of systole"
         ))),
     }
+}
+
+/// An older daemon refuses this to the same users as a task.
+fn authorise(source: &mut Source) -> Result<(), Failure> {
+    survey::private_attributes(source).map(drop)
+}
+
+/// Starts a process on each of these nodes that waits for [`finish_stop`].
+pub(super) fn prepare_stop(source: &mut Source, nodes: &[String]) -> Result<(), Failure> {
+    // An earlier command may have been interrupted.
+    withdraw(source, STOP)?;
+    send(source, resource(STOP, &[], &[]), nodes)?;
+    withdraw(source, STOP)?;
+    let own = source.own_node();
+    tell(source, STOP, &own, None)
+}
+
+/// Tells the waiting processes whether to stop their nodes.
+pub(super) fn finish_stop(
+    source: &mut Source,
+    nodes: &[String],
+    stops: bool,
+) -> Result<(), Failure> {
+    nodes
+        .iter()
+        .try_for_each(|node| tell(source, STOP, node, stops.then_some(GO)))
+}
+
+fn wait_for_the_word(source: &mut Source) -> Result<(), Failure> {
+    let (own, began) = (source.own_node(), Instant::now());
+    while began.elapsed() < PATIENCE {
+        let all = survey::private_attributes(source)?;
+        let word = all
+            .iter()
+            .find(|(node, name, _)| *node == own && name == STOP);
+        match word.map(|(.., word)| word.as_str()) {
+            Some(READY) => thread::sleep(PAUSE),
+            Some(GO) => return order::run(&Command::of(&["systole", "cluster", "stop"]), None),
+            _ => break,
+        }
+    }
+    Ok(())
 }

@@ -1,0 +1,205 @@
+//! The words that both daemons use for fencing, as types. They are stored and sent as text.
+
+use crate::value;
+use std::{collections::BTreeMap, fmt};
+
+/// What is to happen to a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Action {
+    /// It is fenced, and may boot again.
+    Reboot,
+    /// It is fenced, and stays off.
+    Off,
+    /// It gets its power or its access back.
+    On,
+}
+
+impl Action {
+    /// Reads what somebody has asked for.
+    #[must_use]
+    pub fn parse(word: &str) -> Option<Self> {
+        [Self::Reboot, Self::Off, Self::On]
+            .into_iter()
+            .find(|action| action.word() == word)
+    }
+
+    /// Reads the word of an order or a record. Any other word, such as that for a person's confirmation, leaves the node off.
+    #[must_use]
+    pub fn of(word: &str) -> Self {
+        Self::parse(word).unwrap_or(Self::Off)
+    }
+
+    /// The word for it.
+    #[must_use]
+    pub fn word(self) -> &'static str {
+        match self {
+            Self::Reboot => "reboot",
+            Self::Off => "off",
+            Self::On => "on",
+        }
+    }
+
+    /// Whether it ends the node's present life.
+    #[must_use]
+    pub fn fences(self) -> bool {
+        self != Self::On
+    }
+}
+
+impl fmt::Display for Action {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.word())
+    }
+}
+
+/// What a fence device does to a node, and so what its success proves (safety.md, 39).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Kind {
+    /// It switches the machine off or resets it.
+    Power,
+    /// It cuts the node off from its storage or its network. The node runs on.
+    Access,
+    /// It leaves a message on a shared disk, which a daemon on the node must obey.
+    Message,
+    /// It does nothing to the node, and succeeds if it sees that the node has crashed.
+    Evidence,
+    /// It proves nothing, and only decides whether the rest of its level may fence.
+    Heuristic,
+}
+
+impl Kind {
+    /// The kind of a configured device. Every agent of fence-agents 4.12 and cluster-glue that is not named here switches power.
+    #[must_use]
+    pub fn of(
+        agent: &str,
+        parameters: &BTreeMap<String, String>,
+        meta: &BTreeMap<String, String>,
+    ) -> Self {
+        let said = |pairs: &BTreeMap<String, String>, name: &str| value::boolean(pairs.get(name)?);
+        // The last four only pass word to another program.
+        let is_heuristic = agent.contains("heuristic")
+            || matches!(
+                agent,
+                "fence_compute" | "fence_evacuate" | "fence_ack_manual" | "fence_watchdog"
+            );
+        let blocks_network = ["network_fencing", "network-fencing"]
+            .iter()
+            .any(|name| said(parameters, name) == Some(true));
+        match agent {
+            _ if said(meta, "condition").unwrap_or(is_heuristic) => Self::Heuristic,
+            "fence_sbd" | "external/sbd" => Self::Message,
+            "fence_kdump" | "fence_crosslink" | "external/kdumpcheck" => Self::Evidence,
+            "fence_scsi" | "fence_mpath" | "fence_brocade" | "fence_cisco_mds"
+            | "fence_sanbox2" | "fence_ifmib" => Self::Access,
+            "fence_azure_arm" if blocks_network => Self::Access,
+            _ if meta.get("provides").is_some_and(|what| what == "unfencing") => Self::Access,
+            _ => Self::Power,
+        }
+    }
+
+    /// The word for it.
+    #[must_use]
+    pub fn word(self) -> &'static str {
+        match self {
+            Self::Power => "power",
+            Self::Access => "access",
+            Self::Message => "message",
+            Self::Evidence => "evidence",
+            Self::Heuristic => "heuristic",
+        }
+    }
+}
+
+/// What an intent is for. That is part of its id, which every version stores and hands on unchanged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Purpose {
+    /// A person or a program has asked for it.
+    Request,
+    /// The cluster has lost the node.
+    Loss,
+    /// The cluster hears the node, but a resource failed there or needs it unfenced.
+    Resources,
+    /// crmd switches on a node that was only to be rebooted.
+    EndOfReboot,
+    /// stonithd switches on what an earlier run of it has left off.
+    LeftOff,
+}
+
+impl Purpose {
+    /// What stands before and after the unique part of an id.
+    fn marks(self) -> (&'static str, &'static str) {
+        match self {
+            Self::Request => ("asked-", ""),
+            Self::Loss => ("", ":loss"),
+            Self::Resources => ("", ":resources"),
+            Self::EndOfReboot => ("", "-on"),
+            Self::LeftOff => ("owed-", ""),
+        }
+    }
+
+    /// Makes the id of an intent.
+    #[must_use]
+    pub fn id(self, unique: &str) -> String {
+        let (before, after) = self.marks();
+        format!("{before}{unique}{after}")
+    }
+
+    /// Reads the id of an intent. Those of feature level 1 may not say it.
+    #[must_use]
+    pub fn of(id: &str) -> Option<Self> {
+        // Endings count first, because the unique part begins with a node's name.
+        let all = [
+            Self::Loss,
+            Self::Resources,
+            Self::EndOfReboot,
+            Self::LeftOff,
+            Self::Request,
+        ];
+        all.into_iter().find(|purpose| {
+            let (before, after) = purpose.marks();
+            id.starts_with(before) && id.ends_with(after)
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_ids_of_earlier_releases_keep_their_meaning() {
+        let ids = [
+            ("asked-a-1", "a-1", Purpose::Request),
+            ("asked-2-1:loss", "asked-2-1", Purpose::Loss),
+            ("owed-2-1:resources", "owed-2-1", Purpose::Resources),
+            ("a-2-1:loss-on", "a-2-1:loss", Purpose::EndOfReboot),
+            ("owed-b-7", "b-7", Purpose::LeftOff),
+        ];
+        for (id, unique, purpose) in ids {
+            assert_eq!(
+                (Purpose::of(id), purpose.id(unique).as_str()),
+                (Some(purpose), id)
+            );
+        }
+        assert_eq!(Purpose::of("a-2-1"), None);
+    }
+
+    #[test]
+    fn the_configuration_can_change_a_kind() {
+        let kind = |agent, name: &str, value: &str| {
+            let pairs = [(name.to_owned(), value.to_owned())].into();
+            Kind::of(agent, &pairs, &pairs)
+        };
+        assert_eq!(kind("fence_own", "", ""), Kind::Power);
+        assert_eq!(kind("fence_own", "provides", "unfencing"), Kind::Access);
+        assert_eq!(kind("fence_own", "condition", "yes"), Kind::Heuristic);
+        assert_eq!(
+            kind("fence_azure_arm", "network_fencing", "on"),
+            Kind::Access
+        );
+        assert_eq!(kind("fence_sbd", "provides", "unfencing"), Kind::Message);
+    }
+}

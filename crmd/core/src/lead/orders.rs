@@ -1,0 +1,160 @@
+//! The orders that the coordinator has given and that have not ended, and when each is sent again.
+
+use crate::{
+    ids::{NodeName, Stamp},
+    invariant::{Checked, ensure},
+    member::Facts,
+    message::{Order, OrderKind},
+    transition::brings_up,
+};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The orders of one term, by number.
+#[derive(Debug, Default)]
+pub(super) struct Orders {
+    last_number: u64,
+    orders: BTreeMap<u64, Sent>,
+}
+
+/// An order in progress.
+#[derive(Clone, Debug)]
+pub(super) struct Sent {
+    pub(super) node: NodeName,
+    pub(super) order: Order,
+    /// The action it belongs to: transition and action id.
+    pub(super) step: Option<(u64, u32)>,
+    /// The client request it belongs to.
+    pub(super) work: Option<u64>,
+    taken: bool,
+    /// When it was created.
+    since_ms: u64,
+    next_ms: u64,
+    /// Set when the order was executed; it counts as done once the coordinator holds this status.
+    done: Option<Stamp>,
+}
+
+impl Sent {
+    /// The resource that this order may have started or promoted.
+    pub(super) fn brings_up(&self) -> Option<&str> {
+        match &self.order.kind {
+            OrderKind::Run { action, .. } if brings_up(&action.operation) => Some(&action.resource),
+            _ => None,
+        }
+    }
+}
+
+impl Orders {
+    /// What always holds.
+    pub(crate) fn check(&self, is_settled: bool) -> Checked {
+        let steps: Vec<_> = self.orders.values().filter_map(|s| s.step).collect();
+        let holds = BTreeSet::from_iter(&steps).len() == steps.len();
+        ensure(holds, "an action has one order at most")?;
+        let holds = is_settled || steps.is_empty();
+        ensure(
+            holds,
+            "no action is ordered before the members have answered",
+        )
+    }
+
+    pub(super) fn next_number(&self) -> u64 {
+        self.last_number + 1
+    }
+
+    /// Notes an order that is about to be sent. Returns its number.
+    pub(super) fn add(
+        &mut self,
+        facts: &Facts,
+        node: &NodeName,
+        kind: OrderKind,
+        transition_key: String,
+        step: Option<(u64, u32)>,
+        work: Option<u64>,
+    ) -> u64 {
+        self.last_number += 1;
+        let number = self.last_number;
+        let order = Order {
+            number,
+            transition_key,
+            kind,
+        };
+        let sent = Sent {
+            node: node.clone(),
+            order,
+            step,
+            work,
+            taken: false,
+            since_ms: facts.ms(),
+            next_ms: facts.ms() + facts.settings.order_resend_ms,
+            done: None,
+        };
+        self.orders.insert(number, sent);
+        number
+    }
+
+    pub(super) fn get(&self, number: u64) -> Option<&Sent> {
+        self.orders.get(&number)
+    }
+
+    pub(super) fn remove(&mut self, number: u64) -> Option<Sent> {
+        self.orders.remove(&number)
+    }
+
+    /// The numbers of the orders that match, oldest first.
+    pub(super) fn numbers(&self, matches: impl Fn(&Sent) -> bool) -> Vec<u64> {
+        let orders = self.orders.iter().filter(|(_, sent)| matches(sent));
+        orders.map(|(number, _)| *number).collect()
+    }
+
+    /// The orders to a node whose effects are in its status with this stamp.
+    pub(super) fn done_by(&self, node: &NodeName, held: &Stamp) -> Vec<u64> {
+        self.numbers(|s| s.node == *node && s.done.as_ref().is_some_and(|stamp| stamp <= held))
+    }
+
+    /// The order to a node that has this transition key.
+    pub(super) fn with_key(&self, node: &NodeName, key: &str) -> Option<&Sent> {
+        let mut orders = self.orders.values();
+        orders.find(|s| s.node == *node && s.order.transition_key == key)
+    }
+
+    /// Notes that a node has accepted an order, or has executed it with the status `done`.
+    pub(super) fn acknowledge(&mut self, number: u64, done: Option<Stamp>) {
+        if let Some(sent) = self.orders.get_mut(&number) {
+            sent.taken = done.is_some()
+                || matches!(sent.order.kind, OrderKind::Run { .. } | OrderKind::Leave);
+            sent.done = done.or(sent.done.take());
+        }
+    }
+
+    /// When the next order is sent again.
+    pub(super) fn deadline(&self) -> Option<u64> {
+        let open = self.orders.values().filter(|sent| !sent.taken);
+        open.map(|sent| sent.next_ms).min()
+    }
+
+    /// Returns the orders to send again, and the nodes that have left one unacknowledged for too long.
+    pub(super) fn take_due(&mut self, facts: &Facts) -> (Vec<u64>, BTreeSet<NodeName>) {
+        let ms = facts.ms();
+        let again_ms = ms + facts.settings.order_resend_ms;
+        let patience_ms = facts.settings.failure_timeout_ms;
+        let mut due = Vec::new();
+        let mut deaf = BTreeSet::new();
+        for (number, sent) in self
+            .orders
+            .iter_mut()
+            .filter(|(_, s)| !s.taken && s.next_ms <= ms)
+        {
+            sent.next_ms = again_ms;
+            due.push(*number);
+            if sent.since_ms + patience_ms <= ms {
+                deaf.insert(sent.node.clone());
+            }
+        }
+        (due, deaf)
+    }
+
+    pub(super) fn is_ordered(&self, node: &NodeName, kind: impl Fn(&OrderKind) -> bool) -> bool {
+        let orders = self.orders.values();
+        let mut mine = orders.filter(|s| s.node == *node && s.work.is_none());
+        mine.any(|s| kind(&s.order.kind))
+    }
+}

@@ -1,0 +1,442 @@
+//! What this node knows about the cluster and itself. Every part reads it, and only the node changes it.
+//!
+//! No method of [`Facts`] changes anything. Questions that belong to one topic stand in the file of that topic.
+
+use super::{
+    Identity,
+    clocks::Clocks,
+    devices::Devices,
+    document::{self, Shown, Standing},
+    evaluate,
+    executor::Executor,
+    hearsay::Hearsay,
+    membership::{BeatContent, Membership, Reach},
+    own_access::OwnAccess,
+    pauses::PauseEnds,
+    raft_view::Raft,
+    regroup::BootGuard,
+    showing::Appearance,
+    split_brain::SplitBrain,
+    state::Replicated,
+    status::{Others, Own},
+    takeover::Shots,
+};
+use crate::{
+    attributes::UNHEARD,
+    broken::{self, Breakage},
+    entry::Member,
+    ids::{NodeName, Now, RaftId, Stamp, Term},
+    invariant::{Checked, ensure},
+    journal::JournalRecord,
+    level::Level,
+    message::PeerIdentity,
+    settings::Settings,
+};
+use cib::Element;
+use scheduler::Options;
+use std::{borrow::Cow, collections::BTreeSet};
+
+/// The log, the members and their statuses, and everything else that decides whether this node has a quorum.
+#[derive(Debug)]
+pub(crate) struct Facts {
+    pub(crate) identity: Identity,
+    /// The highest feature level that this node announces.
+    pub(crate) supports: Level,
+    pub(crate) settings: Settings,
+    pub(crate) now: Now,
+    pub(crate) clocks: Clocks,
+    /// When this node last woke from a pause longer than its lease, or started.
+    pub(crate) woke_ms: u64,
+    pub(crate) state: Replicated,
+    pub(crate) own: Own,
+    pub(crate) others: Others,
+    pub(crate) membership: Membership,
+    pub(crate) executor: Executor,
+    pub(crate) raft: Raft,
+    /// The coordinator that this node's executor obeys, with its term.
+    pub(crate) obeyed: Option<(Term, NodeName)>,
+    /// The term in which this node coordinates, if it does.
+    pub(crate) leads: Option<Term>,
+    /// The fence devices, as of the last configuration change.
+    pub(crate) devices: Devices,
+    /// The ids of the primitives, likewise.
+    pub(crate) primitives: BTreeSet<String>,
+    pub(crate) hearsay: Hearsay,
+    pub(crate) split_brain: SplitBrain,
+    pub(crate) boot_guard: BootGuard,
+    /// The cluster options, as of the last configuration change or the start of the last decision.
+    pub(crate) options: Options,
+    pub(crate) exiting: bool,
+    /// What is wrong with the disk that holds the log, if anything.
+    pub(crate) storage_trouble: Option<String>,
+    pub(crate) shots: Shots,
+    pub(crate) own_access: OwnAccess,
+    pub(crate) pause_ends: PauseEnds,
+}
+
+impl Facts {
+    /// What always holds.
+    pub(crate) fn check(&self) -> Checked {
+        self.membership.check()?;
+        self.executor.check()?;
+        self.shots.check()?;
+        self.split_brain.check(self)?;
+        self.pause_ends.check(self)?;
+        let obeyed = self.obeyed.as_ref().map(|(term, _)| *term);
+        let holds = obeyed.max(self.leads) <= Some(self.executor.term());
+        ensure(holds, "the executor knows the latest term")
+    }
+
+    pub(super) fn new(identity: Identity, settings: Settings, now: Now) -> Self {
+        let (me, life, incarnation) = (
+            identity.node.clone(),
+            identity.life.clone(),
+            identity.incarnation,
+        );
+        Self {
+            own: Own::new(identity.member.raft_id, life.clone(), incarnation),
+            others: Others::default(),
+            membership: Membership::new(me.clone(), settings.clone(), now.mono_ms),
+            executor: Executor::new(me.clone(), life, incarnation),
+            devices: Devices::default(),
+            primitives: BTreeSet::new(),
+            hearsay: Hearsay::default(),
+            split_brain: SplitBrain::default(),
+            boot_guard: BootGuard::default(),
+            own_access: OwnAccess::default(),
+            options: Options::of(&Element::new("cib"), now.wall_s),
+            clocks: Clocks::new(now),
+            identity,
+            supports: Level::SUPPORTED,
+            settings,
+            now,
+            woke_ms: now.mono_ms,
+            state: Replicated::default(),
+            raft: Raft::default(),
+            obeyed: None,
+            leads: None,
+            exiting: false,
+            storage_trouble: None,
+            shots: Shots::default(),
+            pause_ends: PauseEnds::default(),
+        }
+    }
+
+    pub(crate) fn is_too_new(&self, node: &NodeName, stamp: &Stamp) -> bool {
+        let member = self.state.members.get(node).filter(|m| m.is_active());
+        let admitted = member.and_then(|m| m.admitted.as_ref());
+        admitted.is_some_and(|life| life.number < stamp.life.number)
+    }
+
+    pub(super) fn last_heard_of(&self, node: &NodeName) -> Option<JournalRecord> {
+        let status = self.others.get(node)?.to_status();
+        let node = node.clone();
+        Some(JournalRecord::StatusOf { node, status })
+    }
+
+    /// Whether this node should call an election: it is the first of the voters that are up, and those are a majority.
+    pub(super) fn is_first_voter_up(&self) -> bool {
+        let sets = self.voter_sets();
+        let is_up = |n: &&NodeName| self.membership.is_up(n);
+        let majority = |set: &BTreeSet<NodeName>| 2 * set.iter().filter(is_up).count() > set.len();
+        let first = self.voter_names().into_iter().find(|n| is_up(&n));
+        !sets.is_empty() && sets.iter().all(majority) && first.as_deref() == Some(self.me())
+    }
+
+    pub(crate) fn ms(&self) -> u64 {
+        self.now.mono_ms
+    }
+
+    pub(crate) fn me(&self) -> &NodeName {
+        &self.identity.node
+    }
+
+    /// The names of all voters.
+    pub(crate) fn voter_names(&self) -> BTreeSet<NodeName> {
+        self.voter_sets().into_iter().flatten().collect()
+    }
+
+    /// The names of the voters, set by set.
+    pub(super) fn voter_sets(&self) -> Vec<BTreeSet<NodeName>> {
+        self.names_of(&self.raft.voters)
+    }
+
+    /// The names of these voters. A voter that the log does not name yet still counts, under a placeholder that never
+    /// answers.
+    pub(super) fn names_of(&self, sets: &[BTreeSet<RaftId>]) -> Vec<BTreeSet<NodeName>> {
+        let name = |id: &RaftId| match self.state.name_of(*id) {
+            Some(name) => name.clone(),
+            None if *id == self.identity.member.raft_id => self.identity.node.clone(),
+            None => format!("#{id}").into(),
+        };
+        let names = |set: &BTreeSet<RaftId>| set.iter().map(name).collect();
+        sets.iter().map(names).collect()
+    }
+
+    /// Whether another member is up that could run something.
+    pub(crate) fn is_anybody_else_there(&self) -> bool {
+        let members = self.state.members.iter();
+        let mut others = members.filter(|(name, m)| *name != self.me() && m.is_active());
+        others.any(|(name, _)| self.membership.is_up(name) && !self.is_witness(name))
+    }
+
+    /// Whether every other member that could run something has ended for certain.
+    pub(crate) fn is_last(&self) -> bool {
+        let mut members = self.state.members.iter();
+        members.all(|(name, m)| name == self.me() || !m.is_active() || self.is_witness(name))
+    }
+
+    /// Until when this node holds a quorum lease.
+    pub(crate) fn lease_until(&self) -> Option<u64> {
+        self.membership.lease_end()
+    }
+
+    /// Until when this node, as the coordinator, is assured of a quorum.
+    pub(crate) fn quorum_until(&self) -> Option<u64> {
+        let term = self.leads?;
+        let name = |id: &RaftId| match self.state.name_of(*id) {
+            None if *id == self.identity.member.raft_id => Some(&self.identity.node),
+            name => name,
+        };
+        let until = |set: &BTreeSet<RaftId>| {
+            let known = set.iter().filter_map(name);
+            self.membership
+                .quorum_until(self.ms(), term, set.len(), known)
+        };
+        // Every voter set must assure it.
+        self.raft.voters.iter().map(until).min().flatten()
+    }
+
+    pub(crate) fn has_lease(&self) -> bool {
+        let is_assured = self.lease_until().is_some_and(|end| self.ms() < end);
+        is_assured && !self.own_life_ended() && !self.another_may_lead()
+    }
+
+    /// Whether this node's current life has ended, because a device or an operator was wrong, or it has lost its access. Its
+    /// resources may be running elsewhere by now.
+    pub(crate) fn own_life_ended(&self) -> bool {
+        let member = self.state.members.get(self.me());
+        let ended = member.is_some_and(|m| {
+            m.member.raft_id == self.identity.member.raft_id && self.identity.life.number <= m.ended
+        });
+        ended || self.gives_way() || self.own_access.is_lost()
+    }
+
+    /// Whether this node, as the coordinator, has a quorum.
+    pub(crate) fn may_coordinate(&self) -> bool {
+        !self.is_untrusted()
+            && !self.own_life_ended()
+            && !self.another_may_lead()
+            && self.quorum_until().is_some_and(|end| self.ms() < end)
+    }
+
+    /// The node that this node regards as coordinator.
+    pub(crate) fn coordinator(&self) -> Option<&NodeName> {
+        match (self.leads, &self.obeyed) {
+            (Some(_), _) => Some(self.me()),
+            (None, Some((term, name))) if *term == self.executor.term() => Some(name),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn beat_content(&self) -> BeatContent {
+        // A node that must not start anything does not claim to lead: a leader that serves would give way to it.
+        let until_ms = self
+            .quorum_until()
+            .filter(|_| !self.another_may_lead() && !self.own_life_ended());
+        let lease_ms = until_ms.unwrap_or(0).saturating_sub(self.ms());
+        BeatContent {
+            term: self.executor.term(),
+            coordinator: self.coordinator().cloned(),
+            stamp: self.own.stamp().clone(),
+            lease_ms,
+            storage_failing: self.storage_trouble.is_some(),
+        }
+    }
+
+    /// The id of a node in the configuration.
+    pub(crate) fn node_id(&self, name: &str) -> String {
+        let id = evaluate::listed(&self.state.cib, name).and_then(Element::id);
+        match (id, self.state.members.get(name)) {
+            (Some(id), _) => id.to_owned(),
+            (None, Some(member)) => member.member.raft_id.to_string(),
+            (None, None) => name.to_owned(),
+        }
+    }
+
+    /// Nodes in the configuration that are not members, because they have not joined yet or were removed. They cannot
+    /// run anything and are certainly down.
+    pub(super) fn strangers(
+        &self,
+        standings: &[(NodeName, Standing)],
+    ) -> Vec<(NodeName, Standing)> {
+        let nodes = self
+            .state
+            .cib
+            .child("configuration")
+            .and_then(|c| c.child("nodes"));
+        let listed = nodes.into_iter().flat_map(|n| n.children_named("node"));
+        let names = listed
+            .filter(|n| !evaluate::is_remote(n))
+            .filter_map(|n| n.attr("uname"))
+            .filter(|name| !standings.iter().any(|(n, _)| **n == **name));
+        names.map(|name| (name.into(), Standing::Offline)).collect()
+    }
+
+    /// The latest status of a node that has reached this one.
+    pub(crate) fn status_of(&self, node: &str) -> Option<&crate::status::HeldStatus> {
+        if node == &**self.me() {
+            Some(self.own.status())
+        } else {
+            self.others.get(node)
+        }
+    }
+
+    /// Members that the coordinator hears but this node does not: they are not lost, only the path between the two is
+    /// broken.
+    pub(super) fn unheard(&self) -> Vec<NodeName> {
+        let follows = self.membership.has_lost_any() && self.leads.is_none() && self.has_lease();
+        let coordinator = self.obeyed.as_ref().filter(|_| follows);
+        let heard = coordinator.into_iter();
+        let heard = heard.flat_map(|(_, name)| self.membership.heard_by(name));
+        heard.filter(|n| self.is_lost(n)).cloned().collect()
+    }
+
+    pub(super) fn unheard_by(&self, node: &NodeName) -> Vec<String> {
+        let attributes = self.status_of(node).map(|k| &k.attributes);
+        let names = attributes.and_then(|a| a.get(UNHEARD));
+        let names = names.iter().flat_map(|names| names.split(' '));
+        names.map(str::to_owned).collect()
+    }
+
+    pub(crate) fn appearance(&self) -> Appearance {
+        let unheard = self.unheard();
+        let standing = |name: &NodeName| match unheard.contains(name) {
+            true => Standing::Online,
+            false => self.standing(name),
+        };
+        let names = self.state.members.keys();
+        Appearance {
+            standings: names.map(|n| (n.clone(), standing(n))).collect(),
+            coordinator: self.coordinator().cloned(),
+            quorate: self.has_lease(),
+        }
+    }
+
+    /// Configuration and status in one document, as tools see it.
+    pub(crate) fn document(&self) -> Element {
+        let shown = self.appearance();
+        let dc = shown.coordinator.map(|n| self.node_id(&n));
+        self.assembled(&shown.standings, dc.as_deref(), shown.quorate)
+    }
+
+    pub(crate) fn assembled(
+        &self,
+        standings: &[(NodeName, Standing)],
+        dc: Option<&str>,
+        quorate: bool,
+    ) -> Element {
+        let strangers = self.strangers(standings);
+        let shown: Vec<Shown<'_>> = standings
+            .iter()
+            .chain(&strangers)
+            .filter(|(name, _)| !self.is_witness(name))
+            .map(|(name, standing)| Shown {
+                name,
+                id: self.node_id(name),
+                standing: *standing,
+                status: match standing {
+                    Standing::Offline => None,
+                    Standing::Detached => self.status_of_detached(name).map(Cow::Owned),
+                    Standing::Online => self.status_of_online(name, standings),
+                    _ => self.status_of(name).map(Cow::Borrowed),
+                }
+                .map(|status| self.by_own_clock(name, status)),
+            })
+            .collect();
+        document::assemble(&self.state.cib, &shown, dc, quorate)
+    }
+
+    /// Every member in the log, with addresses: the shell keeps connections to them and needs them for `ChangeVoters`.
+    pub(crate) fn members(&self) -> Vec<Member> {
+        self.state
+            .members
+            .values()
+            .map(|m| m.member.clone())
+            .collect()
+    }
+
+    /// Names of the attributes that count a resource's failures on a node.
+    pub(crate) fn fail_counts(&self, node: &str, resource: &str) -> Vec<String> {
+        let known = self.status_of(node).map(|k| k.attributes.keys());
+        let of_resource = |name: &String| {
+            let rest = name
+                .strip_prefix("fail-count-")
+                .or_else(|| name.strip_prefix("last-failure-"));
+            let rest = rest.unwrap_or_default();
+            rest == resource
+                || rest
+                    .strip_prefix(resource)
+                    .is_some_and(|r| r.starts_with('#'))
+        };
+        known
+            .into_iter()
+            .flatten()
+            .filter(|n| of_resource(n))
+            .cloned()
+            .collect()
+    }
+
+    /// The current life and incarnation of a node, as far as known.
+    pub(crate) fn identity_of(&self, node: &NodeName) -> Option<PeerIdentity> {
+        if node == self.me() {
+            return Some(PeerIdentity {
+                life: self.identity.life.clone(),
+                incarnation: self.identity.incarnation,
+            });
+        }
+        self.membership.peer(node).and_then(|p| p.identity.clone())
+    }
+
+    /// The last life of a node that fencing should end; a newer one must not be fenced.
+    pub(crate) fn life_to_end(&self, node: &NodeName) -> u64 {
+        let member = self.state.members.get(node).filter(|m| m.is_active());
+        match member.and_then(|m| m.admitted.as_ref()) {
+            Some(life) => life.number,
+            None => self.identity_of(node).map_or(0, |i| i.life.number),
+        }
+    }
+
+    pub(crate) fn is_present(&self, node: &NodeName) -> bool {
+        node == self.me() || self.membership.is_up(node)
+    }
+
+    /// Whether a node is up, or only its daemon is briefly away.
+    pub(crate) fn may_return(&self, node: &NodeName) -> bool {
+        let reach = self.membership.peer(node).map(|p| p.reach);
+        self.is_present(node) || matches!(reach, Some(Reach::DaemonDown { .. }))
+    }
+
+    /// How the scheduler sees a node.
+    pub(crate) fn standing(&self, node: &NodeName) -> Standing {
+        let Some(member) = self.state.members.get(node) else {
+            return Standing::Offline;
+        };
+        let detached = !member.detached.is_empty() && !broken::is(Breakage::DetachedIsForgotten);
+        if !member.is_active() && detached {
+            return Standing::Detached;
+        }
+        if !member.is_active() {
+            return match self.is_present(node) {
+                true => Standing::Joining,
+                false => Standing::Offline,
+            };
+        }
+        match self.is_lost(node) {
+            true if self.is_witness(node) => Standing::Offline,
+            true if self.options.fencing || self.is_taken_for_stopped(node) => Standing::Unclean,
+            true => Standing::Held,
+            false => Standing::Online,
+        }
+    }
+}

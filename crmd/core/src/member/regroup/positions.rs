@@ -1,0 +1,165 @@
+//! The exchange of positions: what the others have lately said, who is in another generation, and whom this node tells its own.
+
+use crate::{
+    generation::{Position, is_foreign},
+    ids::NodeName,
+    member::{Facts, Outbox},
+    message::Message,
+};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A position is repeated after this many heartbeat intervals.
+const REPEATED_BEATS: u64 = 2;
+/// It is forgotten after this many.
+const FRESH_BEATS: u64 = 8;
+
+/// What was heard and said. In a cluster with a quorum and one generation, it is empty.
+#[derive(Debug, Default)]
+pub(super) struct Positions {
+    /// The latest position of each member, and when it arrived.
+    heard: BTreeMap<NodeName, (Position, u64)>,
+    /// When each member last sent a term of another generation.
+    foreign_ms: BTreeMap<NodeName, u64>,
+    /// The nodes that a person has declared down here, and who that was.
+    confirmed: BTreeMap<NodeName, String>,
+    /// Since when this node has had no quorum that can commit.
+    stuck_since_ms: Option<u64>,
+    told: Position,
+}
+
+impl Positions {
+    /// Takes note of a message. Returns whether it is from this node's generation.
+    pub(super) fn admits(&mut self, facts: &Facts, from: &NodeName, message: &Message) -> bool {
+        self.confirmed.remove(from);
+        let term = match message {
+            Message::Position(position) => {
+                let order = |p: &Position| (p.run, p.sent_ms);
+                if self
+                    .of(from)
+                    .is_some_and(|known| order(known) > order(position))
+                {
+                    return false;
+                }
+                self.heard
+                    .insert(from.clone(), ((**position).clone(), facts.ms()));
+                position.term
+            }
+            Message::Beat(beat) => beat.term,
+            Message::Ask { term, .. } | Message::Order { term, .. } => *term,
+            _ => 0,
+        };
+        if is_foreign(facts.raft.term, term) {
+            self.foreign_ms.insert(from.clone(), facts.ms());
+        } else if term > 0 {
+            self.foreign_ms.remove(from);
+        }
+        !self.foreign_ms.contains_key(from)
+    }
+
+    /// Forgets what is out of date.
+    pub(super) fn expire(&mut self, facts: &Facts) {
+        let fresh_ms = FRESH_BEATS * facts.settings.heartbeat_interval_ms;
+        let counts = |node: &NodeName, at_ms: u64| {
+            facts.ms() < at_ms + fresh_ms && facts.state.members.contains_key(node)
+        };
+        self.heard.retain(|node, (_, at_ms)| counts(node, *at_ms));
+        self.foreign_ms.retain(|node, at_ms| counts(node, *at_ms));
+    }
+
+    /// Notes whether this node is part of a cluster that works. Only a coordinator knows whether its quorum can commit.
+    pub(super) fn note_service(&mut self, facts: &Facts) {
+        let coordinator = facts.coordinator().and_then(|node| self.of(node));
+        if facts.is_stuck() || coordinator.is_some_and(|c| c.service.is_none() && !c.can_elect) {
+            self.stuck_since_ms.get_or_insert(facts.ms());
+        } else {
+            self.stuck_since_ms = None;
+            self.confirmed.clear();
+        }
+    }
+
+    pub(super) fn stuck_since_ms(&self) -> Option<u64> {
+        self.stuck_since_ms
+    }
+
+    pub(super) fn of(&self, node: &NodeName) -> Option<&Position> {
+        self.heard.get(node).map(|(position, _)| position)
+    }
+
+    pub(super) fn all(&self) -> impl Iterator<Item = (&NodeName, &Position)> + Clone {
+        self.heard
+            .iter()
+            .map(|(node, (position, _))| (node, position))
+    }
+
+    /// This node and those whose positions it has.
+    pub(super) fn present(&self, facts: &Facts) -> BTreeSet<NodeName> {
+        self.heard.keys().chain([facts.me()]).cloned().collect()
+    }
+
+    /// Whether a member of another generation is heard that has not told its position yet.
+    pub(super) fn awaits_foreigner(&self) -> bool {
+        self.foreign_ms.keys().any(|node| self.of(node).is_none())
+    }
+
+    pub(super) fn confirm(&mut self, node: &NodeName, who: &str) {
+        self.confirmed.insert(node.clone(), who.to_owned());
+    }
+
+    pub(super) fn confirmed_here(&self) -> &BTreeMap<NodeName, String> {
+        &self.confirmed
+    }
+
+    /// The person who has declared a node down, here or on a node that is heard.
+    pub(super) fn confirmed_by(&self, node: &NodeName) -> Option<&String> {
+        let elsewhere = self.all().map(|(_, position)| &position.confirmed);
+        elsewhere
+            .chain([&self.confirmed])
+            .find_map(|confirmed| confirmed.get(node))
+    }
+
+    /// The members that need this node's position. An ordinary election is over before anybody does.
+    pub(super) fn receivers(&self, facts: &Facts) -> BTreeSet<NodeName> {
+        let lasts =
+            |since_ms| facts.is_held_back() || since_ms + facts.settings.lease_ms <= facts.ms();
+        let asks = facts.state.lineage.may_continue() && self.stuck_since_ms.is_some_and(lasts);
+        let peers = facts.membership.peers().map(|(node, _)| node);
+        let asked = peers.filter(|node| asks && facts.is_present(node));
+        let asking = self
+            .all()
+            .filter(|(_, p)| p.service.is_none())
+            .map(|(node, _)| node);
+        asked
+            .chain(asking)
+            .chain(self.foreign_ms.keys())
+            .cloned()
+            .collect()
+    }
+
+    /// Sends this node's position if that is due. A changed one goes out sooner.
+    pub(super) fn tell(
+        &mut self,
+        facts: &Facts,
+        own: Position,
+        to: BTreeSet<NodeName>,
+        out: &mut Outbox,
+    ) {
+        let (sent_ms, beat_ms) = (self.told.sent_ms, facts.settings.heartbeat_interval_ms);
+        let is_same = self.told
+            == Position {
+                sent_ms,
+                ..own.clone()
+            };
+        let pause_ms = if is_same {
+            REPEATED_BEATS * beat_ms
+        } else {
+            beat_ms / 2
+        };
+        if facts.ms() < sent_ms + pause_ms {
+            return;
+        }
+        for node in &to {
+            out.send(node, Message::Position(Box::new(own.clone())));
+        }
+        self.told = own;
+    }
+}

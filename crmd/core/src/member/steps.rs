@@ -1,0 +1,402 @@
+//! Connects the parts of a member that do not fence. A part only reads the facts; what it returns is written here.
+
+use crate::{
+    attributes::{COMMITTED, CONCERNS, IMPORTANCE, UNSEEN, WATCHDOG, WITHOUT_QUORUM},
+    command::{AgentAction, Command, RunId, Severity},
+    entry::Entry,
+    ids::{Life, NodeName},
+    input::ClientId,
+    member::{Local, concerns::Finding, split_brain::Rival},
+    membership::Membership,
+    message::Beat,
+    pauses::PauseEnds,
+    recovery_without_fencing::RUNS_ON,
+    request::{RefusalKind, Response, refused},
+    status::Others,
+};
+use scheduler::Decision;
+
+/// A step of the wall clock of this size is logged.
+const NOTABLE_S: i64 = 10;
+
+impl Local {
+    /// Acts on the signs of a rival cluster in a heartbeat.
+    pub(crate) fn hears_leader(&mut self, from: &NodeName, beat: &Beat, ended_life: u64) {
+        self.facts.split_brain.accepted_by(from);
+        match self.rival(from, beat, ended_life) {
+            Some(Rival::Prevails(why)) => self.give_way(&why),
+            Some(Rival::Yields) => {
+                let me = &self.facts.identity.node;
+                self.facts.split_brain.warn_of(me, from, &mut self.out);
+            }
+            None => {}
+        }
+    }
+
+    /// Gives way to another cluster of this name.
+    pub(crate) fn give_way(&mut self, why: &str) {
+        let me = &self.facts.identity.node;
+        self.facts.split_brain.give_way(me, why, &mut self.out);
+    }
+
+    /// Distrusts this node's log because it has diverged from the cluster's.
+    pub(crate) fn distrust(&mut self) {
+        self.facts.split_brain.set_distrust(true);
+        self.facts.state.quarantined = Some(super::state::DIVERGED.to_owned());
+    }
+
+    /// Trusts the log again: the complete state of the other cluster has arrived, or an operator chose to keep this
+    /// node's.
+    pub(crate) fn trust(&mut self) {
+        if !self.facts.split_brain.set_distrust(false) {
+            return;
+        }
+        self.out.push(Command::TrustLog);
+        // The old log declared nodes down that are up, so their messages were ignored.
+        let (me, settings) = (self.me().clone(), self.settings.clone());
+        self.facts.others = Others::default();
+        self.facts.membership = Membership::new(me, settings, self.ms());
+    }
+
+    /// Handles a member that refuses this node because it was removed from the cluster there.
+    pub(crate) fn disowned(&mut self, by: &NodeName) {
+        if self.facts.split_brain.refused_by(by) && self.votes_alone() {
+            let me = self.me();
+            let text = format!(
+                "{by} has removed {me} from its cluster; {me} is now the only voter in its own and starts nothing, \
+                 because its resources may run there: run 'systole cluster leave' here and rejoin, or to drop {by}: \
+                 systole cluster takeover"
+            );
+            self.out.log(Severity::Error, text);
+        }
+    }
+
+    /// Handles the admission of a life, unless the log has refused it.
+    pub(crate) fn admitted(&mut self, node: &NodeName, life: &Life) {
+        let member = self.state.members.get(node);
+        if member.is_some_and(|m| m.is_active_in(life)) {
+            // The end of an earlier life, which may just have been read in the log, says nothing about this one.
+            self.facts.membership.expect_anew(self.ms(), node);
+        }
+        self.startup.note_admission(&self.facts, node, life);
+        self.rehearse_soon();
+    }
+
+    /// Notes that a node's lives up to this number are over. Returns whether that includes its current one; of a node
+    /// that was never heard, only the log knows which that is.
+    pub(crate) fn end_lives(&mut self, node: &NodeName, ended: u64) -> bool {
+        let is_active = self.state.members.get(node).is_some_and(|m| m.is_active());
+        let is_unheard = self.identity_of(node).is_none();
+        !(is_active && is_unheard) && self.facts.membership.end_life(node, ended)
+    }
+
+    /// Gives absent members their full grace if this node becomes the coordinator while it starts: a host that refused
+    /// a probe a moment ago may be about to start its daemons.
+    pub(crate) fn wait_for_late_nodes(&mut self) {
+        if self.is_admitted() && !self.startup.was_just_admitted(&self.facts) {
+            return;
+        }
+        let members = self.state.members.iter();
+        let late = members.filter(|(name, m)| m.is_active() && self.known_off(name).is_none());
+        for node in late.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
+            self.facts.membership.expect_anew(self.ms(), &node);
+        }
+    }
+
+    /// Follows `no-quorum-policy` while this node has no quorum.
+    pub(crate) fn isolated_step(&mut self) {
+        if self.has_lease() {
+            self.isolated.end(&self.facts, &mut self.out);
+            self.settle_unseen(self.probes.due(&self.facts));
+            return;
+        }
+        if self.own_life_ended() {
+            self.end_with_life();
+        }
+        if self.ms() < self.isolated_from_ms(&self.takeover)
+            || !self.may_run_here()
+            || self.may_run_on()
+        {
+            return;
+        }
+        if self.isolated.activate(&self.facts, &mut self.out) {
+            self.facts.executor.drop_queued("the node has no quorum");
+        }
+
+        if self.runs_on_by_policy() {
+            return;
+        }
+        if self.isolated.begin_stopping() {
+            // Otherwise a slow start would hold up every stop.
+            let (facts, out) = (&mut self.facts, &mut self.out);
+            facts.executor.end_starts(facts.now, &facts.state.cib, out);
+        }
+        self.settle_unseen(self.unseen_probes(|_| true));
+        self.isolated.take_results(&self.facts);
+        for stop in self.isolated.dispatch(&self.facts) {
+            let text = format!("{} on {}, without a quorum", stop.name, self.me());
+            self.out.log(Severity::Warning, text);
+            self.run_own(stop.agent, stop.transition_key);
+        }
+        if self.isolated.needs_decision(&self.facts) {
+            let run = self.schedule(self.alone());
+            self.isolated.awaits(run);
+        }
+    }
+
+    /// Stops everything and exits, because the log declares this life over. Only a new life brings the node back
+    /// (safety.md, 24).
+    fn end_with_life(&mut self) {
+        // Like a host that is shutting down, whatever no-quorum-policy says.
+        let since = self.now.wall_s.max(1).to_string();
+        let stays = !self.may_run_here() && self.next_life_number().is_some();
+        if !self.is_leaving(self.me()) && !stays {
+            self.set_attribute("shutdown", Some(since));
+        }
+        if self.exiting || self.may_run_here() {
+            return;
+        }
+        if let Some(number) = self.next_life_number().filter(|_| self.leavers.is_empty()) {
+            self.set_attribute("shutdown", None);
+            let (facts, out) = (&self.facts, &mut self.out);
+            return self.isolated.renumber_life(facts, number, out);
+        }
+        let text = format!(
+            "{} was declared down although it was up; it has stopped all its resources: reboot this host to make it a \
+             member again",
+            self.me()
+        );
+        self.out.log(Severity::Error, text);
+        self.facts.exiting = true;
+    }
+
+    /// Has the forecast calculated anew.
+    pub(crate) fn rehearse_soon(&mut self) {
+        if self.forecast.outdated(&self.facts) {
+            self.set_attribute(WITHOUT_QUORUM, Some(RUNS_ON.to_owned()));
+        }
+    }
+
+    /// The same because the voters have changed, if this node may now find itself in a half that keeps running.
+    pub(crate) fn rehearse_if_halved(&mut self) {
+        if self.may_be_in_half() {
+            self.rehearse_soon();
+        }
+    }
+
+    pub(crate) fn forecast_no_quorum(&mut self) {
+        if !self.forecast.take_due(&self.facts) {
+            return;
+        }
+        if !self.may_run_here() {
+            self.set_attribute(WITHOUT_QUORUM, None);
+            self.tell_importance(0);
+            return;
+        }
+        let run = self.schedule(self.alone());
+        self.forecast.awaits(run);
+    }
+
+    /// Takes over a scheduler decision. Returns false if the run belongs to someone else.
+    pub(crate) fn rehearsed(&mut self, run: RunId, decision: &Decision) -> bool {
+        if !self.forecast.take_run(run) {
+            return false;
+        }
+        let limits = self.stop_limits_ms(decision);
+        self.facts.executor.stop_limits_ms.extend(limits);
+        let importance = decision.importance.get(&**self.me());
+        self.tell_importance(importance.copied().unwrap_or(0));
+        let left_alone = decision.left_alone.iter();
+        let here = left_alone.filter(|(node, _)| **node == **self.me());
+        self.facts.executor.left_alone = here.map(|(_, name)| name.clone()).collect();
+        let answer = self.promise_without_quorum(decision);
+        self.set_attribute(WITHOUT_QUORUM, Some(answer));
+        true
+    }
+
+    /// Probes lost hosts: it must be known whether they still answer before their resources run elsewhere.
+    pub(crate) fn ask_lost_hosts(&mut self) {
+        let ms = self.ms();
+        for name in self.unfenced() {
+            if self.is_host_in_doubt(&name) {
+                self.facts.membership.ask_host(ms, &name, &mut self.out);
+            }
+        }
+    }
+
+    fn tell_importance(&mut self, sum: i64) {
+        let value = Some(sum).filter(|sum| *sum != 0);
+        let value = value.map(|sum| sum.to_string());
+        self.set_attribute(IMPORTANCE, value);
+    }
+
+    /// Hands the leadership to any other voter that is up, unless none of them is better off.
+    pub(crate) fn hand_over_in_quarantine(&mut self) {
+        if self.quarantine.may_repair(&self.facts) {
+            return;
+        }
+        let mut others = self.voter_names();
+        others.retain(|n| self.membership.is_up(n));
+        let (facts, out) = (&self.facts, &mut self.out);
+        let why = "its copy of the configuration is not trusted";
+        self.handed_over.ask(facts, &others, why, out);
+    }
+
+    /// Feeds the watchdog if that is due and allowed. A run of the daemon that has had no lease yet does not touch it: a
+    /// daemon that crashes again and again would keep its host alive.
+    pub(crate) fn watchdog_step(&mut self) {
+        if self.settings.watchdog_timeout_ms == 0 || self.exiting || self.lease_until().is_none() {
+            return;
+        }
+        if self.watchdog.is_promised(&self.facts) {
+            let promise = Some(self.watchdog_promise_ms().to_string());
+            self.set_attribute(WATCHDOG, promise);
+        }
+        self.watchdog.feed(&self.facts, &mut self.out);
+    }
+
+    /// Reports operations that have ended on this node.
+    pub(crate) fn alert_operations(&mut self) {
+        for event in self.facts.executor.take_events() {
+            self.alerts.alert(&self.facts, &event, &mut self.out);
+        }
+    }
+
+    /// Looks for concerns if that is due; `of_cluster` finds the coordinator's.
+    pub(crate) fn concerns_step(&mut self, of_cluster: impl FnOnce(&Self) -> Vec<Finding>) {
+        if !self.concerns.take_due(&self.facts) {
+            return;
+        }
+        if self.concerns.take_committed_due(&self.facts) {
+            self.set_attribute(COMMITTED, Some(self.state.applied.to_string()));
+        }
+        let (mut found, alone) = (of_cluster(self), self.alone_state());
+        found.extend(
+            self.regroup
+                .obstacle(self)
+                .or_else(|| self.lack_of_quorum(alone)),
+        );
+        found.extend(self.regroup.reconciler.concerns(self));
+        found.extend(self.pending_in_half(alone));
+        found.extend(
+            self.concerns
+                .lack_of_progress(&self.facts, self.out.awaited()),
+        );
+        found.extend(self.troubles_of_host(&self.watchdog));
+        found.extend(self.wiring.concerns(&self.facts));
+        found.extend(self.lack_of_access());
+        found.extend(self.lack_of_sbd());
+        found.extend(self.greetings.waiting_addresses(&self.facts));
+        let (facts, out) = (&self.facts, &mut self.out);
+        let json = self.concerns.update(facts, found, &mut self.alerts, out);
+        self.set_attribute(CONCERNS, json);
+    }
+
+    /// Tells the other nodes what may run here without a history.
+    pub(crate) fn tell_unseen(&mut self) {
+        self.tell_arrivals();
+        let has_seen_all = self.facts.executor.has_seen_all(&self.facts.own);
+        let names = self.probes.update(&self.facts, has_seen_all);
+        self.set_attribute(UNSEEN, names);
+    }
+
+    /// Gives up a resource whose history an operator has just erased, if it is deleted and the cluster is told not to
+    /// stop it. It may run on under another name, and would be stopped under the old one once that is allowed again.
+    pub(crate) fn refreshed(&mut self, resource: &str) {
+        if !self.is_configured(resource) && self.leaves_deleted_alone() {
+            let (facts, out) = (&mut self.facts, &mut self.out);
+            facts.executor.give_up(resource, &facts.own, out);
+        }
+    }
+
+    fn settle_unseen(&mut self, probes: Vec<AgentAction>) {
+        for action in probes {
+            let text = format!(
+                "{} may be running here but has no history: probing for it",
+                action.resource
+            );
+            self.out.log(Severity::Warning, text);
+            let key = format!("0:0:7:isolated-{}-unseen", self.identity.incarnation);
+            self.run_own(action, key);
+        }
+    }
+
+    /// Runs an action that no coordinator has ordered.
+    fn run_own(&mut self, action: AgentAction, key: String) {
+        let (facts, out) = (&mut self.facts, &mut self.out);
+        let own = &mut facts.own;
+        facts.executor.run_own(facts.now, action, key, own, out);
+    }
+
+    /// Starts to count down a pause that the log has reported.
+    pub(crate) fn time_pause(&mut self, id: &str) {
+        self.facts.pause_ends.set(id, self.pause_end_ms(id));
+    }
+
+    /// Recalculates all ends after the replicated state was replaced.
+    pub(crate) fn time_pauses(&mut self) {
+        self.facts.pause_ends = PauseEnds::default();
+        let all: Vec<String> = self.state.pauses.current.keys().cloned().collect();
+        all.iter().for_each(|id| self.time_pause(id));
+    }
+
+    /// Ends the pause of a node, or all pauses, by this node's clock. The log follows once it leads.
+    pub(crate) fn end_pauses(&mut self, client: ClientId, node: Option<&NodeName>, who: &str) {
+        let ms = self.ms();
+        let meant = self
+            .pauses()
+            .filter(|(_, p, _)| node.is_none() || p.node.as_ref() == node);
+        let meant: Vec<String> = meant.map(|(id, ..)| id.clone()).collect();
+        let response = match meant.is_empty() {
+            true => refused(
+                RefusalKind::NotFound,
+                "that pause does not exist: enable fencing without naming a node",
+            ),
+            false => {
+                let text = format!("fencing is enabled again, without a quorum: {who}");
+                self.out.log(Severity::Warning, text);
+                Response::Done
+            }
+        };
+        for id in meant {
+            self.facts.pause_ends.set(&id, Some(ms));
+        }
+        self.out.reply(client, response);
+    }
+
+    /// Follows the wall clock if it was set since the last input. Returns whether it was.
+    pub(crate) fn notice_step(&mut self) -> bool {
+        let facts = &mut self.facts;
+        let Some(by_s) = facts.clocks.follow_step(facts.now, &facts.state) else {
+            return false;
+        };
+        self.tell_clock();
+        if by_s.saturating_abs() >= NOTABLE_S {
+            let text = format!(
+                "{}: the wall clock jumped by {by_s:+} s: check time synchronisation; only what the configuration \
+                 gives a date for is affected, such as rules and the lifetime of a move",
+                self.me()
+            );
+            self.out.log(Severity::Warning, text);
+        }
+        true
+    }
+
+    pub(crate) fn tell_clock(&mut self) {
+        if !self.exiting {
+            self.facts.clocks.tell(&mut self.facts.own, &mut self.out);
+        }
+    }
+
+    /// Notes by which clock an entry is dated. Call it before the entry is applied.
+    pub(crate) fn date(&mut self, entry: &Entry) {
+        if let Some((dated, by_s)) = self.dated_by(entry) {
+            self.facts.clocks.correct(&self.facts.state, dated, by_s);
+        }
+    }
+
+    pub(crate) fn note_catching_up(&mut self) {
+        let (is_quorate, leads) = (self.has_lease(), self.leads.is_some());
+        self.facts.clocks.catch_up(self.ms(), is_quorate, leads);
+    }
+}

@@ -1,0 +1,157 @@
+//! Work on nodes that is no resource's: an inventory, a part in a rolling maintenance, a stop.
+//!
+//! The caller's daemon authorises a task ([`policy`]), records it, and passes it to the nodes. There a [`TaskRunner`] hands it
+//! to a process. No task may reach a node before it has been authorised and recorded.
+
+mod policy;
+mod runner;
+
+pub(crate) use runner::TaskRunner;
+
+use crate::{
+    acl::{self, Bound},
+    calls::ending,
+    links::Links,
+    local_server::{Client, signed},
+    threads,
+};
+use crmd_core::{
+    record::RecordKind,
+    request::{RefusalKind, Request as CoreRequest, Response as CoreResponse},
+};
+use futures::future::join_all;
+use proto::tasks::{
+    DispatchReply, DispatchRequest, Nothing, Outcome, Task, dispatcher_server::Dispatcher, outcome,
+    performer_client::PerformerClient, task::Kind,
+};
+use std::{collections::BTreeSet, time::Duration};
+use tokio::time::timeout;
+use tonic::{Code, Request, Response, Status};
+use transport::local::Caller;
+
+/// How long a task waits for the connection to a member whose daemon is being restarted.
+const CONNECT_LIMIT: Duration = Duration::from_secs(10);
+
+/// The most nodes in one request. Each costs this daemon a copy of the task.
+const MOST_NODES: usize = 256;
+
+/// Serves the tools of this node.
+#[derive(Clone, Debug)]
+pub(crate) struct TaskDispatcher {
+    pub(crate) own: String,
+    pub(crate) client: Client,
+    pub(crate) links: Links,
+    pub(crate) runner: TaskRunner,
+}
+
+#[tonic::async_trait]
+impl Dispatcher for TaskDispatcher {
+    async fn dispatch(
+        &self,
+        request: Request<DispatchRequest>,
+    ) -> Result<Response<DispatchReply>, Status> {
+        let caller = transport::local::caller(request.extensions())?;
+        let request = request.into_inner();
+        let kind = request.task.and_then(|task| task.kind);
+        let kind =
+            kind.ok_or_else(|| Status::unimplemented("this version does not know the task"))?;
+        let origin = match transport::local::is_free(&caller) {
+            true => request.origin,
+            false => signed(&request.origin, &acl::user(caller).await.name),
+        };
+        self.authorise(caller, &origin, &kind).await?;
+        let nodes: BTreeSet<String> = request.nodes.into_iter().collect();
+        if nodes.len() > MOST_NODES {
+            return Err(Status::invalid_argument(
+                "the task names more nodes than a cluster can have",
+            ));
+        }
+        for line in policy::history(&kind, &nodes) {
+            self.record(&origin, line).await?;
+        }
+        let task = Task { kind: Some(kind) };
+        let outcomes = join_all(nodes.iter().map(|node| self.pass_to(node, task.clone()))).await;
+        let outcomes = nodes.into_iter().zip(outcomes).collect();
+        Ok(Response::new(DispatchReply { outcomes }))
+    }
+}
+
+impl TaskDispatcher {
+    async fn authorise(&self, caller: Caller, origin: &str, kind: &Kind) -> Result<(), Status> {
+        let document = self.client.snapshot_for(caller).await.document;
+        let Some(bound) = Bound::find(caller, &document).await? else {
+            return Ok(());
+        };
+        let turn = self.client.bound_readers.clone().lock_owned().await;
+        let asked = kind.clone();
+        // The lists may take long to evaluate, and heartbeats must not wait for that.
+        let checking = self.client.work.compute(&threads::TOOLS, move || {
+            let _turn = turn;
+            policy::check(&asked, &bound.subject(), &document)
+        });
+        checking.await.map_err(|_| ending())?.map_err(|reason| {
+            self.client.audit_trail.refused(origin, reason.clone());
+            Status::permission_denied(reason)
+        })
+    }
+
+    /// Waits until the line is committed.
+    async fn record(&self, origin: &str, what: String) -> Result<(), Status> {
+        let request = CoreRequest::Record {
+            origin: origin.to_owned(),
+            kind: RecordKind::Done,
+            what,
+        };
+        let CoreResponse::Refused(refusal) = self.client.calls.call(request, None).await? else {
+            return Ok(());
+        };
+        let code = match refusal.kind {
+            RefusalKind::NoQuorum => Code::FailedPrecondition,
+            RefusalKind::TimedOut => Code::DeadlineExceeded,
+            _ => Code::Aborted,
+        };
+        let text = format!(
+            "nothing was done, because the history cannot be written: {}",
+            refusal.text
+        );
+        Err(Status::new(code, text))
+    }
+
+    async fn pass_to(&self, node: &str, task: Task) -> Outcome {
+        let answer = async {
+            match node == self.own {
+                true => self.runner.perform(task).await,
+                false => self.call(node, task).await,
+            }
+        };
+        let kind = match timeout(CONNECT_LIMIT + runner::LIMIT, answer).await {
+            Ok(Ok(outcome)) => return outcome,
+            Ok(Err(status)) if status.code() == Code::Unimplemented => {
+                outcome::Kind::Unsupported(Nothing {})
+            }
+            Ok(Err(status)) => outcome::Kind::Failed(status.message().to_owned()),
+            Err(_) => outcome::Kind::Failed("it did not answer in time".to_owned()),
+        };
+        Outcome { kind: Some(kind) }
+    }
+
+    async fn call(&self, node: &str, task: Task) -> Result<Outcome, Status> {
+        let mut main = self.links.main_to(node);
+        let connected = async {
+            Some(
+                main.wait_for(Option::is_some)
+                    .await
+                    .ok()?
+                    .as_ref()?
+                    .channel
+                    .clone(),
+            )
+        };
+        let channel = timeout(CONNECT_LIMIT, connected).await.ok().flatten();
+        let channel = channel
+            .ok_or_else(|| Status::unavailable(format!("{} has no connection to it", self.own)))?;
+        let mut peer =
+            PerformerClient::new(channel).max_decoding_message_size(2 * runner::ANSWER_BYTES);
+        Ok(peer.perform(task).await?.into_inner())
+    }
+}

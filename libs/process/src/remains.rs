@@ -1,0 +1,61 @@
+//! Finds and ends the processes that outlive a run of a program, including those that have left its process group.
+
+use crate::{Group, MARK_VARIABLE, procfs, supervise::PidFd};
+use rustix::process::Signal;
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+/// One process. It is never confused with a later one that has the same id.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Process {
+    pid: i32,
+    start_time: u64,
+}
+
+impl Process {
+    /// Returns the living process with this id.
+    pub fn with_id(pid: i32) -> Option<Self> {
+        procfs::stat(pid).filter(|s| !s.is_dead()).map(Self::of)
+    }
+
+    /// Returns its id.
+    pub fn id(self) -> i32 {
+        self.pid
+    }
+
+    /// Returns whether any of its threads still exists.
+    pub fn is_alive(self) -> bool {
+        Self::with_id(self.pid) == Some(self)
+    }
+
+    /// Sends SIGTERM, and SIGKILL if the process is still alive after `grace`. It may outlive that too.
+    pub async fn kill(self, grace: Duration) {
+        // The id may have been reused before it was opened.
+        let Some(handle) = PidFd::open(self.pid).ok().filter(|_| self.is_alive()) else {
+            return;
+        };
+        handle.signal(Signal::TERM);
+        if tokio::time::timeout(grace, handle.ended()).await.is_err() {
+            handle.signal(Signal::KILL);
+        }
+    }
+
+    fn of(stat: procfs::Stat) -> Self {
+        Self {
+            pid: stat.pid,
+            start_time: stat.start_time,
+        }
+    }
+}
+
+/// Returns the living processes that carry the mark of this run, in whatever group or session.
+///
+/// This reads the memory of other processes, and blocks for as long as one of them hangs with its memory locked.
+pub fn marked(run: &Group) -> Vec<Process> {
+    procfs::all()
+        .into_iter()
+        .filter(|s| !s.is_dead() && !s.is_kernel_thread && s.start_time >= run.start_time)
+        .filter(|s| procfs::has_variable(s.pid, MARK_VARIABLE, &run.mark))
+        .map(Process::of)
+        .collect()
+}

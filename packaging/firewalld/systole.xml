@@ -1,0 +1,6 @@
+<?xml version="1.0" encoding="utf-8"?>
+<service>
+  <short>Systole</short>
+  <description>The ports on which the members of a Systole cluster reach each other, and on which new nodes join.</description>
+  <port protocol="tcp" port="5560-5563"/>
+</service>

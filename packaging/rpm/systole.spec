@@ -1,0 +1,97 @@
+# `cargo xtask release` fills in the words between at signs, and provides the files, which are already built.
+%global debug_package %{nil}
+%global _build_id_links none
+%global __os_install_post %{nil}
+
+Name: systole
+Version: @VERSION@
+Release: @REVISION@
+Summary: High-availability cluster manager
+License: Apache-2.0
+Group: System Environment/Daemons
+
+Requires: systemd
+Requires(pre): /usr/sbin/groupadd
+Requires(pre): /usr/sbin/useradd
+Requires(post): systemd
+Requires(preun): systemd
+Requires(postun): coreutils
+Recommends: resource-agents
+Suggests: fence-agents-all
+Suggests: pcs
+
+# Some packages of pcs require a Pacemaker below version 3, and others require version 3.
+Provides: pacemaker = 2.1.5
+Provides: pacemaker = 3.0.2
+Provides: pacemaker-cli = 2.1.5
+Provides: pacemaker-cli = 3.0.2
+Provides: pcmk-cluster-manager = 2.1.5
+Provides: pcmk-cluster-manager = 3.0.2
+Provides: corosync = 3.1.7
+# There is no Obsoletes, with which a routine update would replace a running Pacemaker.
+Conflicts: corosync
+Conflicts: pacemaker
+Conflicts: pacemaker-cli
+Conflicts: pacemaker-remote
+Conflicts: pacemaker-schemas
+
+%description
+A daemon on each node keeps the configuration consistent, monitors the other
+members, decides where every resource runs, and fences a failed node before
+its resources start elsewhere. It replaces Pacemaker and Corosync, with the
+same configuration format, tools and agents.
+
+%prep
+
+%build
+
+%install
+cp -a "%{staged}/." "%{buildroot}"
+
+%pre
+# This repeats sysusers.d/systole.conf, whose form is too new for the systemd of older distributions.
+getent group haclient >/dev/null || groupadd -r haclient || exit
+getent passwd hacluster >/dev/null || useradd -r -g haclient -d /var/lib/systole -s /sbin/nologin -c "Cluster agents" hacluster || exit
+getent passwd systole-web >/dev/null || useradd -r -U -d / -s /sbin/nologin -c "Systole web page" systole-web
+
+%post
+systemd-tmpfiles --create systole.conf || :
+# The unit does nothing until this machine is in a cluster. An upgrade leaves it enabled or disabled.
+if [ "$1" = 1 ]; then
+    systemctl --quiet enable systole.service || :
+fi
+
+%posttrans
+if [ -d /run/systemd/system ]; then
+    systemctl daemon-reload || :
+fi
+# Resources keep running during an upgrade.
+systole cluster restart ||
+    echo 'systole: the daemons of the old version are still running. To replace them: systole cluster restart' >&2
+
+%preun
+[ "$1" = 0 ] || exit 0
+set -- remove
+@PRERM@
+systemctl --quiet disable systole.service || :
+
+%postun
+[ "$1" = 0 ] || exit 0
+set -- remove
+@POSTRM@
+
+%files
+# The packages that these directories belong to need not be installed.
+%dir /usr/lib/firewalld
+%dir /usr/lib/firewalld/services
+%dir /usr/lib/ocf
+%dir /usr/lib/ocf/resource.d
+%dir /usr/share/ansible
+%dir /usr/share/ansible/roles
+%dir /usr/share/fish
+%dir /usr/share/fish/vendor_completions.d
+@FILES@
+
+%changelog
+* @DATE@ The Systole developers <systole@localhost> - @VERSION@-@REVISION@
+- See /usr/share/doc/systole/changelog.

@@ -1,0 +1,108 @@
+//! Finds what `crm_verify -V` would say after a change and does not say before it.
+
+use crate::report::Report;
+use cib::{
+    Element,
+    schema::{self, Problem},
+};
+use client::{Failure, exit, time};
+use diagnosis::verification::{advice, mistakes};
+use std::collections::BTreeSet;
+
+/// What is wrong with a change.
+#[derive(Default)]
+pub(crate) struct Checks {
+    /// Errors, and settings that the cluster would ignore.
+    pub(crate) problems: Vec<String>,
+    /// What is valid but hardly meant, such as a misspelt name. It counts as a problem.
+    slips: Vec<String>,
+    /// What may well be meant.
+    pub(crate) advice: Vec<String>,
+    /// See [`Self::tolerate_slips`].
+    pub(super) is_tolerant: bool,
+}
+
+impl Checks {
+    pub(crate) fn of(before: &Element, after: &Element) -> Self {
+        let mut checks = Self::default();
+        if before.child("configuration") == after.child("configuration") {
+            return checks;
+        }
+        checks
+            .problems
+            .extend(&mistakes_in(after) - &mistakes_in(before));
+        let [old, new] =
+            [before, after].map(|document| BTreeSet::from_iter(mistakes::outdated(document)));
+        checks.advice.extend(&new - &old);
+        let (choices, slips) = new_advice(before, after);
+        // The document is made of several files, so its line numbers would mislead.
+        let words = |found| Problem { line: 0, ..found }.to_string();
+        checks.advice.extend(choices.into_iter().map(words));
+        checks.slips.extend(slips.into_iter().map(words));
+        checks
+    }
+
+    /// For a configuration that has been in use: what looks like a slip in it must not stand in the way back.
+    pub(crate) fn tolerate_slips(&mut self) {
+        self.is_tolerant = true;
+        self.advice.append(&mut self.slips);
+    }
+
+    pub(crate) fn tell(&self, report: &mut Report) {
+        report.list("advice", "Advice", &self.advice);
+        report.list(
+            "problems",
+            "PROBLEMS",
+            &[&self.problems[..], &self.slips].concat(),
+        );
+    }
+
+    /// # Errors
+    /// There are problems, and the user has not chosen to go on.
+    pub(super) fn pass(&self, force: bool) -> Result<(), Failure> {
+        if force || self.problems.is_empty() && self.slips.is_empty() {
+            return Ok(());
+        }
+        Err(refusal())
+    }
+}
+
+pub(super) fn refusal() -> Failure {
+    let text = "nothing was changed: correct the problems above, or go on with --force";
+    Failure::new(exit::CONFIG, text)
+}
+
+/// The advice that applies only after a change: on what may be meant, and on slips. Every warning of the schema is a slip.
+pub(crate) fn new_advice(before: &Element, after: &Element) -> (Vec<Problem>, Vec<Problem>) {
+    let only_new = |find: fn(&Element) -> Vec<Problem>| {
+        let mut new = find(after);
+        if !new.is_empty() {
+            let known: BTreeSet<_> = find(before).into_iter().map(|p| (p.id, p.text)).collect();
+            new.retain(|p| !known.contains(&(p.id.clone(), p.text.clone())));
+        }
+        new
+    };
+    let (choices, mut slips): (Vec<_>, Vec<_>) =
+        only_new(advice::find).into_iter().partition(may_be_meant);
+    let mut of_schema = only_new(schema::check);
+    of_schema.retain(|found| slips.iter().all(|slip| slip.id != found.id));
+    slips.append(&mut of_schema);
+    (choices, slips)
+}
+
+/// Bans, colocations without an order, the timing of operations, and options that only Pacemaker reads are a matter of choice.
+fn may_be_meant(problem: &Problem) -> bool {
+    let is_choice = ["rsc_location", "rsc_colocation", "op"].contains(&&*problem.element)
+        || problem.text.ends_with("has no effect on a running cluster");
+    let is_misnamed =
+        problem.expected.contains("did you mean") || problem.text.starts_with("there is no ");
+    is_choice && !is_misnamed
+}
+
+fn mistakes_in(document: &Element) -> BTreeSet<String> {
+    let ignored = scheduler::schedule(document, time::now_s()).problems;
+    mistakes::find(document)
+        .into_iter()
+        .chain(ignored)
+        .collect()
+}

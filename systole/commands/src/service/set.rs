@@ -1,0 +1,242 @@
+//! `systole service set`: changes the parameters, options and relations of a service or of any other resource, all in one step.
+
+use super::{
+    agents,
+    relations::{self, Dependent, Relations},
+    settings::{self, META, PARAMETERS, Settings},
+    subject::Subject,
+    wish::Template,
+};
+use crate::{
+    configuration::{self as config, TEMPLATE},
+    forecast::{self, Goal},
+    order::{Manner, Order},
+    report::Report,
+};
+use cib::{Element, describe, suggest};
+use clap::{ArgGroup, Args};
+use client::{Failure, exit, source::Source, time, values};
+use scheduler::view::View;
+use serde_json::json;
+use std::collections::BTreeSet;
+
+#[derive(Debug, Args)]
+#[command(override_usage = "systole service set <NAME> [PARAMETER=VALUE]... [OPTIONS]")]
+#[command(group = ArgGroup::new("change").required(true).multiple(true).args([
+    "parameters", "unset", "meta", "unset_meta", "op", "after", "with", "apart_from", "independent_of",
+]))]
+pub(super) struct Set {
+    /// A service, one of its parts, or any other resource.
+    name: String,
+    /// New values. Each goes to the part whose agent has that parameter.
+    #[arg(value_name = "PARAMETER=VALUE", value_parser = values::parameter)]
+    parameters: Vec<(String, String)>,
+    /// Delete a parameter, so that the agent's default applies. Can be repeated.
+    #[arg(long, value_name = "PARAMETER")]
+    unset: Vec<String>,
+    #[command(flatten)]
+    settings: Settings,
+    /// Delete a meta attribute. Can be repeated.
+    #[arg(long, value_name = "NAME")]
+    unset_meta: Vec<String>,
+    #[command(flatten)]
+    relations: Relations,
+    /// No longer run it after, with or apart from this service or resource. Can be repeated.
+    #[arg(long, value_name = "SERVICE")]
+    independent_of: Vec<String>,
+    /// Go on even if the checks find problems, or a service would stop.
+    #[arg(long)]
+    force: bool,
+    #[command(flatten)]
+    manner: Manner,
+}
+
+/// A primitive of the service.
+struct Part {
+    id: String,
+    agent: String,
+    /// The names of the parameters that it has, or that its agent knows.
+    parameters: BTreeSet<String>,
+}
+
+impl Set {
+    pub(super) fn run(&self, report: &mut Report) -> Result<u8, Failure> {
+        report.set("changed", json!(false));
+        let mut source = Source::from_environment()?;
+        let before = source.document()?;
+        let subject = Subject::find(&before, &self.name)?;
+        let mut after = before.clone();
+        let unfit = self.edit(
+            after.child_or_insert("configuration"),
+            &subject,
+            &View::of_status(&before, time::now_s()),
+        )?;
+        report.list(
+            "changes",
+            "Changes",
+            &describe::changes_with_old_values(&before, &after),
+        );
+        if after == before {
+            report.line(&format!("{} is unchanged.", self.name));
+            return Ok(exit::OK);
+        }
+        let mut order = Order::between(&source, &before, Some(after.clone()));
+        order.checks.problems.extend(unfit);
+        let stopping = order.forecast.iter().filter(|f| !f.stops.is_empty());
+        order
+            .checks
+            .problems
+            .extend(stopping.map(|f| format!("{} would stop", forecast::listed(&f.stops))));
+        order.show(&source, report);
+        order.pass(&mut source, self.force, report)?;
+        if !order.is_agreed(
+            &self.manner,
+            Some(&format!("Change {}?", self.name)),
+            report,
+        )? {
+            return Ok(exit::OK);
+        }
+        let write =
+            |source: &mut Source, _: &mut Report| config::send_difference(source, &before, &after);
+        if let Some((document, view)) =
+            order.act(&mut source, &self.manner, report, write, |_| Goal::Reached)?
+        {
+            subject.conclude(&document, &view, Goal::Reached, report)?;
+        }
+        Ok(exit::OK)
+    }
+
+    /// Returns the values that do not fit their agents, in words.
+    fn edit(
+        &self,
+        configuration: &mut Element,
+        subject: &Subject,
+        view: &View,
+    ) -> Result<Vec<String>, Failure> {
+        let ids = subject
+            .ids
+            .iter()
+            .flat_map(|id| settings::primitives(configuration, id));
+        let parts: Vec<Part> = ids
+            .filter_map(|id| Part::of(id, configuration, view))
+            .collect();
+        let deleted = self.unset.iter().map(|name| (name.as_str(), None));
+        let given = self
+            .parameters
+            .iter()
+            .map(|(name, value)| (name.as_str(), Some(value.as_str())));
+        let mut unfit = Vec::new();
+        for (name, value) in deleted.chain(given) {
+            let part = match parts.as_slice() {
+                [only] if value.is_some() => only,
+                _ => self.owner(&parts, name)?,
+            };
+            unfit.extend(agents::unfit_values(
+                &part.agent,
+                value.map(|value| (name, value)),
+            ));
+            settings::put(configuration, &part.id, PARAMETERS, name, value)?;
+        }
+        for name in &self.unset_meta {
+            settings::put(configuration, &self.name, META, name, None)?;
+        }
+        self.settings.apply(configuration, &self.name)?;
+        self.relate(configuration, view)?;
+        Ok(unfit)
+    }
+
+    fn owner<'p>(&self, parts: &'p [Part], parameter: &str) -> Result<&'p Part, Failure> {
+        let owners: Vec<&Part> = parts
+            .iter()
+            .filter(|part| part.parameters.contains(parameter))
+            .collect();
+        match owners.as_slice() {
+            [only] => Ok(only),
+            [] => {
+                let known = parts
+                    .iter()
+                    .flat_map(|part| &part.parameters)
+                    .map(String::as_str);
+                let hint = suggest(parameter, known).unwrap_or_else(|| {
+                    "'ocf-runner info AGENT' lists those of an agent".to_owned()
+                });
+                Err(Failure::new(
+                    exit::CONFIG,
+                    format!("{} has no parameter '{parameter}'; {hint}", self.name),
+                ))
+            }
+            several => {
+                let ids: Vec<&str> = several.iter().map(|part| part.id.as_str()).collect();
+                Err(Failure::new(
+                    exit::MULTIPLE,
+                    format!(
+                        "several parts of {} have the parameter '{parameter}': name {} instead",
+                        self.name,
+                        ids.join(" or ")
+                    ),
+                ))
+            }
+        }
+    }
+
+    fn relate(&self, configuration: &mut Element, view: &View) -> Result<(), Failure> {
+        let top = relations::outermost(view, &self.name)?;
+        let template = configuration
+            .find_id(&top.id)
+            .and_then(|resource| config::meta(resource, TEMPLATE));
+        let own = Dependent {
+            id: &top.id,
+            has_primary: top.promotable,
+            is_job: template == Some(&Template::Job.to_string()),
+        };
+        let is_in =
+            |name, top: &str| relations::outermost(view, name).is_ok_and(|found| found.id == top);
+        let mut ended = Vec::new();
+        for name in &self.independent_of {
+            let other = relations::outermost(view, name)?;
+            let all = configuration
+                .children_named("constraints")
+                .flat_map(Element::children);
+            ended.extend(
+                all.filter(|c| {
+                    relations::ends(c)
+                        .is_some_and(|ends| is_in(ends.0, own.id) && is_in(ends.1, &other.id))
+                })
+                .cloned(),
+            );
+        }
+        config::prune(configuration, &|element| ended.contains(element));
+        for mut new in self.relations.constraints(&own, view)? {
+            let constraints = configuration.child_or_insert("constraints");
+            if constraints.children().any(|known| *known == new) {
+                continue;
+            }
+            constraints.retain_children(|known| !relations::is_rival(known, &new));
+            new.set_attr(
+                "id",
+                settings::unused_id(configuration, new.id().unwrap_or_default()),
+            );
+            configuration.child_or_insert("constraints").push(new);
+        }
+        Ok(())
+    }
+}
+
+impl Part {
+    fn of(id: String, configuration: &Element, view: &View) -> Option<Self> {
+        let agent = view
+            .resources
+            .iter()
+            .find(|r| scheduler::base_name(&r.id) == id)?
+            .agent
+            .clone();
+        let set = config::pairs(configuration.child("resources")?.find_id(&id)?, PARAMETERS)
+            .map(|(name, _)| name.to_owned());
+        let known = config::metadata(&agent).unwrap_or_default().parameters;
+        Some(Self {
+            parameters: set.chain(known.into_iter().map(|p| p.name)).collect(),
+            id,
+            agent,
+        })
+    }
+}

@@ -1,0 +1,74 @@
+//! Asks an agent on this node whether it accepts a resource's parameters. Many agents cannot even stop with parameters that they
+//! reject, and a failed stop gets the node fenced.
+
+use crate::configuration as config;
+use cib::Element;
+use client::{agents, exit, time};
+use diagnosis::{operation_input, view};
+use ocf_runner::Runner;
+use scheduler::Reading;
+
+/// The exit codes with which an agent rejects its parameters, and not this node: `OCF_ERR_ARGS` and `OCF_ERR_CONFIGURED`.
+const REJECTIONS: [i32; 2] = [2, 6];
+
+pub(crate) struct Objection {
+    rc: i32,
+    pub(crate) reason: String,
+}
+
+/// Runs `validate-all`, if the agent can be asked. `depth` is the `OCF_CHECK_LEVEL`.
+pub(crate) fn objection(
+    document: &Element,
+    id: &str,
+    node: &str,
+    depth: Option<&str>,
+) -> Option<Objection> {
+    let action =
+        operation_input::as_ordered(document, id, "validate-all", node, time::now_s()).ok()?;
+    // The validation of pgsql changes postgresql.conf.
+    if action.class != "ocf" || action.kind == "pgsql" {
+        return None;
+    }
+    let mut settings = agents::runner().config().clone();
+    settings
+        .environment
+        .extend(depth.map(|depth| ("OCF_CHECK_LEVEL".to_owned(), depth.to_owned())));
+    let runner = Runner::new(settings);
+    let outcome = agents::runtime()
+        .ok()?
+        .block_on(runner.run(&action, |_, _| {}));
+    let said = [&outcome.reason, &outcome.stderr].map(|text| text.lines().next_back());
+    let reason = said.into_iter().flatten().next().map(str::to_owned);
+    let is_fine = [0, i32::from(exit::UNIMPLEMENTED)].contains(&outcome.rc);
+    (!is_fine).then(|| Objection {
+        rc: outcome.rc,
+        reason: reason.unwrap_or_else(|| view::outcome(outcome.rc.into(), None)),
+    })
+}
+
+/// The changed parameters that agents reject, in words. An agent that also objects to the old ones cannot judge on this node.
+pub(crate) fn rejected_changes(before: &Element, after: &Element, node: &str) -> Vec<String> {
+    let mut readings = [before, after].map(|document| Reading::of(document, time::now_s()));
+    let resources = config::section(before, "resources").flat_map(config::with_descendants);
+    let primitives = resources
+        .filter(|e| e.name() == "primitive")
+        .filter_map(Element::id);
+    let changed = primitives.filter(|id| {
+        let [old, new] = readings.each_mut().map(|reading| {
+            reading
+                .values(id, Some(node))
+                .map(|values| values.parameters)
+        });
+        new.is_some() && old != new
+    });
+    let rejected = changed.filter_map(|id| {
+        let new = objection(after, id, node, None).filter(|o| REJECTIONS.contains(&o.rc))?;
+        objection(before, id, node, None).is_none().then(|| {
+            format!(
+                "the agent of {id} rejects the new parameters on {node}: {}",
+                new.reason
+            )
+        })
+    });
+    rejected.collect()
+}

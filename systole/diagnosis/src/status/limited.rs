@@ -1,0 +1,32 @@
+//! The report for a user from whom access control lists hide a part of the cluster. It must never take what is hidden for missing.
+
+use super::{Problem, problem};
+use cib::Element;
+use std::collections::BTreeSet;
+
+/// The document without the histories of hidden resources, which the scheduler would take for deleted ones.
+pub(super) fn without_hidden(document: &Element) -> Element {
+    fn prune(parent: &mut Element, shown: &BTreeSet<&str>) {
+        parent.retain_children(|e| {
+            e.name() != "lrm_resource"
+                || e.id()
+                    .is_some_and(|id| shown.contains(scheduler::base_name(id)))
+        });
+        parent.children_mut().for_each(|child| prune(child, shown));
+    }
+    let primitives = document.descendants().filter(|e| e.name() == "primitive");
+    let mut rest = document.clone();
+    prune(
+        rest.child_or_insert("status"),
+        &primitives.filter_map(Element::id).collect(),
+    );
+    rest
+}
+
+pub(super) fn note() -> Problem {
+    problem(
+        "Access control lists hide a part of the cluster from you. Hidden resources are left out, and neither fencing nor the loss \
+         of a node is judged.",
+        "for the whole report, ask as root",
+    )
+}

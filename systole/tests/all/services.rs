@@ -1,0 +1,127 @@
+//! Tests `systole service add --agent`, `set` and `list` on a file.
+
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
+
+use crate::everyday::Place;
+
+#[test]
+fn services_are_put_after_with_and_apart_from_each_other() {
+    let place = Place::new();
+    place.expect("service add mail --agent systemd:postfix --agent systemd:dovecot.service as imap --apart-from db", 0, "Start mail-imap ( beta )");
+    place.settle();
+    place.expect(
+        "service set mail --with shop --unset-meta resource-stickiness",
+        0,
+        "Move mail-postfix ( beta -> alpha )",
+    );
+    place.settle();
+    place.expect_no_change(
+        "service set mail --with shop --after shop",
+        0,
+        "mail is unchanged",
+    );
+    place.expect_no_change("service set shop --after mail", 78, "forms a loop");
+    place.expect_no_change(
+        "service set backup --apart-from shop --with web",
+        64,
+        "both with",
+    );
+    place.expect_no_change("service set web --after db", 64, "name another service");
+    place.expect_no_change("service remove shop", 105, "has not made that resource");
+    place.expect(
+        "service set mail --independent-of shop --apart-from backup",
+        0,
+        "alpha -> beta",
+    );
+    place.settle();
+    place.expect("service stop backup", 0, "");
+    place.settle();
+    place.expect_no_change("service set shop --after backup", 78, "would stop");
+    place.expect("service set backup --apart-from mail", 0, "");
+    place.expect("service remove mail", 0, "");
+    assert!(
+        !place
+            .expect("cibadmin -Q -o constraints", 0, "")
+            .contains("mail")
+    );
+}
+
+#[test]
+fn a_wrong_description_adds_nothing() {
+    let place = Place::new();
+    for (words, code, says) in [
+        ("port=1", 64, "is not an agent"),
+        ("ocf:Dummy", 64, "is not an agent"),
+        ("Nowhere", 105, "no agent 'Nowhere'"),
+        ("stonith:ipmi", 64, "systole fence setup"),
+        ("systemd:a as", 64, "cannot be a name"),
+        (
+            "systemd:a as x --agent systemd:b as x",
+            64,
+            "two parts are called 'x'",
+        ),
+        ("systemd:a port=1", 78, "takes no parameters"),
+        (
+            "systemd:a --agent systemd:b -p port=1",
+            64,
+            "behind its agent",
+        ),
+        ("systemd:a --promotable", 64, "'promote'"),
+        ("systemd:a --after shoop", 105, "did you mean 'shop'"),
+        ("systemd:a --op stop.timout=1", 64, "did you mean 'timeout'"),
+        ("systemd:a --op stop.timeout=1x", 78, "not a valid time"),
+        ("systemd:a --meta migration-treshold=1", 78, "did you mean"),
+    ] {
+        place.expect_no_change(&format!("service add new --agent {words}"), code, says);
+    }
+}
+
+#[test]
+fn what_was_made_in_xml_is_listed_and_changed() {
+    let place = Place::new();
+    place.expect(
+        "service list",
+        0,
+        "shop - runs on alpha backup - runs on alpha",
+    );
+    let set = "service set db state=/run/new --meta priority=5 --op stop.timeout=1.5min";
+    place.expect_no_change(&format!("{set} -n"), 0, "state /run/new (was /run/db)");
+    place.expect(set, 0, "Restart web");
+    place.expect("cibadmin -Q -o resources", 0, r#"timeout="90000ms""#);
+    place.expect_no_change(&format!("{set} --json"), 0, r#""changed": false"#);
+    place.expect("service set web state=/run/web", 0, "");
+    place.expect_no_change("service set shop state=/x", 109, "name db or web");
+    place.expect_no_change("service set shop staet=/x", 78, "did you mean 'state'");
+    place.expect(
+        "service set db --unset state --unset-meta priority",
+        0,
+        "state deleted",
+    );
+    assert!(!place.read("cib.xml").contains("priority"));
+    place.expect("service stop backup", 0, "");
+    place.settle();
+    place.expect("service list --json", 0, r#""services": []"#);
+}
+
+#[test]
+fn secrets_and_rules_are_not_overwritten() {
+    let place = Place::new();
+    place.expect(
+        &format!("crm_resource -r web -p passwd -v lrm://{}", "0".repeat(32)),
+        0,
+        "",
+    );
+    place.expect_no_change(
+        "service set web passwd=plain",
+        107,
+        "cibsecret set web passwd",
+    );
+    let ruled = r#"<rule id="r" score="1"><expression id="e" attribute="site" operation="defined"/></rule><nvpair id="db-state""#;
+    place.write(
+        "cib.xml",
+        &place
+            .read("cib.xml")
+            .replace(r#"<nvpair id="db-state""#, ruled),
+    );
+    place.expect_no_change("service set db state=/x", 109, "depends on a rule");
+}

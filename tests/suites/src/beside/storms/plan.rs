@@ -1,0 +1,256 @@
+//! What happens in a storm, and when: a pure function of the seed.
+
+use crate::differential::generator::dice::Dice;
+use std::fmt;
+
+/// The lab's names for its first nodes.
+pub(super) const NAMES: [&str; 5] = ["alpha", "beta", "gamma", "delta", "epsilon"];
+
+pub(super) type Node = &'static str;
+
+/// What happens to a node while a step lasts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Fault {
+    /// Its processes are killed. Unless it is fenced, it reboots when the step ends.
+    Crash,
+    /// The same, but its connections are not closed.
+    Silence,
+    /// It has no power, and its fence device says so.
+    PowerLoss,
+    /// It loses its power and never returns.
+    Destroyed,
+    /// Its daemons are stopped in order, and started when the step ends.
+    Stop,
+    Pause,
+    /// No packet passes between it and this node.
+    Cut(Node),
+    /// Its packets to this node are dropped.
+    OneWay(Node),
+    Isolated,
+    /// No packet passes between any nodes.
+    SwitchDown,
+    /// Its fence device does not answer.
+    DeviceDown,
+    DiskFull,
+    /// Writes to its disk block, and its services fail and cannot be stopped. A reboot ends that.
+    DiskHangs,
+    /// Its daemons can start no process or thread.
+    NoFork,
+    /// Its controller is killed once, as by the OOM killer.
+    DaemonKilled,
+}
+
+/// One fault. Times are counted from the beginning of the storm.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Step {
+    pub(super) fault: Fault,
+    pub(super) node: Node,
+    pub(super) from_s: u64,
+    pub(super) until_s: u64,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Plan {
+    pub(super) seed: u64,
+    pub(super) nodes: &'static [Node],
+    /// Without fencing, the cluster is a pair with `no-quorum-policy=ignore`.
+    pub(super) fencing: bool,
+    /// In the order in which they begin.
+    pub(super) steps: Vec<Step>,
+}
+
+impl Plan {
+    pub(super) fn of(seed: u64) -> Self {
+        let dice = &mut Dice::new(seed);
+        let nodes = &NAMES[..pick(dice, &[2, 2, 2, 3, 3, 3, 4, 5])];
+        let fencing = nodes.len() > 2 || dice.percent(75);
+        let mut plan = Self {
+            seed,
+            nodes,
+            fencing,
+            steps: Vec::new(),
+        };
+        let mut at_s = 0;
+        for _ in 0..dice.range(3, 5) {
+            at_s = match dice.below(20) {
+                0 => plan.add_full_stop(dice, Fault::PowerLoss, at_s),
+                1 => plan.add_full_stop(dice, Fault::Stop, at_s),
+                _ => plan.add_fault(dice, at_s),
+            };
+            at_s += pick(dice, &[0, 1, 2, 7, 9, 14]);
+        }
+        plan
+    }
+
+    /// When the last fault that ends is over.
+    pub(super) fn end_s(&self) -> u64 {
+        self.steps
+            .iter()
+            .map(|step| step.until_s)
+            .max()
+            .unwrap_or(0)
+    }
+
+    pub(super) fn has(&self, fault: Fault, node: Node) -> bool {
+        self.steps
+            .iter()
+            .any(|step| step.fault == fault && step.node == node)
+    }
+
+    /// The nodes that are not destroyed.
+    pub(super) fn survivors(&self) -> Vec<Node> {
+        self.nodes
+            .iter()
+            .copied()
+            .filter(|node| !self.has(Fault::Destroyed, node))
+            .collect()
+    }
+
+    /// Adds one fault, and returns when it begins.
+    fn add_fault(&mut self, dice: &mut Dice, at_s: u64) -> u64 {
+        use Fault::*;
+        let node = pick(dice, &self.survivors());
+        let others: Vec<_> = self
+            .nodes
+            .iter()
+            .copied()
+            .filter(|other| *other != node)
+            .collect();
+        let other = pick(dice, &others);
+        let loss = if self.can_spare_a_node() {
+            Destroyed
+        } else {
+            PowerLoss
+        };
+        // In a pair, neither node can tell which of them is cut off.
+        let isolated = if others.len() == 1 {
+            Cut(other)
+        } else {
+            Isolated
+        };
+        #[rustfmt::skip] // a list
+        let faults = [
+            Crash, Silence, PowerLoss, loss, Stop, Pause, Cut(other), OneWay(other), isolated, SwitchDown, DeviceDown,
+            DiskFull, DiskHangs, NoFork, DaemonKilled,
+        ];
+        let fault = pick(dice, &faults);
+        let lasts_s = match fault {
+            Destroyed | DaemonKilled => 0,
+            NoFork => 8,
+            DiskHangs => 40,
+            _ => pick(dice, &[3, 5, 12, 20, 30]),
+        };
+        self.add(fault, node, at_s, at_s + lasts_s);
+        at_s
+    }
+
+    /// Takes all nodes down, at once or one after the other, and returns when that is done. They come back at different times,
+    /// and the last one perhaps never.
+    fn add_full_stop(&mut self, dice: &mut Dice, fault: Fault, at_s: u64) -> u64 {
+        let mut nodes = self.survivors();
+        let first = dice.index(nodes.len());
+        nodes.rotate_left(first);
+        let gap_s = pick(dice, &[0, 3]);
+        let down_s = at_s + gap_s * nodes.len() as u64 + 2;
+        for (turn, node) in (0..).zip(&nodes) {
+            self.add(
+                fault,
+                node,
+                at_s + gap_s * turn,
+                down_s + pick(dice, &[1, 1, 8]),
+            );
+        }
+        if let Some(last) = nodes
+            .last()
+            .filter(|_| self.can_spare_a_node() && dice.percent(50))
+        {
+            self.add(Fault::Destroyed, last, down_s, down_s);
+        }
+        down_s
+    }
+
+    /// Whether a majority, or one node of a pair, survives if one more is destroyed.
+    fn can_spare_a_node(&self) -> bool {
+        let needed = if self.nodes.len() == 2 {
+            1
+        } else {
+            self.nodes.len() / 2 + 1
+        };
+        self.survivors().len() > needed
+    }
+
+    fn add(&mut self, fault: Fault, node: Node, from_s: u64, until_s: u64) {
+        self.steps.push(Step {
+            fault,
+            node,
+            from_s,
+            until_s,
+        });
+    }
+}
+
+impl Step {
+    /// Whether this fault is a reason to fence a node that is running.
+    pub(super) fn justifies_fencing(&self, node: Node) -> bool {
+        use Fault::*;
+        match self.fault {
+            SwitchDown => true,
+            Cut(other) | OneWay(other) => node == self.node || node == other,
+            Pause | Isolated | DiskFull | DiskHangs | DaemonKilled => node == self.node,
+            Crash | Silence | PowerLoss | Destroyed | Stop | DeviceDown | NoFork => false,
+        }
+    }
+}
+
+impl fmt::Display for Plan {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let fencing = if self.fencing { "" } else { " without fencing" };
+        let steps: Vec<_> = self.steps.iter().map(Step::to_string).collect();
+        write!(
+            f,
+            "storm {}, {} nodes{fencing}: {}",
+            self.seed,
+            self.nodes.len(),
+            steps.join(", ")
+        )
+    }
+}
+
+impl fmt::Display for Step {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self {
+            fault,
+            node,
+            from_s,
+            until_s,
+        } = self;
+        match fault {
+            Fault::Cut(other) => write!(f, "Cut {node}<->{other}"),
+            Fault::OneWay(other) => write!(f, "Cut {node}->{other}"),
+            Fault::SwitchDown => write!(f, "{fault:?}"),
+            _ => write!(f, "{fault:?} {node}"),
+        }?;
+        match from_s == until_s {
+            true => write!(f, " at {from_s} s"),
+            false => write!(f, " {from_s}-{until_s} s"),
+        }
+    }
+}
+
+fn pick<T: Copy>(dice: &mut Dice, choices: &[T]) -> T {
+    choices[dice.index(choices.len())]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn steps_are_in_order_and_leave_enough_nodes_to_serve() {
+        for plan in (0..1_000).map(Plan::of) {
+            assert!(plan.steps.is_sorted_by_key(|step| step.from_s), "{plan}");
+            let (left, all) = (plan.survivors().len(), plan.nodes.len());
+            assert!(2 * left > all || (left, all) == (1, 2), "{plan}");
+        }
+    }
+}

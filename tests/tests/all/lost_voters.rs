@@ -1,0 +1,331 @@
+//! Tests that a cluster goes on without a voter, and becomes one again when that voter returns.
+
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // nothing here but tests
+
+use tests::{
+    cluster::{Cluster, NODES, eventually},
+    executable,
+};
+
+const WEB: &str = r#"<primitive id="web" class="ocf" provider="systole" type="Audited"><operations><op id="web-monitor" name="monitor" interval="1s" timeout="10s"/></operations></primitive>"#;
+const DATABASE: &str = r#"<clone id="db-clone"><meta_attributes id="db-meta"><nvpair id="db-promotable" name="promotable" value="true"/></meta_attributes><primitive id="db" class="ocf" provider="systole" type="Stateful"/></clone>"#;
+const PAIR: [&str; 2] = ["alpha", "beta"];
+
+fn three() -> Option<Cluster> {
+    Some(Cluster::with(
+        &executable("lost voters")?,
+        &[],
+        &format!("{WEB}{DATABASE}"),
+        "",
+    ))
+}
+
+fn pair_without_fencing() -> Option<Cluster> {
+    let cluster = Cluster::with(&executable("lost voters")?, &["--nodes", "2"], WEB, "");
+    cluster.on("alpha", "crm_attribute -n stonith-enabled -v false");
+    Some(cluster)
+}
+
+fn lab(cluster: &Cluster, verb: &str, args: &[&str]) {
+    let ended = cluster.lab.lab(verb, args);
+    assert_eq!(ended.code, Some(0), "{}", ended.text);
+}
+
+/// Waits until a command prints these words, and returns all that it prints.
+fn shows(cluster: &Cluster, node: &str, command: &str, words: &str) -> String {
+    let mut text = String::new();
+    eventually(&format!("'{command}' on {node} says: {words}"), || {
+        text = cluster.lab.sh(node, command).text;
+        text.contains(words)
+    });
+    text
+}
+
+fn sets(cluster: &Cluster, node: &str, name: &str) {
+    cluster.on(
+        node,
+        &format!("crm_attribute --node {node} --name {name} --update yes"),
+    );
+}
+
+/// Does what the status advises about changes that were set aside on a node.
+fn applies_what_was_set_aside(cluster: &Cluster, node: &str) {
+    let advice = "cibadmin --patch --xml-file ";
+    let status = shows(cluster, node, "systole status", advice);
+    let file = status
+        .split(advice)
+        .nth(1)
+        .unwrap()
+        .split(';')
+        .next()
+        .unwrap();
+    cluster.on(node, &format!("{advice}{file} && rm {file}"));
+    eventually("the status forgets them", || {
+        !cluster.lab.sh(node, "systole status").text.contains(advice)
+    });
+}
+
+/// Cuts the cable, does something on each node, and repairs the cable once both serve and have changed something.
+fn splits_and_reunites(cluster: &Cluster, on_each: impl Fn(&str, &str)) {
+    cluster.rest();
+    lab(cluster, "cut", &PAIR);
+    for (node, other) in [("alpha", "beta"), ("beta", "alpha")] {
+        on_each(node, other);
+        shows(
+            cluster,
+            node,
+            "crm_mon -1",
+            &format!("OFFLINE: [ {other} ]"),
+        );
+        shows(cluster, node, "crm_resource --locate -r web", node);
+    }
+    sets(cluster, "alpha", "lesser");
+    sets(cluster, "beta", "greater");
+    sets(cluster, "beta", "newest");
+    lab(cluster, "heal", &[]);
+    for node in PAIR {
+        shows(cluster, node, "crm_mon -1", "Online: [ alpha beta ]");
+    }
+    cluster.rest();
+    assert_eq!(
+        cluster
+            .on("beta", "crm_resource --locate -r web")
+            .lines()
+            .count(),
+        1
+    );
+    assert!(
+        !cluster
+            .on("alpha", "cibadmin -Q -o nodes")
+            .contains("lesser")
+    );
+    applies_what_was_set_aside(cluster, "alpha");
+    assert!(shows(cluster, "beta", "cibadmin -Q -o nodes", "lesser").contains("newest"));
+    assert_eq!(cluster.fenced(), 0);
+}
+
+#[test]
+#[ignore = "needs a lab"]
+fn a_majority_serves_without_the_node_that_ran_last_and_takes_it_back() {
+    let Some(cluster) = three() else { return };
+    for node in PAIR {
+        cluster.on(node, "systole cluster stop");
+    }
+    sets(&cluster, "gamma", "alone");
+    for node in NODES {
+        lab(&cluster, "off", &[node, "--keep"]);
+    }
+    for node in PAIR {
+        lab(&cluster, "on", &[node]);
+    }
+    shows(
+        &cluster,
+        "alpha",
+        "systole status",
+        "db-clone is not promoted, because gamma",
+    );
+    cluster.rest();
+    assert_ne!(cluster.place("web"), "gamma");
+    assert!(!cluster.on("alpha", "crm_mon -1").contains("Promoted: ["));
+    assert!(
+        cluster
+            .on("alpha", "stonith_admin --history gamma")
+            .contains("reboot of gamma")
+    );
+
+    for node in PAIR {
+        lab(&cluster, "cut", &[node, "gamma"]);
+    }
+    lab(&cluster, "on", &["gamma"]);
+    shows(
+        &cluster,
+        "gamma",
+        "systole status",
+        "gamma has booted, and starts nothing",
+    );
+    assert_ne!(cluster.place("web"), "gamma");
+
+    let fenced = cluster.fenced();
+    lab(&cluster, "heal", &[]);
+    shows(&cluster, "alpha", "crm_mon -1", "Promoted: [ gamma ]");
+    shows(
+        &cluster,
+        "alpha",
+        "cibadmin -Q -o constraints",
+        "<constraints/>",
+    );
+    applies_what_was_set_aside(&cluster, "gamma");
+    shows(&cluster, "alpha", "cibadmin -Q -o nodes", "alone");
+    assert_eq!(cluster.fenced(), fenced);
+}
+
+#[test]
+#[ignore = "needs a lab"]
+fn after_a_full_stop_any_majority_starts_everything() {
+    let Some(cluster) = three() else { return };
+    cluster.on("gamma", "systole cluster stop --all </dev/null");
+    for node in NODES {
+        lab(&cluster, "off", &[node, "--keep"]);
+    }
+    for node in PAIR {
+        lab(&cluster, "on", &[node]);
+    }
+    shows(&cluster, "alpha", "crm_mon -1", "Promoted: [");
+    eventually("web runs", || cluster.places().contains_key("web"));
+    let history = cluster.on("alpha", "stonith_admin --history gamma");
+    assert!(!history.contains("of gamma"), "{history}");
+}
+
+#[test]
+#[ignore = "needs a lab"]
+fn a_pair_that_ignores_the_quorum_serves_on_both_sides_and_reunites() {
+    let Some(cluster) = pair_without_fencing() else {
+        return;
+    };
+    cluster.on("alpha", "crm_attribute -n no-quorum-policy -v ignore");
+    shows(
+        &cluster,
+        "beta",
+        "systole status",
+        "each side starts every resource",
+    );
+    splits_and_reunites(&cluster, |_, _| {});
+
+    for node in PAIR {
+        lab(&cluster, "off", &[node, "--keep"]);
+    }
+    lab(&cluster, "on", &["alpha"]);
+    shows(
+        &cluster,
+        "alpha",
+        "crm_resource --locate -r web",
+        "running on: alpha",
+    );
+}
+
+#[test]
+#[ignore = "needs a lab"]
+fn two_nodes_that_were_wrongly_declared_down_reunite_without_a_reboot() {
+    let Some(cluster) = pair_without_fencing() else {
+        return;
+    };
+    splits_and_reunites(&cluster, |node, other| {
+        let confirm = format!("stonith_admin --confirm {other}");
+        eventually("a person is believed", || {
+            cluster.lab.sh(node, &confirm).code == Some(0)
+        });
+    });
+}
+
+/// Stops these nodes one after the other, switches them off, and cuts them off from the others.
+fn leave(cluster: &Cluster, nodes: &[&str], others: &[&str]) {
+    for node in nodes {
+        cluster.on(node, "systole cluster stop");
+        lab(cluster, "off", &[node, "--keep"]);
+        for other in others {
+            lab(cluster, "cut", &[node, other]);
+        }
+    }
+}
+
+#[test]
+#[ignore = "needs a lab"]
+fn a_member_that_was_removed_in_its_absence_still_counts_after_a_boot() {
+    let Some(cluster) = three() else { return };
+    leave(&cluster, &PAIR, &["gamma"]);
+    eventually("beta is no longer heard, and can be removed", || {
+        cluster.lab.sh("gamma", "crm_node -R beta --force").code == Some(0)
+    });
+    lab(&cluster, "off", &["gamma", "--keep"]);
+    lab(&cluster, "on", &["gamma"]);
+    shows(
+        &cluster,
+        "gamma",
+        "systole status",
+        "gamma has booted, and starts nothing",
+    );
+    cluster.on("gamma", "stonith_admin --confirm alpha");
+    shows(
+        &cluster,
+        "gamma",
+        "crm_resource --locate -r web",
+        "running on: gamma",
+    );
+}
+
+#[test]
+#[ignore = "needs a lab"]
+fn nodes_that_have_left_do_not_ignore_the_quorum_by_their_old_options() {
+    let Some(cluster) = three() else { return };
+    cluster.on(
+        "gamma",
+        "crm_attribute -n stonith-enabled -v false && crm_attribute -n no-quorum-policy -v ignore",
+    );
+    leave(&cluster, &PAIR, &["gamma"]);
+    cluster.on(
+        "gamma",
+        "crm_attribute -n no-quorum-policy -v stop && crm_attribute -n stonith-enabled -v true",
+    );
+    for node in PAIR {
+        lab(&cluster, "on", &[node]);
+    }
+    shows(
+        &cluster,
+        "beta",
+        "systole status",
+        "starts nothing until gamma is known to be off",
+    );
+    assert_eq!(cluster.place("web"), "gamma");
+}
+
+#[test]
+#[ignore = "needs a lab"]
+fn no_promotion_waits_for_a_node_that_never_runs_the_resource() {
+    let Some(cluster) = three() else { return };
+    let ban = r#"<rsc_location id="never" rsc="db-clone" node="gamma" score="-INFINITY"/>"#;
+    cluster.on(
+        "gamma",
+        &format!("cibadmin --create -o constraints --xml-text '{ban}'"),
+    );
+    leave(&cluster, &NODES, &[]);
+    for node in PAIR {
+        lab(&cluster, "on", &[node]);
+    }
+    shows(&cluster, "alpha", "crm_mon -1", "Promoted: [");
+}
+
+#[test]
+#[ignore = "needs a lab"]
+fn a_device_that_has_gone_silent_does_not_prove_its_node_still_off() {
+    let Some(program) = executable("lost voters") else {
+        return;
+    };
+    let cluster = Cluster::with(&program, &["--nodes", "5"], WEB, "");
+    leave(&cluster, &NODES, &["delta", "epsilon"]);
+    lab(&cluster, "off", &["epsilon", "--keep"]);
+    lab(&cluster, "break-device", &["epsilon"]);
+    for node in NODES {
+        lab(&cluster, "on", &[node]);
+    }
+    shows(
+        &cluster,
+        "gamma",
+        "systole status",
+        "until epsilon is known to be off",
+    );
+    lab(&cluster, "break-device", &["delta"]);
+    cluster.on("gamma", "stonith_admin --confirm epsilon");
+    shows(
+        &cluster,
+        "gamma",
+        "systole status",
+        "until delta is known to be off",
+    );
+    cluster.on("gamma", "stonith_admin --confirm delta");
+    shows(
+        &cluster,
+        "gamma",
+        "crm_resource --locate -r web",
+        "running on",
+    );
+}

@@ -1,0 +1,209 @@
+//! `release DIR`: creates a Debian package, an RPM package and a tarball with their checksums, and checks all of them.
+//!
+//! The checksums are written last, and only if no check has failed.
+
+use crate::{
+    audit, deb, dist, last_release, rpm,
+    run::{self, Show, cargo},
+    tally::Tally,
+};
+use clap::Args;
+use std::{
+    env::consts::ARCH,
+    fs, io,
+    path::{Path, PathBuf},
+    process::Command,
+    thread,
+    time::Duration,
+};
+
+/// The oldest C library on which a release runs, as the N of glibc 2.N. Enterprise Linux 8 has it.
+const GLIBC_MINOR: u32 = 28;
+
+const CHECKSUMS: &str = "SHA256SUMS";
+
+/// Time limit for the optimised build on a small, busy machine.
+const DEADLINE: Duration = Duration::from_secs(2 * 3600);
+
+/// What to release.
+#[derive(Args)]
+pub struct ReleaseArgs {
+    /// Directory for the files. It is created if it does not exist.
+    #[arg(default_value = "target/packages")]
+    dir: PathBuf,
+    /// Cargo profile of the executable: `dist` (small, but slow to build) or `release`.
+    #[arg(long, default_value = "dist")]
+    profile: String,
+    /// The headers and libraries of glibc 2.28 [default: conda-forge's, which micromamba fetches].
+    #[arg(long, value_name = "DIR")]
+    sysroot: Option<PathBuf>,
+    /// Only pack this program `systole`. Neither it nor the sources are checked.
+    #[arg(long, conflicts_with_all = ["profile", "sysroot"])]
+    program: Option<PathBuf>,
+    /// Revision of the packages, for several packages of one version.
+    #[arg(long, default_value_t = 1)]
+    revision: u32,
+    /// Also install, upgrade and remove both packages in fresh systems (as root).
+    #[arg(long = "try")]
+    is_tried: bool,
+}
+
+/// Builds, packs and checks a release.
+pub fn release(args: &ReleaseArgs, mut tally: Tally) -> Tally {
+    // Those of an earlier run must not vouch for this one. There may be none.
+    let _ = fs::remove_file(args.dir.join(CHECKSUMS));
+    let from_sources = audit::PROGRAMS.iter().filter(|_| args.program.is_none());
+    for program in ["dpkg-deb", "rpmbuild", "rpmlint"]
+        .iter()
+        .chain(from_sources)
+    {
+        tally.check(&format!("{program} is installed"), run::exists(program));
+    }
+    if tally.failed() > 0 {
+        return tally;
+    }
+    let Some(program) = args
+        .program
+        .clone()
+        .or_else(|| checked_build(args, &mut tally))
+    else {
+        return tally;
+    };
+    tally.group("packages");
+    let deb = tally.made(
+        "the Debian package",
+        deb::package(&args.dir, &program, args.revision),
+    );
+    let rpm = tally.made(
+        "the RPM package",
+        rpm::package(&args.dir, &program, args.revision, dist::Compression::Xz),
+    );
+    let tarball = tally.made("the tarball", tarball(&args.dir, &program));
+    if let Some(package) = &rpm {
+        rpm::lint(package, &mut tally);
+    }
+    if args.is_tried {
+        tally.group("trials");
+        deb::try_all(&program, &mut tally);
+    }
+    if tally.failed() == 0 {
+        let files: Vec<PathBuf> = [deb, rpm, tarball].into_iter().flatten().collect();
+        tally.made("the checksums", checksums(&args.dir, &files));
+    }
+    tally
+}
+
+/// Checks the sources, and builds the executable even if they have findings, so that one run shows all that is wrong.
+fn checked_build(args: &ReleaseArgs, tally: &mut Tally) -> Option<PathBuf> {
+    let changes =
+        run::output(Command::new("git").args(["status", "--porcelain", "--untracked-files=no"]));
+    tally.check(
+        "every change is committed",
+        changes.is_ok_and(|list| list.is_empty()),
+    );
+    let is_newer =
+        last_release::version().is_some_and(|last| numbers(&last) < numbers(dist::VERSION));
+    tally.check("the version is above that of the last release", is_newer);
+    let sysroot = args
+        .sysroot
+        .as_ref()
+        .map_or_else(fetch_sysroot, fs::canonicalize);
+    let sysroot = tally.made("the sysroot", sysroot)?;
+    tally.group("build; meanwhile:");
+    // The last step of the build uses only one processor.
+    let (built, audited) = thread::scope(|scope| {
+        let audited = scope.spawn(|| audit::audit(Tally::default()));
+        let built = build(&args.profile, &sysroot);
+        tally.end_group();
+        (built, audited.join())
+    });
+    match audited {
+        Ok(audited) => tally.absorb(audited),
+        Err(_) => tally.check("the audit ran to its end", false),
+    }
+    let program = tally.made("the executable", built)?;
+    let is_portable = fs::read(&program).is_ok_and(|bytes| deb::libc_minor(&bytes) <= GLIBC_MINOR);
+    tally.check(
+        &format!("it needs no glibc above 2.{GLIBC_MINOR}"),
+        is_portable,
+    );
+    Some(program)
+}
+
+fn numbers(version: &str) -> Vec<u64> {
+    version
+        .split('.')
+        .map_while(|part| part.parse().ok())
+        .collect()
+}
+
+fn fetch_sysroot() -> io::Result<PathBuf> {
+    let prefix = std::path::absolute(run::target().join(format!("glibc-2.{GLIBC_MINOR}")))?;
+    let sysroot = prefix.join(format!("{ARCH}-conda-linux-gnu/sysroot"));
+    if !sysroot.exists() {
+        let package = format!(
+            "sysroot_linux-{}=2.{GLIBC_MINOR}",
+            ARCH.trim_start_matches("x86_")
+        );
+        let mut create = Command::new("micromamba");
+        run::output(
+            create
+                .args([
+                    "create",
+                    "--yes",
+                    "--channel=conda-forge",
+                    &package,
+                    "--prefix",
+                ])
+                .arg(prefix),
+        )?;
+    }
+    Ok(sysroot)
+}
+
+/// Compiles the C parts against an old glibc and links with it, in a folder of its own.
+fn build(profile: &str, sysroot: &Path) -> io::Result<PathBuf> {
+    let (target, sysroot) = (run::target().join("portable"), sysroot.display());
+    let mut build = cargo(&[
+        "rustc",
+        "--locked",
+        "-p",
+        "systole",
+        "--bin",
+        "systole",
+        "--profile",
+        profile,
+    ]);
+    build.env("CFLAGS", format!("--sysroot={sysroot}"));
+    build.arg("--target-dir").arg(&target).arg("--");
+    build.arg(format!("-Clink-arg=--sysroot={sysroot}"));
+    // Without this, gcc still prefers this machine's libraries.
+    build.arg(format!("-Clink-arg=-B{sysroot}/usr/lib64"));
+    // This machine's libgcc_s needs a newer glibc, but every node has a libgcc_s of its own.
+    build.arg("-Clink-arg=-Wl,--allow-shlib-undefined");
+    match run::run(&mut build, Show::OnlyFailure, DEADLINE).ok {
+        true => Ok(target.join(profile).join("systole")),
+        false => Err(io::Error::other("cargo failed")),
+    }
+}
+
+fn tarball(dir: &Path, program: &Path) -> io::Result<PathBuf> {
+    let name = format!("systole-{}-linux-{ARCH}", dist::VERSION);
+    let (work, file) = (
+        dist::empty_folder("tarball")?,
+        dir.join(format!("{name}.tar.gz")),
+    );
+    dist::lay_out_package(&work.join(&name), program)?;
+    let mut tar = Command::new("tar");
+    tar.args(["--owner=0", "--group=0", "--sort=name", "-czf"])
+        .arg(&file);
+    run::output(tar.arg("-C").arg(work).arg(name))?;
+    Ok(file)
+}
+
+fn checksums(dir: &Path, files: &[PathBuf]) -> io::Result<PathBuf> {
+    let names = files.iter().filter_map(|file| file.file_name());
+    let lines = run::output(Command::new("sha256sum").args(names).current_dir(dir))?;
+    fs::write(dir.join(CHECKSUMS), lines + "\n")?;
+    Ok(dir.join(CHECKSUMS))
+}

@@ -1,0 +1,129 @@
+//! Creates an RPM package from the files of `dist`, and checks it with rpmlint.
+
+use crate::{
+    dist::{self, Compression},
+    run,
+    tally::Tally,
+};
+use std::{
+    collections::BTreeMap,
+    env::consts::ARCH,
+    fs, io,
+    os::unix::fs::symlink,
+    path::{Path, PathBuf},
+    process::Command,
+};
+
+/// Our agents that stand in for Pacemaker's, which these distributions have only in the packages that ours replaces.
+const PACEMAKER_AGENTS: [&str; 3] = ["Dummy", "Stateful", "ping"];
+
+/// How the directories end that belong to the package as a whole. The others are shared.
+const OWNED: [&str; 3] = ["/systole", "/pacemaker", ".service.d"];
+
+/// Creates a package with an existing program, and returns its file name.
+pub(crate) fn package(
+    dir: &Path,
+    program: &Path,
+    revision: u32,
+    compression: Compression,
+) -> io::Result<PathBuf> {
+    let work = dist::empty_folder("rpm")?;
+    let root = work.join("root");
+    dist::lay_out_package(&root.join("usr"), program)?;
+    let provider = root.join("usr/lib/ocf/resource.d/pacemaker");
+    fs::create_dir_all(&provider)?;
+    for agent in PACEMAKER_AGENTS {
+        symlink(format!("../systole/{agent}"), provider.join(agent))?;
+    }
+    link_duplicates(&root.join("usr/share/pacemaker"))?;
+    let spec = write_spec(&work, revision, &files(&root, "/usr")?)?;
+    let mut build = Command::new("rpmbuild");
+    for (name, path) in [
+        ("_topdir", &work),
+        ("_dbpath", &work.join("db")),
+        ("staged", &root),
+    ] {
+        build
+            .arg("--define")
+            .arg(format!("{name} {}", path.display()));
+    }
+    build.arg("--define=packager The Systole developers <systole@localhost>");
+    build.arg(match compression {
+        Compression::Xz => "--define=_binary_payload w3.xzdio",
+        Compression::None => "--define=_binary_payload w0.gzdio",
+    });
+    run::output(build.args(["-bb", "--quiet"]).arg(spec))?;
+    let name = format!("systole-{}-{revision}.{ARCH}.rpm", dist::VERSION);
+    fs::create_dir_all(dir)?;
+    fs::copy(work.join("RPMS").join(ARCH).join(&name), dir.join(&name))?;
+    Ok(dir.join(name))
+}
+
+/// Checks the spec file alone, which needs no build.
+pub(crate) fn lint_spec(tally: &mut Tally) {
+    let spec = dist::empty_folder("rpm-spec").and_then(|work| write_spec(&work, 1, ""));
+    if let Some(spec) = tally.made("the spec file", spec) {
+        lint(&spec, tally);
+    }
+}
+
+/// Checks a package or a spec file. Only errors count.
+pub(crate) fn lint(file: &Path, tally: &mut Tally) {
+    let mut rpmlint = Command::new("rpmlint");
+    tally.linter(
+        rpmlint
+            .args(["--config", "packaging/rpm/rpmlint.toml"])
+            .arg(file),
+    );
+}
+
+/// Makes the equal files of a directory one file. Several versions of the schema are equal.
+fn link_duplicates(dir: &Path) -> io::Result<()> {
+    let mut seen = BTreeMap::new();
+    for entry in fs::read_dir(dir)?.collect::<Vec<_>>() {
+        let file = entry?.path();
+        if let Some(equal) = seen.insert(fs::read(&file)?, file.clone()) {
+            fs::remove_file(&file)?;
+            fs::hard_link(equal, file)?;
+        }
+    }
+    Ok(())
+}
+
+/// A removal does the same as that of the Debian package, so its scripts are taken from there.
+fn write_spec(work: &Path, revision: u32, files: &str) -> io::Result<PathBuf> {
+    let read = |name| fs::read_to_string(run::root().join("packaging").join(name));
+    let script = |name| {
+        read(name).map(|text| {
+            text.replace("#!/bin/sh\n", "")
+                .replace('%', "%%")
+                .replace('\t', "    ")
+        })
+    };
+    let date = run::output(
+        Command::new("date")
+            .args(["-u", "+%a %b %d %Y"])
+            .env("LC_ALL", "C"),
+    )?;
+    let text = read("rpm/systole.spec")?
+        .replace("@VERSION@", dist::VERSION)
+        .replace("@REVISION@", &revision.to_string())
+        .replace("@DATE@", &date)
+        .replace("@PRERM@", &script("debian/prerm")?)
+        .replace("@POSTRM@", &script("debian/postrm")?)
+        .replace("@FILES@", files);
+    let spec = work.join("systole.spec");
+    fs::write(&spec, text)?;
+    Ok(spec)
+}
+
+/// Returns the lines of `%files` for a path.
+fn files(root: &Path, path: &str) -> io::Result<String> {
+    let staged = root.join(path.trim_start_matches('/'));
+    if !staged.is_dir() || OWNED.iter().any(|end| path.ends_with(end)) {
+        return Ok(format!("{path}\n"));
+    }
+    let below = fs::read_dir(staged)?
+        .map(|entry| files(root, &format!("{path}/{}", entry?.file_name().display())));
+    below.collect()
+}
