@@ -139,7 +139,7 @@ fn a_user_with_a_partial_view_is_told_of_an_outage() {
 fn interrupt(pair: &Pair, words: &str, steps: &str) -> String {
     pair.run("rm -f /run/lab/dies-beta && crm_resource --cleanup && crm_resource --wait");
     pair.run(&format!(
-        r#"set -m; script -qefc "echo \$\$ >/run/pid; exec systole {words}" /run/out </dev/null >/dev/null &
+        r#"set -m; script -qefc "echo \$\$ >/run/pid; exec env --default-signal systole {words}" /run/out </dev/null >/dev/null &
         until tail -1 /run/lab/calls | grep -q start.site.beta; do sleep 0.1; done
         terminal=$! command=$(cat /run/pid); {steps}
         wait $terminal; echo "exit code $?"; while [ -e /proc/$command/exe ]; do sleep 0.1; done; cat /run/out"#
