@@ -520,6 +520,11 @@ impl Membership {
             .map_or(0, |p| p.heard_ms.max(p.unproven_ms.unwrap_or(0)))
     }
 
+    /// When the last heartbeat of a peer was accepted. Unlike [`Self::last_word_ms`], this is never later than the peer's death.
+    pub(crate) fn heartbeat_ms(&self, node: &str) -> u64 {
+        self.peer(node).map_or(0, |p| p.spoke_ms)
+    }
+
     /// When a peer was really last heard, whether it hears this node or not.
     pub(crate) fn last_word_ms(&self, node: &str) -> u64 {
         self.peer(node)

@@ -96,7 +96,7 @@ impl Suspect {
             && facts
                 .identity_of(node)
                 .is_some_and(|i| i.life.number == self.life_number)
-            && facts.membership.last_word_ms(node)
+            && facts.membership.heartbeat_ms(node)
                 > self.since_ms.max(facts.woke_ms) + facts.settings.acknowledged_silence_ms
     }
 }
@@ -149,7 +149,7 @@ impl Wiring {
                 self.suspects.remove(&key);
                 ids_in(device).for_each(|id| self.blamed.add(&facts.miswiring(node, id, None)));
             } else if facts.is_doubtful(node) == Some(false)
-                && facts.membership.last_word_ms(node) > facts.woke_ms
+                && facts.membership.heartbeat_ms(node) > facts.woke_ms
             {
                 let (life_number, setup) = (facts.life_to_end(node), facts.devices.setup.clone());
                 self.suspects.entry(key).or_insert(Suspect {
