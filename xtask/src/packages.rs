@@ -23,6 +23,7 @@ pub const TOOLS: &[&str] = &[
     "openssh-client",
     "procps",
     "resource-agents",
+    "rpm",
     "rpmlint",
 ];
 
