@@ -12,7 +12,6 @@ use crate::{
 };
 use std::{
     process::{Command, ExitCode},
-    thread,
     time::Duration,
 };
 
@@ -45,30 +44,18 @@ pub fn test(tally: Tally) -> Tally {
     let Some(tests) = Tests::plain(&mut tally) else {
         return tally;
     };
-    // Tests with daemons mostly wait. Clippy runs meanwhile, with low priority.
-    thread::scope(|scope| {
-        let linted = scope.spawn(|| {
-            let mut tally = Tally::default();
-            lints(&mut tally);
-            tally.end_group();
-            tally
-        });
-        tally.group("tests with daemons; meanwhile:");
-        tests.run(
-            Kind::Needy,
-            &[
-                ("SYSTOLE_BIN", &executable("test")),
-                ("SYSTOLE_SSHD", &sshd::program()),
-            ],
-            &mut tally,
-        );
-        tally.end_group();
-        match linted.join() {
-            Ok(linted) => tally.absorb(linted),
-            Err(_) => tally.check("the lints ran to the end", false),
-        }
-    });
+    // Nothing else runs meanwhile: the daemons would react to a busy disk, and elect another coordinator.
+    tally.group("tests with daemons");
+    tests.run(
+        Kind::Needy,
+        &[
+            ("SYSTOLE_BIN", &executable("test")),
+            ("SYSTOLE_SSHD", &sshd::program()),
+        ],
+        &mut tally,
+    );
     tests.leave(Kind::Long, "run by 'cargo xtask soak'", &mut tally);
+    lints(&mut tally);
     simulated(tally)
 }
 
