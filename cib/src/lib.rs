@@ -25,6 +25,7 @@ pub mod store;
 mod suggest;
 pub mod term;
 pub mod text;
+mod timeouts;
 mod tree;
 pub mod upgrade;
 pub mod value;

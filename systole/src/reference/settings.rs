@@ -11,6 +11,9 @@ use transport::config::Config;
 fn are_current() {
     let sources = source::read("libs/transport/src/config.rs")
         + &source::below("libs/transport/src/config").concat();
+    let shared = source::read("cib/src/timeouts.rs");
+    let [shared] = source::matches(r"(?s)struct \$name,(.*?) *\$\(\$further", &shared)[0];
+    let sources = sources.replace("struct Timing {", &format!("struct Timing {{{shared}"));
     let required = required();
     let config: Config = serde_json::from_value(required.clone()).unwrap();
     let values = values(&config);
@@ -67,7 +70,7 @@ fn fields<'s>(sources: &'s str, kind: &str) -> Vec<(String, &'s str, &'s str)> {
     let fields = source::documented(r"pub (\w+): (.+),", body);
     assert_eq!(
         fields.len(),
-        body.matches("\n    pub ").count(),
+        body.matches("    pub ").count(),
         "fields of {name}"
     );
     fields
