@@ -33,6 +33,7 @@ mod outbox;
 mod own_access;
 pub mod pauses;
 mod positions;
+mod possible_starts;
 pub(crate) mod power;
 pub(crate) mod promotions;
 pub(crate) mod quarantine;

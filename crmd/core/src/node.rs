@@ -71,6 +71,7 @@ impl Node {
     /// If the snapshot cannot be read; nothing is changed then.
     pub fn install_snapshot(&mut self, snapshot: &[u8]) -> Result<(), SnapshotError> {
         self.local.facts.state = Replicated::restore(snapshot)?;
+        self.local.facts.possible_starts = Default::default();
         self.due_ms = None;
         self.local.quarantine.end();
         self.local.trust();
@@ -752,6 +753,9 @@ impl Node {
         self.requests_tick();
         self.quarantine_step();
         for _ in 0..ROUNDS {
+            if let Some(counts) = self.local.possible_starts.renewed(&self.local) {
+                self.local.facts.possible_starts = counts;
+            }
             self.local.keep_own_lease();
             let lease = self.local.has_lease();
             self.local.set_lease(lease);

@@ -12,7 +12,6 @@ use crate::{
     member::{Facts, Local},
     recovery_without_fencing::without_instance,
 };
-use cib::Element;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Names of resources without instance numbers, by node.
@@ -28,11 +27,15 @@ pub(super) struct DoubtTracker {
     doubts: Doubts,
     /// Members that the previous coordinator had already lost.
     lost_before: BTreeSet<NodeName>,
+    /// The doubts as the members are told them, unless they have changed since. There may be thousands.
+    told: Option<String>,
 }
 
 impl DoubtTracker {
     /// What always holds.
     pub(crate) fn check(&self, facts: &Facts) -> Checked {
+        let holds = self.told.iter().all(|told| *told == write(&self.doubts));
+        ensure(holds, "the members are told the current doubts")?;
         let holds = !self.doubts.contains_key(facts.me());
         ensure(holds, "a coordinator knows what runs on its own node")
     }
@@ -42,12 +45,14 @@ impl DoubtTracker {
         Self {
             doubts: facts.reported_doubts(),
             lost_before: facts.lost_before(),
+            told: None,
         }
     }
 
     /// Ends the doubts about a node that has answered.
     pub(super) fn forget(&mut self, node: &NodeName) {
         self.doubts.remove(node);
+        self.told = None;
     }
 
     pub(super) fn concerns(&self, node: &NodeName) -> bool {
@@ -72,6 +77,7 @@ impl DoubtTracker {
         }
         let doubts = self.doubts.entry(node.clone()).or_default();
         doubts.insert(without_instance(resource).to_owned());
+        self.told = None;
     }
 
     /// Until its lease ended, the previous coordinator may have started anything on the members that were lost with it.
@@ -80,6 +86,7 @@ impl DoubtTracker {
         for (node, resources) in &mut self.doubts {
             if resources.remove(ANYTHING) {
                 self.lost_before.remove(node);
+                self.told = None;
             }
         }
         if broken::is(Breakage::DecideWithoutAnswer) {
@@ -129,14 +136,12 @@ impl DoubtTracker {
     /// Drops the doubts about ended lives, and returns the others as the members are told them.
     pub(super) fn publish(&mut self, facts: &Facts) -> Option<String> {
         let members = &facts.state.members;
-        self.doubts
-            .retain(|node, _| members.get(node).is_some_and(|m| m.is_active()));
-        let places = self.doubts.iter().flat_map(|(node, resources)| {
-            let of_node = resources.iter();
-            of_node.map(move |resource| format!("{node}/{resource}"))
-        });
-        let joined = places.collect::<Vec<_>>().join(" ");
-        Some(joined).filter(|joined| !joined.is_empty())
+        let has_ended = |node: &NodeName| !members.get(node).is_some_and(|m| m.is_active());
+        while let Some(node) = self.doubts.keys().find(|n| has_ended(n)).cloned() {
+            self.forget(&node);
+        }
+        let told = self.told.get_or_insert_with(|| write(&self.doubts));
+        Some(told.clone()).filter(|told| !told.is_empty())
     }
 }
 
@@ -156,9 +161,7 @@ impl Facts {
         let histories = known.flat_map(|k| &k.resources);
         let running = histories.filter(|(_, h)| scheduler::history::is_running(h));
         let running: BTreeSet<&str> = running.map(|(name, _)| without_instance(name)).collect();
-        let elements = self.state.cib.descendants();
-        let primitives = elements.filter(|e| e.name() == "primitive");
-        let names = primitives.filter_map(Element::id);
+        let names = self.primitives.iter().map(String::as_str);
         names.filter(|id| !running.contains(id)).collect()
     }
 
@@ -175,10 +178,19 @@ impl Facts {
     }
 
     fn doubts_of_coordinator(&self) -> Doubts {
-        let value = self
-            .coordinator()
-            .and_then(|n| self.status_of(n)?.attributes.get(DOUBTS));
-        read(value.map(String::as_str).into_iter())
+        read([self.told_doubts()].into_iter())
+    }
+
+    /// The doubts of the current coordinator, as it has told them.
+    pub(crate) fn told_doubts(&self) -> &str {
+        let status = self.coordinator().and_then(|n| self.status_of(n));
+        let told = status.and_then(|s| s.attributes.get(DOUBTS));
+        told.map_or("", String::as_str)
+    }
+
+    /// Whether the coordinator cannot yet name what may run on some node.
+    pub(crate) fn doubts_anything(&self) -> bool {
+        self.told_doubts().contains(ANYTHING)
     }
 
     /// The resources that the current coordinator has doubts about.
@@ -233,4 +245,12 @@ fn read<'a>(values: impl Iterator<Item = &'a str>) -> Doubts {
         of_node.insert(resource.to_owned());
     }
     doubts
+}
+
+fn write(doubts: &Doubts) -> String {
+    let places = doubts.iter().flat_map(|(node, resources)| {
+        let of_node = resources.iter();
+        of_node.map(move |resource| format!("{node}/{resource}"))
+    });
+    places.collect::<Vec<_>>().join(" ")
 }

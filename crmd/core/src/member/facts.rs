@@ -13,6 +13,7 @@ use super::{
     membership::{BeatContent, Membership, Reach},
     own_access::OwnAccess,
     pauses::PauseEnds,
+    possible_starts::PossibleStarts,
     raft_view::Raft,
     regroup::BootGuard,
     showing::Appearance,
@@ -72,6 +73,7 @@ pub(crate) struct Facts {
     pub(crate) shots: Shots,
     pub(crate) own_access: OwnAccess,
     pub(crate) pause_ends: PauseEnds,
+    pub(crate) possible_starts: PossibleStarts,
 }
 
 impl Facts {
@@ -82,6 +84,7 @@ impl Facts {
         self.shots.check()?;
         self.split_brain.check(self)?;
         self.pause_ends.check(self)?;
+        self.possible_starts.check(self)?;
         let obeyed = self.obeyed.as_ref().map(|(term, _)| *term);
         let holds = obeyed.max(self.leads) <= Some(self.executor.term());
         ensure(holds, "the executor knows the latest term")
@@ -119,6 +122,7 @@ impl Facts {
             storage_trouble: None,
             shots: Shots::default(),
             pause_ends: PauseEnds::default(),
+            possible_starts: PossibleStarts::default(),
         }
     }
 

@@ -9,14 +9,11 @@ use crate::{
     attributes::WITHOUT_QUORUM,
     broken::{self, Breakage},
     command::RunId,
-    history,
     ids::NodeName,
     member::Facts,
     membership::Reach,
-    transition,
     view::Waits,
 };
-use cib::Element;
 use scheduler::{
     Decision, NoQuorum,
     graph::{Action, ActionKind},
@@ -66,11 +63,6 @@ fn stop_ms(action: &Action, node: &str) -> u64 {
     }
     let timeout = action.attributes.get("CRM_meta_timeout");
     timeout.and_then(|t| t.parse().ok()).unwrap_or(0)
-}
-
-fn is_coming_up(history: &Element) -> bool {
-    let mut operations = history::pending(history).filter_map(|e| e.attr("operation"));
-    operations.any(transition::brings_up)
 }
 
 /// A resource's name without its instance number.
@@ -204,10 +196,7 @@ impl Facts {
         };
         let heard_ms = self.membership.peer(node).map_or(0, |p| p.heard_ms);
         let s = &self.settings;
-        // It tells of a start before it has worked out what that means for its stops.
-        let histories = known.into_iter().flat_map(|k| k.resources.values());
-        let starting = histories.filter(|h| is_coming_up(h)).count() as u64;
-        let unseen = starting + self.unseen_starts_on(node);
+        let unseen = self.possible_starts.on(self, node);
         let unseen_ms = s.stop_budget_ms * unseen.min(MOST_UNSEEN_STOPS);
         let budget_ms = s.stop_budget_ms.max(stops_ms) + unseen_ms;
         let grace_ms = s.quorum_grace_ms + self.others_tolerance_ms();
