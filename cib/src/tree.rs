@@ -288,6 +288,21 @@ impl Element {
         self
     }
 
+    /// Returns the element with character data at the end.
+    #[must_use]
+    pub fn with_text(mut self, text: impl Into<Box<str>>) -> Self {
+        self.push_node(Node::Text(text.into()));
+        self
+    }
+
+    /// Creates an `<nvpair>`.
+    pub fn nvpair(id: impl AsRef<str>, name: impl AsRef<str>, value: impl AsRef<str>) -> Self {
+        Self::new("nvpair")
+            .with_attr("id", id)
+            .with_attr("name", name)
+            .with_attr("value", value)
+    }
+
     /// Adds a child element at the end.
     pub fn push(&mut self, child: Element) {
         self.push_node(child.into());

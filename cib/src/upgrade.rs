@@ -336,10 +336,7 @@ fn requirements(primitive: &mut Element, notes: &mut Notes) {
         op.remove_attr("requires");
     }
     if let Some(value) = needed {
-        let pair = Element::new("nvpair")
-            .with_attr("id", format!("upgraded-{id}-requires"))
-            .with_attr("name", "requires")
-            .with_attr("value", value);
+        let pair = Element::nvpair(format!("upgraded-{id}-requires"), "requires", value);
         let set = Element::new("meta_attributes").with_attr("id", format!("upgraded-{id}"));
         primitive.push(set.with_child(pair));
     }

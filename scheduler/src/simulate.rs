@@ -481,10 +481,7 @@ pub fn count_failure(cib: &mut Element, node_id: &str, failing: &Failing, offset
     };
     for (name, value) in [(count_name, count), (last_name, at_s.to_string())] {
         set.retain_children(|p| p.attr("name") != Some(name.as_str()));
-        let pair = Element::new("nvpair")
-            .with_attr("id", format!("{set_id}-{}", name.replace('#', ".")))
-            .with_attr("name", &name)
-            .with_attr("value", value);
+        let pair = Element::nvpair(format!("{set_id}-{}", name.replace('#', ".")), &name, value);
         set.push(pair);
     }
 }

@@ -201,10 +201,7 @@ impl Config<'_> {
 }
 
 fn pair(id: &str, name: &str, value: &str) -> Element {
-    Element::new("nvpair")
-        .with_attr("id", format!("{id}-{name}"))
-        .with_attr("name", name)
-        .with_attr("value", value)
+    Element::nvpair(format!("{id}-{name}"), name, value)
 }
 
 fn block(kind: &str, id: &str, pairs: &[(&str, &str)]) -> Element {

@@ -710,8 +710,5 @@ fn connection_xml(name: &str, container: &Rsc) -> Element {
 }
 
 fn meta_pair(rsc: &str, block: &str, name: &str, value: &str) -> Element {
-    Element::new("nvpair")
-        .with_attr("id", format!("{rsc}-{block}-{name}"))
-        .with_attr("name", name)
-        .with_attr("value", value)
+    Element::nvpair(format!("{rsc}-{block}-{name}"), name, value)
 }

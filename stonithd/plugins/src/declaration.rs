@@ -3,7 +3,7 @@
 
 use crate::fault::Fault;
 use cib::{
-    Element, Node, suggest,
+    Element, suggest,
     value::{boolean, duration_ms},
 };
 use std::collections::BTreeMap;
@@ -157,9 +157,7 @@ impl Parameter {
 }
 
 fn text(name: &str, text: &str) -> Element {
-    let mut element = Element::new(name);
-    element.push_node(Node::Text(text.into()));
-    element
+    Element::new(name).with_text(text)
 }
 
 impl Declaration {

@@ -6,7 +6,7 @@ use super::{
     secret::{Secret, first_line},
 };
 use crate::fault::Fault;
-use cib::{Element, Node, suggest, value::boolean};
+use cib::{Element, suggest, value::boolean};
 use futures::future::BoxFuture;
 use process::{End, Finished, Program};
 use std::{
@@ -88,8 +88,9 @@ pub async fn metadata(kind: &str, limit: Duration) -> Result<String, String> {
         "{text}\n{site}\n\nA parameter NAME can be read from the first line of a file that only root may read: NAME{FILE}.\n\n\
          What it proves: only that the device accepted the order."
     );
-    let mut long = Element::new("longdesc").with_attr("lang", "en");
-    long.push_node(Node::Text(text.as_str().into()));
+    let long = Element::new("longdesc")
+        .with_attr("lang", "en")
+        .with_text(text.as_str());
     let actions = ACTIONS.map(|action| Element::new("action").with_attr("name", action));
     let actions = actions
         .into_iter()

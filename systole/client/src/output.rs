@@ -1,7 +1,7 @@
 //! The output of the tools: text, or with `--output-as=xml` a `<pacemaker-result>`.
 
 use crate::{Failure, exit};
-use cib::{Element, Node};
+use cib::Element;
 use clap::ValueEnum;
 use std::{
     borrow::Cow,
@@ -104,9 +104,7 @@ pub fn unparsed(tool: &'static str, args: &[OsString]) -> Output {
 
 /// Returns an element that contains only text.
 pub fn text_element(name: &str, text: &str) -> Element {
-    let mut element = Element::new(name);
-    element.push_node(Node::Text(text.into()));
-    element
+    Element::new(name).with_text(text)
 }
 
 /// Returns the general list of the XML output.
@@ -204,9 +202,7 @@ impl Output {
     /// Adds a document: unchanged in text, as the character data of `<name>` in XML.
     pub fn document(&mut self, name: &str, xml: &str) {
         if self.is_xml() {
-            let mut element = Element::new(name);
-            element.push_node(Node::Text(xml.into()));
-            self.elements.push(element);
+            self.elements.push(Element::new(name).with_text(xml));
         } else if self.format == Format::Text {
             self.text.push_str(xml);
         }
@@ -299,9 +295,7 @@ impl Output {
         if !self.errors.is_empty() {
             let mut errors = Element::new("errors");
             for error in std::mem::take(&mut self.errors) {
-                let mut element = Element::new("error");
-                element.push_node(Node::Text(error.into()));
-                errors.push(element);
+                errors.push(Element::new("error").with_text(error));
             }
             status.push(errors);
         }

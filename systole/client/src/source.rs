@@ -374,10 +374,7 @@ fn transient_edit(document: &Element, node: &Node, name: &str, value: Option<&st
         let pair = Element::new("nvpair").with_attr("id", id);
         return Operation::new(Action::Delete, Some(pair)).in_section("status");
     };
-    let pair = Element::new("nvpair")
-        .with_attr("id", id)
-        .with_attr("name", name)
-        .with_attr("value", value);
+    let pair = Element::nvpair(id, name, value);
     let set = Element::new(kind).with_attr("id", set_id).with_child(pair);
     let transient = Element::new("transient_attributes")
         .with_attr("id", &node.id)

@@ -363,10 +363,7 @@ fn set_pair(owner: &mut Element, block: &str, new_id: &str, name: &str, value: &
     }
     if let Some(set) = owner.children_mut().find(|b| free(b)) {
         let id = set.id().unwrap_or(new_id).to_owned();
-        let pair = Element::new("nvpair")
-            .with_attr("id", format!("{id}-{}", names::sanitized(name)))
-            .with_attr("name", name)
-            .with_attr("value", value);
+        let pair = Element::nvpair(format!("{id}-{}", names::sanitized(name)), name, value);
         set.push(pair);
     }
 }

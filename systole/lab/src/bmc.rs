@@ -132,10 +132,7 @@ impl Power {
 /// Marks the device as trusted: it cannot report whether a node is off, but in the lab it always works.
 fn trusted(device: Element) -> Element {
     let id = format!("{}-meta", device.id().unwrap_or_default());
-    let pair = Element::new("nvpair")
-        .with_attr("id", format!("{id}-trusted"))
-        .with_attr("name", "trusted")
-        .with_attr("value", "true");
+    let pair = Element::nvpair(format!("{id}-trusted"), "trusted", "true");
     let set = Element::new("meta_attributes").with_attr("id", id);
     device.with_child(set.with_child(pair))
 }
@@ -147,10 +144,7 @@ fn device<'p>(
 ) -> Element {
     let mut set = Element::new("instance_attributes").with_attr("id", format!("{id}-params"));
     for (name, value) in parameters {
-        let pair = Element::new("nvpair")
-            .with_attr("id", format!("{id}-{name}"))
-            .with_attr("name", name)
-            .with_attr("value", value);
+        let pair = Element::nvpair(format!("{id}-{name}"), name, value);
         set = set.with_child(pair);
     }
     Element::new("primitive")

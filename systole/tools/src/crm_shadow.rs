@@ -3,7 +3,7 @@
 mod diff;
 
 use cib::{
-    Element, Node,
+    Element,
     edit::{self, Action, Operation},
     schema::SchemaVersion,
 };
@@ -169,8 +169,7 @@ fn display(output: &mut Output) -> Result<(), Failure> {
 
 /// Returns `<shadow>` with a document in it.
 fn with_document(name: &str, child: &str, xml: &str) -> Element {
-    let mut content = Element::new(child);
-    content.push_node(Node::Text(xml.into()));
+    let content = Element::new(child).with_text(xml);
     Element::new("shadow")
         .with_attr("instance", name)
         .with_child(content)
@@ -340,9 +339,7 @@ impl Arguments {
 }
 
 fn instruction(text: &str) -> Element {
-    let mut element = Element::new("instruction");
-    element.push_node(Node::Text(text.into()));
-    element
+    Element::new("instruction").with_text(text)
 }
 
 /// Creates a directory that only its owner can read, because configurations contain secrets.

@@ -1,10 +1,10 @@
 //! `iso8601`: shows and calculates dates and durations as used in rules.
 
-use cib::{Element, Node, dates::Duration};
+use cib::{Element, dates::Duration};
 use clap::{ArgGroup, Parser};
 use client::{
     CommonArguments, Failure, Tool, exit,
-    output::Output,
+    output::{Output, text_element},
     time::{self, Moment},
 };
 use std::{ffi::OsString, process::ExitCode};
@@ -129,7 +129,7 @@ impl Arguments {
             _ => "Date",
         };
         output.line(&format!("{title}: {text}"));
-        output.element(element(name, text));
+        output.element(text_element(name, text));
     }
 
     fn show_period(&self, text: &str, output: &mut Output) -> Result<(), Failure> {
@@ -139,8 +139,8 @@ impl Arguments {
         output.line(&format!("Period: {} to {}", form(start), form(end)));
         output.element(
             Element::new("period")
-                .with_child(element("start", &form(start)))
-                .with_child(element("end", &form(end))),
+                .with_child(text_element("start", &form(start)))
+                .with_child(text_element("end", &form(end))),
         );
         Ok(())
     }
@@ -153,10 +153,4 @@ impl Arguments {
         let same = result.is_some_and(|r| r.epoch_s() == expected.epoch_s());
         Ok(if same { exit::OK } else { exit::ERROR })
     }
-}
-
-fn element(name: &str, text: &str) -> Element {
-    let mut element = Element::new(name);
-    element.push_node(Node::Text(text.into()));
-    element
 }

@@ -2,13 +2,14 @@
 //! (`pacemaker-schedulerd metadata`) and the version. They only answer these queries.
 
 use cib::{
-    Element, Node,
+    Element,
     options::{self, Kind, Setting, cluster},
 };
 use client::{
     Failure,
     compatible::{FEATURE_SET, LIKE},
     exit,
+    output::text_element,
 };
 use std::{ffi::OsString, io::Write as _, process::ExitCode};
 
@@ -160,7 +161,7 @@ fn metadata(daemon: &Daemon) -> String {
     let agent = Element::new("resource-agent")
         .with_attr("name", daemon.name)
         .with_attr("version", LIKE)
-        .with_child(text("version", "1.1"))
+        .with_child(text_element("version", "1.1"))
         .with_child(about("longdesc", daemon.about))
         .with_child(about("shortdesc", daemon.about))
         .with_child(parameters);
@@ -197,13 +198,7 @@ fn parameter(option: &Setting, name: &str) -> Element {
 }
 
 fn about(name: &str, words: &str) -> Element {
-    text(name, words).with_attr("lang", "en")
-}
-
-fn text(name: &str, words: &str) -> Element {
-    let mut element = Element::new(name);
-    element.push_node(Node::Text(words.into()));
-    element
+    text_element(name, words).with_attr("lang", "en")
 }
 
 /// The type names that other programs can check.

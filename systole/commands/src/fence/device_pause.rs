@@ -103,12 +103,7 @@ pub(super) fn set(device: &mut Element, name: &str, value: Option<&str>) {
     if is_new {
         set.set_attr("id", format!("{id}-meta"));
     }
-    set.push(
-        Element::new("nvpair")
-            .with_attr("id", format!("{id}-meta-{name}"))
-            .with_attr("name", name)
-            .with_attr("value", value),
-    );
+    set.push(Element::nvpair(format!("{id}-meta-{name}"), name, value));
 }
 
 #[cfg(test)]

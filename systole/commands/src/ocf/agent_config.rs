@@ -81,10 +81,7 @@ fn parameters(name: &str, arguments: &SubjectArguments) -> Element {
 }
 
 fn pair(set: &str, name: &str, value: &str) -> Element {
-    Element::new("nvpair")
-        .with_attr("id", format!("{set}-{name}"))
-        .with_attr("name", name)
-        .with_attr("value", value)
+    Element::nvpair(format!("{set}-{name}"), name, value)
 }
 
 fn operations(name: &str, metadata: &Metadata) -> Element {

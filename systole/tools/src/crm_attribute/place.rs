@@ -168,10 +168,7 @@ impl Place {
         if let Some((node, name)) = self.transient(name) {
             return source.set_transient(node, &name, Some(value));
         }
-        let pair = Element::new("nvpair")
-            .with_attr("id", id)
-            .with_attr("name", name)
-            .with_attr("value", value);
+        let pair = Element::nvpair(id, name, value);
         let set = Element::new(self.set_name())
             .with_attr("id", set)
             .with_child(pair);

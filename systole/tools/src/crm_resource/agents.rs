@@ -1,7 +1,7 @@
 //! Lists agents, shows their metadata, and runs them without the cluster.
 
 use super::{arguments::Arguments, metadata, operations::agent_code, state::State};
-use cib::{Element, Node};
+use cib::Element;
 use client::{
     Failure,
     agents::{runner, runtime},
@@ -24,9 +24,7 @@ const METADATA_LIMIT: Duration = Duration::from_secs(30);
 
 fn items(parent: Element, name: &str, names: &[String]) -> Element {
     names.iter().fold(parent, |parent, item| {
-        let mut element = Element::new(name);
-        element.push_node(Node::Text(item.as_str().into()));
-        parent.with_child(element)
+        parent.with_child(Element::new(name).with_text(item.as_str()))
     })
 }
 
@@ -171,9 +169,11 @@ pub(super) fn show_metadata(spec: &str, output: &mut Output) -> Result<u8, Failu
         }
     };
     output.line(text.trim_end());
-    let mut metadata = Element::new("metadata").with_attr("class", parts[0]);
-    metadata.push_node(Node::Text(text.into()));
-    output.element(metadata);
+    output.element(
+        Element::new("metadata")
+            .with_attr("class", parts[0])
+            .with_text(text),
+    );
     Ok(exit::OK)
 }
 

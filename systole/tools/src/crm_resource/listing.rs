@@ -160,8 +160,7 @@ pub(super) fn query(
     }
     output.line(title);
     output.line(text.trim_end());
-    let mut content = Element::new("xml");
-    content.push_node(Node::Text(text.into()));
+    let content = Element::new("xml").with_text(text);
     let mut shown = Element::new("resource_config");
     if let Some(resource) = view::resource_xml(&scene, place) {
         shown.push(resource);

@@ -328,10 +328,7 @@ impl TemporaryStop {
             edit.allow_create = true;
             edit
         };
-        let stopped = Element::new("nvpair")
-            .with_attr("id", &pair_id)
-            .with_attr("name", TARGET_ROLE.name)
-            .with_attr("value", "Stopped");
+        let stopped = Element::nvpair(&pair_id, TARGET_ROLE.name, "Stopped");
         let gone = Element::new("nvpair").with_attr("id", &pair_id);
         let release = match present {
             Some((_, before)) => with(before.clone()),

@@ -1,7 +1,7 @@
 //! Creates OCF metadata for init scripts and systemd units, because programs such as `pcs` query every agent. Only
 //! files are read, nothing is run.
 
-use cib::{Element, Node};
+use cib::Element;
 
 /// Operation, timeout and interval, in seconds.
 type Operation = (&'static str, u32, Option<u32>);
@@ -46,13 +46,8 @@ pub(super) fn of_unit(name: &str, unit: &str) -> String {
 }
 
 fn document(name: &str, short: &str, long: &str, operations: &[Operation]) -> String {
-    let described = |what, text: &str| {
-        let mut element = Element::new(what).with_attr("lang", "en");
-        element.push_node(Node::Text(text.into()));
-        element
-    };
-    let mut version = Element::new("version");
-    version.push_node(Node::Text("1.0".into()));
+    let described = |what, text: &str| Element::new(what).with_attr("lang", "en").with_text(text);
+    let version = Element::new("version").with_text("1.0");
     let actions = operations.iter().map(|(name, timeout_s, interval_s)| {
         let action = Element::new("action")
             .with_attr("name", *name)

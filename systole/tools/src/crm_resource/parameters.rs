@@ -97,8 +97,9 @@ pub(super) fn get(
 }
 
 fn item(name: &str, value: &str) -> Element {
-    let mut item = Element::new("item").with_attr("name", name);
-    item.push_node(cib::Node::Text(value.into()));
+    let item = Element::new("item")
+        .with_attr("name", name)
+        .with_text(value);
     client::output::list("Attributes", [item])
 }
 
@@ -258,10 +259,7 @@ fn write(
         Some(found) => found.id().to_owned(),
         None => wanted.id.map_or_else(made_id, str::to_owned),
     };
-    let pair = Element::new("nvpair")
-        .with_attr("id", &id)
-        .with_attr("name", wanted.name)
-        .with_attr("value", value);
+    let pair = Element::nvpair(&id, wanted.name, value);
     let set = Element::new(kind).with_attr("id", &set_id).with_child(pair);
     let owner = Element::new(element.name()).with_attr("id", definition.id());
     let mut edit = Operation::new(Action::Modify, Some(owner.clone().with_child(set.clone())))

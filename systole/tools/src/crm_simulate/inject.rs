@@ -88,10 +88,11 @@ fn set(cib: &mut Element, name: &str, value: &str) {
                 set.set_attr("id", cib::options::BOOTSTRAP);
             }
             set.retain_children(|pair| pair.attr("name") != Some(cluster::HAVE_WATCHDOG.name));
-            let pair = Element::new("nvpair")
-                .with_attr("id", "cib-bootstrap-options-have-watchdog")
-                .with_attr("name", cluster::HAVE_WATCHDOG.name)
-                .with_attr("value", value);
+            let pair = Element::nvpair(
+                "cib-bootstrap-options-have-watchdog",
+                cluster::HAVE_WATCHDOG.name,
+                value,
+            );
             set.push(pair);
         }
     }

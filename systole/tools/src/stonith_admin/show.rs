@@ -1,7 +1,7 @@
 //! Formats the results of `stonith_admin` as text and XML.
 
 use crate::crm_mon::asked_by;
-use cib::{Element, Node};
+use cib::Element;
 use client::output::{Output, list, text_element};
 use crmd_core::{entry::Grade, state::FenceRecord};
 use jiff::{Timestamp, tz::TimeZone};
@@ -251,9 +251,11 @@ fn command_output(valid: bool, said: &str) -> Element {
     if said.is_empty() {
         return command;
     }
-    let mut output = Element::new("output").with_attr("source", "stderr");
-    output.push_node(Node::Text(said.into()));
-    command.with_child(output)
+    command.with_child(
+        Element::new("output")
+            .with_attr("source", "stderr")
+            .with_text(said),
+    )
 }
 
 /// Programs written for Pacemaker read the text, and those written for Systole may read the attribute.

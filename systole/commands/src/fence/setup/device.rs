@@ -278,10 +278,7 @@ fn element(
 }
 
 fn pair(id: &str, name: &str, value: &str) -> Element {
-    Element::new("nvpair")
-        .with_attr("id", format!("{id}-{name}"))
-        .with_attr("name", name)
-        .with_attr("value", value)
+    Element::nvpair(format!("{id}-{name}"), name, value)
 }
 
 #[cfg(test)]
