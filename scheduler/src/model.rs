@@ -28,7 +28,7 @@ use crate::value::{
     score::{self, INFINITY},
 };
 
-pub(crate) use action::{Act, Link, OnFail, OpMeta, Relation, Task, ar};
+pub(crate) use action::{Act, ActReason, Link, OnFail, OpMeta, Relation, Task, ar};
 pub(crate) use node_set::NodeSet;
 pub(crate) use reuse::{AssignFrom, assign_from, assign_table};
 pub(crate) use state::{Due, Failed, Maintenance, Placing, Presence, Purpose, Traits};

@@ -8,7 +8,7 @@ use cib::{
 use crate::{
     explain::{self, Explanation, NodeReasons, Reason, Why, describe, show_score},
     ledger::ordering::find_actions,
-    model::{ActIx, Cluster, Kind, NodeIx, Requires, RscIx, Task, causes},
+    model::{ActIx, ActReason, Cluster, Kind, NodeIx, Requires, RscIx, Task, causes},
     place::assign,
     value::{
         document,
@@ -169,8 +169,9 @@ pub(crate) fn cannot(c: &Cluster, rsc: RscIx, task: Task) -> Option<Reason> {
 
 /// Explains why an action cannot run.
 fn unrunnable(c: &Cluster, rsc: RscIx, act: ActIx) -> Option<Reason> {
-    let cause = c.acts[act].reason.as_deref().unwrap_or_default();
-    if let Some(other) = cause.strip_prefix("colocation with ") {
+    let cause = c.acts[act].reason.as_ref();
+    if let Some(ActReason::Colocation(primary)) = cause {
+        let other = c.rscs[*primary].id.as_str();
         let text = format!("it must be with {other}, which cannot run");
         let reason = Reason::new(Why::Colocation, text).about(other);
         return Some(match colocation_id(c, rsc, other) {
@@ -181,7 +182,8 @@ fn unrunnable(c: &Cluster, rsc: RscIx, act: ActIx) -> Option<Reason> {
     if let Some(found) = blocking(c, rsc, act) {
         return Some(found);
     }
-    (!c.acts[act].runnable).then(|| Reason::new(Why::Other, cause))
+    let text = cause.map(|cause| cause.text(c)).unwrap_or_default();
+    (!c.acts[act].runnable).then(|| Reason::new(Why::Other, text))
 }
 
 fn colocation_id(c: &Cluster, rsc: RscIx, other: &str) -> Option<String> {
@@ -298,7 +300,8 @@ pub(crate) fn waits(c: &Cluster, rsc: RscIx) -> Vec<Reason> {
             seen.push(link.other);
             if let Some(node) = first.node.filter(|_| first.task == Task::Fence) {
                 let node = c.nodes[node].name.clone();
-                let why = first.reason.as_deref().unwrap_or("its state is unknown");
+                let why = first.reason.as_ref().map(|reason| reason.text(c));
+                let why = why.as_deref().unwrap_or("its state is unknown");
                 let text = format!("{node} must be fenced first ({why})");
                 out.push(Reason::new(Why::Fencing, text).about(node));
             } else {

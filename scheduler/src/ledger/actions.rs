@@ -9,7 +9,9 @@ use cib::{
 
 use crate::{
     ledger::{fences, params},
-    model::{Act, ActIx, Cluster, NodeIx, OnFail, OpDef, OpMeta, Requires, Role, RscIx, Task},
+    model::{
+        Act, ActIx, ActReason, Cluster, NodeIx, OnFail, OpDef, OpMeta, Requires, Role, RscIx, Task,
+    },
     value::{document::section, nvpairs, options::NoQuorum, rules::Context, score},
 };
 
@@ -216,7 +218,7 @@ fn quorum_policy(c: &mut Cluster, rsc: RscIx) -> NoQuorum {
 pub(crate) fn set_reason(c: &mut Cluster, ix: ActIx, reason: &str, overwrite: bool) {
     let a = &mut c.acts[ix];
     if a.reason.is_none() || overwrite {
-        a.reason = Some(reason.into());
+        a.reason = Some(ActReason::Text(reason.into()));
     }
 }
 

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use smallvec::SmallVec;
 
-use crate::model::{ActIx, NodeIx, Requires, Role, RscIx};
+use crate::model::{ActIx, Cluster, NodeIx, Requires, Role, RscIx};
 
 /// What an action does.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -144,11 +144,30 @@ pub(crate) struct Act {
     pub(crate) in_graph: bool,
     pub(crate) on_dc: bool,
     pub(crate) needs: Requires,
-    pub(crate) reason: Option<Arc<str>>,
+    pub(crate) reason: Option<ActReason>,
     pub(crate) required_before: u32,
     pub(crate) runnable_before: u32,
     pub(crate) before: Links,
     pub(crate) after: Links,
+}
+
+/// Why an action is required or cannot run.
+#[derive(Clone, Debug)]
+pub(crate) enum ActReason {
+    /// Its resource must be with this one, which cannot run.
+    Colocation(RscIx),
+    /// A reason that is only shown.
+    Text(Arc<str>),
+}
+
+impl ActReason {
+    /// Returns the reason as a transition summary shows it.
+    pub(crate) fn text(&self, c: &Cluster) -> String {
+        match self {
+            Self::Colocation(primary) => format!("colocation with {}", c.rscs[*primary].id),
+            Self::Text(text) => text.to_string(),
+        }
+    }
 }
 
 /// The edges on one side of an action; most actions have a stop and a start there.

@@ -159,7 +159,7 @@ fn fencing_line(c: &Cluster, ix: ActIx, out: &mut Vec<Planned>) {
         action: PlannedAction::Fence(op.to_owned()),
         subject: name.clone(),
         place: container,
-        reason: a.reason.as_deref().map(str::to_owned),
+        reason: a.reason.as_ref().map(|reason| reason.text(c)),
         source: None,
         dest: None,
         role: None,
@@ -400,7 +400,7 @@ fn describe(c: &Cluster, rsc: RscIx, change: Change) -> Planned {
     };
     let plain_start = change.from == Role::Stopped && change.to == Role::Unpromoted;
     let roles_matter = need_role && !(change.origin.is_none() && plain_start);
-    let reason = change.reason.and_then(|ix| c.acts[ix].reason.as_deref());
+    let reason = change.reason.and_then(|ix| c.acts[ix].reason.as_ref());
     let decisive = change.reason.map(|ix| change.runnable.unwrap_or(ix));
     let blocked = decisive.is_some_and(|ix| !c.acts[ix].runnable);
     let named = |node: Option<NodeIx>| node.map(|n| c.nodes[n].name.clone());
@@ -412,7 +412,7 @@ fn describe(c: &Cluster, rsc: RscIx, change: Change) -> Planned {
         dest: named(change.target),
         role: roles_matter.then_some(from),
         next_role: (roles_matter && change.target.is_some() && !same_role).then_some(to),
-        reason: reason.map(str::to_owned),
+        reason: reason.map(|reason| reason.text(c)),
         blocked,
     }
 }

@@ -13,7 +13,9 @@ use crate::{
         actions,
         ordering::{find_actions, first_action, order_actions},
     },
-    model::{ActIx, Cluster, Kind, NodeIx, Relation, Role, RscIx, Table, Task, ar, replicas},
+    model::{
+        ActIx, ActReason, Cluster, Kind, NodeIx, Relation, Role, RscIx, Table, Task, ar, replicas,
+    },
     place::{colocation, instances},
     settle::{
         flags::{self, Flags},
@@ -592,8 +594,9 @@ impl Updater {
         for act in find_actions(c, rsc, task, 0) {
             if c.acts[act].runnable {
                 c.acts[act].runnable = false;
-                let text = format!("colocation with {}", c.rscs[because].id);
-                actions::set_reason(c, act, &text, false);
+                c.acts[act]
+                    .reason
+                    .get_or_insert(ActReason::Colocation(because));
                 self.block_dependents(c, act);
                 self.at_once(c, vec![act]);
                 self.changed_indirectly.insert(act);
