@@ -309,6 +309,20 @@ pub(crate) fn is_stop_request(record: &Record) -> bool {
     record.kind == RecordKind::Done && record.what == [STOP_REQUEST]
 }
 
+/// Returns the word with which the record of a clean-up begins. It is stored, so it never changes.
+pub fn cleanup_word(failed_only: bool) -> &'static str {
+    if failed_only { "clean-up" } else { "refresh" }
+}
+
+/// Whether somebody asked the cluster to forget the history of resources.
+pub fn is_cleanup_request(record: &Record) -> bool {
+    let mut deeds = record
+        .what
+        .iter()
+        .filter_map(|what| what.split_once(" of "));
+    deeds.any(|(deed, _)| [true, false].map(cleanup_word).contains(&deed))
+}
+
 fn may_be_late(what: &What) -> bool {
     match what {
         What::Request(record) => record.kind == RecordKind::Done,

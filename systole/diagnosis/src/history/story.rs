@@ -463,11 +463,8 @@ impl Story {
 
     /// Whether a decision has come to nothing but probes. After a clean-up, the scheduler plans to start what still runs.
     fn only_probes(&self, at: usize, changes: &[String]) -> bool {
-        let forgets = |event: &Event| {
-            let is_it =
-                |what: &String| what.starts_with("clean-up of ") || what.starts_with("refresh of ");
-            matches!(&event.what, What::Request(record) if record.what.iter().any(is_it))
-        };
+        let forgets =
+            |e: &Event| matches!(&e.what, What::Request(r) if causes::is_cleanup_request(r));
         let runs_already = |change: &String| {
             let words: Vec<&str> = change.split_whitespace().collect();
             let ["Start", resource, ..] = words[..] else {
