@@ -2,6 +2,7 @@
 //! of a fault. [`claim`] is what a drill puts into the configuration, and [`record`] what it leaves in the history.
 
 pub mod claim;
+pub mod faults;
 pub mod fencing;
 pub mod record;
 

@@ -8,6 +8,7 @@ use crate::{
     error::LabError,
     exec, init, isolate,
     layout::{Layout, Power, Spec},
+    program,
     remote::Lab,
     stand_in::Rehearsal,
     up,
@@ -234,21 +235,9 @@ enum Verb {
 
 /// The `systole lab` program.
 pub fn lab(args: Vec<OsString>) -> ExitCode {
-    let words = std::iter::once(OsString::from("systole lab")).chain(args);
-    let command = match Command::try_parse_from(words) {
-        Ok(command) => command,
-        Err(e) => {
-            let _ = e.print();
-            return ExitCode::from(if e.use_stderr() { 64 } else { 0 });
-        }
-    };
-    match act(command.verb) {
-        Ok(code) => code,
-        Err(e) => {
-            eprintln!("systole lab: {e}");
-            ExitCode::FAILURE
-        }
-    }
+    program::run("systole lab", args, |command: Command| {
+        act(command.verb).unwrap_or_else(|e| program::exit_code("systole lab", Err(e)))
+    })
 }
 
 fn act(verb: Verb) -> Result<ExitCode, LabError> {

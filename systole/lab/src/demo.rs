@@ -6,6 +6,7 @@ use crate::{
     error::LabError,
     interrupt::Guard,
     layout::Spec,
+    program,
     remote::Lab,
     timeline::{self, Paint},
 };
@@ -28,22 +29,9 @@ struct Command {
 
 /// The `systole demo` program.
 pub fn main(args: Vec<OsString>) -> ExitCode {
-    let words = std::iter::once(OsString::from("systole demo")).chain(args);
-    let command = match Command::try_parse_from(words) {
-        Ok(command) => command,
-        Err(e) => {
-            let _ = e.print();
-            return ExitCode::from(if e.use_stderr() { 64 } else { 0 });
-        }
-    };
-    match demo(&command) {
-        Ok(report) if report.ok => ExitCode::SUCCESS,
-        Ok(_) => ExitCode::FAILURE,
-        Err(e) => {
-            eprintln!("systole demo: {e}");
-            ExitCode::FAILURE
-        }
-    }
+    program::run("systole demo", args, |command: Command| {
+        program::exit_code("systole demo", demo(&command).map(|report| report.ok))
+    })
 }
 
 fn demo(command: &Command) -> Result<Report, LabError> {

@@ -1,6 +1,9 @@
 //! The paths of a lab, outside and inside its nodes, and the description of what it consists of.
 
-use crate::error::{LabError, While, said};
+use crate::{
+    error::{LabError, While, said},
+    program,
+};
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 use std::{
@@ -232,9 +235,7 @@ impl Layout {
     }
 
     pub(crate) fn write_spec(&self, spec: &Spec) -> Result<(), LabError> {
-        let text = serde_json::to_vec_pretty(spec).map_err(io::Error::from);
-        text.and_then(|t| fs::write(self.spec(), t))
-            .during(|| format!("write {}", self.spec().display()))
+        program::write_json(&self.spec(), spec)
     }
 
     /// Reads what the lab in this directory consists of.

@@ -5,7 +5,7 @@ use clap::Subcommand;
 use client::{Failure, exit};
 use crmd_core::view::{MemberView, NodeView};
 use diagnosis::{
-    drill::{Effect, Forecast, claim::Ban},
+    drill::{Effect, Forecast, claim::Ban, faults},
     status::pauses,
     view::in_service,
 };
@@ -15,6 +15,7 @@ use scheduler::view::{Kind, NodeKind, Resource, ResourceIndex, Role, View};
 #[derive(Clone, Debug, Subcommand)]
 pub(super) enum Fault {
     /// Make a resource leave its node. Of a promotable clone, the promoted role moves.
+    #[command(name = faults::PLANNED_MOVE.live, visible_alias = faults::PLANNED_MOVE.lab)]
     Move {
         /// The resource, group or clone.
         resource: String,
@@ -23,6 +24,7 @@ pub(super) enum Fault {
         to: Option<String>,
     },
     /// Report a resource on this node as failed, so that the cluster recovers it.
+    #[command(name = faults::RESOURCE_CRASH.live, visible_alias = faults::RESOURCE_CRASH.lab)]
     Fail {
         /// The primitive.
         resource: String,
@@ -35,11 +37,13 @@ pub(super) enum Fault {
     /// Kill crmd on this node. Nothing may be restarted.
     DaemonCrash,
     /// Drop the cluster's traffic on one of this node's links (needs nft). Nothing may be restarted.
+    #[command(name = faults::LINK_LOSS.live, visible_alias = faults::LINK_LOSS.lab)]
     CutLink {
         /// The number of the link, from 0.
         link: usize,
     },
     /// Drop all cluster traffic of another node, until the cluster fences it (needs root's ssh to it, and nft there).
+    #[command(name = faults::PARTITION.live, visible_alias = faults::PARTITION.lab)]
     Isolate {
         /// The node.
         node: String,
@@ -98,10 +102,14 @@ impl Plan {
                 let target = to
                     .iter()
                     .fold(resource.clone(), |r, to| format!("{r} to {to}"));
-                ("move", target, Act::Ban(moving(view, resource, to)?))
+                (
+                    faults::PLANNED_MOVE.live,
+                    target,
+                    Act::Ban(moving(view, resource, to)?),
+                )
             }
             Fault::Fail { resource } => (
-                "fail",
+                faults::RESOURCE_CRASH.live,
                 format!("{resource} on {own}"),
                 failing(view, resource, own)?,
             ),
@@ -111,14 +119,18 @@ impl Plan {
             }
             Fault::DaemonCrash => ("daemon-crash", format!("on {own}"), Act::Crash),
             Fault::CutLink { link } => (
-                "cut-link",
+                faults::LINK_LOSS.live,
                 format!("{link} of {own}"),
                 Act::CutLink(link_cut(live, *link)?),
             ),
             Fault::Isolate { node } => {
                 let node = victim(view, live, node)?;
                 let cut = isolation(live, &node)?;
-                ("isolate", node.clone(), Act::Isolate { node, cut })
+                (
+                    faults::PARTITION.live,
+                    node.clone(),
+                    Act::Isolate { node, cut },
+                )
             }
             Fault::Fence { node } => {
                 let node = victim(view, live, node)?;

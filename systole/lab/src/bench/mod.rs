@@ -13,14 +13,16 @@ mod writes;
 use crate::{
     cluster::{self, Cluster},
     drill::own_lab,
-    error::{LabError, While},
+    error::LabError,
     interrupt::Guard,
     layout::{Layout, Spec},
+    program,
     remote::Lab,
+    statistics::round,
 };
 use clap::{Parser, Subcommand};
 use serde::Serialize;
-use std::{collections::BTreeMap, ffi::OsString, fs, path::PathBuf, process::ExitCode};
+use std::{collections::BTreeMap, ffi::OsString, path::PathBuf, process::ExitCode};
 
 #[derive(Parser)]
 #[command(
@@ -104,8 +106,7 @@ struct Figures {
 
 impl Figures {
     fn set(&mut self, name: &str, value: f64) {
-        self.figures
-            .insert(name.into(), (value * 1000.0).round() / 1000.0);
+        self.figures.insert(name.into(), round(value));
     }
 
     fn expect(&mut self, holds: bool, otherwise: impl FnOnce() -> String) {
@@ -126,22 +127,13 @@ impl Figures {
 
 /// The `systole bench` program.
 pub fn main(args: Vec<OsString>) -> ExitCode {
-    let words = std::iter::once(OsString::from("systole bench")).chain(args);
-    let command = match Command::try_parse_from(words) {
-        Ok(command) => command,
-        Err(e) => {
-            let _ = e.print();
-            return ExitCode::from(if e.use_stderr() { 64 } else { 0 });
-        }
-    };
-    match bench(&command) {
-        Ok(figures) if figures.broken.is_empty() => ExitCode::SUCCESS,
-        Ok(_) => ExitCode::FAILURE,
-        Err(e) => {
-            eprintln!("systole bench {}: {e}", command.what.name());
-            ExitCode::FAILURE
-        }
-    }
+    program::run("systole bench", args, |command: Command| {
+        let name = format!("systole bench {}", command.what.name());
+        program::exit_code(
+            &name,
+            bench(&command).map(|figures| figures.broken.is_empty()),
+        )
+    })
 }
 
 fn bench(command: &Command) -> Result<Figures, LabError> {
@@ -162,9 +154,7 @@ fn bench(command: &Command) -> Result<Figures, LabError> {
     println!("Bench {}:", command.what.name());
     figures.print();
     if let Some(file) = &command.json {
-        let text =
-            serde_json::to_vec_pretty(&figures).map_err(|e| LabError::Message(e.to_string()))?;
-        fs::write(file, text).during(|| format!("write {}", file.display()))?;
+        program::write_json(file, &figures)?;
     }
     Ok(figures)
 }

@@ -7,6 +7,7 @@ use crate::{
     clock::Moment,
     cluster::Cluster,
     error::{LabError, While, said},
+    statistics::median,
     up::unpack,
     wait::wait_for,
 };
@@ -291,18 +292,12 @@ fn overhead_ms(runner: &Runner, action: &Action) -> Result<f64, LabError> {
         let mut mere = shell(runner, action, &[]);
         let ended = mere.stdout(Stdio::null()).status();
         ended.during(|| format!("run {DEBIANS}"))?;
-        plain.push(began.elapsed());
+        plain.push(began.elapsed().as_secs_f64() * 1_000.0);
         let began = Instant::now();
         runtime.block_on(runner.run(action, |_, _| {}));
-        ours.push(began.elapsed());
+        ours.push(began.elapsed().as_secs_f64() * 1_000.0);
     }
-    Ok(median_ms(ours) - median_ms(plain))
-}
-
-fn median_ms(mut times: Vec<Duration>) -> f64 {
-    times.sort_unstable();
-    let middle = times.get(times.len() / 2);
-    middle.map_or(0.0, |t| t.as_secs_f64() * 1_000.0)
+    Ok(median(&ours) - median(&plain))
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ use crate::{
     cluster::Cluster,
     drill::at_once,
     error::{LabError, said},
+    statistics::median,
     wait::wait_for,
 };
 use clap::Args;
@@ -68,10 +69,10 @@ pub(super) fn measure(cluster: &Cluster<'_>, options: &Options) -> Result<Figure
             effect.push(wait_all(cluster, event, std::slice::from_ref(id), began)?.last_ms);
         }
     }
-    figures.set("status_ms", median(status));
-    figures.set("crm_mon_ms", median(crm_mon));
-    figures.set("change_ms", median(change));
-    figures.set("change_in_effect_ms", median(effect));
+    figures.set("status_ms", median(&status));
+    figures.set("crm_mon_ms", median(&crm_mon));
+    figures.set("change_ms", median(&change));
+    figures.set("change_in_effect_ms", median(&effect));
 
     fail_over(cluster, node, &mut figures)?;
 
@@ -216,9 +217,4 @@ fn time(
 
 fn now_ms() -> f64 {
     Moment::now().boottime_ms
-}
-
-fn median(mut values: Vec<f64>) -> f64 {
-    values.sort_by(f64::total_cmp);
-    values.get(values.len() / 2).copied().unwrap_or_default()
 }

@@ -74,10 +74,7 @@ pub(super) fn play(before: &mut Baseline<'_>) -> Result<Run, LabError> {
     });
     let strangers = before.strangers(|_| false)?;
     run.expect(strangers.is_empty(), || strangers.join(", "));
-    let fenced = before.fenced()?;
-    run.expect(fenced.is_empty(), || {
-        format!("fenced: {}", fenced.join(", "))
-    });
+    run.expect_none("fenced:", &before.fenced()?);
     Ok(run)
 }
 

@@ -39,18 +39,11 @@ pub(super) fn play(before: &mut Baseline<'_>, number: u32) -> Result<Run, LabErr
     };
     run.span("longest_commit_ms", 0.0, longest);
     run.downtime_ms.insert(before.resource.clone(), 0.0);
-    run.expect(lost.is_empty(), || {
-        format!("lost as members: {}", lost.join(", "))
-    });
-    run.expect(silent.is_empty(), || {
-        format!("the lost link was not logged on {}", silent.join(", "))
-    });
+    run.expect_none("lost as members:", &lost);
+    run.expect_none("the lost link was not logged on", &silent);
     let strangers = before.strangers(|_| false)?;
     run.expect(strangers.is_empty(), || strangers.join(", "));
-    let fenced = before.fenced()?;
-    run.expect(fenced.is_empty(), || {
-        format!("fenced: {}", fenced.join(", "))
-    });
+    run.expect_none("fenced:", &before.fenced()?);
     Ok(run)
 }
 

@@ -19,6 +19,7 @@ use crate::{
     events::Event,
     interrupt::Guard,
     layout::{Layout, Power, Spec},
+    program,
     remote::Lab,
     stand_in::Rehearsal,
     timeline::{self, Paint},
@@ -26,6 +27,7 @@ use crate::{
     wait::wait_for,
 };
 use clap::{Parser, ValueEnum};
+use diagnosis::drill::faults;
 use everything::Everything;
 use report::{Report, Run};
 use std::{
@@ -52,6 +54,7 @@ pub enum Drill {
     /// The node loses power, and its switch reports "off" when asked.
     PowerLoss,
     /// The node is cut off from the others but keeps running. With two nodes, the one that runs less is fenced.
+    #[value(name = faults::PARTITION.lab, alias = faults::PARTITION.live)]
     Partition,
     /// Nobody hears the node, but it hears the others.
     OneWayCut,
@@ -66,6 +69,7 @@ pub enum Drill {
     /// Two of five nodes crash at once, the coordinator among them.
     DoubleCrash,
     /// One of two networks fails.
+    #[value(name = faults::LINK_LOSS.lab, alias = faults::LINK_LOSS.live)]
     LinkLoss,
     /// All nodes lose power at once and are switched on again.
     FullRestart,
@@ -74,8 +78,10 @@ pub enum Drill {
     /// The coordinator's disk is full for a while.
     DiskFull,
     /// A resource is moved by an administrator.
+    #[value(name = faults::PLANNED_MOVE.lab, alias = faults::PLANNED_MOVE.live)]
     PlannedMove,
     /// The service of a resource dies.
+    #[value(name = faults::RESOURCE_CRASH.lab, alias = faults::RESOURCE_CRASH.live)]
     ResourceCrash,
     /// crmd is killed on the node that runs a resource.
     DaemonCrash,
@@ -83,26 +89,9 @@ pub enum Drill {
 
 impl Drill {
     /// Returns the name on the command line.
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Self::NodeCrash => "node-crash",
-            Self::NodeSilent => "node-silent",
-            Self::PowerLoss => "power-loss",
-            Self::Partition => "partition",
-            Self::OneWayCut => "one-way-cut",
-            Self::DeviceDead => "device-dead",
-            Self::Pause => "pause",
-            Self::OldDisk => "old-disk",
-            Self::OneByOne => "one-by-one",
-            Self::ColdStart => "cold-start",
-            Self::DoubleCrash => "double-crash",
-            Self::LinkLoss => "link-loss",
-            Self::FullRestart => "full-restart",
-            Self::DiskFull => "disk-full",
-            Self::PlannedMove => "planned-move",
-            Self::ResourceCrash => "resource-crash",
-            Self::DaemonCrash => "daemon-crash",
-        }
+    pub(crate) fn name(self) -> String {
+        let value = self.to_possible_value();
+        value.map_or_else(String::new, |value| value.get_name().to_owned())
     }
 
     /// Returns a short description of the fault, shown next to every figure.
@@ -461,22 +450,10 @@ impl Command {
 
 /// The `systole drill` program.
 pub fn main(args: Vec<OsString>) -> ExitCode {
-    let words = std::iter::once(OsString::from("systole drill")).chain(args);
-    let command = match Command::try_parse_from(words) {
-        Ok(command) => command,
-        Err(e) => {
-            let _ = e.print();
-            return ExitCode::from(if e.use_stderr() { 64 } else { 0 });
-        }
-    };
-    match drill(&command) {
-        Ok(report) if report.ok => ExitCode::SUCCESS,
-        Ok(_) => ExitCode::FAILURE,
-        Err(e) => {
-            eprintln!("systole drill {}: {e}", command.drill().name());
-            ExitCode::FAILURE
-        }
-    }
+    program::run("systole drill", args, |command: Command| {
+        let name = format!("systole drill {}", command.drill().name());
+        program::exit_code(&name, drill(&command).map(|report| report.ok))
+    })
 }
 
 fn drill(command: &Command) -> Result<Report, LabError> {

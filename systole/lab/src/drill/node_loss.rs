@@ -266,16 +266,12 @@ fn check(
         });
     }
     let strangers = before.strangers(|e| before.everything.touches(&e.resource, forecast))?;
-    run.expect(strangers.is_empty(), || {
-        format!("started or stopped without need: {}", strangers.join(", "))
-    });
+    run.expect_none("started or stopped without need:", &strangers);
     let others: Vec<String> = before
         .fenced()?
         .into_iter()
         .filter(|n| !victims.contains(n))
         .collect();
-    run.expect(others.is_empty(), || {
-        format!("also fenced: {}", others.join(", "))
-    });
+    run.expect_none("also fenced:", &others);
     Ok(())
 }

@@ -84,9 +84,7 @@ pub(super) fn play(before: &mut Baseline<'_>, number: u32) -> Result<Run, LabErr
     });
     let mut fenced = before.fenced()?;
     fenced.retain(|node| !victims.contains(node));
-    run.expect(fenced.is_empty(), || {
-        format!("also fenced: {}", fenced.join(", "))
-    });
+    run.expect_none("also fenced:", &fenced);
     before.cluster.change(
         "delete",
         "crm_config",

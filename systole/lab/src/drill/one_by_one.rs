@@ -34,9 +34,7 @@ pub(super) fn play(before: &mut Baseline<'_>) -> Result<Run, LabError> {
     }
     let mut fenced = before.fenced()?;
     fenced.retain(|node| !lost.contains(node));
-    run.expect(fenced.is_empty(), || {
-        format!("also fenced: {}", fenced.join(", "))
-    });
+    run.expect_none("also fenced:", &fenced);
     Ok(run)
 }
 

@@ -3,13 +3,15 @@
 use super::Drill;
 use crate::{
     audit::Verdict,
-    error::{LabError, While},
+    error::LabError,
     events::Event,
+    program,
+    statistics::{median, round},
     timeline::Paint,
 };
 use diagnosis::drill::Placement;
 use serde_json::{Map, Value, json};
-use std::{collections::BTreeMap, fs, io, path::Path};
+use std::{collections::BTreeMap, path::Path};
 
 /// One run of a drill.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -38,6 +40,11 @@ impl Run {
         if !holds {
             self.broken.push(otherwise());
         }
+    }
+
+    /// Records what was `found`, after these words, as an expectation that was not met.
+    pub(crate) fn expect_none(&mut self, words: &str, found: &[String]) {
+        self.expect(found.is_empty(), || format!("{words} {}", found.join(", ")));
     }
 
     /// Fails the run if it has relied on the fencing of this node. Nothing is taken over then from the placement `before`.
@@ -82,10 +89,6 @@ impl Run {
         all.insert("events".into(), json!(self.events));
         Value::Object(all)
     }
-}
-
-fn round(ms: f64) -> f64 {
-    (ms * 1000.0).round() / 1000.0
 }
 
 /// The report on all runs of a drill.
@@ -216,32 +219,13 @@ impl Report {
 
     /// Writes [`Report::json`].
     pub(crate) fn write(&self, file: &Path) -> Result<(), LabError> {
-        let text = serde_json::to_vec_pretty(&self.json()).map_err(io::Error::from);
-        text.and_then(|t| fs::write(file, t))
-            .during(|| format!("write {}", file.display()))
-    }
-}
-
-fn median(sorted: &[f64]) -> f64 {
-    let middle = sorted.len() / 2;
-    let at = |i: usize| sorted.get(i).copied().unwrap_or_default();
-    if sorted.len() % 2 == 1 {
-        at(middle)
-    } else {
-        round((at(middle.saturating_sub(1)) + at(middle)) / 2.0)
+        program::write_json(file, &self.json())
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn medians() {
-        assert_eq!(median(&[1.0, 2.0, 9.0]), 2.0);
-        assert_eq!(median(&[1.0, 2.0, 4.0, 9.0]), 3.0);
-        assert_eq!(median(&[]), 0.0);
-    }
 
     #[test]
     fn double_activity_spoils_a_report() {

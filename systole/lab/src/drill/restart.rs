@@ -60,10 +60,7 @@ pub(super) fn play(drill: Drill, before: &mut Baseline<'_>) -> Result<Run, LabEr
     run.expect(now == configuration, || {
         "the configuration has changed".into()
     });
-    let fenced = by_others(before)?;
-    run.expect(fenced.is_empty(), || {
-        format!("fenced: {}", fenced.join(", "))
-    });
+    run.expect_none("fenced:", &by_others(before)?);
     Ok(run)
 }
 

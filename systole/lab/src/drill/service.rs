@@ -49,12 +49,7 @@ pub(super) fn play(before: &mut Baseline<'_>) -> Result<Run, LabError> {
     let strangers = before.strangers(|e| {
         e.resource == resource || before.everything.touches(&e.resource, &forecast)
     })?;
-    run.expect(strangers.is_empty(), || {
-        format!("started or stopped without need: {}", strangers.join(", "))
-    });
-    let fenced = before.fenced()?;
-    run.expect(fenced.is_empty(), || {
-        format!("fenced: {}", fenced.join(", "))
-    });
+    run.expect_none("started or stopped without need:", &strangers);
+    run.expect_none("fenced:", &before.fenced()?);
     Ok(run)
 }
