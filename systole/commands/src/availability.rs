@@ -1,5 +1,6 @@
 //! `systole availability`: how much of the time each resource was in service, and what cost most.
 
+use crate::table::aligned;
 use clap::Parser;
 use client::{CommonArguments, Failure, Tool, exit, output::Output, source::Source};
 use dashboard::model::{Availability, Cost, Drill, Outage, Service, span};
@@ -458,20 +459,5 @@ fn table(services: &[Service]) -> Vec<String> {
         ]
     };
     let rows: Vec<[String; 7]> = [head].into_iter().chain(services.iter().map(row)).collect();
-    let width = |column: usize| {
-        rows.iter()
-            .filter_map(|row| row.get(column))
-            .map(|c| c.chars().count())
-            .max()
-            .unwrap_or(0)
-    };
-    let widths: Vec<usize> = (0..7).map(width).collect();
-    let line = |row: &[String; 7]| {
-        let cells = row
-            .iter()
-            .zip(&widths)
-            .map(|(cell, width)| format!("{cell:width$}"));
-        cells.collect::<Vec<_>>().join("  ").trim_end().to_owned()
-    };
-    rows.iter().map(line).collect()
+    aligned(&rows)
 }

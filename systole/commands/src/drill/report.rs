@@ -4,6 +4,7 @@ use super::{
     plan::Plan,
     verdict::{self, Check, Seen},
 };
+use crate::junit;
 use cib::Element;
 use client::{Failure, exit};
 use dashboard::model::Entry;
@@ -181,21 +182,13 @@ impl Report {
     fn junit(&self) -> Element {
         let tamed = |text: &str| transport::log::one_line(text, usize::MAX);
         let cases = self.checks.iter().map(|check| {
-            let case = Element::new("testcase")
-                .with_attr("classname", format!("{}.{}", self.name, check.kind))
-                .with_attr("name", tamed(&check.name));
+            let class = format!("{}.{}", self.name, check.kind);
             let message = tamed(&check.broken.join("; "));
-            match message.is_empty() {
-                true => case,
-                false => case.with_child(Element::new("failure").with_attr("message", message)),
-            }
+            let failure = (!message.is_empty()).then(|| junit::failure(&message));
+            junit::case(&class, &tamed(&check.name), failure)
         });
-        let failures = self.checks.iter().filter(|check| !check.broken.is_empty());
-        let suite = Element::new("testsuite")
-            .with_attr("name", format!("drill {}", self.what))
-            .with_attr("tests", self.checks.len().to_string())
-            .with_attr("failures", failures.count().to_string());
-        Element::new("testsuites").with_child(cases.fold(suite, Element::with_child))
+        let suite = junit::suite(&format!("drill {}", self.what), cases.collect());
+        Element::new("testsuites").with_child(suite)
     }
 }
 

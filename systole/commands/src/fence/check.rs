@@ -5,6 +5,7 @@ use super::{
     json,
     setup::gaps,
 };
+use crate::table::aligned;
 use clap::Args;
 use client::{
     Failure, exit,
@@ -147,21 +148,4 @@ fn row<'r>(
         let kind = report.kinds.get(device).map(|kind| (*kind).to_owned());
         fixed.into_iter().chain(cells).chain(kind).collect()
     })
-}
-
-fn aligned(rows: &[Vec<String>]) -> Vec<String> {
-    let width = |column: usize| {
-        let cells = rows.iter().filter_map(|row| row.get(column));
-        cells.map(|cell| cell.chars().count()).max().unwrap_or(0)
-    };
-    let columns = rows.iter().map(Vec::len).max().unwrap_or(0);
-    let widths: Vec<usize> = (0..columns).map(width).collect();
-    let line = |row: &Vec<String>| {
-        let cells = row.iter().zip(&widths);
-        let cells: String = cells
-            .map(|(cell, width)| format!("{cell:width$}  "))
-            .collect();
-        cells.trim_end().to_owned()
-    };
-    rows.iter().map(line).collect()
 }

@@ -7,6 +7,7 @@ use super::{
     simulated_cluster::SimulatedCluster,
     subject::{self, Subject as Resource},
 };
+use crate::junit;
 use cib::Element;
 use client::{Failure, agents::runtime, exit, output::print, source::write_file};
 use diagnosis::operation_input::Wanted;
@@ -247,36 +248,16 @@ fn as_json(agent: &str, findings: &[Finding]) -> serde_json::Value {
 
 /// Formats the findings as JUnit XML. Warnings become output of a passed test.
 fn junit(agent: &str, findings: &[Finding]) -> Element {
-    let count = |verdict| {
-        findings
-            .iter()
-            .filter(|f| f.verdict == verdict)
-            .count()
-            .to_string()
-    };
-    let suite = Element::new("testsuite")
-        .with_attr("name", agent)
-        .with_attr("tests", findings.len().to_string())
-        .with_attr("failures", count(Verdict::Failed))
-        .with_attr("skipped", count(Verdict::Skipped));
-    findings.iter().fold(suite, |suite, f| {
-        let case = Element::new("testcase")
-            .with_attr("classname", agent)
-            .with_attr("name", &f.check);
+    let cases = findings.iter().map(|f| {
         let message = format!("{}\nIn a cluster: {}", f.seen, f.harm);
-        suite.with_child(match f.verdict {
-            Verdict::Passed => case,
-            Verdict::Skipped => {
-                case.with_child(Element::new("skipped").with_attr("message", &f.seen))
-            }
-            Verdict::Failed => {
-                case.with_child(Element::new("failure").with_attr("message", message))
-            }
-            Verdict::Warning => {
-                let mut output = Element::new("system-out");
-                output.push_node(cib::Node::Text(message.as_str().into()));
-                case.with_child(output)
-            }
-        })
-    })
+        let outcome = match f.verdict {
+            Verdict::Passed => None,
+            Verdict::Skipped => Some(Element::new("skipped").with_attr("message", &f.seen)),
+            Verdict::Failed => Some(junit::failure(&message)),
+            Verdict::Warning => Some(Element::new("system-out").with_text(message)),
+        };
+        junit::case(agent, &f.check, outcome)
+    });
+    let skipped = findings.iter().filter(|f| f.verdict == Verdict::Skipped);
+    junit::suite(agent, cases.collect()).with_attr("skipped", skipped.count().to_string())
 }
