@@ -1,5 +1,7 @@
 //! `bench cluster`: prints tables with the results of every drill, the speed of a cluster and its resource usage while idle.
 //! `bench sizes`: the same cluster with more resources, and with more nodes.
+//!
+//! It measures nothing itself: every figure comes from a report of `systole drill` or `systole bench`.
 
 use crate::{
     bench_tools::SIZES,
@@ -171,13 +173,11 @@ fn print_report(drill: &str, report: &Value) -> bool {
         .flat_map(|r| r.keys())
         .filter(|k| k.ends_with("_ms"))
     {
-        let mut values: Vec<f64> = runs.iter().filter_map(|r| r.get(key)?.as_f64()).collect();
-        if values.is_empty() {
+        let values: Vec<f64> = runs.iter().filter_map(|r| r.get(key)?.as_f64()).collect();
+        let Some(median) = report.get(key).and_then(Value::as_f64) else {
             continue;
-        }
-        values.sort_by(f64::total_cmp);
-        let median = values.get(values.len() / 2).copied().unwrap_or_default();
-        let worst = values.last().copied().unwrap_or_default();
+        };
+        let worst = values.iter().copied().reduce(f64::max).unwrap_or_default();
         println!(
             "| {drill} | {key} | {} | {median:.1} | {worst:.1} |",
             values.len()

@@ -320,9 +320,7 @@ impl Bench {
             _ => self.runs.min(3),
         };
         let run = |_| usage::of(&self.simulate, args, LIMIT_S).filter(|u| u.ended);
-        let mut all: Vec<Usage> = (0..runs).filter_map(run).collect();
-        all.sort_by(|a, b| a.cpu_s.total_cmp(&b.cpu_s));
-        let found = all.get(all.len() / 2).copied();
+        let found = usage::median((0..runs).filter_map(run).collect());
         if found.is_none() {
             self.failed(&format!("{args:?}"));
         }

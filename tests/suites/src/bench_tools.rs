@@ -148,9 +148,7 @@ impl Files {
             fs::copy(self.0.join("running.xml"), self.0.join("cib.xml")).ok()?;
             self.run(command).filter(|used| used.code == Some(code))
         };
-        let mut all: Vec<Usage> = (0..runs).map(once).collect::<Option<_>>()?;
-        all.sort_by(|a, b| a.cpu_s.total_cmp(&b.cpu_s));
-        all.get(all.len() / 2).copied()
+        usage::median((0..runs).map(once).collect::<Option<_>>()?)
     }
 
     fn run(&self, command: &str) -> Option<Usage> {

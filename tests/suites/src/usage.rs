@@ -60,6 +60,12 @@ pub(crate) fn of(program: &Path, args: &[OsString], limit_s: u64) -> Option<Usag
     })
 }
 
+/// Returns the run in the middle by processor time, or the slower of the two there.
+pub(crate) fn median(mut runs: Vec<Usage>) -> Option<Usage> {
+    runs.sort_by(|a, b| a.cpu_s.total_cmp(&b.cpu_s));
+    runs.get(runs.len() / 2).copied()
+}
+
 /// Runs the program as the only child of this process, and prints its usage.
 pub(crate) fn measure(limit_s: u64, words: &[OsString]) -> ExitCode {
     match measured(limit_s, words) {
