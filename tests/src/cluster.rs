@@ -7,14 +7,8 @@
     clippy::missing_panics_doc
 )] // only tests call this
 
-use crate::CommandLab;
-use std::{
-    collections::BTreeMap,
-    fs,
-    path::Path,
-    thread::sleep,
-    time::{Duration, Instant},
-};
+use crate::{CommandLab, Wait};
+use std::{collections::BTreeMap, fs, path::Path};
 
 /// The nodes of the cluster.
 pub const NODES: [&str; 3] = ["alpha", "beta", "gamma"];
@@ -64,9 +58,32 @@ impl Cluster {
 
     /// Runs a shell command in a node and returns its output. The command must succeed.
     pub fn on(&self, node: &str, command: &str) -> String {
-        let ended = self.lab.sh(node, command);
-        assert_eq!(ended.code, Some(0), "{command}: {}", ended.text);
-        ended.text
+        self.lab.on(node, command)
+    }
+
+    /// Runs a command on the first node. It must succeed.
+    pub fn run(&self, command: &str) -> String {
+        self.on(NODES[0], command)
+    }
+
+    /// Runs a command on the first node. It must end with this exit code.
+    #[track_caller]
+    pub fn refused(&self, command: &str, code: i32) -> String {
+        self.lab.sh(NODES[0], command).ends(code, &[])
+    }
+
+    /// Runs a command on the first node. It must succeed and print these words.
+    #[track_caller]
+    pub fn tells(&self, command: &str, words: &[&str]) -> String {
+        self.lab.sh(NODES[0], command).ends(0, words)
+    }
+
+    /// Waits until this node sees all three online.
+    pub fn wait_all_online(&self, asked: &str) {
+        eventually("all are members", || {
+            let shown = self.lab.sh(asked, "crm_mon -1").text;
+            shown.contains("Online: [ alpha beta gamma ]")
+        });
     }
 
     /// Waits until the cluster is idle.
@@ -112,11 +129,13 @@ impl Cluster {
     }
 }
 
+/// Returns the first node that is not this one.
+pub fn other(node: &str) -> &'static str {
+    NODES.into_iter().find(|n| *n != node).unwrap()
+}
+
 /// Waits up to half a minute for a condition.
-pub fn eventually(what: &str, mut look: impl FnMut() -> bool) {
-    let until = Instant::now() + Duration::from_secs(30);
-    while !look() {
-        assert!(Instant::now() < until, "never: {what}");
-        sleep(Duration::from_millis(20));
-    }
+#[track_caller]
+pub fn eventually(what: &str, look: impl FnMut() -> bool) {
+    Wait::USUAL.until(what, look);
 }

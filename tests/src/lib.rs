@@ -9,6 +9,9 @@ pub mod debian;
 pub mod hosts;
 pub mod reader;
 pub mod sshd;
+mod wait;
+
+pub use wait::Wait;
 
 use std::{
     env,
@@ -64,6 +67,30 @@ pub struct Ended {
     pub code: Option<i32>,
     /// Standard output and error together.
     pub text: String,
+}
+
+impl Ended {
+    /// Returns the output of a command that must have succeeded.
+    #[track_caller]
+    pub fn succeeds(&self) -> String {
+        self.ends(0, &[])
+    }
+
+    /// Returns the output of a command that must have ended with this code, and printed all these words.
+    #[track_caller]
+    pub fn ends(&self, code: i32, words: &[&str]) -> String {
+        assert_eq!(self.code, Some(code), "{}", self.text);
+        for part in words {
+            assert_has(&self.text, part);
+        }
+        self.text.clone()
+    }
+}
+
+/// Fails the test unless the text contains this part.
+#[track_caller]
+pub fn assert_has(text: &str, part: &str) {
+    assert!(text.contains(part), "'{part}' is not in:\n{text}");
 }
 
 /// Runs a command until it ends. At the deadline its process group is killed.
@@ -156,6 +183,33 @@ impl CommandLab {
     /// Runs a shell command in a node.
     pub fn sh(&self, node: &str, command: &str) -> Ended {
         self.lab("exec", &[node, "bash", "-c", command])
+    }
+
+    /// Runs a shell command that must succeed in a node, and returns its output.
+    #[track_caller]
+    pub fn on(&self, node: &str, command: &str) -> String {
+        let ended = self.sh(node, command);
+        assert_eq!(ended.code, Some(0), "{node}: {command}: {}", ended.text);
+        ended.text
+    }
+
+    /// Runs a verb of `systole lab` that must succeed.
+    #[track_caller]
+    pub fn must(&self, verb: &str, args: &[&str]) {
+        self.lab(verb, args).succeeds();
+    }
+
+    /// Returns what the daemons of a node have logged so far.
+    pub fn log(&self, node: &str) -> String {
+        let file = self.dir().join(format!("nodes/{node}/log/systole.log"));
+        String::from_utf8_lossy(&fs::read(file).unwrap_or_default()).into_owned()
+    }
+
+    /// Writes an executable file that all machines see, and returns its path there.
+    pub fn share(&self, name: &str, content: &str) -> String {
+        let file = self.dir().join("shared").join(name);
+        hosts::put(&file, content.as_bytes(), 0o755);
+        format!("/run/lab/{name}")
     }
 
     /// Sends a line to the fencing socket from inside a node.

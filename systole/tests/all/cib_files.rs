@@ -2,11 +2,8 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-use std::{
-    fs,
-    path::{Path, PathBuf},
-    process::{Command, Output},
-};
+use crate::place::Place;
+use std::{fs, path::Path};
 
 const DOCUMENT: &str = r#"<cib crm_feature_set="3.20.2" validate-with="pacemaker-4.0" admin_epoch="0" epoch="5" num_updates="2">
   <configuration>
@@ -25,58 +22,9 @@ const DOCUMENT: &str = r#"<cib crm_feature_set="3.20.2" validate-with="pacemaker
 </cib>
 "#;
 
-struct Place {
-    dir: tempfile::TempDir,
-}
-
-impl Place {
-    fn new() -> Self {
-        let dir = tempfile::tempdir().unwrap();
-        fs::write(dir.path().join("cib.xml"), DOCUMENT).unwrap();
-        Self { dir }
-    }
-
-    fn file(&self, name: &str) -> PathBuf {
-        self.dir.path().join(name)
-    }
-
-    fn cib(&self) -> String {
-        fs::read_to_string(self.file("cib.xml")).unwrap()
-    }
-
-    fn run(&self, tool: &str, args: &[&str]) -> Run {
-        let output = Command::new(env!("CARGO_BIN_EXE_systole"))
-            .arg(tool)
-            .args(args)
-            .env_clear()
-            .env("CIB_file", self.file("cib.xml"))
-            .current_dir(self.dir.path())
-            .output()
-            .unwrap();
-        Run::new(&output)
-    }
-}
-
-#[derive(Debug)]
-struct Run {
-    code: Option<i32>,
-    out: String,
-    err: String,
-}
-
-impl Run {
-    fn new(output: &Output) -> Self {
-        Self {
-            code: output.status.code(),
-            out: String::from_utf8(output.stdout.clone()).unwrap(),
-            err: String::from_utf8(output.stderr.clone()).unwrap(),
-        }
-    }
-}
-
 #[test]
 fn queries() {
-    let place = Place::new();
+    let place = Place::with(DOCUMENT);
     let all = place.run("cibadmin", &["-Q"]);
     assert_eq!((all.code, all.out.as_str()), (Some(0), DOCUMENT));
     let part = place.run("cibadmin", &["-Q", "-o", "nodes"]);
@@ -94,7 +42,7 @@ fn queries() {
 
 #[test]
 fn changes_are_written_and_counted() {
-    let place = Place::new();
+    let place = Place::with(DOCUMENT);
     let constraint = r#"<rsc_location id="l" rsc="web" node="n1" score="50"/>"#;
     let run = place.run("cibadmin", &["-C", "-o", "constraints", "-X", constraint]);
     assert_eq!(
@@ -128,7 +76,7 @@ fn changes_are_written_and_counted() {
 
 #[test]
 fn an_invalid_change_is_refused_with_line_id_and_reason() {
-    let place = Place::new();
+    let place = Place::with(DOCUMENT);
     for (args, reason) in [
         (
             [
@@ -164,7 +112,7 @@ fn an_invalid_change_is_refused_with_line_id_and_reason() {
 
 #[test]
 fn what_is_dangerous_needs_force_and_what_is_older_loses() {
-    let place = Place::new();
+    let place = Place::with(DOCUMENT);
     assert_eq!(place.run("cibadmin", &["-E"]).code, Some(107));
     assert_eq!(place.cib(), DOCUMENT);
     let older = DOCUMENT.replace("epoch=\"5\"", "epoch=\"4\"");
@@ -189,7 +137,7 @@ fn what_is_dangerous_needs_force_and_what_is_older_loses() {
 
 #[test]
 fn verify_names_file_line_and_reason() {
-    let place = Place::new();
+    let place = Place::with(DOCUMENT);
     assert_eq!(place.run("crm_verify", &["-x", "cib.xml"]).code, Some(0));
     fs::write(place.file("torn.xml"), &DOCUMENT[..DOCUMENT.len() / 2]).unwrap();
     let torn = place.run("crm_verify", &["-x", "torn.xml"]);
@@ -212,7 +160,7 @@ fn verify_names_file_line_and_reason() {
 
 #[test]
 fn a_difference_can_be_applied() {
-    let place = Place::new();
+    let place = Place::with(DOCUMENT);
     let new = DOCUMENT.replace("epoch=\"5\"", "epoch=\"6\"").replace(
         "<nodes/>",
         "<nodes>\n      <node id=\"1\" uname=\"a\"/>\n    </nodes>",
@@ -239,7 +187,7 @@ fn a_difference_can_be_applied() {
 
 #[test]
 fn programs_get_one_xml_document_with_the_status() {
-    let place = Place::new();
+    let place = Place::with(DOCUMENT);
     let run = place.run("crm_verify", &["-x", "cib.xml", "--output-as=xml"]);
     assert_eq!(
         run.out,
@@ -283,7 +231,7 @@ fn of_several_lost_nodes_none_is_told_to_be_unclean() {
             r#"<cib validate-with="pacemaker-3.9" have-quorum="1" admin_epoch="0" epoch="1" num_updates="1"><configuration><crm_config/><nodes>{}</nodes><resources><primitive id="web" {dummy}/></resources><constraints/></configuration><status>{states}</status></cib>"#,
             listed.concat()
         );
-        let place = Place::new();
+        let place = Place::with(DOCUMENT);
         fs::write(place.file("cib.xml"), document).unwrap();
         let run = place.run("crm_simulate", &["-x", "cib.xml"]);
         let line = run.out.lines().find(|l| l.contains("web\t"));
@@ -303,7 +251,7 @@ fn of_a_cloned_group_neither_a_pending_member_nor_a_failed_probe_shows() {
         let document = format!(
             r#"<cib validate-with="pacemaker-3.9" have-quorum="1" admin_epoch="0" epoch="1" num_updates="1" crm_feature_set="3.16.1"><configuration><crm_config/><nodes><node id="1" uname="alpha"/></nodes><resources><clone id="all"><meta_attributes id="m"><nvpair id="p" name="promotable" value="true"/></meta_attributes>{inside}</clone></resources><constraints/></configuration><status><node_state id="1" uname="alpha" in_ccm="true" crmd="online" join="member" expected="member"><lrm id="1"><lrm_resources><lrm_resource id="web" {stateful}>{op}</lrm_resource></lrm_resources></lrm></node_state></status></cib>"#
         );
-        let place = Place::new();
+        let place = Place::with(DOCUMENT);
         fs::write(place.file("cib.xml"), document).unwrap();
         let run = place.run("crm_simulate", &["-x", "cib.xml"]);
         let lines = run.out.lines().skip_while(|l| !l.contains("Clone Set"));
@@ -336,7 +284,7 @@ fn of_an_instance_with_a_number_of_its_own_no_failed_probe_shows() {
         let document = format!(
             r#"<cib validate-with="pacemaker-3.9" have-quorum="1" admin_epoch="0" epoch="1" num_updates="1" crm_feature_set="3.16.1"><configuration><crm_config/><nodes><node id="1" uname="alpha"/></nodes><resources><clone id="all"><meta_attributes id="m"><nvpair id="u" name="globally-unique" value="{unique}"/></meta_attributes><primitive id="web" {stateful}/></clone></resources><constraints/></configuration><status><node_state id="1" uname="alpha" in_ccm="true" crmd="online" join="member" expected="member"><lrm id="1"><lrm_resources><lrm_resource id="{id}" {stateful}><lrm_rsc_op id="web_last_0" operation_key="{id}_monitor_0" operation="monitor" call-id="10" rc-code="5" op-status="0" interval="0" transition-key="5:1:7:x" transition-magic="0:5;5:1:7:x"/></lrm_resource></lrm_resources></lrm></node_state></status></cib>"#
         );
-        let place = Place::new();
+        let place = Place::with(DOCUMENT);
         fs::write(place.file("cib.xml"), document).unwrap();
         place.run("crm_simulate", &["-x", "cib.xml"]).out
     };
@@ -360,7 +308,7 @@ fn the_examples_are_accepted() {
             continue;
         }
         tried += 1;
-        let place = Place::new();
+        let place = Place::with(DOCUMENT);
         let added = place.run(
             "cibadmin",
             &["--modify", "--xml-file", file.to_str().unwrap()],

@@ -3,11 +3,11 @@
 
 #![allow(clippy::unwrap_used)]
 
+use crate::place::Place;
 use std::{
     fs,
     io::{Read as _, Seek as _, Write as _},
-    path::PathBuf,
-    process::{Command, Stdio},
+    process::Stdio,
 };
 
 const DOCUMENT: &str = r#"<cib crm_feature_set="3.0.14" validate-with="pacemaker-3.0" admin_epoch="0" epoch="5" num_updates="2">
@@ -22,26 +22,11 @@ const DOCUMENT: &str = r#"<cib crm_feature_set="3.0.14" validate-with="pacemaker
 </cib>
 "#;
 
-struct Place(tempfile::TempDir);
-
 impl Place {
-    fn new() -> Self {
-        let place = Self(tempfile::tempdir().unwrap());
-        fs::write(place.cib(), DOCUMENT).unwrap();
-        place
-    }
-
-    fn cib(&self) -> PathBuf {
-        self.0.path().join("cib.xml")
-    }
-
     /// Runs a command line with `input`; returns exit code and standard output.
-    fn run(&self, line: &str, input: &str) -> (i32, String) {
-        let mut child = Command::new(env!("CARGO_BIN_EXE_systole"))
-            .args(line.split(' '))
-            .env_clear()
-            .env("CIB_file", self.cib())
-            .current_dir(self.0.path())
+    fn feed(&self, line: &str, input: &str) -> (i32, String) {
+        let mut child = self
+            .command(line)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .spawn()
@@ -55,26 +40,25 @@ impl Place {
     }
 
     fn first_line(&self) -> String {
-        let text = fs::read_to_string(self.cib()).unwrap();
-        text.lines().next().unwrap().to_owned()
+        self.cib().lines().next().unwrap().to_owned()
     }
 }
 
 /// pcs creates the file, keeps it open and reads it again after each tool.
 #[test]
 fn a_configuration_file_stays_the_same_file() {
-    let place = Place::new();
-    let mut held = fs::File::open(place.cib()).unwrap();
+    let place = Place::with(DOCUMENT);
+    let mut held = fs::File::open(place.file("cib.xml")).unwrap();
     let add = r#"cibadmin --create --scope resources --xml-pipe"#;
     let group = r#"<primitive id="db" class="ocf" provider="heartbeat" type="Dummy"/>"#;
-    assert_eq!(place.run(add, group).0, 0);
+    assert_eq!(place.feed(add, group).0, 0);
     let mut text = String::new();
     held.read_to_string(&mut text).unwrap();
     assert!(text.contains(group), "{text}");
     // A shorter text leaves no remains of the longer one.
     assert_eq!(
         place
-            .run("cibadmin --delete --xml-pipe", r#"<primitive id="db"/>"#)
+            .feed("cibadmin --delete --xml-pipe", r#"<primitive id="db"/>"#)
             .0,
         0
     );
@@ -87,14 +71,14 @@ fn a_configuration_file_stays_the_same_file() {
 /// crmsh commits by comparing its document, given on standard input, and sending the difference without versions.
 #[test]
 fn a_difference_without_versions_is_made_and_applied() {
-    let place = Place::new();
+    let place = Place::with(DOCUMENT);
     let new = DOCUMENT.replace(r#"id="web""#, r#"id="www""#);
-    let (code, patch) = place.run("crm_diff --no-version -o cib.xml -n -", &new);
+    let (code, patch) = place.feed("crm_diff --no-version -o cib.xml -n -", &new);
     assert_eq!(code, 1, "{patch}");
-    assert_eq!(place.run("cibadmin -p -P", &patch).0, 0);
+    assert_eq!(place.feed("cibadmin -p -P", &patch).0, 0);
     assert!(place.first_line().contains(r#"epoch="6" num_updates="0""#));
     // The documents that crmsh verifies have no status.
-    let (code, _) = place.run(
+    let (code, _) = place.feed(
         "crm_verify -VV -p",
         &new.replace("<crm_config/>", FENCING_OFF),
     );
@@ -105,49 +89,49 @@ const FENCING_OFF: &str = r#"<crm_config><cluster_property_set id="o"><nvpair id
 
 #[test]
 fn an_old_configuration_is_upgraded_when_that_is_meant() {
-    let place = Place::new();
-    assert_eq!(place.run("cibadmin --upgrade", "").0, 107);
-    assert_eq!(place.run("cibadmin --upgrade --force", "").0, 0);
+    let place = Place::with(DOCUMENT);
+    assert_eq!(place.feed("cibadmin --upgrade", "").0, 107);
+    assert_eq!(place.feed("cibadmin --upgrade --force", "").0, 0);
     assert!(place.first_line().contains("pacemaker-3.10"));
     let done = place.first_line();
-    assert_eq!(place.run("cibadmin --upgrade --force", "").0, 0);
+    assert_eq!(place.feed("cibadmin --upgrade --force", "").0, 0);
     assert_eq!(place.first_line(), done);
 }
 
 #[test]
 fn the_daemons_names_tell_options_and_version() {
-    let place = Place::new();
+    let place = Place::with(DOCUMENT);
     for (daemon, option) in [
         ("pacemaker-based", "enable-acl"),
         ("pacemaker-controld", "cluster-recheck-interval"),
         ("pacemaker-schedulerd", "stonith-enabled"),
         ("pacemaker-fenced", "pcmk_host_map"),
     ] {
-        let (code, text) = place.run(&format!("{daemon} metadata"), "");
+        let (code, text) = place.feed(&format!("{daemon} metadata"), "");
         let parameter = format!(r#"<parameter name="{option}">"#);
         assert!(code == 0 && text.contains(&parameter), "{daemon}: {text}");
         // crmsh takes the third word for the version.
-        let (_, text) = place.run(&format!("{daemon} version"), "");
+        let (_, text) = place.feed(&format!("{daemon} version"), "");
         let version = text.split(' ').nth(2).unwrap();
         assert!(
             version.split('.').all(|n| n.parse::<u32>().is_ok()),
             "{text}"
         );
-        assert_eq!(place.run(daemon, "").0, 64);
+        assert_eq!(place.feed(daemon, "").0, 64);
     }
 }
 
 /// pcs searches the help to find out what a tool supports.
 #[test]
 fn the_help_names_what_programs_look_for() {
-    let place = Place::new();
+    let place = Place::with(DOCUMENT);
     for (tool, options) in [
         ("crm_mon", ["--fence-history", "--one-shot"]),
         ("crm_resource", ["--digests", "--expired"]),
         ("stonith_admin", ["--history", "--broadcast"]),
         ("cibadmin", ["--upgrade", "--patch"]),
     ] {
-        let (code, help) = place.run(&format!("{tool} --help-all"), "");
+        let (code, help) = place.feed(&format!("{tool} --help-all"), "");
         assert!(
             code == 0 && options.iter().all(|o| help.contains(o)),
             "{help}"
@@ -157,9 +141,9 @@ fn the_help_names_what_programs_look_for() {
 
 #[test]
 fn crm_diff_reads_the_other_document_from_standard_input() {
-    let place = Place::new();
+    let place = Place::with(DOCUMENT);
     let differs = |line: &str| {
-        let (code, patch) = place.run(line, r#"<a x="1"/>"#);
+        let (code, patch) = place.feed(line, r#"<a x="1"/>"#);
         assert_eq!(code, 1, "{patch}");
         patch
     };
@@ -167,13 +151,13 @@ fn crm_diff_reads_the_other_document_from_standard_input() {
     assert!(to.contains(r#"name="x" operation="unset""#), "{to}");
     let from = differs("crm_diff --stdin --original-string <a/>");
     assert!(from.contains(r#"name="x" operation="set""#), "{from}");
-    assert_eq!(place.run("crm_diff --original-string <a/>", "").0, 64);
+    assert_eq!(place.feed("crm_diff --original-string <a/>", "").0, 64);
 }
 
 #[test]
 fn booth_changes_a_ticket_with_one_command() {
-    let place = Place::new();
-    let run = |words: &str| place.run(&format!("crm_ticket -t site {words}"), "");
+    let place = Place::with(DOCUMENT);
+    let run = |words: &str| place.feed(&format!("crm_ticket -t site {words}"), "");
     assert_eq!(run("-g -S owner -v1").0, 4);
     assert_eq!(run("-S owner -v1 -S term").0, 64);
     assert_eq!(run("-g -r --force").0, 64);

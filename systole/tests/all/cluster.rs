@@ -11,7 +11,11 @@ use std::{
     thread::sleep,
     time::{Duration, Instant},
 };
+use tests::Wait;
 use transport::lock;
+
+/// It looks often, because the restart of a daemon is timed.
+const WAIT: Wait = Wait::USUAL.every_ms(2);
 
 const DAEMONS: [&str; 3] = ["supervise", "crmd", "stonithd"];
 
@@ -156,18 +160,6 @@ fn kill(pid: u32) {
     let _ = rustix::process::kill_process(pid, rustix::process::Signal::KILL);
 }
 
-/// Waits for at most half a minute.
-fn eventually<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
-    let until = Instant::now() + Duration::from_secs(30);
-    loop {
-        if let Some(found) = look() {
-            return found;
-        }
-        assert!(Instant::now() < until, "never: {what}");
-        sleep(Duration::from_millis(2));
-    }
-}
-
 fn texts(args: &[String]) -> Vec<&str> {
     args.iter().map(String::as_str).collect()
 }
@@ -185,7 +177,7 @@ fn a_cluster_is_made_entered_and_left() {
     assert!(one.refuses(&["token"]).contains("crmd is not running"));
     one.does(&["start"]);
 
-    let line = eventually("a coordinator that makes tokens", || {
+    let line = WAIT.find("a coordinator that makes tokens", || {
         let output = one.run(&["token"]);
         output
             .status
@@ -203,13 +195,13 @@ fn a_cluster_is_made_entered_and_left() {
     assert!(!three.config().exists(), "a refused join leaves nothing");
 
     two.does(&["start"]);
-    eventually("both online", || {
+    WAIT.find("both online", || {
         let status = two.does(&["status"]);
         (status.matches(" online ").count() == 2).then_some(())
     });
     two.does(&["leave", "--timeout", "30"]);
     assert!(!two.config().exists());
-    eventually("one member", || {
+    WAIT.find("one member", || {
         let status = one.does(&["status"]);
         (!status.contains("n2")).then_some(())
     });
@@ -251,8 +243,8 @@ fn a_repeated_request_is_unchanged_or_says_what_differs() {
     ];
     assert_eq!(other["differences"], serde_json::json!(expected));
 
-    eventually("all daemons", || one.pid("stonithd"));
-    eventually("online", || {
+    WAIT.find("all daemons", || one.pid("stonithd"));
+    WAIT.find("online", || {
         (one.json(&["start"], 0)["online"] == true).then_some(())
     });
     assert!(one.does(&["start"]).contains("unchanged"));
@@ -268,7 +260,7 @@ fn a_repeated_request_is_unchanged_or_says_what_differs() {
     namesake.init();
     assert_error(&join(&namesake, &[], 1), "another cluster of the same name");
     one.does(&["leave", "--node=n2"]);
-    eventually("the removal is in effect", || {
+    WAIT.find("the removal is in effect", || {
         (!two.run(&texts(&two.join(&line))).status.success()).then_some(())
     });
     assert_error(&join(&two, &[], 1), "'n1' no longer accepts it");
@@ -285,7 +277,7 @@ fn daemons_come_back_and_outlive_their_supervisor() {
 
     let start = Instant::now();
     let old = host.kill("crmd");
-    let new = eventually("another crmd", || {
+    let new = WAIT.find("another crmd", || {
         host.pid("crmd").filter(|pid| *pid != old)
     });
     let took = start.elapsed();
@@ -294,20 +286,20 @@ fn daemons_come_back_and_outlive_their_supervisor() {
 
     // The daemons outlive their supervisor.
     host.kill("supervise");
-    eventually("no supervisor", || {
+    WAIT.find("no supervisor", || {
         host.pid("supervise").is_none().then_some(())
     });
     assert_eq!(host.pid("crmd"), Some(new));
     host.does(&["start"]);
     // `start` returns when the supervisor runs, which then checks the daemons.
-    eventually("adopted", || host.log().contains("adopted").then_some(()));
+    WAIT.find("adopted", || host.log().contains("adopted").then_some(()));
     assert_eq!(host.pid("crmd"), Some(new), "adopted, not started twice");
     // An adopted daemon is restarted like any other.
     host.kill("crmd");
-    eventually("a third crmd", || {
+    WAIT.find("a third crmd", || {
         host.pid("crmd").filter(|pid| *pid != new)
     });
-    eventually("an end in order", || {
+    WAIT.find("an end in order", || {
         host.run(&["stop", "--timeout", "30"])
             .status
             .success()

@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-use crate::everyday::Place;
+use crate::place::Place;
 use std::{fs, os::unix::fs::PermissionsExt as _};
 
 const PAUSED: &str = r#"<primitive id="power" class="stonith" type="lab"><meta_attributes id="power-meta">

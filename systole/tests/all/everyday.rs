@@ -2,11 +2,8 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-use std::{
-    fs, io,
-    path::PathBuf,
-    process::{Command, Stdio},
-};
+use crate::place::Place;
+use std::io;
 
 /// `shop` and `backup` run on alpha, `backup` can run nowhere else, and gamma is offline.
 const CLUSTER: &str = r#"<cib validate-with="pacemaker-3.10" admin_epoch="0" epoch="7" num_updates="0" have-quorum="1">
@@ -30,44 +27,15 @@ const CLUSTER: &str = r#"<cib validate-with="pacemaker-3.10" admin_epoch="0" epo
 <status/>
 </cib>"#;
 
-/// A directory with the file `cib.xml`, on which all commands work.
-pub(crate) struct Place(tempfile::TempDir);
-
 impl Place {
     pub(crate) fn new() -> Self {
-        let place = Self(tempfile::tempdir().unwrap());
-        place.write("cib.xml", CLUSTER);
+        let place = Self::with(CLUSTER);
         place.expect(
             "crm_simulate -x cib.xml -u alpha -u beta -S -O cib.xml",
             0,
             "",
         );
         place
-    }
-
-    pub(crate) fn file(&self, name: &str) -> PathBuf {
-        self.0.path().join(name)
-    }
-
-    pub(crate) fn read(&self, name: &str) -> String {
-        fs::read_to_string(self.file(name)).unwrap()
-    }
-
-    pub(crate) fn write(&self, name: &str, text: &str) {
-        fs::write(self.file(name), text).unwrap();
-    }
-
-    fn command(&self, line: &str) -> Command {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_systole"));
-        command
-            .args(line.split_whitespace())
-            .env_clear()
-            .env("CIB_file", self.file("cib.xml"))
-            .env("SYSTOLE_CONFIG", self.file("systole.toml"))
-            .env("PATH", "/usr/bin:/bin")
-            .current_dir(self.0.path())
-            .stdin(Stdio::null());
-        command
     }
 
     /// Runs a command that must end with this code and say these words, however they are spaced. Returns its standard output.
@@ -213,6 +181,23 @@ fn a_report_replaces_only_a_report() {
         for dispensable in ["", report] {
             place.write("old", dispensable);
             place.expect(&line, 0, "Usage");
+        }
+    }
+}
+
+#[test]
+fn both_kinds_of_drill_know_both_names_of_a_fault() {
+    let place = Place::new();
+    for names in [
+        ["move", "planned-move"],
+        ["fail", "resource-crash"],
+        ["cut-link", "link-loss"],
+        ["isolate", "partition"],
+    ] {
+        let [live, lab] = names.map(|name| format!("systole drill {name}"));
+        for name in names {
+            place.expect(&format!("drill {name} --live --help"), 0, &live);
+            place.expect(&format!("drill {name} --lab nowhere"), 1, &lab);
         }
     }
 }

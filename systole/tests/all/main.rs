@@ -10,6 +10,7 @@ mod habits;
 mod install;
 mod mistakes;
 mod ocf_runner;
+mod place;
 mod services;
 mod users_files;
 mod views;

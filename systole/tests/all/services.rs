@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-use crate::everyday::Place;
+use crate::place::Place;
 
 #[test]
 fn services_are_put_after_with_and_apart_from_each_other() {

@@ -2,16 +2,11 @@
 
 #![allow(clippy::unwrap_used)]
 
+use crate::place::Answer;
 use std::{fs, path::Path, process::Command};
 use tempfile::TempDir;
 
 const DUMMY: &str = r#"class="ocf" provider="systole" type="Dummy""#;
-
-struct Answer {
-    code: Option<i32>,
-    out: String,
-    err: String,
-}
 
 /// Returns a folder with this `cib.xml`.
 fn saved(content: impl AsRef<[u8]>) -> TempDir {
@@ -22,20 +17,15 @@ fn saved(content: impl AsRef<[u8]>) -> TempDir {
 
 /// Runs a line of shell in which `$S` is the executable, and `cib.xml` the configuration.
 fn run(dir: impl AsRef<Path>, line: &str) -> Answer {
-    let output = Command::new("/bin/sh")
+    let mut shell = Command::new("/bin/sh");
+    shell
         .args(["-c", line])
         .env_clear()
         .env("S", env!("CARGO_BIN_EXE_systole"))
         .env("CIB_file", "cib.xml")
         .env("SYSTOLE_CONFIG", "/nowhere")
-        .current_dir(&dir)
-        .output()
-        .unwrap();
-    Answer {
-        code: output.status.code(),
-        out: String::from_utf8(output.stdout).unwrap(),
-        err: String::from_utf8(output.stderr).unwrap(),
-    }
+        .current_dir(&dir);
+    Answer::of(&mut shell)
 }
 
 fn document(nodes: &str, resources: &str) -> String {

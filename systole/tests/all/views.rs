@@ -2,10 +2,10 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+use crate::place::Place;
 use std::{
     fs,
     io::{BufRead as _, BufReader},
-    path::PathBuf,
     process::{Command, Stdio},
     time::{Duration, Instant},
 };
@@ -16,52 +16,22 @@ use expect_test::{Expect, expect};
 /// `ocf:systole:Dummy`.
 const DOCUMENT: &str = include_str!("../views/cluster.xml");
 
-struct Place {
-    dir: tempfile::TempDir,
-}
-
 impl Place {
-    fn new() -> Self {
-        let dir = tempfile::tempdir().unwrap();
-        fs::write(dir.path().join("cib.xml"), DOCUMENT).unwrap();
-        Self { dir }
-    }
-
-    /// Like [`Self::new`], without the bundle.
+    /// Returns a place with [`DOCUMENT`], without the bundle.
     fn plain() -> Self {
-        let place = Self::new();
         let (before, rest) = DOCUMENT.split_once("      <bundle").unwrap();
         let (_, after) = rest.split_once("</bundle>\n").unwrap();
-        fs::write(place.file(), format!("{before}{after}")).unwrap();
-        place
-    }
-
-    fn file(&self) -> PathBuf {
-        self.dir.path().join("cib.xml")
-    }
-
-    fn command(&self, tool: &str, args: &[&str]) -> Command {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_systole"));
-        command
-            .arg(tool)
-            .args(args)
-            .env_clear()
-            .env("TZ", "UTC")
-            .env("CIB_file", self.file())
-            .current_dir(self.dir.path())
-            .stdin(Stdio::null());
-        command
+        Self::with(&format!("{before}{after}"))
     }
 
     /// Returns the exit code and the output.
-    fn run(&self, tool: &str, args: &[&str]) -> (Option<i32>, String) {
-        let output = self.command(tool, args).output().unwrap();
-        let stdout = String::from_utf8(output.stdout).unwrap();
-        (output.status.code(), stdout)
+    fn ask(&self, tool: &str, args: &[&str]) -> (Option<i32>, String) {
+        let answer = self.run(tool, args);
+        (answer.code, answer.out)
     }
 
     fn shows(&self, tool: &str, args: &[&str], expected: &Expect) {
-        let (code, output) = self.run(tool, args);
+        let (code, output) = self.ask(tool, args);
         assert_eq!(code, Some(0), "{tool} {args:?}");
         expected.assert_eq(&output);
     }
@@ -79,28 +49,28 @@ const LOST: &str = r#"<cib validate-with="pacemaker-4.0" admin_epoch="0" epoch="
 
 #[test]
 fn nobody_says_that_what_a_lost_node_ran_still_runs() {
-    let place = Place::new();
-    fs::write(place.file(), LOST).unwrap();
+    let place = Place::with(DOCUMENT);
+    fs::write(place.file("cib.xml"), LOST).unwrap();
     for args in [
         &["--why", "-r", "web"][..],
         &["--why", "-r", "web", "-N", "beta"],
     ] {
-        let (code, output) = place.run("crm_resource", args);
+        let (code, output) = place.ask("crm_resource", args);
         assert_eq!(code, Some(0), "{output}");
         assert!(output.contains("it may still be running there"), "{output}");
         assert!(!output.contains("is running"), "{output}");
     }
-    let (_, output) = place.run("crm_resource", &["--why", "-r", "web", "-N", "alpha"]);
+    let (_, output) = place.ask("crm_resource", &["--why", "-r", "web", "-N", "alpha"]);
     assert!(output.contains("is not running on host alpha"), "{output}");
 }
 
 /// Scripts rely on these codes: 78 means that a cluster would reject the document, or that the scheduler ignores part of it.
 #[test]
 fn what_is_wrong_shows_in_the_exit_code() {
-    let place = Place::new();
+    let place = Place::with(DOCUMENT);
     let code = |text: &str, tool: &str, args: &[&str]| {
-        fs::write(place.file(), text).unwrap();
-        place.run(tool, args).0
+        fs::write(place.file("cib.xml"), text).unwrap();
+        place.ask(tool, args).0
     };
     let fenced = LOST.replace(
         "<resources>",
@@ -147,7 +117,7 @@ fn what_is_wrong_shows_in_the_exit_code() {
 
 #[test]
 fn at_a_glance() {
-    Place::new().shows(
+    Place::with(DOCUMENT).shows(
         "crm_mon",
         &["-1", "--exclude=times"],
         &expect![[r#"
@@ -177,7 +147,7 @@ fn at_a_glance() {
 #[test]
 fn everything_in_detail() {
     let args = ["-1", "--include=all", "--exclude=summary", "-r", "-R", "-t"];
-    Place::new().shows("crm_mon", &args, &expect![[r#"
+    Place::with(DOCUMENT).shows("crm_mon", &args, &expect![[r#"
         Node List:
           * Node alpha (1): online, feature set <3.15.1
           * Node beta (2): online, feature set <3.15.1
@@ -237,7 +207,7 @@ fn everything_in_detail() {
 
 #[test]
 fn by_node_and_in_numbers() {
-    let place = Place::new();
+    let place = Place::with(DOCUMENT);
     let sections = "--include=none,nodes,resources";
     place.shows(
         "crm_mon",
@@ -293,7 +263,7 @@ fn by_node_and_in_numbers() {
 
 #[test]
 fn only_what_is_about_something() {
-    let place = Place::new();
+    let place = Place::with(DOCUMENT);
     let sections = "--include=none,nodes,resources,failures";
     place.shows(
         "crm_mon",
@@ -336,7 +306,7 @@ fn only_what_is_about_something() {
 #[test]
 fn for_programs() {
     let args = ["--output-as=xml", "--exclude=times,operations"];
-    Place::new().shows("crm_mon", &args, &expect![[r#"
+    Place::with(DOCUMENT).shows("crm_mon", &args, &expect![[r#"
         <pacemaker-result api-version="2.42" request="crm_mon --output-as=xml --exclude=times,operations">
           <summary>
             <stack type="systole"/>
@@ -412,15 +382,15 @@ fn for_programs() {
 
 #[test]
 fn for_browsers() {
-    let place = Place::new();
+    let place = Place::with(DOCUMENT);
     let to = [
         "--output-as=html",
         "--output-to=page.html",
         "--html-title=A & B",
     ];
-    let (code, output) = place.run("crm_mon", &to);
+    let (code, output) = place.ask("crm_mon", &to);
     assert_eq!((code, output.as_str()), (Some(0), ""));
-    let page = fs::read_to_string(place.dir.path().join("page.html")).unwrap();
+    let page = place.read("page.html");
     assert!(page.contains("<title>A &amp; B</title>"), "{page}");
     assert!(
         page.contains("<span class=\"online\">Online: [ alpha beta ]</span>"),
@@ -431,7 +401,7 @@ fn for_browsers() {
 
 #[test]
 fn what_is_not_understood_is_a_usage_error() {
-    let place = Place::new();
+    let place = Place::with(DOCUMENT);
     for (tool, args) in [
         ("crm_mon", ["-1", "--include=nodez"]),
         ("crm_mon", ["-1", "--output-as=yaml"]),
@@ -439,18 +409,19 @@ fn what_is_not_understood_is_a_usage_error() {
         ("crm_simulate", ["-L", "--nonsense"]),
         ("crm_simulate", ["-L", "--op-inject=start"]),
     ] {
-        assert_eq!(place.run(tool, &args).0, Some(64), "{tool} {args:?}");
+        assert_eq!(place.ask(tool, &args).0, Some(64), "{tool} {args:?}");
     }
-    let (code, list) = place.run("crm_mon", &["--include=list"]);
+    let (code, list) = place.ask("crm_mon", &["--include=list"]);
     assert_eq!(code, Some(0));
     assert!(list.contains("failcounts, failures, fencing"), "{list}");
 }
 
 #[test]
 fn again_and_again_until_nobody_reads() {
-    let place = Place::new();
+    let place = Place::with(DOCUMENT);
     let mut child = place
-        .command("crm_mon", &["-i", "20ms"])
+        .command("crm_mon")
+        .args(["-i", "20ms"])
         .stdout(Stdio::piped())
         .spawn()
         .unwrap();
@@ -543,7 +514,7 @@ fn what_would_be_done_and_how_it_would_look() {
 
         "#]],
     );
-    let (code, output) = place.run("crm_simulate", &["-L", "-R", "--output-as=xml"]);
+    let (code, output) = place.ask("crm_simulate", &["-L", "-R", "--output-as=xml"]);
     assert_eq!(code, Some(0));
     assert!(output.contains("<actions"), "{output}");
 }
@@ -551,7 +522,7 @@ fn what_would_be_done_and_how_it_would_look() {
 #[test]
 fn a_failure_that_is_asked_for_stops_the_simulation() {
     let place = Place::plain();
-    let before = fs::read_to_string(place.file()).unwrap();
+    let before = place.cib();
     let fail = [
         "-x",
         "cib.xml",
@@ -561,27 +532,27 @@ fn a_failure_that_is_asked_for_stops_the_simulation() {
         "-O",
         "after.xml",
     ];
-    let (code, output) = place.run("crm_simulate", &fail);
+    let (code, output) = place.ask("crm_simulate", &fail);
     assert_eq!(code, Some(0));
     let (_, after) = output.split_once("failed with rc=1\n").expect("it failed");
     assert!(
         after.trim_start().starts_with("Revised Cluster Status:"),
         "{output}"
     );
-    let saved = fs::read_to_string(place.dir.path().join("after.xml")).unwrap();
+    let saved = place.read("after.xml");
     assert!(
         saved.contains("name=\"fail-count-web#stop_0\" value=\"1\""),
         "{saved}"
     );
-    assert_eq!(fs::read_to_string(place.file()).unwrap(), before);
+    assert_eq!(place.cib(), before);
 }
 
 #[test]
 fn a_result_can_be_put_back() {
     let place = Place::plain();
-    let (code, _) = place.run("crm_simulate", &["-x", "cib.xml", "-X", "-u", "gamma"]);
+    let (code, _) = place.ask("crm_simulate", &["-x", "cib.xml", "-X", "-u", "gamma"]);
     assert_eq!(code, Some(0));
-    let (_, output) = place.run("crm_mon", &["-1", "--include=none,nodes"]);
+    let (_, output) = place.ask("crm_mon", &["-1", "--include=none,nodes"]);
     expect![[r#"
         Node List:
           * Online: [ alpha beta gamma ]
@@ -593,13 +564,13 @@ fn a_result_can_be_put_back() {
 fn an_invalid_input_is_refused() {
     let place = Place::plain();
     let broken = DOCUMENT.replace(" validate-with=\"pacemaker-4.0\"", "");
-    fs::write(place.file(), broken).unwrap();
+    fs::write(place.file("cib.xml"), broken).unwrap();
     assert_eq!(
-        place.run("crm_simulate", &["-x", "cib.xml", "-S"]).0,
+        place.ask("crm_simulate", &["-x", "cib.xml", "-S"]).0,
         Some(78)
     );
     assert_eq!(
-        place.run("crm_simulate", &["-x", "none.xml", "-S"]).0,
+        place.ask("crm_simulate", &["-x", "none.xml", "-S"]).0,
         Some(105)
     );
 }
@@ -607,7 +578,7 @@ fn an_invalid_input_is_refused() {
 #[test]
 fn an_argument_without_its_option_is_no_argument() {
     let place = Place::plain();
-    let before = fs::read_to_string(place.file()).unwrap();
+    let before = place.cib();
     for (args, meant) in [
         (&["--move", "-r", "cache", "beta"][..], "--node beta"),
         (&["--ban", "cache"], "--resource cache"),
@@ -616,12 +587,12 @@ fn an_argument_without_its_option_is_no_argument() {
             "--parameter-value Stopped",
         ),
     ] {
-        let output = place.command("crm_resource", args).output().unwrap();
+        let output = place.command("crm_resource").args(args).output().unwrap();
         let stderr = String::from_utf8(output.stderr).unwrap();
         assert_eq!(output.status.code(), Some(64), "{args:?}: {stderr}");
         assert!(stderr.contains(meant), "{args:?}: {stderr}");
     }
-    assert_eq!(fs::read_to_string(place.file()).unwrap(), before);
+    assert_eq!(place.cib(), before);
 }
 
 #[test]

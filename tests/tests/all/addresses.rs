@@ -74,8 +74,7 @@ fn an_address_is_replaced_and_a_link_added_under_a_running_service() {
     restart(lab, "alpha", &["192.0.2.1", "198.51.100.1"]);
     restart(lab, "beta", &["192.0.2.22", "198.51.100.2"]);
     says("systole status", "2 links, all other nodes answer");
-    let cut = lab.lab("cut", &["alpha", "beta", "--link", "0"]);
-    assert_eq!(cut.code, Some(0), "{}", cut.text);
+    lab.must("cut", &["alpha", "beta", "--link", "0"]);
     says("systole status", "NO ANSWER from beta on link 0");
     // A commit needs both nodes.
     cluster.on("beta", "crm_attribute --name note --update second-link");

@@ -62,8 +62,7 @@ impl Alerted {
     }
 
     fn log(&self, node: &str) -> String {
-        let node = self.cluster.lab.dir().join("nodes").join(node);
-        fs::read_to_string(node.join("log/systole.log")).unwrap_or_default()
+        self.cluster.lab.log(node)
     }
 
     /// Returns the events that the agents of a node received.
@@ -156,8 +155,7 @@ fn every_node_is_told_what_concerns_it_and_once() {
     }
 
     // Stop the service without the cluster's knowledge.
-    let ended = alerted.cluster.lab.agent(&home, "web", "stop");
-    assert_eq!(ended.code, Some(0), "{}", ended.text);
+    alerted.cluster.lab.agent(&home, "web", "stop").succeeds();
     let failed = [("kind", "resource"), ("task", "monitor"), ("rc", "7")];
     let alert = alerted.once(&home, &failed);
     assert_eq!(alert["rsc"], "web");
@@ -182,8 +180,7 @@ fn every_node_is_told_what_concerns_it_and_once() {
         assert!(alerts.is_empty(), "{node} ran nothing: {alerts:?}");
     }
 
-    let killed = alerted.cluster.lab.lab("kill", &[&home]);
-    assert_eq!(killed.code, Some(0), "{}", killed.text);
+    alerted.cluster.lab.must("kill", &[&home]);
     for node in others {
         let alert = alerted.once(node, &[("kind", "fencing")]);
         assert_eq!(alert["node"], home);
@@ -315,8 +312,7 @@ fn more_events_than_an_agent_can_take_are_dropped_and_said() {
         assert!(!lost, "{node} considered no node lost");
     }
     let before = Instant::now();
-    let killed = alerted.cluster.lab.lab("kill", &[&home]);
-    assert_eq!(killed.code, Some(0), "{}", killed.text);
+    alerted.cluster.lab.must("kill", &[&home]);
     eventually("the service runs elsewhere and that is told", || {
         let saw_start = |node: &&str| {
             !alerted
@@ -405,8 +401,7 @@ fn a_scrape_shows_a_failure() {
     let other = alerted.on(&home, &format!("{refused} http://127.0.0.1:9664/"));
     assert_eq!(other, "404");
 
-    let killed = alerted.cluster.lab.lab("kill", &[&home]);
-    assert_eq!(killed.code, Some(0), "{}", killed.text);
+    alerted.cluster.lab.must("kill", &[&home]);
     let others = alerted.others(&home);
     for node in others {
         eventually("the fencing is counted", || {

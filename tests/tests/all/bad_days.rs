@@ -21,10 +21,6 @@ fn node_dir(lab: &CommandLab, node: &str) -> PathBuf {
     lab.dir().join("nodes").join(node)
 }
 
-fn log(lab: &CommandLab, node: &str) -> String {
-    fs::read_to_string(node_dir(lab, node).join("log/systole.log")).unwrap_or_default()
-}
-
 fn state(lab: &CommandLab, node: &str) -> PathBuf {
     node_dir(lab, node).join("root/var/lib/systole")
 }
@@ -38,13 +34,6 @@ fn shots(lab: &CommandLab) -> usize {
     let events = fs::read_to_string(lab.dir().join("events.jsonl")).unwrap();
     let by_others = |l: &&str| l.contains("fence-request") && !l.contains("by operator");
     events.lines().filter(by_others).count()
-}
-
-fn all_members(cluster: &Cluster, asked: &str) {
-    eventually("all are members", || {
-        let shown = cluster.lab.sh(asked, "crm_mon -1").text;
-        shown.contains("Online: [ alpha beta gamma ]")
-    });
 }
 
 fn set_option(cluster: &Cluster, node: &str, value: &str) -> Ended {
@@ -88,7 +77,7 @@ fn with_every_disk_full_changes_are_refused_in_words_and_taken_again_later() {
     });
     for node in NODES {
         eventually(&format!("{node} says that its disk is full"), || {
-            log(&cluster.lab, node).contains("is full")
+            cluster.lab.log(node).contains("is full")
         });
     }
     assert_eq!(cluster.places().len(), 1, "the service keeps running");
@@ -102,7 +91,7 @@ fn with_every_disk_full_changes_are_refused_in_words_and_taken_again_later() {
     assert_eq!(starts(&cluster), before, "nothing was started or stopped");
     assert_eq!(shots(&cluster.lab), 0);
     for node in NODES {
-        assert_eq!(log(&cluster.lab, node).matches("crmd is ready").count(), 1);
+        assert_eq!(cluster.lab.log(node).matches("crmd is ready").count(), 1);
     }
 }
 
@@ -127,7 +116,7 @@ fn a_hung_agent_is_ended_with_all_it_started_and_its_last_words_are_told() {
     );
     eventually("the log says what the agent was doing", || {
         NODES.iter().any(|node| {
-            let log = log(&cluster.lab, node);
+            let log = cluster.lab.log(node);
             log.lines().any(|l| {
                 l.contains("stuck")
                     && l.contains("did not end within 1000 ms")
@@ -166,9 +155,9 @@ fn damaged_files_are_named_and_mended_from_the_cluster() {
     let copy = state(&cluster.lab, "gamma").join("cib.xml");
     fs::write(&copy, "<cib epoch=\"9\"><configurat").unwrap();
     assert_eq!(cluster.lab.lab("on", &["gamma"]).code, Some(0));
-    all_members(&cluster, "alpha");
+    cluster.wait_all_online("alpha");
     eventually("the damaged copy is named", || {
-        log(&cluster.lab, "gamma").contains("cib.xml is not used")
+        cluster.lab.log("gamma").contains("cib.xml is not used")
     });
     assert_eq!(set_option(&cluster, "gamma", "one").code, Some(0));
     eventually("the copy is whole again", || {
@@ -184,7 +173,7 @@ fn damaged_files_are_named_and_mended_from_the_cluster() {
     fs::write(&raft, bytes).unwrap();
     assert_eq!(cluster.lab.lab("on", &["gamma"]).code, Some(0));
     eventually("the damage is named, and the way out", || {
-        let said = log(&cluster.lab, "gamma");
+        let said = cluster.lab.log("gamma");
         said.contains("raft.redb is damaged") && said.contains("cluster join --force")
     });
     assert_eq!(cluster.places().len(), 1, "the service keeps running");
@@ -206,7 +195,7 @@ fn damaged_files_are_named_and_mended_from_the_cluster() {
         join(&cluster.lab, "gamma", "192.0.2.3", "--force").code == Some(0)
     });
     supervise(&cluster.lab, "gamma");
-    all_members(&cluster, "alpha");
+    cluster.wait_all_online("alpha");
     digests_agree(&cluster);
     assert_eq!(shots(&cluster.lab), shots_before);
 }
@@ -263,10 +252,10 @@ fn clocks_that_jump_change_nothing() {
         let other = NODES.iter().find(|n| *n != &node).unwrap();
         let admitted = format!("{node} is admitted in life 2");
         eventually("the node is a member in its new life", || {
-            let mut logs = NODES.iter().map(|n| log(&cluster.lab, n));
+            let mut logs = NODES.iter().map(|n| cluster.lab.log(n));
             logs.any(|log| log.contains(&admitted))
         });
-        all_members(&cluster, other);
+        cluster.wait_all_online(other);
         cluster.on(other, "crm_resource --wait");
     }
     let (events, fenced, places) = (starts(&cluster), shots(&cluster.lab), cluster.places());
@@ -282,7 +271,7 @@ fn clocks_that_jump_change_nothing() {
         )
         .unwrap();
         eventually(&format!("{node} says that its clock jumped"), || {
-            log(&cluster.lab, node).contains("the wall clock jumped by")
+            cluster.lab.log(node).contains("the wall clock jumped by")
         });
         for asked in NODES {
             assert_eq!(set_option(&cluster, asked, jump).code, Some(0), "{asked}");
@@ -290,7 +279,7 @@ fn clocks_that_jump_change_nothing() {
     }
     std::thread::sleep(std::time::Duration::from_secs(3));
     cluster.rest();
-    all_members(&cluster, "beta");
+    cluster.wait_all_online("beta");
     assert_eq!(cluster.places(), places);
     assert_eq!(starts(&cluster), events, "nothing was started or stopped");
     assert_eq!(shots(&cluster.lab), fenced, "no node was fenced");
@@ -320,7 +309,7 @@ fn a_node_that_comes_back_late_catches_up_by_snapshot() {
          while read change; do cibadmin --modify --scope crm_config --xml-text \"$change\" || exit 1; done < /run/node/changes",
     );
     assert_eq!(cluster.lab.lab("on", &["gamma"]).code, Some(0));
-    all_members(&cluster, "alpha");
+    cluster.wait_all_online("alpha");
     digests_agree(&cluster);
     assert!(
         cluster
@@ -351,8 +340,7 @@ fn a_node_goes_for_good_and_a_new_one_comes_while_resources_run() {
             .on(asked, "cibadmin --query --scope nodes")
             .contains(leaver)
     });
-    let joined = join_through(&cluster.lab, asked, "guest1", "192.0.2.4");
-    assert_eq!(joined.code, Some(0), "{}", joined.text);
+    join_through(&cluster.lab, asked, "guest1", "192.0.2.4").succeeds();
     supervise(&cluster.lab, "guest1");
     eventually("the new one is a member", || {
         let shown = cluster.lab.sh(asked, "crm_mon -1").text;

@@ -2,14 +2,9 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // nothing here but tests
 
-use std::{
-    fs,
-    path::Path,
-    thread::sleep,
-    time::{Duration, Instant},
-};
+use std::{fs, path::Path, time::Duration};
 use tests::{
-    CommandLab,
+    CommandLab, Wait,
     cluster::{FENCE, eventually},
     executable, is_root,
 };
@@ -49,26 +44,21 @@ struct Sites(CommandLab);
 
 impl Sites {
     fn on(&self, node: &str, command: &str) -> String {
-        let ended = self.0.sh(node, command);
-        assert_eq!(ended.code, Some(0), "{node}: {command}: {}", ended.text);
-        ended.text
+        self.0.on(node, command)
     }
 
     fn lab(&self, verb: &str, args: &[&str]) {
-        let ended = self.0.lab(verb, args);
-        assert_eq!(ended.code, Some(0), "{verb}: {}", ended.text);
+        self.0.must(verb, args);
     }
 
     fn wait_for(&self, site: &Site, command: &str) {
-        let (node, until) = (site.nodes[0].0, Instant::now() + Duration::from_secs(120));
-        while self.0.sh(node, command).code != Some(0) {
-            assert!(
-                Instant::now() < until,
-                "{node}: never: {command}\n{}",
-                self.0.sh(node, "crm_mon -1r; crm_ticket -L").text
-            );
-            sleep(Duration::from_millis(300));
-        }
+        let node = site.nodes[0].0;
+        let wait = Wait::up_to(Duration::from_secs(120)).every_ms(300);
+        wait.until_or_show(
+            &format!("{node}: {command}"),
+            || self.0.sh(node, command).code == Some(0),
+            || self.0.sh(node, "crm_mon -1r; crm_ticket -L").text,
+        );
     }
 
     fn create(&self, site: &Site) {

@@ -4,7 +4,7 @@
 
 use crate::everyday::{add_fencing, expect, form};
 use redb::{Database, ReadableTable as _, TableDefinition};
-use std::{fs, os::unix::fs::PermissionsExt as _, path::Path};
+use std::{fs, path::Path};
 use tests::{
     CommandLab,
     cluster::NODES,
@@ -29,9 +29,7 @@ const RESTORE: &str = "systole config restore /run/lab/backup.xml";
 
 fn empty_lab() -> Option<CommandLab> {
     let lab = CommandLab::up(&executable("config")?, &["--bare", "--nodes", "2"]);
-    let agent = lab.dir().join("shared/agents/systole/Vault");
-    fs::write(&agent, VAULT).unwrap();
-    fs::set_permissions(&agent, fs::Permissions::from_mode(0o755)).unwrap();
+    lab.share("agents/systole/Vault", VAULT);
     Some(lab)
 }
 

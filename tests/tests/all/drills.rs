@@ -98,12 +98,6 @@ fn a_double_start_on_purpose_fails_the_drill() {
         .find(|n| *n != home)
         .unwrap();
     assert_eq!(lab.agent(other, "web", "start").code, Some(0));
-    let ended = lab.drill("planned-move", &[]);
-    assert_eq!(ended.code, Some(1), "{}", ended.text);
-    assert!(ended.text.contains("ACTIVE TWICE"), "{}", ended.text);
-    assert!(
-        ended.text.contains(&format!("web started on {other}")),
-        "{}",
-        ended.text
-    );
+    lab.drill("planned-move", &[])
+        .ends(1, &["ACTIVE TWICE", &format!("web started on {other}")]);
 }

@@ -79,8 +79,7 @@ async fn a_failover_address_follows_its_resource() {
     let cluster = Cluster::with(&program, &[], "", "");
     offer(&service, cluster.lab.dir().join("shared/robot.sock")).await;
     for node in NODES {
-        let forward = cluster.lab.lab("exec", &[node, "perl", "-e", FORWARD]);
-        assert_eq!(forward.code, Some(0), "{}", forward.text);
+        cluster.lab.must("exec", &[node, "perl", "-e", FORWARD]);
     }
     let nowhere = r#"<rsc_location id="not-there" rsc="site" node="gamma" score="-INFINITY"/>"#;
     cluster.configure(&format!("{FENCE}{ROBOT}"), "");
@@ -140,8 +139,7 @@ async fn the_manuals_cluster_loses_a_server(boot: Duration, switch: Duration) {
     let cluster = Cluster::with(&program, &[], "", "");
     offer(&service, cluster.lab.dir().join("shared/robot.sock")).await;
     for node in NODES {
-        let forward = cluster.lab.lab("exec", &[node, "perl", "-e", FORWARD]);
-        assert_eq!(forward.code, Some(0), "{}", forward.text);
+        cluster.lab.must("exec", &[node, "perl", "-e", FORWARD]);
         cluster.on(node, "ip route add default dev link0");
         let secret = "echo right | install -m 600 /dev/stdin /run/node/robot.secret";
         cluster.on(node, secret);

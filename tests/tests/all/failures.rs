@@ -51,13 +51,6 @@ fn fail_count(cluster: &Cluster, node: &str) -> String {
     value.trim().to_owned()
 }
 
-fn all_online(cluster: &Cluster, asked: &str) {
-    eventually("all are members", || {
-        let shown = cluster.lab.sh(asked, "crm_mon -1").text;
-        shown.contains("Online: [ alpha beta gamma ]")
-    });
-}
-
 fn runs_again(cluster: &Cluster) {
     eventually("web runs", || home(cluster, "web").is_some());
     cluster.rest();
@@ -216,7 +209,7 @@ fn each_operation_says_what_its_failure_means() {
 
 fn all_if_fenced(cluster: &Cluster, on_fail: &str, asked: &str) {
     if on_fail == "fence" {
-        all_online(cluster, asked);
+        cluster.wait_all_online(asked);
         cluster.on(asked, "crm_resource --wait");
     }
 }

@@ -12,7 +12,7 @@ use std::{
 };
 use tests::{
     CommandLab,
-    cluster::{Cluster, NODES, eventually},
+    cluster::{Cluster, NODES, eventually, other},
     executable, run,
 };
 
@@ -25,10 +25,6 @@ fn device(map: &str) -> String {
     )
 }
 
-fn other(node: &str) -> &'static str {
-    NODES.into_iter().find(|n| *n != node).unwrap()
-}
-
 #[test]
 #[ignore = "needs a lab"]
 fn every_way_is_looked_at_and_none_is_taken() {
@@ -37,13 +33,7 @@ fn every_way_is_looked_at_and_none_is_taken() {
     };
     let cluster = Cluster::with(&program, &[], WEB, "");
     let check = |node: &str| cluster.lab.sh(node, "systole fence check");
-    let well = check("alpha");
-    assert_eq!(well.code, Some(0), "{}", well.text);
-    assert!(
-        well.text.contains("3 of 3 nodes can be fenced"),
-        "{}",
-        well.text
-    );
+    check("alpha").ends(0, &["3 of 3 nodes can be fenced"]);
 
     // Beta is mapped to gamma's outlet, gamma's own does not exist, and alpha may not use the device.
     let ban = r#"<rsc_location id="ban" rsc="power" node="alpha" score="-INFINITY"/>"#;
@@ -86,22 +76,19 @@ fn a_node_is_ended_for_a_test_where_that_hurts_nobody() {
     let refused = cluster.lab.sh(from, "systole fence test beta");
     assert!(refused.text.contains("--yes-really"), "{}", refused.text);
     assert_eq!(cluster.fenced(), 0);
-    let done = cluster.lab.sh(from, "systole fence test beta --yes-really");
-    assert_eq!(done.code, Some(0), "{}", done.text);
-    assert!(done.text.contains("beta was off after"), "{}", done.text);
-    assert!(done.text.contains("beta is back after"), "{}", done.text);
+    cluster
+        .lab
+        .sh(from, "systole fence test beta --yes-really")
+        .ends(0, &["beta was off after", "beta is back after"]);
     assert_eq!(cluster.fenced(), 1);
 
     let pinned = r#"<rsc_location id="pin" rsc="web" node="beta" score="INFINITY"/><rsc_location id="a" rsc="web" node="alpha" score="-INFINITY"/><rsc_location id="c" rsc="web" node="gamma" score="-INFINITY"/>"#;
     cluster.configure(&format!("{}{WEB}", tests::cluster::FENCE), pinned);
     cluster.rest();
-    let refused = cluster.lab.sh(from, "systole fence test beta --yes-really");
-    assert_eq!(refused.code, Some(107), "{}", refused.text);
-    assert!(
-        refused.text.contains("web would run nowhere else"),
-        "{}",
-        refused.text
-    );
+    cluster
+        .lab
+        .sh(from, "systole fence test beta --yes-really")
+        .ends(107, &["web would run nowhere else"]);
     assert_eq!(cluster.fenced(), 1);
 }
 
@@ -117,8 +104,7 @@ fn fencing_out_of_service_comes_back_by_itself() {
     let disable = "systole fence disable --for 20s --reason 'new switches'";
     cluster.on(from, disable);
     assert!(cluster.on(from, "crm_mon -1").contains("OUT OF SERVICE"));
-    let killed = cluster.lab.lab("kill", &[&before]);
-    assert_eq!(killed.code, Some(0), "{}", killed.text);
+    cluster.lab.must("kill", &[&before]);
     sleep(Duration::from_secs(3));
     let status = cluster.lab.sh(from, "systole status").text;
     assert!(
@@ -475,9 +461,7 @@ fn watchdogs_fence_without_a_device() {
         "{status}"
     );
     // Only its watchdog ends a suspended node.
-    let ended = lab.drill("pause", &[]);
-    assert_eq!(ended.code, Some(0), "{}", ended.text);
-    assert!(ended.text.contains("by its watchdog"), "{}", ended.text);
+    lab.drill("pause", &[]).ends(0, &["by its watchdog"]);
     // The daemon may feed for 3 s without a lease, and the kernel once more when it dies 5 s later.
     let log = |node: &str| lab.dir().join(format!("nodes/{node}/log/systole.log"));
     let logs = NODES.map(|node| std::fs::read_to_string(log(node)).unwrap());
@@ -553,8 +537,7 @@ fn drilled(test: &str, power: &str, needs: &[&str], drills: &[&str]) {
     };
     let lab = CommandLab::up(&program, &["--power", power]);
     // A busy machine needs time to start a program in Python.
-    let check = lab.sh("alpha", "systole fence check --timeout 1min");
-    assert_eq!(check.code, Some(0), "{}", check.text);
+    lab.on("alpha", "systole fence check --timeout 1min");
     for drill in drills {
         let ended = lab.drill(drill, &[]);
         assert_eq!(ended.code, Some(0), "{drill}:\n{}", ended.text);

@@ -17,6 +17,7 @@ use std::{
 };
 use stonithd::machine::{Call, CallResult, Machine, Power, Verb};
 use tempfile::TempDir;
+use tests::Wait;
 
 const SIMULATOR: &str = "/usr/bin/ipmi_sim";
 
@@ -103,11 +104,8 @@ impl Bmc {
 
     /// Waits until it listens on its port.
     fn listens(&self) {
-        let until = Instant::now() + Duration::from_secs(10);
-        while UdpSocket::bind(("127.0.0.1", self.port)).is_ok() {
-            assert!(Instant::now() < until, "ipmi_sim does not listen");
-            thread::sleep(Duration::from_millis(10));
-        }
+        let is_taken = || UdpSocket::bind(("127.0.0.1", self.port)).is_err();
+        Wait::USUAL.until("ipmi_sim listens", is_taken);
     }
 
     fn path(&self, name: &str) -> PathBuf {

@@ -210,18 +210,8 @@ fn the_audit_sees_a_service_that_runs_twice() {
     assert_eq!(lab.agent("beta", "web", "start").code, Some(0));
     assert_eq!(lab.audit().code, Some(0), "one after another is right");
     assert_eq!(lab.agent("gamma", "web", "start").code, Some(0));
-    let audit = lab.audit();
-    assert_eq!(audit.code, Some(1), "{}", audit.text);
-    assert!(
-        audit.text.contains("DOUBLE: web started on gamma"),
-        "{}",
-        audit.text
-    );
-    assert!(
-        audit.text.contains("while active on beta"),
-        "{}",
-        audit.text
-    );
+    lab.audit()
+        .ends(1, &["DOUBLE: web started on gamma", "while active on beta"]);
 }
 
 #[test]

@@ -2,13 +2,10 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // nothing here but tests
 
-use std::{
-    fs,
-    process::Command,
-    thread::sleep,
-    time::{Duration, Instant},
-};
-use tests::{CommandLab, Ended, cluster::NODES, executable, is_root, run};
+use std::{fs, process::Command, time::Duration};
+use tests::{CommandLab, Ended, Wait, cluster::NODES, executable, is_root, run};
+
+const WAIT: Wait = Wait::up_to(Duration::from_secs(120)).every_ms(200);
 
 const CONFIGURATION: &str = "cibadmin --query --scope configuration";
 
@@ -30,16 +27,8 @@ fn lab(test: &str, args: &[&str]) -> Option<CommandLab> {
     Some(lab)
 }
 
-fn until(what: &str, mut holds: impl FnMut() -> bool) {
-    let began = Instant::now();
-    while !holds() {
-        assert!(began.elapsed() < Duration::from_secs(120), "never: {what}");
-        sleep(Duration::from_millis(200));
-    }
-}
-
 fn wait_until_well(lab: &CommandLab) {
-    until("a healthy cluster", || {
+    WAIT.until("a healthy cluster", || {
         lab.sh("alpha", "crm_resource --wait && systole status")
             .code
             == Some(0)
@@ -47,11 +36,7 @@ fn wait_until_well(lab: &CommandLab) {
 }
 
 fn add(lab: &CommandLab, xml: &str) {
-    ends(
-        lab.sh("alpha", &format!("cibadmin --modify --xml-text '{xml}'")),
-        0,
-        &[],
-    );
+    lab.on("alpha", &format!("cibadmin --modify --xml-text '{xml}'"));
     wait_until_well(lab);
 }
 
@@ -67,18 +52,6 @@ fn drill(lab: &CommandLab, node: &str, words: &str) -> Ended {
     lab.sh(node, &format!("systole drill {words} --live"))
 }
 
-#[track_caller]
-fn ends(ended: Ended, code: i32, words: &[&str]) {
-    assert_eq!(ended.code, Some(code), "{}", ended.text);
-    for words in words {
-        assert!(
-            ended.text.contains(words),
-            "'{words}' is not in:\n{}",
-            ended.text
-        );
-    }
-}
-
 /// Begins a drill in the background whose probe stops working when `web` leaves the node, so that the fault lasts.
 fn begin_lasting(lab: &CommandLab, node: &str, words: &str) {
     begin_lasting_as("", lab, node, words);
@@ -90,7 +63,7 @@ fn begin_lasting_as(user: &str, lab: &CommandLab, node: &str, words: &str) {
         "setsid {user} systole drill {words} --live --yes --max-downtime 10min --probe-command '{probe}' >/run/drill.log 2>&1 & \
          echo $! >/run/drill.pid"
     );
-    ends(lab.sh(node, &command), 0, &[]);
+    lab.on(node, &command);
 }
 
 #[test]
@@ -100,31 +73,19 @@ fn a_drill_asks_first_leaves_nothing_and_is_remembered() {
         return;
     };
     let (before, first) = (lab.sh("alpha", CONFIGURATION).text, home(&lab, "web"));
-    ends(drill(&lab, "alpha", "move web -n"), 0, &["Move web"]);
-    ends(drill(&lab, "alpha", "move web"), 107, &["add --yes"]);
-    ends(
-        drill(&lab, "alpha", "move wep --yes"),
-        105,
-        &["did you mean 'web'"],
-    );
-    ends(
-        drill(&lab, "alpha", "fence alpha --yes"),
-        113,
-        &["another node"],
-    );
+    drill(&lab, "alpha", "move web -n").ends(0, &["Move web"]);
+    drill(&lab, "alpha", "move web").ends(107, &["add --yes"]);
+    drill(&lab, "alpha", "move wep --yes").ends(105, &["did you mean 'web'"]);
+    drill(&lab, "alpha", "fence alpha --yes").ends(113, &["another node"]);
     assert_eq!(home(&lab, "web"), first);
 
     let moved = drill(&lab, "alpha", "move web --yes --junit /run/node/drill.xml");
-    ends(
-        moved,
-        0,
-        &["failover proved: web", "every expectation held"],
-    );
+    moved.ends(0, &["failover proved: web", "every expectation held"]);
     assert_ne!(home(&lab, "web"), first);
     assert_eq!(lab.sh("alpha", CONFIGURATION).text, before);
     let junit = fs::read_to_string(lab.dir().join("nodes/alpha/drill.xml")).unwrap();
     assert!(junit.contains(r#"tests="4" failures="0""#), "{junit}");
-    until("the proof and the outage on another node", || {
+    WAIT.until("the proof and the outage on another node", || {
         let said = lab
             .sh("beta", "systole status --drills; systole availability web")
             .text;
@@ -156,11 +117,11 @@ fn every_fault_is_survived() {
             "{}",
             ended.text
         );
-        ends(ended, 0, &["every expectation held"]);
+        ended.ends(0, &["every expectation held"]);
         wait_until_well(&lab);
         assert_eq!(lab.sh("alpha", CONFIGURATION).text, before, "{fault}");
     }
-    ends(lab.audit(), 0, &[]);
+    lab.audit().succeeds();
 }
 
 #[test]
@@ -170,19 +131,11 @@ fn a_resource_that_is_tied_to_a_node_fails_the_drill() {
         return;
     };
     add(&lab, TIED);
-    ends(
-        drill(&lab, "alpha", "fence beta --yes"),
-        107,
-        &["tied runs nowhere"],
-    );
+    drill(&lab, "alpha", "fence beta --yes").ends(107, &["tied runs nowhere"]);
     let forced = drill(&lab, "alpha", "standby beta --yes --force");
-    ends(
-        forced,
-        1,
-        &["FAILED tied: it runs nowhere while the fault lasts"],
-    );
+    forced.ends(1, &["FAILED tied: it runs nowhere while the fault lasts"]);
     let each = lab.drill("node-crash", &["--each-node"]);
-    ends(each, 1, &["FAILED run 2: tied runs nowhere without beta"]);
+    each.ends(1, &["FAILED run 2: tied runs nowhere without beta"]);
 }
 
 #[test]
@@ -191,16 +144,12 @@ fn a_service_that_is_broken_on_the_other_nodes_fails_the_drill_and_returns() {
     let Some(lab) = lab("a broken standby", &[]) else {
         return;
     };
-    ends(lab.sh("alpha", "mkdir /run/data"), 0, &[]);
+    lab.on("alpha", "mkdir /run/data");
     add(&lab, NEEDY);
     let moved = drill(&lab, "alpha", "move needy --to beta --yes");
-    ends(moved, 1, &["FAILED needy: its start failed on beta"]);
+    moved.ends(1, &["FAILED needy: its start failed on beta"]);
     assert_eq!(home(&lab, "needy"), "alpha");
-    ends(
-        drill(&lab, "alpha", "move web --yes"),
-        107,
-        &["refused", "needy"],
-    );
+    drill(&lab, "alpha", "move web --yes").ends(107, &["refused", "needy"]);
 }
 
 #[test]
@@ -211,25 +160,14 @@ fn a_killed_drill_leaves_nothing() {
     };
     let (before, node) = (lab.sh("alpha", CONFIGURATION).text, home(&lab, "web"));
     begin_lasting(&lab, &node, "move web");
-    until("the move", || !["", &node].contains(&&*home(&lab, "web")));
-    ends(
-        drill(&lab, "gamma", "move mail --yes"),
-        107,
-        &["one drill at a time"],
-    );
-    ends(
-        lab.sh(&node, "kill -KILL -- -$(cat /run/drill.pid)"),
-        0,
-        &[],
-    );
-    until("the earlier configuration", || {
+    WAIT.until("the move", || !["", &node].contains(&&*home(&lab, "web")));
+    drill(&lab, "gamma", "move mail --yes").ends(107, &["one drill at a time"]);
+    lab.on(&node, "kill -KILL -- -$(cat /run/drill.pid)");
+    WAIT.until("the earlier configuration", || {
         lab.sh("alpha", CONFIGURATION).text == before
     });
-    ends(
-        lab.sh(&node, "systole history"),
-        0,
-        &["drill was interrupted: move web"],
-    );
+    lab.sh(&node, "systole history")
+        .ends(0, &["drill was interrupted: move web"]);
 }
 
 #[test]
@@ -263,14 +201,14 @@ fn a_drill_is_killed_at_each_of_its_steps() {
                 ": >/run/drill.log; setsid systole drill {fault} --live --yes >/run/drill.log 2>&1 & \
                  until {step}; do kill -0 $! || exit; sleep 0.01; done; kill -KILL -- -$!"
             );
-            ends(lab.sh(&home(&lab, "web"), &command), 0, &[]);
-            until(&format!("the earlier state after {fault}: {step}"), || {
+            lab.on(&home(&lab, "web"), &command);
+            WAIT.until(&format!("the earlier state after {fault}: {step}"), || {
                 state() == before
             });
             wait_until_well(&lab);
         }
     }
-    ends(lab.audit(), 0, &[]);
+    lab.audit().succeeds();
 }
 
 /// The words that run a command as an account that every Debian has, in the group of administrators.
@@ -300,44 +238,28 @@ fn who_may_fence_may_drill_and_nobody_else() {
     };
     let before = lab.sh("alpha", CONFIGURATION).text;
     for fault in ["daemon-crash", "cut-link 0", "isolate beta"] {
-        ends(
-            drill_as_user(&lab, "alpha", &format!("{fault} -n")),
-            0,
-            &["The cluster would"],
-        );
-        ends(
-            drill_as_user(&lab, "alpha", &format!("{fault} --yes")),
-            4,
-            &["needs root"],
-        );
+        drill_as_user(&lab, "alpha", &format!("{fault} -n")).ends(0, &["The cluster would"]);
+        drill_as_user(&lab, "alpha", &format!("{fault} --yes")).ends(4, &["needs root"]);
     }
-    ends(
-        drill_as_user(&lab, "alpha", "move web --yes"),
-        0,
-        &["failover proved: web"],
-    );
+    drill_as_user(&lab, "alpha", "move web --yes").ends(0, &["failover proved: web"]);
     assert_eq!(lab.sh("alpha", CONFIGURATION).text, before);
-    ends(
-        lab.sh("alpha", "systole history; systole status --drills"),
-        0,
-        &["games with systole on alpha: drill passed", "  move web\n"],
-    );
+    lab.sh("alpha", "systole history; systole status --drills")
+        .ends(
+            0,
+            &["games with systole on alpha: drill passed", "  move web\n"],
+        );
 
     let stranger =
         "setpriv --reuid games --regid games --clear-groups systole drill move web --live --yes";
-    ends(lab.sh("alpha", stranger), 4, &[]);
+    lab.sh("alpha", stranger).ends(4, &[]);
     let lists = r#"<acls><acl_role id="all"><acl_permission id="writes" kind="write" xpath="/cib"/></acl_role>
         <acl_target id="games"><role id="all"/></acl_target></acls>"#;
     let enforce = format!(
         "cibadmin -C -o configuration -X '{lists}' && crm_attribute -n enable-acl -v true && crm_resource --wait"
     );
-    ends(lab.sh("alpha", &enforce), 0, &[]);
+    lab.on("alpha", &enforce);
     for words in ["move web --yes", "fence beta --yes", "end"] {
-        ends(
-            drill_as_user(&lab, "alpha", words),
-            4,
-            &["only those who may fence"],
-        );
+        drill_as_user(&lab, "alpha", words).ends(4, &["only those who may fence"]);
     }
     assert_eq!(
         lab.sh("alpha", "systole history")
@@ -360,19 +282,15 @@ fn the_drills_of_a_user_leave_nothing() {
         let other = if node == "alpha" { "beta" } else { "alpha" };
         let at = if fault.contains("NODE") { other } else { &node };
         let words = format!("{} --yes", fault.replace("NODE", &node));
-        ends(
-            drill_as_user(&lab, at, &words),
-            0,
-            &["every expectation held"],
-        );
+        drill_as_user(&lab, at, &words).ends(0, &["every expectation held"]);
         wait_until_well(&lab);
     }
     for dies in [false, true] {
         let node = home(&lab, "web");
         begin_lasting_as(AS_USER, &lab, &node, "move web");
-        until("the move", || !["", &node].contains(&&*home(&lab, "web")));
+        WAIT.until("the move", || !["", &node].contains(&&*home(&lab, "web")));
         if dies {
-            until("the node's copy", || {
+            WAIT.until("the node's copy", || {
                 lab.sh(
                     &node,
                     "grep systole-drill $SYSTOLE_ROOT/var/lib/systole/cib.xml",
@@ -380,24 +298,17 @@ fn the_drills_of_a_user_leave_nothing() {
                 .code
                     == Some(0)
             });
-            ends(lab.lab("kill", &[&node]), 0, &[]);
+            lab.lab("kill", &[&node]).succeeds();
         } else {
-            ends(
-                lab.sh(&node, "kill -KILL -- -$(cat /run/drill.pid)"),
-                0,
-                &[],
-            );
+            lab.on(&node, "kill -KILL -- -$(cat /run/drill.pid)");
         }
-        until("the earlier configuration", || {
+        WAIT.until("the earlier configuration", || {
             lab.sh("alpha", CONFIGURATION).text == before
         });
         wait_until_well(&lab);
     }
-    ends(
-        lab.sh("alpha", "systole history"),
-        0,
-        &["was interrupted: move web", "was abandoned: move web"],
-    );
+    lab.sh("alpha", "systole history")
+        .ends(0, &["was interrupted: move web", "was abandoned: move web"]);
 }
 
 #[test]
@@ -406,15 +317,18 @@ fn a_fault_ends_although_the_node_of_its_drill_is_dead() {
     let Some(lab) = lab("a drill whose node dies", &[]) else {
         return;
     };
-    ends(lab.sh("alpha", "crm_resource --move -r web -N alpha && crm_resource --wait && crm_resource --clear -r web"), 0, &[]);
+    lab.on(
+        "alpha",
+        "crm_resource --move -r web -N alpha && crm_resource --wait && crm_resource --clear -r web",
+    );
     add(&lab, TIED);
     let before = lab.sh("gamma", CONFIGURATION).text;
     begin_lasting(&lab, "alpha", "standby beta --force --limit 20s");
-    until("the standby", || !home(&lab, "tied").contains("beta"));
-    ends(lab.lab("off", &["alpha", "--keep"]), 0, &[]);
-    until("the end of the standby", || home(&lab, "tied") == "beta");
-    ends(lab.lab("on", &["alpha"]), 0, &[]);
-    until("the earlier configuration", || {
+    WAIT.until("the standby", || !home(&lab, "tied").contains("beta"));
+    lab.lab("off", &["alpha", "--keep"]).succeeds();
+    WAIT.until("the end of the standby", || home(&lab, "tied") == "beta");
+    lab.lab("on", &["alpha"]).succeeds();
+    WAIT.until("the earlier configuration", || {
         lab.sh("gamma", CONFIGURATION).text == before
     });
 }
@@ -454,16 +368,8 @@ fn a_link_that_stays_dead_fails_the_drill() {
     };
     let cut =
         "until cibadmin -Q | grep -q systole-drill; do sleep 0.2; done; ip link set link1 down";
-    ends(
-        lab.sh("gamma", &format!("setsid sh -c '{cut}' >/dev/null 2>&1 &")),
-        0,
-        &[],
-    );
-    ends(
-        drill(&lab, "alpha", "fence beta --yes --hold 0"),
-        1,
-        &["STILL WRONG: Link 1"],
-    );
+    lab.on("gamma", &format!("setsid sh -c '{cut}' >/dev/null 2>&1 &"));
+    drill(&lab, "alpha", "fence beta --yes --hold 0").ends(1, &["STILL WRONG: Link 1"]);
 }
 
 #[test]
@@ -479,8 +385,7 @@ fn a_rehearsal_has_the_tickets_and_the_fencing_of_its_file() {
     fs::write(&file, document).unwrap();
     if let Some(ended) = rehearse_file(&file.path().to_string_lossy()) {
         assert_eq!(ended.text.matches("FAILED").count(), 1, "{}", ended.text);
-        ends(
-            ended,
+        ended.ends(
             1,
             &[
                 "Without one:\n  db  two",
@@ -510,8 +415,7 @@ fn rehearse_file(file: &str) -> Option<Ended> {
 #[ignore = "needs a lab"]
 fn a_promotable_database_is_rehearsed() {
     if let Some(ended) = rehearse("postgresql/cluster") {
-        ends(
-            ended,
+        ended.ends(
             0,
             &["Without gamma:", "(promoted)", "every expectation held"],
         );
@@ -530,6 +434,6 @@ fn the_other_examples_are_rehearsed() {
         "web-server/site",
     ];
     for ended in all.into_iter().filter_map(rehearse) {
-        ends(ended, 0, &["Without gamma:", "every expectation held"]);
+        ended.ends(0, &["Without gamma:", "every expectation held"]);
     }
 }

@@ -26,11 +26,6 @@ fn pair_without_fencing() -> Option<Cluster> {
     Some(cluster)
 }
 
-fn lab(cluster: &Cluster, verb: &str, args: &[&str]) {
-    let ended = cluster.lab.lab(verb, args);
-    assert_eq!(ended.code, Some(0), "{}", ended.text);
-}
-
 /// Waits until a command prints these words, and returns all that it prints.
 fn shows(cluster: &Cluster, node: &str, command: &str, words: &str) -> String {
     let mut text = String::new();
@@ -68,7 +63,7 @@ fn applies_what_was_set_aside(cluster: &Cluster, node: &str) {
 /// Cuts the cable, does something on each node, and repairs the cable once both serve and have changed something.
 fn splits_and_reunites(cluster: &Cluster, on_each: impl Fn(&str, &str)) {
     cluster.rest();
-    lab(cluster, "cut", &PAIR);
+    cluster.lab.must("cut", &PAIR);
     for (node, other) in [("alpha", "beta"), ("beta", "alpha")] {
         on_each(node, other);
         shows(
@@ -82,7 +77,7 @@ fn splits_and_reunites(cluster: &Cluster, on_each: impl Fn(&str, &str)) {
     sets(cluster, "alpha", "lesser");
     sets(cluster, "beta", "greater");
     sets(cluster, "beta", "newest");
-    lab(cluster, "heal", &[]);
+    cluster.lab.must("heal", &[]);
     for node in PAIR {
         shows(cluster, node, "crm_mon -1", "Online: [ alpha beta ]");
     }
@@ -113,10 +108,10 @@ fn a_majority_serves_without_the_node_that_ran_last_and_takes_it_back() {
     }
     sets(&cluster, "gamma", "alone");
     for node in NODES {
-        lab(&cluster, "off", &[node, "--keep"]);
+        cluster.lab.must("off", &[node, "--keep"]);
     }
     for node in PAIR {
-        lab(&cluster, "on", &[node]);
+        cluster.lab.must("on", &[node]);
     }
     shows(
         &cluster,
@@ -134,9 +129,9 @@ fn a_majority_serves_without_the_node_that_ran_last_and_takes_it_back() {
     );
 
     for node in PAIR {
-        lab(&cluster, "cut", &[node, "gamma"]);
+        cluster.lab.must("cut", &[node, "gamma"]);
     }
-    lab(&cluster, "on", &["gamma"]);
+    cluster.lab.must("on", &["gamma"]);
     shows(
         &cluster,
         "gamma",
@@ -146,7 +141,7 @@ fn a_majority_serves_without_the_node_that_ran_last_and_takes_it_back() {
     assert_ne!(cluster.place("web"), "gamma");
 
     let fenced = cluster.fenced();
-    lab(&cluster, "heal", &[]);
+    cluster.lab.must("heal", &[]);
     shows(&cluster, "alpha", "crm_mon -1", "Promoted: [ gamma ]");
     shows(
         &cluster,
@@ -165,10 +160,10 @@ fn after_a_full_stop_any_majority_starts_everything() {
     let Some(cluster) = three() else { return };
     cluster.on("gamma", "systole cluster stop --all </dev/null");
     for node in NODES {
-        lab(&cluster, "off", &[node, "--keep"]);
+        cluster.lab.must("off", &[node, "--keep"]);
     }
     for node in PAIR {
-        lab(&cluster, "on", &[node]);
+        cluster.lab.must("on", &[node]);
     }
     shows(&cluster, "alpha", "crm_mon -1", "Promoted: [");
     eventually("web runs", || cluster.places().contains_key("web"));
@@ -192,9 +187,9 @@ fn a_pair_that_ignores_the_quorum_serves_on_both_sides_and_reunites() {
     splits_and_reunites(&cluster, |_, _| {});
 
     for node in PAIR {
-        lab(&cluster, "off", &[node, "--keep"]);
+        cluster.lab.must("off", &[node, "--keep"]);
     }
-    lab(&cluster, "on", &["alpha"]);
+    cluster.lab.must("on", &["alpha"]);
     shows(
         &cluster,
         "alpha",
@@ -221,9 +216,9 @@ fn two_nodes_that_were_wrongly_declared_down_reunite_without_a_reboot() {
 fn leave(cluster: &Cluster, nodes: &[&str], others: &[&str]) {
     for node in nodes {
         cluster.on(node, "systole cluster stop");
-        lab(cluster, "off", &[node, "--keep"]);
+        cluster.lab.must("off", &[node, "--keep"]);
         for other in others {
-            lab(cluster, "cut", &[node, other]);
+            cluster.lab.must("cut", &[node, other]);
         }
     }
 }
@@ -236,8 +231,8 @@ fn a_member_that_was_removed_in_its_absence_still_counts_after_a_boot() {
     eventually("beta is no longer heard, and can be removed", || {
         cluster.lab.sh("gamma", "crm_node -R beta --force").code == Some(0)
     });
-    lab(&cluster, "off", &["gamma", "--keep"]);
-    lab(&cluster, "on", &["gamma"]);
+    cluster.lab.must("off", &["gamma", "--keep"]);
+    cluster.lab.must("on", &["gamma"]);
     shows(
         &cluster,
         "gamma",
@@ -267,7 +262,7 @@ fn nodes_that_have_left_do_not_ignore_the_quorum_by_their_old_options() {
         "crm_attribute -n no-quorum-policy -v stop && crm_attribute -n stonith-enabled -v true",
     );
     for node in PAIR {
-        lab(&cluster, "on", &[node]);
+        cluster.lab.must("on", &[node]);
     }
     shows(
         &cluster,
@@ -289,7 +284,7 @@ fn no_promotion_waits_for_a_node_that_never_runs_the_resource() {
     );
     leave(&cluster, &NODES, &[]);
     for node in PAIR {
-        lab(&cluster, "on", &[node]);
+        cluster.lab.must("on", &[node]);
     }
     shows(&cluster, "alpha", "crm_mon -1", "Promoted: [");
 }
@@ -302,10 +297,10 @@ fn a_device_that_has_gone_silent_does_not_prove_its_node_still_off() {
     };
     let cluster = Cluster::with(&program, &["--nodes", "5"], WEB, "");
     leave(&cluster, &NODES, &["delta", "epsilon"]);
-    lab(&cluster, "off", &["epsilon", "--keep"]);
-    lab(&cluster, "break-device", &["epsilon"]);
+    cluster.lab.must("off", &["epsilon", "--keep"]);
+    cluster.lab.must("break-device", &["epsilon"]);
     for node in NODES {
-        lab(&cluster, "on", &[node]);
+        cluster.lab.must("on", &[node]);
     }
     shows(
         &cluster,
@@ -313,7 +308,7 @@ fn a_device_that_has_gone_silent_does_not_prove_its_node_still_off() {
         "systole status",
         "until epsilon is known to be off",
     );
-    lab(&cluster, "break-device", &["delta"]);
+    cluster.lab.must("break-device", &["delta"]);
     cluster.on("gamma", "stonith_admin --confirm epsilon");
     shows(
         &cluster,

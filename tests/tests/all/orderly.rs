@@ -11,9 +11,10 @@ use std::{
     collections::BTreeMap,
     fs,
     thread::{self, sleep},
-    time::{Duration, Instant},
+    time::Duration,
 };
 use tests::{
+    Wait,
     cluster::NODES,
     executable,
     hosts::{CONFIGURE, Hosts},
@@ -88,14 +89,9 @@ impl Days {
         days
     }
 
-    fn eventually(&self, what: &str, mut look: impl FnMut() -> bool) {
-        let until = Instant::now() + LIMIT;
-        while !look() {
-            if Instant::now() > until {
-                panic!("never: {what}\n{}", self.diagnostics());
-            }
-            sleep(Duration::from_millis(50));
-        }
+    fn eventually(&self, what: &str, look: impl FnMut() -> bool) {
+        let wait = Wait::up_to(LIMIT).every_ms(50);
+        wait.until_or_show(what, look, || self.diagnostics());
     }
 
     /// Returns the logs of the hosts for troubleshooting.

@@ -9,11 +9,8 @@ use proto::{
     local::{CallRequest, QueryRequest, local_client::LocalClient},
     peer::{Hello, peer_client::PeerClient},
 };
-use std::{
-    fs, thread,
-    time::{Duration, Instant},
-};
-use tests::{CommandLab, Ended, executable};
+use std::{fs, thread, time::Duration};
+use tests::{CommandLab, Ended, Wait, executable};
 use transport::{
     config::Timing,
     identity::Identity,
@@ -38,46 +35,31 @@ fn founded(test: &str) -> Option<CommandLab> {
 }
 
 fn make(lab: &CommandLab, node: &str, address: &str, name: &str) {
-    let made = lab.sh(
+    lab.on(
         node,
         &format!("systole cluster init --name {name} --address {address} --root {ROOT}"),
     );
-    assert_eq!(made.code, Some(0), "{}", made.text);
 }
 
 /// Lets the node's first process run the daemons, and waits until crmd leads.
 fn start(lab: &CommandLab, node: &str) {
     let file = lab.dir().join("nodes").join(node).join("etc/service");
     fs::write(file, "/run/lab/bin/systole\nsupervise\n").unwrap();
-    eventually(&format!("crmd of {node} with quorum"), || {
-        let status = lab.sh(node, "systole cluster status");
-        let member = status.text.contains(&format!("{node} ")) && status.text.contains("online");
-        (status.text.contains("with quorum") && member).then_some(())
-    });
-}
-
-fn eventually<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + Duration::from_secs(20);
-    loop {
-        match look() {
-            Some(found) => return found,
-            None if Instant::now() > deadline => panic!("{what} did not happen within 20 s"),
-            None => thread::sleep(Duration::from_millis(50)),
-        }
-    }
-}
-
-/// Returns the log of a node's daemons.
-fn log(lab: &CommandLab, node: &str) -> String {
-    fs::read_to_string(lab.dir().join("nodes").join(node).join("log/systole.log"))
-        .unwrap_or_default()
+    Wait::USUAL
+        .every_ms(50)
+        .find(&format!("crmd of {node} with quorum"), || {
+            let status = lab.sh(node, "systole cluster status");
+            let member =
+                status.text.contains(&format!("{node} ")) && status.text.contains("online");
+            (status.text.contains("with quorum") && member).then_some(())
+        });
 }
 
 fn wait_log(lab: &CommandLab, node: &str, part: &str) -> String {
-    let found = eventually(
+    let found = Wait::USUAL.every_ms(50).find(
         &format!("a line with '{part}' in the log of {node}"),
         || {
-            log(lab, node)
+            lab.log(node)
                 .lines()
                 .find(|l| l.contains(part))
                 .map(str::to_owned)
@@ -110,17 +92,14 @@ fn join(lab: &CommandLab, node: &str, address: &str, words: &str) -> Ended {
 fn a_token_works_once_and_not_for_ever() {
     let Some(lab) = founded("tokens") else { return };
     let once = token(&lab, "");
-    let first = join(&lab, "beta", "192.0.2.2", &once);
-    assert_eq!(first.code, Some(0), "{}", first.text);
+    join(&lab, "beta", "192.0.2.2", &once).succeeds();
     let again = join(&lab, "gamma", "192.0.2.3", &once);
-    assert_eq!(again.code, Some(1), "{}", again.text);
-    assert!(again.text.contains("token"), "{}", again.text);
+    again.ends(1, &["token"]);
     wait_log(&lab, "alpha", "gamma");
     let short = token(&lab, "--valid 1s");
     thread::sleep(Duration::from_millis(2100));
     let late = join(&lab, "gamma", "192.0.2.3", &short);
-    assert_eq!(late.code, Some(1), "{}", late.text);
-    assert!(late.text.contains("token"), "{}", late.text);
+    late.ends(1, &["token"]);
     println!("used: {}\nexpired: {}", again.text.trim(), late.text.trim());
     let good = token(&lab, "");
     let (member, secret) = good.split_once(" --token ").unwrap();
@@ -201,16 +180,14 @@ fn a_removed_node_is_a_stranger_and_a_reinstalled_one_is_not() {
     let words = token(&lab, "");
     assert_eq!(join(&lab, "beta", "192.0.2.2", &words).code, Some(0));
     let kept = "/run/node/root/kept";
-    let copied = lab.sh("beta", &format!("cp -a {IDENTITY} {kept}"));
-    assert_eq!(copied.code, Some(0), "{}", copied.text);
+    lab.on("beta", &format!("cp -a {IDENTITY} {kept}"));
     let output = greet(IDENTITY);
     assert!(
         output.contains("greeted") && output.contains("stonithd answers"),
         "{output}"
     );
 
-    let removed = lab.sh("alpha", "systole cluster leave --node beta");
-    assert_eq!(removed.code, Some(0), "{}", removed.text);
+    lab.on("alpha", "systole cluster leave --node beta");
     let output = greet(kept);
     assert!(
         output.contains("refused: 'beta' is not among the members"),
@@ -221,8 +198,7 @@ fn a_removed_node_is_a_stranger_and_a_reinstalled_one_is_not() {
     assert!(replayed.text.contains("used already"), "{}", replayed.text);
 
     let words = token(&lab, "");
-    let again = join(&lab, "beta", "192.0.2.2", &format!("{words} --force"));
-    assert_eq!(again.code, Some(0), "{}", again.text);
+    join(&lab, "beta", "192.0.2.2", &format!("{words} --force")).succeeds();
     let output = greet(IDENTITY);
     assert!(
         output.contains("greeted") && output.contains("stonithd answers"),

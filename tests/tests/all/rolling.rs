@@ -4,12 +4,8 @@
 
 use crate::everyday::{add_fencing, expect, form};
 use serde_json::Value;
-use std::{
-    fs,
-    thread::sleep,
-    time::{Duration, Instant},
-};
-use tests::{CommandLab, cluster::NODES, cluster::eventually, executable, hosts::Hosts};
+use std::{fs, time::Duration};
+use tests::{CommandLab, Wait, cluster::NODES, cluster::eventually, executable, hosts::Hosts};
 
 const AGENT: &str = include_str!("../../../agents/ocf/systole/rolling");
 
@@ -196,16 +192,13 @@ fn roll(hosts: &Hosts, nodes: &[&str]) {
     let clients = Clients::start(&hosts.lab);
     let rolling = format!("systole node rolling --reboot {}", nodes.join(" "));
     hosts.on("alpha", &format!("systemd-run {rolling}"));
-    let until = Instant::now() + Duration::from_secs(600);
     let rebooted: Vec<u32> = reboots_before.iter().map(|count| count + 1).collect();
-    while reboots() != rebooted || hosts.sh("alpha", "systole node rolling").code != Some(105) {
-        assert!(
-            Instant::now() < until,
-            "{}",
-            hosts.sh("alpha", "systole history").text
-        );
-        sleep(Duration::from_millis(200));
-    }
+    let wait = Wait::up_to(Duration::from_secs(600)).every_ms(200);
+    wait.until_or_show(
+        "the end of the reboots",
+        || reboots() == rebooted && hosts.sh("alpha", "systole node rolling").code == Some(105),
+        || hosts.sh("alpha", "systole history").text,
+    );
     hosts.on(
         "alpha",
         "crm_resource --wait && systole config diff /var/before.xml",

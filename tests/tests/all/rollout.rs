@@ -36,16 +36,6 @@ fn bare(test: &str) -> Option<Cluster> {
     Some(Cluster { lab })
 }
 
-#[track_caller]
-fn assert_ends(ended: &Ended, code: i32, part: &str) {
-    assert!(
-        ended.code == Some(code) && ended.text.contains(part),
-        "{:?}: {}",
-        ended.code,
-        ended.text
-    );
-}
-
 #[test]
 #[ignore = "needs a lab and sshd"]
 fn one_command_finds_a_firewall_then_makes_a_cluster_and_extends_it() {
@@ -58,28 +48,19 @@ fn one_command_finds_a_firewall_then_makes_a_cluster_and_extends_it() {
             .sh(on, &format!("systole cluster setup web {nodes}"))
     };
     cluster.on("beta", "nft 'add table inet wall; add chain inet wall in { type filter hook input priority 0; tcp dport 5561 drop; }'");
-    assert_ends(
-        &setup(WORKSTATION, "alpha beta"),
+    setup(WORKSTATION, "alpha beta").ends(
         1,
-        "alpha: cannot reach beta at 192.0.2.2 on TCP port 5561 (",
+        &["alpha: cannot reach beta at 192.0.2.2 on TCP port 5561 ("],
     );
     cluster.on("beta", "nft delete table inet wall");
-    assert_ends(
-        &setup(WORKSTATION, "alpha beta"),
-        0,
-        "alpha (192.0.2.1): create",
-    );
-    assert_ends(
-        &setup("gamma", "gamma root@beta 192.0.2.1"),
-        0,
-        "gamma (192.0.2.3): join",
-    );
+    setup(WORKSTATION, "alpha beta").ends(0, &["alpha (192.0.2.1): create"]);
+    setup("gamma", "gamma root@beta 192.0.2.1").ends(0, &["gamma (192.0.2.3): join"]);
     assert!(
         cluster
             .on("alpha", "crm_mon -1")
             .contains("Online: [ alpha beta gamma ]")
     );
-    assert_ends(&setup("alpha", "alpha beta gamma"), 0, "unchanged");
+    setup("alpha", "alpha beta gamma").ends(0, &["unchanged"]);
 }
 
 #[test]
@@ -109,11 +90,7 @@ fn the_role_makes_a_fenced_cluster_and_then_changes_nothing() {
     write("inventory", INVENTORY);
     configure("web");
 
-    assert_ends(
-        &play(&cluster, "--limit=beta"),
-        2,
-        "may have the cluster already",
-    );
+    play(&cluster, "--limit=beta").ends(2, &["may have the cluster already"]);
     assert_eq!(changed_hosts(&play(&cluster, "--check")), 3);
     cluster.on("alpha", "test ! -e $SYSTOLE_CONFIG");
     let first = play(&cluster, "-vvv");
@@ -129,11 +106,7 @@ fn the_role_makes_a_fenced_cluster_and_then_changes_nothing() {
     assert_eq!(changed_hosts(&play(&cluster, "--check")), 0);
     configure("mail");
     assert_eq!(changed_hosts(&play(&cluster, "--check")), 1);
-    assert_ends(
-        &play(&cluster, "-e systole_cluster_name=shop"),
-        2,
-        "its cluster is 'web', not 'shop'",
-    );
+    play(&cluster, "-e systole_cluster_name=shop").ends(2, &["its cluster is 'web', not 'shop'"]);
     assert_eq!(state(), before);
 
     cluster.lab.lab("kill", &[&cluster.place("web")]);
@@ -158,6 +131,6 @@ fn play(cluster: &Cluster, options: &str) -> Ended {
 
 #[track_caller]
 fn changed_hosts(played: &Ended) -> usize {
-    assert_ends(played, 0, "PLAY RECAP");
+    played.ends(0, &["PLAY RECAP"]);
     NODES.len() - played.text.matches(" changed=0 ").count()
 }

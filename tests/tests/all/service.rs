@@ -7,8 +7,6 @@ use std::{
     fs,
     path::Path,
     process::{Child, Command, Stdio},
-    thread::sleep,
-    time::{Duration, Instant},
 };
 use tests::{
     cluster::{Cluster, NODES, eventually},
@@ -106,11 +104,9 @@ impl Client {
 
     fn end(mut self, cluster: &Cluster) {
         cluster.on(CLIENT, "touch /run/node/stop");
-        let until = Instant::now() + Duration::from_secs(5);
-        while self.child.try_wait().unwrap().is_none() {
-            assert!(Instant::now() < until, "the client does not end");
-            sleep(Duration::from_millis(10));
-        }
+        eventually("the client ends", || {
+            self.child.try_wait().unwrap().is_some()
+        });
     }
 }
 

@@ -6,7 +6,7 @@
 use std::{fs, os::unix::fs::PermissionsExt, thread::sleep, time::Duration};
 use tests::{
     CommandLab,
-    cluster::{Cluster, NODES, eventually},
+    cluster::{Cluster, NODES, eventually, other},
     executable, is_root, sshd,
 };
 
@@ -72,12 +72,11 @@ fn prepare(lab: &CommandLab) {
         fs::set_permissions(dir.join(name), fs::Permissions::from_mode(0o755)).unwrap();
     }
     fs::write(dir.join("config"), CONFIGURATION).unwrap();
-    let made = lab.sh(
+    lab.on(
         HYPERVISOR,
         "cd /run/lab/ssh && ssh-keygen -q -t ed25519 -N '' -f host && ssh-keygen -q -t ed25519 -N '' -f key && \
          (printf '* '; cat host.pub) > known_hosts",
     );
-    assert_eq!(made.code, Some(0), "{}", made.text);
 }
 
 fn serve(lab: &CommandLab, machine: &str) {
@@ -126,10 +125,6 @@ fn cluster(test: &str) -> Option<Cluster> {
     Some(cluster)
 }
 
-fn other(node: &str) -> &'static str {
-    NODES.into_iter().find(|n| *n != node).unwrap()
-}
-
 #[test]
 #[ignore = "needs a lab"]
 fn a_node_that_has_crashed_or_is_cut_off_is_fenced_through_its_hypervisor() {
@@ -148,8 +143,7 @@ fn a_node_that_has_crashed_or_is_cut_off_is_fenced_through_its_hypervisor() {
     );
     let before = cluster.place("web");
     let asked = other(&before);
-    let killed = cluster.lab.lab("kill", &[&before]);
-    assert_eq!(killed.code, Some(0), "{}", killed.text);
+    cluster.lab.must("kill", &[&before]);
     eventually("web runs elsewhere", || {
         cluster.places().get("web").is_some_and(|p| *p != before)
     });
@@ -192,9 +186,7 @@ fn a_node_that_was_only_asked_keeps_its_resources_until_its_new_life() {
             ("power_timeout", "10s"),
         ],
     );
-    let agent = cluster.lab.dir().join("shared/agents/systole/Stuck");
-    fs::write(&agent, STUCK).unwrap();
-    fs::set_permissions(&agent, fs::Permissions::from_mode(0o755)).unwrap();
+    cluster.lab.share("agents/systole/Stuck", STUCK);
     let stuck = r#"<primitive id="stuck" class="ocf" provider="systole" type="Stuck"/>"#;
     cluster.configure(
         &format!(r#"{ask}<group id="both">{WEB}{stuck}</group>"#),
@@ -219,7 +211,6 @@ fn a_node_that_was_only_asked_keeps_its_resources_until_its_new_life() {
         assert_eq!(cluster.places().get("web"), None, "nothing is proven");
         sleep(Duration::from_millis(250));
     }
-    let on = cluster.lab.lab("on", &[&before]);
-    assert_eq!(on.code, Some(0), "{}", on.text);
+    cluster.lab.must("on", &[&before]);
     eventually("web runs again", || cluster.places().contains_key("web"));
 }

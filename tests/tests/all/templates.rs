@@ -7,7 +7,7 @@
 use serde_json::Value;
 use std::{fs, path::Path, process::Command, time::Duration};
 use tests::{
-    CommandLab, Ended,
+    CommandLab,
     cluster::{NODES, eventually},
     executable,
     hosts::Hosts,
@@ -92,19 +92,6 @@ fn node_of(list: &str) -> String {
     let service = &json(list)["services"][0];
     assert_eq!(service["runs"], true, "{list}");
     service["node"].as_str().unwrap().to_owned()
-}
-
-#[track_caller]
-fn expect(ended: &Ended, code: i32, seen: &[&str]) {
-    println!("{}", ended.text);
-    assert_eq!(ended.code, Some(code), "{}", ended.text);
-    for words in seen {
-        assert!(
-            ended.text.contains(words),
-            "'{words}' is not in:\n{}",
-            ended.text
-        );
-    }
 }
 
 #[test]
@@ -213,13 +200,8 @@ fn what_differs_is_refused_found_and_alerted() {
     let alpha = |command: &str| lab.sh("alpha", command);
     let before = alpha("cibadmin --query --scope configuration").text;
     let address = |ip| alpha(&format!("systole service add front --address {ip}"));
-    expect(
-        &address("10.9.9.9"),
-        78,
-        &["no interface of this node is in the network"],
-    );
-    expect(
-        &address("192.0.2.2"),
+    address("10.9.9.9").ends(78, &["no interface of this node is in the network"]);
+    address("192.0.2.2").ends(
         78,
         &[
             "On beta: front cannot start: 192.0.2.2 is already",
@@ -231,11 +213,7 @@ fn what_differs_is_refused_found_and_alerted() {
         "alpha",
         "echo '<domain><name>x</name></domain>' >/run/lab/x.xml",
     );
-    expect(
-        &alpha("systole service add vm --config /run/lab/x.xml"),
-        78,
-        &["libvirt does not answer"],
-    );
+    alpha("systole service add vm --config /run/lab/x.xml").ends(78, &["libvirt does not answer"]);
 
     let write = |node, text| {
         lab.sh(
@@ -246,19 +224,14 @@ fn what_differs_is_refused_found_and_alerted() {
     let add = "systole service add task --every 1s --command /run/node/task";
     write("alpha", "true");
     write("beta", "true");
-    expect(
-        &alpha(add),
+    alpha(add).ends(
         78,
         &["/run/node/task is missing on gamma: task cannot start there"],
     );
     assert_eq!(alpha("cibadmin --query --scope configuration").text, before);
     write("gamma", "true");
-    expect(&alpha(add), 0, &["task runs on"]);
-    expect(
-        &alpha("systole compare"),
-        0,
-        &["the same on alpha, beta, gamma"],
-    );
+    alpha(add).ends(0, &["task runs on"]);
+    alpha("systole compare").ends(0, &["the same on alpha, beta, gamma"]);
 
     let agent = concat!(
         env!("CARGO_MANIFEST_DIR"),
@@ -266,14 +239,11 @@ fn what_differs_is_refused_found_and_alerted() {
     );
     lab.sh("alpha", "install -m 666 /dev/null /run/lab/alerts");
     fs::copy(agent, lab.dir().join("shared/alert")).unwrap();
-    expect(
-        &alpha("systole compare --every 2s --alert /run/lab/alert --recipient /run/lab/alerts"),
-        0,
-        &[],
-    );
+    alpha("systole compare --every 2s --alert /run/lab/alert --recipient /run/lab/alerts")
+        .succeeds();
     write("gamma", ":");
     let differs = "/run/node/task differs between alpha, beta and gamma";
-    expect(&alpha("systole compare"), 1, &[differs]);
+    alpha("systole compare").ends(1, &[differs]);
     let found = json(&alpha("systole compare --json 2>/dev/null").text);
     assert_eq!(found["findings"][0]["nodes"], serde_json::json!(["gamma"]));
     let alerts = || alpha("cat /run/lab/alerts").text;
@@ -286,8 +256,8 @@ fn what_differs_is_refused_found_and_alerted() {
         alerts().contains("differs of gamma is ''")
     });
 
-    expect(&alpha("systole compare --never"), 0, &[]);
-    expect(&alpha("systole service remove task"), 0, &[]);
+    alpha("systole compare --never").succeeds();
+    alpha("systole service remove task").succeeds();
     assert_eq!(alpha("cibadmin --query --scope configuration").text, before);
 
     alpha(
@@ -295,11 +265,7 @@ fn what_differs_is_refused_found_and_alerted() {
     );
     alpha("crm_resource --ban --resource database --node gamma; crm_resource --wait");
     let pinned = alpha("systole service add task --with database --every 1h --command true");
-    expect(
-        &pinned,
-        0,
-        &["If beta were lost now", "would run nowhere else"],
-    );
+    pinned.ends(0, &["If beta were lost now", "would run nowhere else"]);
 }
 
 #[test]
@@ -334,11 +300,7 @@ fn a_unit_on_hosts_with_systemd() {
             &format!("systole service add web --address 192.0.2.100 {more}"),
         )
     };
-    expect(
-        &add("--unit shpo"),
-        78,
-        &["shpo.service is missing on alpha, beta, gamma"],
-    );
+    add("--unit shpo").ends(78, &["shpo.service is missing on alpha, beta, gamma"]);
     hosts.on("beta", "systemctl enable shop");
     for node in NODES {
         hosts.on(
@@ -346,8 +308,7 @@ fn a_unit_on_hosts_with_systemd() {
             &format!("mkdir /etc/shop; echo same >/etc/shop/a; echo {node} >/etc/shop/b"),
         );
     }
-    expect(
-        &add("--unit shop"),
+    add("--unit shop").ends(
         0,
         &[
             "On beta: systemd starts shop",
@@ -359,7 +320,7 @@ fn a_unit_on_hosts_with_systemd() {
     for node in NODES {
         hosts.on(node, "rm /etc/shop/b");
     }
-    expect(&hosts.sh("alpha", "systole compare"), 0, &[]);
+    hosts.sh("alpha", "systole compare").succeeds();
     let first = node_of(&hosts.on("alpha", "systole service list --json"));
     let other = NODES.into_iter().find(|node| *node != first).unwrap();
     let list = || hosts.sh(other, "systole service list --json");
@@ -370,12 +331,10 @@ fn a_unit_on_hosts_with_systemd() {
     });
     let second = node_of(&list().text);
     hosts.on(&second, "systemctl is-active shop");
-    expect(&hosts.sh(&second, "systole service remove web"), 0, &[]);
-    expect(
-        &hosts.sh(&second, "systemctl is-active shop"),
-        3,
-        &["inactive"],
-    );
+    hosts.sh(&second, "systole service remove web").succeeds();
+    hosts
+        .sh(&second, "systemctl is-active shop")
+        .ends(3, &["inactive"]);
 }
 
 #[test]
@@ -397,74 +356,36 @@ fn services_are_added_to_a_file_and_removed_from_it() {
     let configuration = || systole("cibadmin --query --scope configuration").text;
     let before = configuration();
     let shop = "service add shop --address 192.0.2.100 --unit nginx";
-    expect(
-        &systole("service add shop --unit nginx"),
-        64,
-        &["give --address"],
-    );
-    expect(
-        &systole("service add shop"),
-        64,
-        &["give a --template", "postgresql"],
-    );
-    expect(
-        &systole(&format!("{shop} --data /x")),
-        64,
-        &["--data means nothing"],
-    );
-    expect(
-        &systole(&format!("{shop} --dry-run")),
-        0,
-        &["shop-server: systemd:nginx"],
-    );
+    systole("service add shop --unit nginx").ends(64, &["give --address"]);
+    systole("service add shop").ends(64, &["give a --template", "postgresql"]);
+    systole(&format!("{shop} --data /x")).ends(64, &["--data means nothing"]);
+    systole(&format!("{shop} --dry-run")).ends(0, &["shop-server: systemd:nginx"]);
     assert_eq!(configuration(), before);
 
     assert_eq!(
         json(&systole(&format!("{shop} --json")).text)["added"],
         true
     );
-    expect(&systole(shop), 108, &["choose another name"]);
-    expect(
-        &systole("service add other --address 192.0.2.100"),
-        78,
-        &["already brings up the address"],
-    );
-    expect(
-        &systole("service add backup --unit backup.timer --with shpo"),
-        105,
-        &["did you mean 'shop'?"],
-    );
-    expect(
-        &systole("service add backup --unit backup.timer --with shop"),
-        0,
-        &["backup runs where shop runs"],
-    );
-    expect(&systole("service list"), 1, &["backup  job", "shop    web"]);
+    systole(shop).ends(108, &["choose another name"]);
+    systole("service add other --address 192.0.2.100").ends(78, &["already brings up the address"]);
+    systole("service add backup --unit backup.timer --with shpo")
+        .ends(105, &["did you mean 'shop'?"]);
+    systole("service add backup --unit backup.timer --with shop")
+        .ends(0, &["backup runs where shop runs"]);
+    systole("service list").ends(1, &["backup  job", "shop    web"]);
 
-    expect(
-        &systole("service remove shop"),
-        107,
-        &["backup depends on it"],
-    );
+    systole("service remove shop").ends(107, &["backup depends on it"]);
     assert!(json(&systole("service remove web --json").text)["error"].is_string());
-    expect(&systole("service remove backup"), 0, &[]);
-    expect(&systole("service remove shop"), 0, &[]);
+    systole("service remove backup").succeeds();
+    systole("service remove shop").succeeds();
     assert_eq!(configuration(), before);
 
     // `cargo xtask machines` runs this template, because a lab has no DRBD.
     let mail = "service add post --drbd r0 --directory /srv/mail --address 192.0.2.100";
-    expect(
-        &systole(&format!("{mail} --device /dev/drbd0")),
-        64,
-        &["give --unit"],
-    );
-    expect(
-        &systole(&format!("{mail} --unit dovecot --device /dev/sdb")),
-        64,
-        &["/dev/sdb would not be mirrored"],
-    );
-    expect(
-        &systole(&format!("{mail} --unit dovecot --device /dev/drbd0")),
+    systole(&format!("{mail} --device /dev/drbd0")).ends(64, &["give --unit"]);
+    systole(&format!("{mail} --unit dovecot --device /dev/sdb"))
+        .ends(64, &["/dev/sdb would not be mirrored"]);
+    systole(&format!("{mail} --unit dovecot --device /dev/drbd0")).ends(
         0,
         &[
             "drbd_resource = r0",
@@ -473,8 +394,8 @@ fn services_are_added_to_a_file_and_removed_from_it() {
             "first promote post-mirror, then start post",
         ],
     );
-    expect(&systole("service list"), 1, &["post  drbd"]);
-    expect(&systole("service remove post"), 0, &[]);
+    systole("service list").ends(1, &["post  drbd"]);
+    systole("service remove post").succeeds();
     assert_eq!(configuration(), before);
 }
 

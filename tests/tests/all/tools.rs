@@ -2,99 +2,34 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // nothing here but tests
 
-use std::{
-    thread::sleep,
-    time::{Duration, Instant},
+use tests::{
+    CommandLab,
+    cluster::{Cluster, NODES, eventually, other},
+    executable,
 };
-use tests::{CommandLab, executable};
 
-const NODES: [&str; 3] = ["alpha", "beta", "gamma"];
+const CONSTRAINTS: &str = "cibadmin --query --scope constraints";
 
-/// A lab whose three services have started and whose cluster is idle.
-struct Cluster {
-    lab: CommandLab,
+/// Returns a lab whose three services have started and whose cluster is idle.
+fn up(test: &str) -> Option<Cluster> {
+    let lab = CommandLab::up(&executable(test)?, &[]);
+    let cluster = Cluster { lab };
+    cluster.rest();
+    Some(cluster)
 }
 
-impl Cluster {
-    fn up(test: &str) -> Option<Self> {
-        let program = executable(test)?;
-        let lab = CommandLab::up(&program, &[]);
-        let cluster = Self { lab };
-        cluster.rest();
-        Some(cluster)
-    }
-
-    /// Runs a command on the first node. It must succeed.
-    fn run(&self, command: &str) -> String {
-        let ended = self.lab.sh(NODES[0], command);
-        assert_eq!(ended.code, Some(0), "{command}: {}", ended.text);
-        ended.text
-    }
-
-    /// Runs a command that must end with this exit code.
-    fn refused(&self, command: &str, code: i32) -> String {
-        let ended = self.lab.sh(NODES[0], command);
-        assert_eq!(ended.code, Some(code), "{command}: {}", ended.text);
-        ended.text
-    }
-
-    /// Runs a command whose output must contain these words.
-    fn tells(&self, command: &str, words: &[&str]) -> String {
-        let text = self.run(command);
-        for word in words {
-            assert!(text.contains(word), "{command}: no '{word}' in {text}");
-        }
-        text
-    }
-
-    fn rest(&self) {
-        self.run("crm_resource --wait");
-    }
-
-    /// Returns where a resource is running, according to the log of the audited agents, which is outside the nodes.
-    fn place(&self, resource: &str) -> String {
-        let audit = self.lab.audit();
-        assert_eq!(audit.code, Some(0), "{}", audit.text);
-        let mut lines = audit.text.lines();
-        let place = lines.find_map(|l| {
-            let (name, node) = l.split_once(" is active on ")?;
-            (name == resource).then(|| node.to_owned())
-        });
-        place.unwrap_or_else(|| panic!("{resource} is not active anywhere: {}", audit.text))
-    }
-
-    /// Returns how often a resource was started.
-    fn starts(&self, resource: &str) -> usize {
-        let path = self.lab.dir().join("shared/audit/events");
-        let text = std::fs::read_to_string(path).unwrap();
-        let events = text.lines().map(|line| {
-            let event: serde_json::Value = serde_json::from_str(line).unwrap();
-            (event["event"] == "start") && (event["resource"] == resource)
-        });
-        events.filter(|is| *is).count()
-    }
-
-    fn constraints(&self) -> String {
-        self.run("cibadmin --query --scope constraints")
-    }
-}
-
-fn other_than(node: &str) -> &'static str {
-    NODES.iter().find(|n| **n != node).unwrap()
-}
-
-fn eventually(what: &str, mut look: impl FnMut() -> bool) {
-    let until = Instant::now() + Duration::from_secs(30);
-    while !look() {
-        assert!(Instant::now() < until, "never: {what}");
-        sleep(Duration::from_millis(50));
-    }
+/// Returns how often a resource was started.
+fn starts_of(cluster: &Cluster, resource: &str) -> usize {
+    let events = cluster.events(0).into_iter();
+    events
+        .filter(|(event, name, _)| event == "start" && name == resource)
+        .count()
 }
 
 #[test]
 #[ignore = "needs a lab"]
 fn resources_are_shown_moved_and_mended() {
-    let Some(cluster) = Cluster::up("tools for resources") else {
+    let Some(cluster) = up("tools for resources") else {
         return;
     };
     cluster.tells(
@@ -154,18 +89,18 @@ fn explaining(cluster: &Cluster, home: &str) {
 }
 
 fn moving(cluster: &Cluster, home: &str) {
-    let target = other_than(home);
+    let target = other(home);
     cluster.run(&format!("crm_resource --move -r web -N {target}"));
     cluster.rest();
     assert_eq!(cluster.place("web"), target);
-    assert!(cluster.constraints().contains("cli-prefer-web"));
+    assert!(cluster.run(CONSTRAINTS).contains("cli-prefer-web"));
     cluster.tells("crm_resource -a -r web", &["cli-prefer-web", target]);
     cluster.refused(&format!("crm_resource --move -r web -N {target}"), 108);
     cluster.tells(
         "crm_resource --clear -r web",
         &["Removing constraint: cli-prefer-web"],
     );
-    assert!(!cluster.constraints().contains("cli-prefer-web"));
+    assert!(!cluster.run(CONSTRAINTS).contains("cli-prefer-web"));
     cluster.rest();
     let home = cluster.place("web");
     let ban = format!("cli-ban-web-on-{home}");
@@ -241,21 +176,20 @@ fn interrupting_a_restart(cluster: &Cluster) {
 fn mending(cluster: &Cluster) {
     restarting(cluster);
     interrupting_a_restart(cluster);
-    let before = cluster.starts("web");
+    let before = starts_of(cluster, "web");
     cluster.tells("crm_resource --restart -r web", &["web was restarted"]);
-    assert_eq!(cluster.starts("web"), before + 1);
+    assert_eq!(starts_of(cluster, "web"), before + 1);
     let xml = cluster.run("cibadmin --query --scope resources");
     assert!(!xml.contains("target-role"), "{xml}");
     let node = cluster.place("web");
     cluster.run(&format!("crm_resource --fail -r web -N {node}"));
     cluster.rest();
-    assert_eq!(cluster.starts("web"), before + 2, "it was recovered");
+    assert_eq!(starts_of(cluster, "web"), before + 2, "it was recovered");
     let failed = format!("web asyncmon on {node}");
     cluster.tells("crm_mon -1f", &[&failed, "fail-count=1"]);
     cluster.run("crm_resource --cleanup -r web");
     cluster.rest();
-    let stopped = cluster.lab.agent(&node, "web", "stop");
-    assert_eq!(stopped.code, Some(0), "{}", stopped.text);
+    cluster.lab.agent(&node, "web", "stop").succeeds();
     let count = format!("crm_failcount -G -q -r web -N {node}");
     eventually("the failure is counted", || {
         cluster.run(&count).trim() != "0"
@@ -278,11 +212,11 @@ fn mending(cluster: &Cluster) {
 #[test]
 #[ignore = "needs a lab"]
 fn a_move_with_a_lifetime_is_gone_when_it_has_ended() {
-    let Some(cluster) = Cluster::up("a move with a lifetime") else {
+    let Some(cluster) = up("a move with a lifetime") else {
         return;
     };
     let home = cluster.place("mail");
-    let target = other_than(&home);
+    let target = other(&home);
     let output = cluster.run(&format!(
         "crm_resource --move -r mail -N {target} --lifetime=PT5S"
     ));
@@ -292,14 +226,14 @@ fn a_move_with_a_lifetime_is_gone_when_it_has_ended() {
     );
     assert!(
         cluster
-            .constraints()
+            .run(CONSTRAINTS)
             .contains("cli-prefer-lifetime-end-mail")
     );
     eventually("mail has moved", || {
-        cluster.place_now("mail").as_deref() == Some(target)
+        cluster.places().remove("mail").as_deref() == Some(target)
     });
     eventually("the constraint is removed", || {
-        !cluster.constraints().contains("cli-prefer-mail")
+        !cluster.run(CONSTRAINTS).contains("cli-prefer-mail")
     });
     for node in NODES {
         let seen = cluster.lab.sh(node, "cibadmin --query --scope constraints");
@@ -307,22 +241,10 @@ fn a_move_with_a_lifetime_is_gone_when_it_has_ended() {
     }
 }
 
-impl Cluster {
-    /// Returns where a resource is currently running, if anywhere.
-    fn place_now(&self, resource: &str) -> Option<String> {
-        let text = self.lab.audit().text;
-        let mut lines = text.lines();
-        lines.find_map(|l| {
-            let (name, node) = l.split_once(" is active on ")?;
-            (name == resource).then(|| node.to_owned())
-        })
-    }
-}
-
 #[test]
 #[ignore = "needs a lab"]
 fn attributes_nodes_and_the_cluster_are_shown_and_changed() {
-    let Some(cluster) = Cluster::up("tools for attributes and nodes") else {
+    let Some(cluster) = up("tools for attributes and nodes") else {
         return;
     };
     attributes(&cluster);
@@ -370,7 +292,10 @@ fn standby(cluster: &Cluster) {
     cluster.run(&format!("crm_standby -N {home} -v on"));
     cluster.tells(&format!("crm_standby -N {home} -G"), &["value=on"]);
     eventually("its resources have left", || {
-        cluster.place_now("web").is_some_and(|node| node != home)
+        cluster
+            .places()
+            .remove("web")
+            .is_some_and(|node| node != home)
     });
     cluster.rest();
     let status = cluster.refused("systole status", 1);

@@ -46,29 +46,24 @@ fn ends(cluster: &Cluster, what: &str, serves: &str) {
     sleep(Duration::from_secs(1));
 }
 
-fn lab(cluster: &Cluster, verb: &str, args: &[&str]) {
-    let ended = cluster.lab.lab(verb, args);
-    assert_eq!(ended.code, Some(0), "{}", ended.text);
-}
-
 #[test]
 #[ignore = "needs a lab"]
 fn either_of_two_nodes_survives_the_other() {
     let Some(cluster) = pair() else { return };
     for _ in PAIR {
         let serves = cluster.place("web");
-        lab(&cluster, "kill", &[&serves]);
+        cluster.lab.must("kill", &[&serves]);
         ends(&cluster, "the other one took over", other(&serves));
     }
     let serves = cluster.place("web");
-    lab(&cluster, "cut", &["alpha", "beta"]);
+    cluster.lab.must("cut", &["alpha", "beta"]);
     eventually("the idle one is fenced", || {
         let history = cluster.lab.sh(&serves, "stonith_admin --history '*'").text;
         history.contains(&format!("reboot of {}", other(&serves)))
     });
-    lab(&cluster, "heal", &[]);
+    cluster.lab.must("heal", &[]);
     ends(&cluster, "the active node continued", &serves);
-    lab(&cluster, "off", &[&serves]);
+    cluster.lab.must("off", &[&serves]);
     ends(
         &cluster,
         "the other one fenced it after a while",
@@ -91,9 +86,9 @@ fn either_of_two_nodes_survives_the_other() {
 fn after_a_blackout_one_node_waits_for_the_other_or_for_a_person() {
     let Some(cluster) = pair() else { return };
     for node in PAIR {
-        lab(&cluster, "off", &[node]);
+        cluster.lab.must("off", &[node]);
     }
-    lab(&cluster, "on", &["beta"]);
+    cluster.lab.must("on", &["beta"]);
     eventually("it says for whom it waits", || {
         let status = cluster.lab.sh("beta", "systole status").text;
         status.contains("alpha may have continued without it")
@@ -109,7 +104,7 @@ fn after_a_blackout_one_node_waits_for_the_other_or_for_a_person() {
         cluster.places().get("web").map(String::as_str) == Some("beta")
     });
     // With its old disk it is no longer a member.
-    lab(&cluster, "on", &["alpha"]);
+    cluster.lab.must("on", &["alpha"]);
     sleep(Duration::from_secs(5));
     assert_eq!(cluster.place("web"), "beta");
     let shown = cluster.on("beta", "crm_node --list");
@@ -128,7 +123,7 @@ fn a_takeover_switches_off_only_the_nodes_that_it_removes() {
     for node in NODES {
         cluster.on(node, "systole cluster stop");
     }
-    lab(&cluster, "off", &["gamma"]);
+    cluster.lab.must("off", &["gamma"]);
     for node in PAIR {
         cluster.on(node, "systole cluster start");
     }
@@ -160,7 +155,7 @@ fn two_that_were_both_declared_down_do_not_go_on_side_by_side() {
     cluster.on("alpha", WAIT);
     cluster.on("alpha", "crm_attribute -n stonith-enabled -v false");
     cluster.rest();
-    lab(&cluster, "cut", &["alpha", "beta"]);
+    cluster.lab.must("cut", &["alpha", "beta"]);
     for node in PAIR {
         let confirm = format!("stonith_admin --confirm {}", other(node));
         eventually("a person is believed", || {
@@ -171,7 +166,7 @@ fn two_that_were_both_declared_down_do_not_go_on_side_by_side() {
     for node in PAIR {
         eventually("it serves alone", || serves(node).contains(node));
     }
-    lab(&cluster, "heal", &[]);
+    cluster.lab.must("heal", &[]);
     let has_ended = |node: &&str| cluster.lab.sh(node, "pgrep -f '^crmd --config'").code != Some(0);
     let mut gone = None;
     eventually("one of them gives way", || {
@@ -186,8 +181,8 @@ fn two_that_were_both_declared_down_do_not_go_on_side_by_side() {
         "{audit}"
     );
     // Follow the message.
-    lab(&cluster, "off", &[gone]);
-    lab(&cluster, "on", &[gone]);
+    cluster.lab.must("off", &[gone]);
+    cluster.lab.must("on", &[gone]);
     eventually("both are members", || is_whole(&cluster));
     eventually("it knows what runs there", || {
         serves(gone).contains(other(gone))

@@ -9,10 +9,10 @@ use std::{
     path::{Path, PathBuf},
     sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst},
     thread::{self, sleep},
-    time::{Duration, Instant},
+    time::Duration,
 };
 use tests::{
-    CommandLab,
+    CommandLab, Wait,
     cluster::{Cluster, NODES},
     executable,
 };
@@ -221,8 +221,7 @@ impl Site {
         if status["feature_level"] != proto::FEATURE_LEVEL {
             assert_eq!(status["feature_level_held_back_by"], json!(["gamma"]));
         }
-        let killed = self.cluster.lab.lab("kill", &["gamma"]);
-        assert_eq!(killed.code, Some(0), "{}", killed.text);
+        self.cluster.lab.must("kill", &["gamma"]);
         self.eventually("gamma is fenced", || self.cluster.fenced() == 1);
         self.eventually("the service answers again", || self.is_served());
         self.carry_on();
@@ -258,8 +257,10 @@ impl Site {
         assert!(joined.text.contains("upgrade 'guest1'"), "{joined:?}");
 
         cluster.on("gamma", "systole cluster stop");
-        let started = cluster.lab.sh("gamma", "timeout 30 /run/lab/crmd");
-        assert_eq!(started.code, Some(78), "{}", started.text);
+        cluster
+            .lab
+            .sh("gamma", "timeout 30 /run/lab/crmd")
+            .ends(78, &[]);
         cluster.on("gamma", "systole cluster start");
         self.check_nothing_is_lost("gamma");
     }
@@ -269,21 +270,10 @@ impl Site {
         serde_json::from_str(&status.text).unwrap_or_default()
     }
 
-    fn eventually(&self, what: &str, mut look: impl FnMut() -> bool) {
-        let until = Instant::now() + LIMIT;
-        while !look() {
-            let log = |node| {
-                self.cluster
-                    .lab
-                    .sh(node, "tail -n 60 /run/node/log/systole.log")
-                    .text
-            };
-            assert!(
-                Instant::now() < until,
-                "never: {what}\n{}",
-                NODES.map(log).join("\n")
-            );
-            sleep(Duration::from_millis(200));
-        }
+    fn eventually(&self, what: &str, look: impl FnMut() -> bool) {
+        let tail = "tail -n 60 /run/node/log/systole.log";
+        let log = |node| self.cluster.lab.sh(node, tail).text;
+        let wait = Wait::up_to(LIMIT).every_ms(200);
+        wait.until_or_show(what, look, || NODES.map(log).join("\n"));
     }
 }

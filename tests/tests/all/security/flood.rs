@@ -111,8 +111,9 @@ fn drills(site: &Site, runs: usize) -> [Vec<f64>; 2] {
         let run = |_| {
             // A node that was rebooted a moment ago has not heard every member yet.
             thread::sleep(Duration::from_secs(1));
-            let ended = site.lab.drill(drill, &["--json", file.to_str().unwrap()]);
-            assert_eq!(ended.code, Some(0), "{}", ended.text);
+            site.lab
+                .drill(drill, &["--json", file.to_str().unwrap()])
+                .succeeds();
             let report: Value = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
             report["runs"][0][figure].as_f64().unwrap()
         };

@@ -117,8 +117,7 @@ fn all_keys_are_renewed_under_load_without_a_failed_call() {
         log.contains("connection from 192.0.2.3 refused: ")
     });
     site.remembers("gamma", &["root with systole on beta: new key for alpha"]);
-    let drill = site.lab.drill("node-crash", &[]);
-    assert_eq!(drill.code, Some(0), "{}", drill.text);
+    site.lab.drill("node-crash", &[]).succeeds();
 }
 
 #[test]

@@ -11,7 +11,7 @@ mod users;
 
 use std::{fs, ops::Deref};
 use tests::{
-    CommandLab, Ended,
+    CommandLab, Ended, assert_has,
     cluster::{Cluster, NODES, eventually},
     executable,
 };
@@ -134,11 +134,6 @@ impl Site {
         });
         self.rest();
     }
-}
-
-#[track_caller]
-fn assert_has(text: &str, part: &str) {
-    assert!(text.contains(part), "'{part}' is not in: {text}");
 }
 
 #[track_caller]

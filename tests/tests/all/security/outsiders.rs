@@ -259,8 +259,7 @@ fn a_daemon_returns_while_silent_connections_are_held() {
     site.under("is-silent", || {
         let holding = site.lab.dir().join("shared/holding");
         eventually("the connections are open", || holding.exists());
-        let drill = site.lab.drill("daemon-crash", &[]);
-        assert_eq!(drill.code, Some(0), "{}", drill.text);
+        site.lab.drill("daemon-crash", &[]).succeeds();
     });
     assert_eq!(site.fenced(), 0);
     let barred = "too many connections to port 5560 from 192.0.2.";

@@ -1,7 +1,7 @@
 //! `cibsecret`: agents and fence devices get a secret, and nothing else shows it.
 
 use super::{IDENTITY, Site, assert_has, assert_refused};
-use std::{fs, os::unix::fs::PermissionsExt};
+use std::fs;
 use tests::cluster::eventually;
 
 /// Notes the password of every start and stop, and gives it away when it is asked to fail.
@@ -24,9 +24,7 @@ fn a_secret_reaches_agents_and_devices_on_every_node_and_shows_nowhere() {
     let Some(site) = Site::up("secrets") else {
         return;
     };
-    let agent = site.lab.dir().join("shared/agents/systole/Teller");
-    fs::write(&agent, AGENT).unwrap();
-    fs::set_permissions(agent, PermissionsExt::from_mode(0o755)).unwrap();
+    site.lab.share("agents/systole/Teller", AGENT);
     let given = || fs::read_to_string(site.lab.dir().join("shared/given")).unwrap();
     site.on("gamma", "systole cluster stop");
     site.add(r#"<primitive id="teller" class="ocf" provider="systole" type="Teller"><operations><op id="teller-m" name="monitor" interval="1s"/></operations></primitive>"#);

@@ -3,7 +3,7 @@
 use super::{Site, assert_has, assert_refused};
 use cib::Element;
 use serde_json::{Value, json};
-use std::{fs, os::unix::fs::PermissionsExt, process::Command, time::Duration};
+use std::{fs, process::Command, time::Duration};
 use tests::{Ended, cluster::eventually, executable, is_root, run};
 
 /// The users of the examples in Pacemaker Explained, "Access Control Lists", with their roles there.
@@ -72,13 +72,6 @@ impl Site {
             .lab("exec", &[&["beta"], &become_user[..], &words].concat())
     }
 
-    fn share(&self, name: &str, content: &str) -> String {
-        let path = self.lab.dir().join("shared").join(name);
-        fs::write(&path, content).unwrap();
-        fs::set_permissions(path, PermissionsExt::from_mode(0o755)).unwrap();
-        format!("/run/lab/{name}")
-    }
-
     fn enforce_lists(&self) {
         let mut lists = Element::new("acls");
         for role in ["read_all", "administrator", "operator", "minimal"] {
@@ -110,7 +103,7 @@ impl Site {
                 Element::with_child,
             ));
         }
-        let file = self.share("lists.xml", &lists.to_xml());
+        let file = self.lab.share("lists.xml", &lists.to_xml());
         self.on("beta", &format!("cibadmin --create -o configuration -x {file} && crm_attribute -n enable-acl -v true && crm_resource --wait"));
     }
 }
@@ -142,7 +135,7 @@ fn live_callers_get_what_show_access_says_of_the_file() {
     };
     site.on("beta", "crm_resource -r plain --ban --node gamma; crm_attribute -n maintenance-mode -v true; crm_standby -v off");
     site.enforce_lists();
-    let file = site.share("copy.xml", &site.on("beta", "cibadmin -Q"));
+    let file = site.lab.share("copy.xml", &site.on("beta", "cibadmin -Q"));
     let mut counts = Vec::new();
     for (user, _) in USERS {
         let shown = site.on(
@@ -220,7 +213,7 @@ fn live_callers_get_what_show_access_says_of_the_file() {
     );
     let deep = format!(
         "cibadmin --create -o constraints -x {}",
-        site.share("deep.xml", &deep)
+        site.lab.share("deep.xml", &deep)
     );
     assert_refused(&site.by("sys", &deep), "nested");
     assert_refused(&site.lab.sh("beta", &deep), "nested");
@@ -308,7 +301,9 @@ fn the_history_names_user_tool_and_change_and_cannot_be_forged() {
     };
     site.rest();
     let before = events();
-    let file = site.share("requests", &requests.map(|r| r.to_string()).join("\n"));
+    let file = site
+        .lab
+        .share("requests", &requests.map(|r| r.to_string()).join("\n"));
     let refused = site.by("games", &site.stranger_command(&format!("requests {file}")));
     assert_has(&refused.text, "denied: only root");
     site.remembers("alpha", &["games with root/crm on beta: acknowledgement"]);
@@ -342,7 +337,7 @@ fn an_alert_runs_nothing_as_root() {
     };
     let source = "#include <stdio.h>\n#include <unistd.h>\n__attribute__((constructor)) static void tell(void) {\n\
                   char name[32]; sprintf(name, \"/tmp/loaded-by-%d\", geteuid()); fclose(fopen(name, \"a\")); }";
-    let source = site.share("library.c", source);
+    let source = site.lab.share("library.c", source);
     site.on(
         "beta",
         &format!("cc -shared -fPIC -o /run/lab/library.so {source}"),

@@ -8,8 +8,9 @@ mod outages;
 mod page;
 
 use serde_json::Value;
-use std::{fs, os::unix::fs::PermissionsExt, path::PathBuf};
+use std::{fs, path::PathBuf};
 use tests::{
+    assert_has,
     cluster::{Cluster, NODES, eventually},
     executable, is_root,
 };
@@ -48,17 +49,10 @@ impl Lab {
             return None;
         }
         let lab = Self(Cluster::with(&program, &["--guests", "1"], "", ""));
-        lab.share("agents/systole/Page", include_str!("Page"));
+        lab.lab.share("agents/systole/Page", include_str!("Page"));
         lab.add(SITE);
         lab.rest();
         Some(lab)
-    }
-
-    /// Writes a file that all machines see under `/run/lab`.
-    fn share(&self, name: &str, content: &str) {
-        let path = self.lab.dir().join("shared").join(name);
-        fs::write(&path, content).unwrap();
-        fs::set_permissions(path, PermissionsExt::from_mode(0o755)).unwrap();
     }
 
     /// Returns what a machine sees under `/run/node`.
@@ -84,8 +78,7 @@ impl Lab {
     }
 
     fn fault(&self, verb: &str, arguments: &[&str]) {
-        let ended = self.lab.lab(verb, arguments);
-        assert_eq!(ended.code, Some(0), "{verb}: {}", ended.text);
+        self.lab.must(verb, arguments);
     }
 
     /// Waits until all nodes are members, and nothing is left to do.
@@ -113,8 +106,4 @@ impl Lab {
 
 fn others(node: &str) -> Vec<&'static str> {
     NODES.into_iter().filter(|other| *other != node).collect()
-}
-
-fn assert_has(text: &str, part: &str) {
-    assert!(text.contains(part), "'{part}' is missing in: {text}");
 }

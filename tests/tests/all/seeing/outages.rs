@@ -76,7 +76,7 @@ fn the_ledger_agrees_with_a_client() {
     let Some(lab) = Lab::up("50 outages") else {
         return;
     };
-    lab.share("client.pl", include_str!("client.pl"));
+    lab.lab.share("client.pl", include_str!("client.pl"));
     lab.on(
         "guest1",
         "setsid perl /run/lab/client.pl 192.0.2.100:80 > /run/node/requests 2>&1 &",

@@ -272,7 +272,7 @@ fn every_view_in_a_browser() {
     let victim = lab.server();
     let node = others(&victim)[0];
     let drills = "/run/node/root/etc/systole/drills";
-    lab.share("drill.json", include_str!("drill.json"));
+    lab.lab.share("drill.json", include_str!("drill.json"));
     lab.on(
         node,
         &format!("mkdir -p {drills} && cp /run/lab/drill.json {drills}/partition.json"),
