@@ -87,7 +87,7 @@ pub(crate) fn describe(request: &Request, is_privileged: bool) -> Option<String>
             node,
             failed_only,
         } => {
-            let deed = if *failed_only { "clean-up" } else { "refresh" };
+            let deed = recorder::causes::cleanup_word(*failed_only);
             let resource = resource.as_deref().unwrap_or("all resources");
             format!(
                 "{deed} of {resource} on {}",
