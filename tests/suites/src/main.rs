@@ -60,6 +60,14 @@ enum Task {
     Bench {
         /// What to measure.
         what: Benchmark,
+        /// For `stalls`: measure only the rows whose names contain this text.
+        #[arg(
+            long,
+            value_name = "TEXT",
+            default_value = "",
+            hide_default_value = true
+        )]
+        only: String,
         /// Number of runs.
         #[arg(long, default_value_t = 10)]
         runs: u32,
@@ -89,6 +97,8 @@ enum Benchmark {
     Scheduler,
     /// The longest stall that is ridden out and the time to fail over, beside Debian's Pacemaker and keepalived.
     Stalls,
+    /// Memory and processor time of an idle node, beside Debian's Pacemaker.
+    Idle,
     /// Processor time and memory of every tool on a file with 200 resources, and with 2,000.
     Tools,
     /// Forming, status, a change and a failover in labs with 200 and 2,000 resources, and with 32 nodes.
@@ -112,11 +122,17 @@ fn main() -> ExitCode {
         Task::Soak { minutes } => tally = soak::soak(minutes, tally),
         Task::Machines(args) => machines::machines(&args, &mut tally),
         Task::Bmc(args) => return machines::answer_bmc(&args),
-        Task::Bench { what, runs, peer } => {
+        Task::Bench {
+            what,
+            only,
+            runs,
+            peer,
+        } => {
             return match what {
                 Benchmark::Cluster => bench_cluster::cluster(runs),
                 Benchmark::Scheduler => bench_scheduler::scheduler(runs, peer),
-                Benchmark::Stalls => beside::stalls::stalls(runs),
+                Benchmark::Stalls => beside::stalls::stalls(runs, &only),
+                Benchmark::Idle => beside::stalls::idle(),
                 Benchmark::Tools => bench_tools::tools(runs),
                 Benchmark::Sizes => bench_cluster::sizes(runs),
             };

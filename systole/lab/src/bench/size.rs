@@ -1,6 +1,6 @@
 //! Measures what takes longer in a larger cluster: forming, showing the status, a change, and a failover.
 
-use super::Figures;
+use super::{Figures, rest};
 use crate::{
     clock::Moment,
     cluster::Cluster,
@@ -20,6 +20,9 @@ pub(super) struct Options {
     /// How often the status is shown and a change is made. The figures are medians.
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..))]
     runs: u32,
+    /// Let the coordinator crash, instead of the busiest other node.
+    #[arg(long)]
+    lose_coordinator: bool,
 }
 
 /// Prefix of the ids of the resources that are created here.
@@ -74,6 +77,10 @@ pub(super) fn measure(cluster: &Cluster<'_>, options: &Options) -> Result<Figure
     figures.set("change_ms", median(&change));
     figures.set("change_in_effect_ms", median(&effect));
 
+    let node = &match options.lose_coordinator {
+        true => cluster.view()?.node,
+        false => node.clone(),
+    };
     fail_over(cluster, node, &mut figures)?;
 
     println!("  the resources are stopping");
@@ -151,10 +158,16 @@ fn fail_over(cluster: &Cluster<'_>, node: &str, figures: &mut Figures) -> Result
     }
     println!("  {node} crashes with {} resources", moving.len());
     lab.keep_off(node, true)?;
-    let began = now_ms();
+    let cpu_ms = || {
+        let daemons = rest::processes(lab.layout(), &lab.spec().nodes).into_values();
+        let of_others = daemons.filter(|p| p.node != node).map(|p| p.cpu_ns);
+        of_others.sum::<u64>() as f64 / 1e6
+    };
+    let (cpu_before_ms, began) = (cpu_ms(), now_ms());
     let started = lab
         .kill(node)
         .and_then(|()| wait_all(cluster, "started", &moving, began));
+    figures.set("failover_cpu_ms", cpu_ms() - cpu_before_ms);
     lab.keep_off(node, false)?;
     lab.on(node)?;
     let started = started?;

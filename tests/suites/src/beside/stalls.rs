@@ -4,6 +4,10 @@
 //! Each has three nodes in a lab and one service, which only notes when it is started and stopped. A stall is ridden out if
 //! there is no such note and nobody is fenced. A failover lasts from the lab's record of the fault to the start on another node.
 
+mod idle;
+
+pub(crate) use idle::idle;
+
 use super::side::{Kind, NODES, Setup, Side, wait};
 use crate::{beside::sequence::Item, programs::executable, run};
 use serde_json::Value;
@@ -96,26 +100,29 @@ const FAULTS: [(&str, Fault); 5] = [
     ),
 ];
 
-/// Prints the table. The contenders run side by side, so that all meet the same load.
-pub(crate) fn stalls(runs: u32) -> ExitCode {
+/// Returns the executable to measure, unless something is missing.
+fn program() -> Option<PathBuf> {
     let missing = ["pacemakerd", "corosync", "keepalived"].into_iter();
     let missing: Vec<_> = missing.filter(|name| !run::exists(name)).collect();
     if !run::is_root() || !missing.is_empty() {
         eprintln!(
-            "bench stalls needs root and Debian's pacemaker, corosync and keepalived; missing: {missing:?}"
+            "this benchmark needs root and Debian's pacemaker, corosync and keepalived; missing: {missing:?}"
         );
-        return ExitCode::FAILURE;
+        return None;
     }
     let given = env::var_os("SYSTOLE_BIN").map(PathBuf::from);
-    let Some(program) =
-        given.or_else(|| crate::programs::build("release").then(|| executable("release")))
-    else {
+    given.or_else(|| crate::programs::build("release").then(|| executable("release")))
+}
+
+/// Prints the rows of the table whose names contain `only`. The contenders run side by side, so that all meet the same load.
+pub(crate) fn stalls(runs: u32, only: &str) -> ExitCode {
+    let Some(program) = program() else {
         return ExitCode::FAILURE;
     };
     println!("| | {} |", CONTENDERS.map(|(name, _)| name).join(" | "));
     println!("|{}", "---|".repeat(CONTENDERS.len() + 1));
     let mut code = ExitCode::SUCCESS;
-    for (row, fault) in FAULTS {
+    for (row, fault) in FAULTS.into_iter().filter(|(row, _)| row.contains(only)) {
         let cells = thread::scope(|scope| {
             let measuring = (0..).zip(CONTENDERS).map(|(number, (_, contender))| {
                 let dir =
@@ -198,7 +205,7 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// The median of the failovers, and the worst.
+    /// The median of the failovers, the best and the worst.
     fn failovers(&self, command: &str, event: &str, runs: u32) -> Result<String, String> {
         let mut times_ms = Vec::new();
         for run in 0..runs {
@@ -213,7 +220,7 @@ impl Cluster {
             seconds(times_ms.len() / 2),
             seconds(times_ms.len().saturating_sub(1)),
         );
-        Ok(format!("{median:.2} s ({worst:.2})"))
+        Ok(format!("{median:.2} s ({:.2} to {worst:.2})", seconds(0)))
     }
 
     fn rides_out(&self, fault: Fault, ms: u64) -> Result<bool, String> {
