@@ -91,10 +91,11 @@ fn two_with_controllers_are_made_safe() {
     assert!(reader.types(slip).contains("no node 'bta'"));
     let test = "systole lab exec alpha systole fence test beta --yes-really";
     let output = reader.types(test);
-    assert!(
-        output.contains("switched it off and confirmed that"),
-        "{output}"
-    );
+    // If the coordinator changes meanwhile, the new one lacks the answer of the device, and takes the reboot as proof.
+    let proofs = ["switched it off and confirmed that", "beta rebooted within"];
+    assert!(proofs.iter().any(|p| output.contains(p)), "{output}");
+    let log = fs::read_to_string(reader.lab().join("nodes/alpha/log/systole.log")).unwrap();
+    tests::assert_has(&log, "from alpha, verified-off");
     let mut found = Vec::new();
     leaks(&reader.lab(), &mut found);
     assert_eq!(found, Vec::<String>::new());
