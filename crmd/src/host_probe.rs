@@ -33,7 +33,7 @@ pub(crate) struct Targets {
     pub(crate) addresses: Vec<String>,
     /// The ports of its daemons.
     pub(crate) ports: Ports,
-    /// The host has closed a connection since the last one was opened, which no firewall does.
+    /// The host has closed a connection, which no firewall does.
     pub(crate) has_closed: bool,
 }
 

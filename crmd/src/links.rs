@@ -98,10 +98,10 @@ impl Links {
         peers.insert(name, link);
     }
 
-    /// Notes that this member greeted this node.
-    pub(crate) fn called_by(&self, node: &str) {
+    /// Notes that this member greeted this node, on the connection with this `ending`.
+    pub(crate) fn called_by(&self, node: &str, ending: watch::Receiver<transport::tls::Ending>) {
         if let Some(peer) = self.peers().get(node) {
-            peer.called();
+            peer.called(ending);
         }
     }
 

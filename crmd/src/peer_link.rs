@@ -25,6 +25,9 @@ use std::{
 use tokio::{sync::watch, task::JoinHandle, time::Instant};
 use transport::tls::{Connection, Ending};
 
+/// How long it counts that the peer has closed a connection of its own. A living peer does that too, when it replaces one.
+const JUST_CLOSED: Duration = Duration::from_secs(1);
+
 /// The newest value of something that may be absent at times.
 pub(crate) type Latest<T> = watch::Receiver<Option<T>>;
 
@@ -89,6 +92,8 @@ pub(crate) struct Reporter {
     open: Arc<AtomicUsize>,
     /// Whether a connection was properly closed, not just reset, since the last one was opened.
     closed: Arc<AtomicBool>,
+    /// When the peer last closed a connection that it had opened itself.
+    incoming_closed_at: watch::Sender<Option<Instant>>,
     /// Whether the last connection was reset and none closed. The peer's kernel does that to connections that it gave up during
     /// an outage, so it is news only if the next one is refused.
     reset: Arc<AtomicBool>,
@@ -143,9 +148,9 @@ impl PeerLink {
         }
     }
 
-    /// Returns whether the peer has closed a connection, not just reset it, since the last one was opened.
+    /// Returns whether the peer has closed a connection, not just reset it.
     pub(crate) fn has_closed(&self) -> bool {
-        self.reporter.closed.load(Ordering::SeqCst)
+        self.reporter.has_closed()
     }
 
     /// Returns why the peer does not accept this node, if it answers and does not.
@@ -164,8 +169,15 @@ impl PeerLink {
     }
 
     /// Notes that the peer greeted this node and is therefore reachable: connection attempts do not wait.
-    pub(crate) fn called(&self) {
+    pub(crate) fn called(&self, mut ending: watch::Receiver<Ending>) {
         self.calls.send_replace(());
+        let reporter = self.reporter.clone();
+        tokio::spawn(async move {
+            let closed = ending.wait_for(|how| matches!(how, Ending::ByPeer(_)));
+            if closed.await.is_ok() {
+                reporter.incoming_closed();
+            }
+        });
     }
 
     /// Sends Raft's heartbeat over the first link whose beats are acknowledged; `None` if it needs a call of its own.
@@ -221,6 +233,7 @@ impl Reporter {
             open: Arc::default(),
             rejections: Default::default(),
             closed: Arc::default(),
+            incoming_closed_at: watch::Sender::new(None),
             reset: Arc::default(),
         }
     }
@@ -228,7 +241,19 @@ impl Reporter {
     fn opened(&self) {
         self.open.fetch_add(1, Ordering::SeqCst);
         self.closed.store(false, Ordering::SeqCst);
+        self.incoming_closed_at.send_replace(None);
         self.reset.store(false, Ordering::SeqCst);
+    }
+
+    fn has_closed(&self) -> bool {
+        let incoming = *self.incoming_closed_at.borrow();
+        self.closed.load(Ordering::SeqCst) || incoming.is_some_and(|at| at.elapsed() < JUST_CLOSED)
+    }
+
+    /// A large daemon takes a while to die. What this node sends meanwhile stays unread, so the peer's kernel resets those
+    /// connections as a firewall would. The peer's own connections carry only answers, and are closed properly.
+    fn incoming_closed(&self) {
+        self.incoming_closed_at.send_replace(Some(Instant::now()));
     }
 
     fn ended(&self, how: &Ending) {
@@ -298,6 +323,20 @@ mod tests {
         reporter.refused();
         reporter.refused();
         assert_eq!(reports(), 1);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn resets_count_only_just_after_the_peer_has_closed_a_connection() {
+        for (pause, counts) in [(Duration::ZERO, true), (JUST_CLOSED, false)] {
+            let (reporter, reports) = connected();
+            reporter.incoming_closed();
+            tokio::time::sleep(pause).await;
+            assert_eq!(reports(), 0);
+            reporter.ended(&Ending::Reset(String::new()));
+            reporter.ended(&Ending::Reset(String::new()));
+            reporter.refused();
+            assert_eq!((reports(), reporter.has_closed()), (1, counts));
+        }
     }
 
     #[test]

@@ -274,7 +274,7 @@ impl Peer for PeerCalls {
             return Err(refusal.into());
         }
         self.gate.greeted(peer);
-        self.links.called_by(node);
+        self.links.called_by(node, peer.ending.clone());
         // A closed queue means that the daemon is stopping.
         let _ = self.events.send(Event::Input(greeting(node, &request)));
         Ok(Response::new(self.hello.clone()))
