@@ -16,6 +16,13 @@ use transport::{members::Members, tls::Connection};
 /// New lines wait this long for more, unless they tell of a failure.
 const GATHER: Duration = Duration::from_millis(200);
 
+/// So many members get new lines without a further delay.
+const NEAR: usize = 4;
+
+/// Each further member gets them this much later. Every node records a loss, and in a large cluster the calls from all to all
+/// would compete with the failover.
+const STAGGER: Duration = Duration::from_millis(150);
+
 /// How often all tapes are compared.
 const SWEEP_EVERY: Duration = Duration::from_secs(60);
 
@@ -83,9 +90,10 @@ impl Exchange {
                 sleep(GATHER).await;
                 continue;
             }
+            let delay = || delay(&self.tape.node, &peer, &self.peers());
             let mut peer = Peer::new(&self.tape, main.clone());
             let follow = async {
-                peer.follow().await;
+                peer.follow(delay).await;
                 sleep(RETRY_AFTER).await;
             };
             tokio::select! {
@@ -114,7 +122,7 @@ impl<'t> Peer<'t> {
     }
 
     /// Returns when a call fails.
-    async fn follow(&mut self) -> Option<()> {
+    async fn follow(&mut self, delay: impl Fn() -> Duration) -> Option<()> {
         let mut news = self.tape.news.clone();
         loop {
             let mut seen = *news.borrow();
@@ -125,6 +133,7 @@ impl<'t> Peer<'t> {
                     next = gather(&mut news, seen) => seen = next?,
                     () = sleep_until(due) => break,
                 }
+                sleep(delay()).await;
                 self.catch_up(Scope::Own).await?;
             }
         }
@@ -175,4 +184,25 @@ async fn gather(news: &mut watch::Receiver<News>, seen: News) -> Option<News> {
         let _ = timeout(GATHER, news.wait_for(|now| now.failures != seen.failures)).await;
     }
     Some(*news.borrow())
+}
+
+/// Returns how long new lines wait before they go to this peer. The names form a ring, so each node is near to some others.
+fn delay(own: &str, peer: &str, peers: &[String]) -> Duration {
+    let places = peers
+        .iter()
+        .map(|name| (name.as_str() < own, name.as_str()));
+    let distance = places.filter(|place| *place <= (peer < own, peer)).count();
+    STAGGER * distance.saturating_sub(NEAR) as u32
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_members_beyond_the_next_four_wait() {
+        let peers = ["a", "b", "c", "d", "f", "g"].map(str::to_owned);
+        let delays_ms = peers.each_ref().map(|p| delay("e", p, &peers).as_millis());
+        assert_eq!(delays_ms, [0, 0, 150, 300, 0, 0]);
+    }
 }

@@ -220,10 +220,8 @@ impl Membership {
 
     /// The peers that this node currently hears.
     pub(crate) fn heard(&self, now_ms: u64) -> BTreeSet<NodeName> {
-        let mut heard = BTreeSet::new();
         let peers = self.peers.iter().filter(|(_, p)| self.hears(now_ms, p));
-        heard.extend(peers.map(|(name, _)| name.clone()));
-        heard
+        peers.map(|(name, _)| name.clone()).collect()
     }
 
     /// The peers that another node says it hears. A dead node is reported as heard for some beats more, so against a proof

@@ -23,8 +23,12 @@ impl Facts {
     pub(crate) fn half(&self) -> Option<Half> {
         let mut sets = self.raft.voters.iter().chain(&self.raft.in_log);
         let are_pairs = sets.clone().all(|set| set.len() <= 2);
+        let peers = self.membership.peers();
+        let lost = peers
+            .filter(|(_, p)| matches!(p.reach, Reach::Lost { .. }))
+            .count();
         let may_be_parted = self.options.fencing
-            && self.membership.has_lost_any()
+            && sets.clone().any(|set| 2 * lost >= set.len())
             && sets.clone().any(|set| set.len().is_multiple_of(2));
         if self.raft.voters.is_empty() || !are_pairs && !may_be_parted || !self.may_take_over() {
             return None;
