@@ -48,11 +48,23 @@ fn most_slack_ms(settings: &Settings, timeout_ms: u64) -> u64 {
 impl Membership {
     /// How much longer than the failure time-out a peer may be silent. It does not shrink during a silence.
     pub(crate) fn slack_ms(&self, peer: &Peer) -> u64 {
+        if self.is_tuned_for_speed() {
+            return 0;
+        }
         let late_ms = peer.lateness.at(peer.heard_ms);
         let slack_ms = FACTOR * late_ms.max(self.lateness.at(peer.heard_ms));
         let step_ms = (self.settings.failure_timeout_ms / STEPS).max(1);
         let most_ms = most_slack_ms(&self.settings, self.failure_timeout_ms());
         (slack_ms - slack_ms % step_ms).min(most_ms)
+    }
+
+    /// Whether the tolerance is shorter than the time-out without one, and nobody has asked for extra time. One late heartbeat
+    /// would otherwise triple such a tolerance for minutes.
+    fn is_tuned_for_speed(&self) -> bool {
+        let s = &self.settings;
+        self.tolerance_ms()
+            .is_some_and(|ms| ms < s.failure_timeout_ms)
+            && s.failure_timeout_max_ms == Settings::default().failure_timeout_max_ms
     }
 
     /// The most of any peer that is up.

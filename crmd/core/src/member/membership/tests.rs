@@ -353,3 +353,23 @@ fn an_old_probe_does_not_stand_in_for_the_one_that_ends_the_wait() {
     let event = m.probed(10_100, &b, HostFinding::HostLives, &mut out);
     assert_eq!(event, Some(Event::DaemonDown(b)));
 }
+
+#[test]
+fn a_late_heartbeat_lengthens_a_very_short_tolerance_only_on_request() {
+    let slack_ms = |ms, failure_timeout_max_ms| {
+        let mut m = membership();
+        m.settings = Settings {
+            failure_timeout_max_ms,
+            ..Settings::default()
+        }
+        .following();
+        m.tolerance = Tolerance { ms, bound_ms: ms };
+        for at_ms in [0, 650] {
+            m.beat(at_ms, &name("b"), beat(1, 1), 0, &mut Vec::new());
+        }
+        m.most_slack_ms()
+    };
+    assert_eq!(slack_ms(1_000, 6_000), 0);
+    assert_eq!(slack_ms(1_000, 5_000), 3_000);
+    assert_eq!(slack_ms(1_500, 6_000), 3_000);
+}
