@@ -94,7 +94,7 @@ fn two_with_controllers_are_made_safe() {
     // If the coordinator changes meanwhile, the new one lacks the answer of the device, and takes the reboot as proof.
     let proofs = ["switched it off and confirmed that", "beta rebooted within"];
     assert!(proofs.iter().any(|p| output.contains(p)), "{output}");
-    let log = fs::read_to_string(reader.lab().join("nodes/alpha/log/systole.log")).unwrap();
+    let log = reader.types("systole lab exec alpha cat /run/node/root/var/log/systole/systole.log");
     tests::assert_has(&log, "from alpha, verified-off");
     let mut found = Vec::new();
     leaks(&reader.lab(), &mut found);
