@@ -39,26 +39,21 @@ const SERVERS_AND_PEERS: &[&str] = &[
     "xmlstarlet",
 ];
 
-/// Endurance tests that take minutes.
-const ENDURANCE: [&[&str]; 9] = [
-    &["bench", "loss", "--minutes", "10"],
-    &[
-        "bench",
-        "loss",
-        "--minutes",
-        "5",
-        "--percent",
-        "30",
-        "--may-lose-members",
-    ],
-    &["bench", "takeovers", "--nodes", "2"],
-    &["bench", "takeovers", "--nodes", "4"],
-    &["drill", "partition", "--half", "--runs", "5"],
-    &["drill", "one-by-one", "--nodes", "5", "--runs", "5"],
-    &["drill", "node-silent", "--power", "watchdog", "--runs", "5"],
-    &["bench", "crashes", "--minutes", "5"],
-    &["bench", "busy", "--minutes", "10"],
+/// Endurance tests that take minutes. The number is the value of the last option.
+const ENDURANCE: [(&str, u64); 9] = [
+    ("bench loss --minutes", 10),
+    ("bench loss --percent 30 --may-lose-members --minutes", 5),
+    ("bench takeovers --nodes 2 --runs", 100),
+    ("bench takeovers --nodes 4 --runs", 100),
+    ("drill partition --half --runs", 5),
+    ("drill one-by-one --nodes 5 --runs", 5),
+    ("drill node-silent --power watchdog --runs", 5),
+    ("bench crashes --minutes", 5),
+    ("bench busy --minutes", 10),
 ];
+
+/// With a time limit below this, endurance tests and fuzzing are shortened in proportion.
+const FULL_MINUTES: u64 = 60;
 
 /// Runs every suite once, then new seeds and drills in a lab in turn, until the time is up or something fails.
 pub(crate) fn soak(minutes: u64, mut tally: Tally) -> Tally {
@@ -73,14 +68,18 @@ pub(crate) fn soak(minutes: u64, mut tally: Tally) -> Tally {
     tally.group("an administrator's days");
     days::few(&mut tally);
     tally.group("endurance");
-    for words in ENDURANCE {
+    let share = |full: u64| (full * minutes / FULL_MINUTES).clamp(1, full);
+    for (words, full) in ENDURANCE {
+        let line = format!("{words} {}", share(full));
         let mut command = Command::new(executable("release"));
-        let outcome = run::run(command.args(words), Show::Everything, BUILD);
-        tally.check(&words.join(" "), outcome.ok);
+        let outcome = run::run(command.args(line.split(' ')), Show::Everything, BUILD);
+        tally.check(&line, outcome.ok);
     }
     tally = simulated(tally);
     tally.group("fuzzing");
-    fuzz::fuzz(&FuzzArgs::default(), &mut tally);
+    let mut fuzzing = FuzzArgs::default();
+    fuzzing.minutes = share(fuzzing.minutes);
+    fuzz::fuzz(&fuzzing, &mut tally);
     until(end, tally)
 }
 
