@@ -4,6 +4,7 @@
 
 mod health;
 mod heartbeat_channel;
+mod incoming;
 mod keeper;
 mod outbox;
 
@@ -11,6 +12,7 @@ use crate::{raft_types::PeerNode, wire::Wire};
 use health::Health;
 pub(crate) use heartbeat_channel::Answer;
 use heartbeat_channel::HeartbeatChannel;
+use incoming::Incoming;
 use keeper::Keeper;
 use outbox::Outbox;
 use prost::bytes::Bytes;
@@ -24,9 +26,6 @@ use std::{
 };
 use tokio::{sync::watch, task::JoinHandle, time::Instant};
 use transport::tls::{Connection, Ending};
-
-/// How long it counts that the peer has closed a connection of its own. A living peer does that too, when it replaces one.
-const JUST_CLOSED: Duration = Duration::from_secs(1);
 
 /// The newest value of something that may be absent at times.
 pub(crate) type Latest<T> = watch::Receiver<Option<T>>;
@@ -67,6 +66,7 @@ pub(crate) struct PeerLink {
     pub(crate) node: PeerNode,
     beat: watch::Sender<Beat>,
     calls: watch::Sender<()>,
+    incoming: watch::Sender<Incoming>,
     outboxes: Arc<Outboxes>,
     main: Latest<Connection>,
     health: Vec<Health>,
@@ -92,8 +92,6 @@ pub(crate) struct Reporter {
     open: Arc<AtomicUsize>,
     /// Whether a connection was properly closed, not just reset, since the last one was opened.
     closed: Arc<AtomicBool>,
-    /// When the peer last closed a connection that it had opened itself.
-    incoming_closed_at: watch::Sender<Option<Instant>>,
     /// Whether the last connection was reset and none closed. The peer's kernel does that to connections that it gave up during
     /// an outage, so it is news only if the next one is refused.
     reset: Arc<AtomicBool>,
@@ -138,6 +136,7 @@ impl PeerLink {
             node,
             beat,
             calls,
+            incoming: watch::Sender::default(),
             outboxes,
             main,
             health,
@@ -150,7 +149,8 @@ impl PeerLink {
 
     /// Returns whether the peer has closed a connection, not just reset it.
     pub(crate) fn has_closed(&self) -> bool {
-        self.reporter.has_closed()
+        self.reporter.closed.load(Ordering::SeqCst)
+            || self.incoming.borrow().has_just_exited(Instant::now())
     }
 
     /// Returns why the peer does not accept this node, if it answers and does not.
@@ -171,12 +171,12 @@ impl PeerLink {
     /// Notes that the peer greeted this node and is therefore reachable: connection attempts do not wait.
     pub(crate) fn called(&self, mut ending: watch::Receiver<Ending>) {
         self.calls.send_replace(());
-        let reporter = self.reporter.clone();
+        let incoming = self.incoming.clone();
+        incoming.send_modify(|all| all.opened(Instant::now()));
         tokio::spawn(async move {
-            let closed = ending.wait_for(|how| matches!(how, Ending::ByPeer(_)));
-            if closed.await.is_ok() {
-                reporter.incoming_closed();
-            }
+            let how = ending.wait_for(|how| *how != Ending::Open).await;
+            let is_closed = how.is_ok_and(|how| matches!(*how, Ending::ByPeer(_)));
+            incoming.send_modify(|all| all.ended(Instant::now(), is_closed));
         });
     }
 
@@ -233,7 +233,6 @@ impl Reporter {
             open: Arc::default(),
             rejections: Default::default(),
             closed: Arc::default(),
-            incoming_closed_at: watch::Sender::new(None),
             reset: Arc::default(),
         }
     }
@@ -241,19 +240,7 @@ impl Reporter {
     fn opened(&self) {
         self.open.fetch_add(1, Ordering::SeqCst);
         self.closed.store(false, Ordering::SeqCst);
-        self.incoming_closed_at.send_replace(None);
         self.reset.store(false, Ordering::SeqCst);
-    }
-
-    fn has_closed(&self) -> bool {
-        let incoming = *self.incoming_closed_at.borrow();
-        self.closed.load(Ordering::SeqCst) || incoming.is_some_and(|at| at.elapsed() < JUST_CLOSED)
-    }
-
-    /// A large daemon takes a while to die. What this node sends meanwhile stays unread, so the peer's kernel resets those
-    /// connections as a firewall would. The peer's own connections carry only answers, and are closed properly.
-    fn incoming_closed(&self) {
-        self.incoming_closed_at.send_replace(Some(Instant::now()));
     }
 
     fn ended(&self, how: &Ending) {
@@ -323,20 +310,6 @@ mod tests {
         reporter.refused();
         reporter.refused();
         assert_eq!(reports(), 1);
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn resets_count_only_just_after_the_peer_has_closed_a_connection() {
-        for (pause, counts) in [(Duration::ZERO, true), (JUST_CLOSED, false)] {
-            let (reporter, reports) = connected();
-            reporter.incoming_closed();
-            tokio::time::sleep(pause).await;
-            assert_eq!(reports(), 0);
-            reporter.ended(&Ending::Reset(String::new()));
-            reporter.ended(&Ending::Reset(String::new()));
-            reporter.refused();
-            assert_eq!((reports(), reporter.has_closed()), (1, counts));
-        }
     }
 
     #[test]
