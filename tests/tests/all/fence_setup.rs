@@ -89,6 +89,19 @@ fn two_with_controllers_are_made_safe() {
     );
     let slip = "systole lab exec alpha systole fence setup ipmi --map 'alpha:1;bta:2' </dev/null";
     assert!(reader.types(slip).contains("no node 'bta'"));
+    for typo in [
+        "ipmi --new-password",
+        "lab --name outlets -o socket=/run/none",
+    ] {
+        let command = format!("echo wrong | systole lab exec alpha systole fence setup {typo}");
+        tests::assert_has(&reader.types(&command), "the change was undone");
+    }
+    let check = reader
+        .types("systole lab exec alpha sh -c 'crm_resource --wait; systole fence check --json'");
+    assert!(
+        check.contains(r#""works": true"#) && !check.contains(r#""works": false"#),
+        "{check}"
+    );
     let test = "systole lab exec alpha systole fence test beta --yes-really";
     let output = reader.types(test);
     // If the coordinator changes meanwhile, the new one lacks the answer of the device, and takes the reboot as proof.

@@ -6,6 +6,7 @@ pub(super) mod gaps;
 mod machines;
 mod sbd_disks;
 mod sbd_node;
+mod undo;
 
 use super::{check, evaluation};
 use crate::report::Report;
@@ -18,12 +19,12 @@ use client::{
 };
 use crmd_core::{request::Request, view::MemberView};
 use device::{Form, Parameters};
-use diagnosis::status::Problem;
 use proto::fencing::{CheckRequest, KeepRequest, Machine};
 use sbd_node::SbdNode;
 use serde_json::json;
 use std::time::Duration;
 use transport::config::{self, Config};
+use undo::Earlier;
 
 /// The time limit for the new device to start on some node.
 const START_LIMIT: Duration = Duration::from_secs(60);
@@ -56,6 +57,9 @@ pub(super) struct Setup {
     /// Time limit of the device for one node (10s, 1min).
     #[arg(long, value_name = "TIME", default_value = "20s", value_parser = values::time_ms)]
     timeout: u64,
+    /// Keep a change of an existing device even if the device then fails its check.
+    #[arg(long)]
+    no_undo: bool,
     /// Print one JSON object, for programs.
     #[arg(long)]
     pub(super) json: bool,
@@ -88,6 +92,15 @@ impl Setup {
         let limit = Duration::from_millis(self.timeout);
         let plan = |parameter| SbdNode::plan(parameter, &present, &mut given, limit);
         let sbd = sbd::settings::disks_parameter(kind).map(plan).transpose()?;
+        // The disks of SBD are set up node by node, so its check may rightly fail in between.
+        let may_undo = given != present && sbd.is_none() && !self.no_undo;
+        let earlier = match source.document()?.find_id(&id).filter(|_| may_undo) {
+            Some(device) => Some(Earlier::of(
+                device,
+                &self.evaluate(&mut source, &mut fencing)?,
+            )),
+            None => None,
+        };
         let mut keeper = Keeper {
             fencing: &mut fencing,
             members,
@@ -95,10 +108,11 @@ impl Setup {
             id: &id,
             output,
             has_changed: false,
+            replaced: Vec::new(),
         };
         keeper.files(&mut given)?;
         keeper.password(&form, &mut given)?;
-        let mut has_changed = keeper.has_changed;
+        let (mut has_changed, secrets) = (keeper.has_changed, keeper.replaced);
         form.check(&given)?;
         if let Some(sbd) = &sbd {
             has_changed |= sbd.carry_out(output)?;
@@ -119,19 +133,35 @@ impl Setup {
         if let Some(sbd) = &sbd {
             sbd.wait_until_known(&mut source, &id)?;
         }
-        let gaps = sbd.map(|sbd| sbd.gaps(&nodes, &again)).unwrap_or_default();
-        self.check(&mut source, &mut fencing, &id, gaps, output)
+        let report = self.evaluate(&mut source, &mut fencing)?;
+        check::lines(&report)
+            .iter()
+            .for_each(|line| output.line(line));
+        output.set("check", json!(report));
+        if let Some(earlier) = earlier {
+            earlier.restore_if_better(&report, secrets, &mut source, &mut fencing, output)?;
+        }
+        let mut gaps = sbd.map(|sbd| sbd.gaps(&nodes, &again)).unwrap_or_default();
+        let is_complete = report.ok && gaps.is_empty();
+        gaps.extend(gaps::find(&mut source, &report, members, &id)?);
+        gaps::lines(&gaps).iter().for_each(|line| output.line(line));
+        output.set("gaps", json!(gaps));
+        if is_complete {
+            return Ok(exit::OK);
+        }
+        output.set(
+            "error",
+            json!("fencing is not complete: see 'check' and 'gaps'"),
+        );
+        Ok(exit::ERROR)
     }
 
-    /// Checks the device from every node, and lists what is still unsafe after the `gaps` that are known.
-    fn check(
+    /// Checks the devices from every node.
+    fn evaluate(
         &self,
         source: &mut Source,
         fencing: &mut Fencing,
-        id: &str,
-        mut gaps: Vec<Problem>,
-        output: &mut Report,
-    ) -> Result<u8, Failure> {
+    ) -> Result<evaluation::Report, Failure> {
         // If it does not start, the check below reports that.
         let _ = source.live()?.call(&Request::WaitIdle, Some(START_LIMIT));
         let live = source.live()?.state().map_err(of_daemon)?;
@@ -144,19 +174,12 @@ impl Setup {
             everywhere: true,
         };
         let looks = fencing.check(request).map_err(of_daemon)?;
-        let report = evaluation::evaluate(&looks, &live, &source.document()?, &nodes);
-        check::lines(&report)
-            .iter()
-            .for_each(|line| output.line(line));
-        let is_complete = report.ok && gaps.is_empty();
-        gaps.extend(gaps::find(source, &report, &live.members, id)?);
-        gaps::lines(&gaps).iter().for_each(|line| output.line(line));
-        output.set("check", json!(report));
-        output.set("gaps", json!(gaps));
-        Ok(match is_complete {
-            true => exit::OK,
-            false => exit::ERROR,
-        })
+        Ok(evaluation::evaluate(
+            &looks,
+            &live,
+            &source.document()?,
+            &nodes,
+        ))
     }
 
     fn id(&self, kind: &str) -> String {
@@ -219,6 +242,8 @@ struct Keeper<'a> {
     output: &'a mut Report,
     /// A secret differs from the one that this node had.
     has_changed: bool,
+    /// The requests that would bring the earlier secrets back.
+    replaced: Vec<KeepRequest>,
 }
 
 impl Keeper<'_> {
@@ -275,12 +300,14 @@ impl Keeper<'_> {
         let before =
             config.and_then(|config| std::fs::read(config.paths.secrets_dir().join(&name)).ok());
         self.has_changed |= before.as_deref() != Some(content);
-        let kept = self.fencing.keep(KeepRequest {
-            name,
-            secret: content.to_vec(),
+        let request = |secret| KeepRequest {
+            name: name.clone(),
+            secret,
             nodes: self.nodes.to_vec(),
             remove: false,
-        });
+        };
+        self.replaced.extend(before.map(request));
+        let kept = self.fencing.keep(request(content.to_vec()));
         let kept = kept.map_err(of_daemon)?;
         self.output.set("changed", json!(self.has_changed));
         let is_here = |node: &str| self.members.iter().any(|m| &*m.node == node && m.is_here());
