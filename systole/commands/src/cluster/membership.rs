@@ -91,6 +91,11 @@ impl Wanted<'_> {
         let mut found = self.in_settings(config)?;
         let identity = match config.identity_files().identity() {
             Ok(identity) => identity,
+            Err(error) if !rustix::process::geteuid().is_root() => {
+                return Err(
+                    format!("cannot use this node's keys: {error}; run this as root").into(),
+                );
+            }
             Err(error) => {
                 found.push(format!("its keys cannot be used: {error}"));
                 return Ok(found);

@@ -22,6 +22,7 @@ use std::{
     time::{Duration, Instant},
 };
 use target::Target;
+use transport::config::Config;
 
 /// The pause between two looks at a cluster that is forming.
 const LOOK: Duration = Duration::from_millis(200);
@@ -118,6 +119,7 @@ impl Setup {
         problems.extend(checks::problems(&machines));
         if problems.is_empty() {
             problems.extend(checks::members_left_out(&machines));
+            problems.extend(self.second_cluster(&machines, config));
             problems.extend(closed_ports(&mut nodes)?);
         }
         report.set("problems", json!(problems));
@@ -130,6 +132,18 @@ impl Setup {
         }
         report.line("Versions, clocks and ports are in order.");
         Ok(nodes)
+    }
+
+    /// Somebody who names only a new node, on a member, wants to add it. That must not create another cluster of the same name.
+    fn second_cluster(&self, machines: &[&Machine], config: Option<&Path>) -> Option<String> {
+        let own = Config::load(&transport::config::path(config)).ok()?;
+        let are_new = machines.iter().all(|m| m.facts.cluster_id.is_none());
+        (are_new && own.cluster.name == self.name).then(|| {
+            format!(
+                "{}: it is already a member of '{}'; to add a node, name all present members too",
+                own.node.name, self.name
+            )
+        })
     }
 
     fn survey(

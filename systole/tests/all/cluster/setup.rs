@@ -28,6 +28,7 @@ fn setup(dir: &Path, hosts: &[Host], more: &[&str], code: i32) -> Value {
     let mut command = Command::new(env!("CARGO_BIN_EXE_systole"));
     command.env("PATH", format!("{}:/usr/bin:/bin", dir.display()));
     command
+        .env("SYSTOLE_CONFIG", dir.join("own.toml"))
         .args(["cluster", "setup", "prod", "--json"])
         .args(more);
     for host in hosts {
@@ -85,6 +86,12 @@ fn an_interrupted_setup_is_finished_by_the_same_command() {
     assert_error(
         &setup(dir.path(), &hosts[..2], &[], 1),
         "n3: it is a member too",
+    );
+    symlink(hosts[0].config(), dir.path().join("own.toml")).unwrap();
+    let new = [Host::new(dir.path(), "n4", "127.77.12.4")];
+    assert_error(
+        &setup(dir.path(), &new, &[], 1),
+        "n1: it is already a member",
     );
 }
 
