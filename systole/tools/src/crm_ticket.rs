@@ -187,6 +187,11 @@ impl Arguments {
         if !self.set_attr.is_empty() && self.set_attr.len() != self.attr_value.len() {
             return Err(Failure::usage("give one --attr-value for each --set-attr"));
         }
+        if self.set_attr.iter().any(|name| name == "id") {
+            return Err(Failure::usage(
+                "'id' is the ticket's name, and cannot be set",
+            ));
+        }
         let given = flags.into_iter().filter(|(given, ..)| *given);
         let named = self.set_attr.iter().zip(&self.attr_value);
         let named = named.map(|(name, value)| (name.as_str(), value.as_str()));
