@@ -32,6 +32,8 @@ pub(crate) struct Forecast {
     pub(crate) stops: BTreeSet<String>,
     /// The primitives that are started, restarted, moved or promoted.
     pub(crate) starts: BTreeSet<String>,
+    /// The primitives that keep running with changed operations. A new monitor can fail as a start can.
+    pub(crate) rechecked: BTreeSet<String>,
     /// The state afterwards; `None` if it is not known.
     pub(crate) end: Option<View>,
 }
@@ -50,6 +52,7 @@ impl Forecast {
             actions: diagnosis::explain::new_actions(before, after, now_s),
             stops: stops.unwrap_or_default(),
             starts: started.map(|(name, _)| name).collect(),
+            rechecked: instances::edited(&view, before, after, "operations"),
             end,
         }
     }
@@ -82,7 +85,7 @@ impl Forecast {
         }
     }
 
-    /// What the change has started, and the cluster restarts again and again.
+    /// What the change has started or monitors differently, and the cluster restarts again and again.
     pub(crate) fn restless(&self, view: &View) -> BTreeSet<String> {
         let failures = self
             .end
@@ -93,7 +96,7 @@ impl Forecast {
             failures.filter(|(_, times)| (RESTARTS..cib::value::INFINITY / 2).contains(times));
         repeated
             .map(|((name, _), _)| name)
-            .filter(|name| self.starts.contains(name))
+            .filter(|name| self.starts.contains(name) || self.rechecked.contains(name))
             .collect()
     }
 

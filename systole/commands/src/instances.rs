@@ -1,8 +1,9 @@
 //! The instances that are in service, in a form that can be compared between two states of the cluster.
 
+use cib::Element;
 use diagnosis::view::in_service;
 use scheduler::view::{Operation, ResourceHistory, Role, View};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The name of a primitive, and of a node.
 pub(crate) type Place = (String, String);
@@ -61,6 +62,32 @@ pub(crate) fn started(before: &View, after: &View) -> BTreeMap<Place, Instance> 
             .is_none_or(|old| new.began.is_some() && old.began != new.began)
     });
     new
+}
+
+/// The primitives in service whose children of this name, such as `operations`, differ between two documents.
+pub(crate) fn edited(
+    view: &View,
+    before: &Element,
+    after: &Element,
+    child: &str,
+) -> BTreeSet<String> {
+    let [old, new] = [before, after].map(|document| {
+        let all = document
+            .child("configuration")
+            .into_iter()
+            .flat_map(Element::descendants);
+        let primitives = all.filter(|e| e.name() == "primitive");
+        BTreeMap::from_iter(primitives.filter_map(|e| Some((e.id()?, e))))
+    });
+    let is_edited = |name: &String| {
+        let both = old.get(name.as_str()).zip(new.get(name.as_str()));
+        both.is_some_and(|(old, new)| old.children_named(child).ne(new.children_named(child)))
+    };
+    of(view)
+        .into_keys()
+        .map(|(name, _)| name)
+        .filter(is_edited)
+        .collect()
 }
 
 /// By how much fail counts have risen between two states.

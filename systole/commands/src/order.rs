@@ -308,6 +308,8 @@ impl Order {
         }
         let mut started = instances::started(&before, &view);
         started.retain(|(name, _), _| forecast.end.is_none() || forecast.starts.contains(name));
+        let running = instances::of(&view).into_iter();
+        started.extend(running.filter(|((name, _), _)| forecast.rechecked.contains(name)));
         let usual = holding::until_monitored(&started, LONGEST_HOLD)
             .min(manner.limit().saturating_sub(began.elapsed()));
         match holding::first_failure(

@@ -23,8 +23,6 @@ pub(super) struct Relations {
 pub(super) struct Dependent<'d> {
     pub(super) id: &'d str,
     pub(super) has_primary: bool,
-    /// A job that cannot run must not move the service that it runs with.
-    pub(super) is_job: bool,
 }
 
 impl Relations {
@@ -80,8 +78,9 @@ impl Dependent<'_> {
         if config::keeps_apart(&constraint) {
             constraint.set_attr("id", format!("{}-apart-from-{}", self.id, other.id));
         }
+        // A service that cannot run must not move the other one from node to node.
+        constraint.set_attr("influence", "false");
         for (applies, name, value) in [
-            (self.is_job, "influence", "false"),
             (self.has_primary, "rsc-role", "Promoted"),
             (other.promotable, "with-rsc-role", "Promoted"),
         ] {

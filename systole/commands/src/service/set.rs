@@ -5,11 +5,11 @@ use super::{
     relations::{self, Dependent, Relations},
     settings::{self, META, PARAMETERS, Settings},
     subject::Subject,
-    wish::Template,
 };
 use crate::{
-    configuration::{self as config, TEMPLATE},
+    configuration as config,
     forecast::{self, Goal},
+    instances,
     order::{Manner, Order},
     report::Report,
 };
@@ -66,11 +66,13 @@ impl Set {
         let before = source.document()?;
         let subject = Subject::find(&before, &self.name)?;
         let mut after = before.clone();
-        let unfit = self.edit(
-            after.child_or_insert("configuration"),
-            &subject,
-            &View::of_status(&before, time::now_s()),
-        )?;
+        let view = View::of_status(&before, time::now_s());
+        if !source.is_file() && before.attr("have-quorum") == Some("0") {
+            let text = "nothing was changed: this node has no quorum\nTo see why: systole status";
+            return Err(Failure::new(exit::QUORUM, text));
+        }
+        let mut unfit = self.edit(after.child_or_insert("configuration"), &subject, &view)?;
+        unfit.extend(postponed_restarts(&view, &before, &after));
         report.list(
             "changes",
             "Changes",
@@ -181,13 +183,9 @@ impl Set {
 
     fn relate(&self, configuration: &mut Element, view: &View) -> Result<(), Failure> {
         let top = relations::outermost(view, &self.name)?;
-        let template = configuration
-            .find_id(&top.id)
-            .and_then(|resource| config::meta(resource, TEMPLATE));
         let own = Dependent {
             id: &top.id,
             has_primary: top.promotable,
-            is_job: template == Some(&Template::Job.to_string()),
         };
         let is_in =
             |name, top: &str| relations::outermost(view, name).is_ok_and(|found| found.id == top);
@@ -239,4 +237,19 @@ impl Part {
             agent,
         })
     }
+}
+
+/// A problem for each running resource that would get its new parameters only later, when no command watches it.
+fn postponed_restarts(view: &View, before: &Element, after: &Element) -> Vec<String> {
+    let edited = instances::edited(view, before, after, "instance_attributes").into_iter();
+    let is_left_alone = |name: &String| {
+        view.find(name)
+            .is_some_and(|at| !view.resources[at].managed)
+    };
+    let problem = |name| {
+        format!(
+            "{name} is in maintenance or unmanaged: it would restart when that ends, and a failure then would not be undone"
+        )
+    };
+    edited.filter(is_left_alone).map(problem).collect()
 }

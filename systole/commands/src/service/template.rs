@@ -82,7 +82,6 @@ pub(super) fn make(
         has_primary: resources
             .first()
             .is_some_and(|main| config::meta(main, PROMOTABLE[0].0).is_some()),
-        is_job: template == Template::Job,
     };
     constraints.extend(wish.relations.constraints(&own, &maker.view)?);
     let section = |name, all: Vec<Element>| {

@@ -3,13 +3,13 @@
 use super::{Pair, SELDOM};
 use tests::hosts::put;
 
-/// It rejects the port 0, and finds out only at its start that the port 22 is taken.
+/// It rejects the port 0, and finds out only at its start that the port 22 is taken. A monitor with a timeout of 21 s fails.
 const SERVER: &str = r#"#!/bin/sh
 state=/run/$OCF_RESOURCE_INSTANCE.state
 case $1 in
 start) [ "$OCF_RESKEY_port" != 22 ] && echo "port $OCF_RESKEY_port" >"$state" ;;
 stop) rm -f "$state" ;;
-monitor) [ -e "$state" ] || exit 7 ;;
+monitor) [ -e "$state" ] && [ "$OCF_RESKEY_CRM_meta_timeout" != 21000 ] || exit 7 ;;
 validate-all) [ "$OCF_RESKEY_port" != 0 ] || { echo "0 is no port" >&2; exit 6; } ;;
 meta-data) echo '<resource-agent name="Server"><version>1.1</version><parameters>
 	<parameter name="port" required="1"><content type="integer"/></parameter><parameter name="password"><content type="string"/></parameter>
@@ -62,6 +62,24 @@ fn a_service_of_own_agents_is_checked_added_and_changed() {
         "undone, and everything runs where it did",
     );
     assert_eq!(pair.run("cat /run/shop-server.state").trim(), "port 81");
+    pair.root(
+        "service set shop-server --op monitor.timeout=21s --hold 0",
+        1,
+        "undone, and everything runs where it did",
+    );
+    pair.run("crm_attribute -n maintenance-mode -v true");
+    pair.root("service set shop port=22", 78, "is in maintenance");
+    pair.run("crm_attribute -n maintenance-mode -D && crm_resource --wait");
+    pair.root(
+        "service add broken --hold 0 --with site --agent Server port=22",
+        1,
+        "does not run",
+    );
+    tests::assert_has(
+        &pair.run("crm_resource --wait; crm_resource --locate -r site"),
+        "alpha",
+    );
+    pair.root("service remove broken", 0, "");
     pair.root(
         "service set shop --apart-from site --hold 0",
         0,
