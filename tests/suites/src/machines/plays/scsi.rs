@@ -43,12 +43,12 @@ pub(in crate::machines) fn play(stage: &mut Stage) -> Result<Expected> {
         last,
         storage::last_write_before(second)?,
     );
-    stage.same("it has its key again after its boot", keys(cluster)?, both);
     first.types(&format!(
         "crm_resource --move -r writer --node {}",
         first.name
     ))?;
     storage::writes(cluster, first)?;
+    stage.same("it has its key again after its boot", keys(cluster)?, both);
     first.types("crm_resource --clear -r writer")?;
     Ok(Expected {
         booted: vec![first.name],
