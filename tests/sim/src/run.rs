@@ -418,12 +418,30 @@ mod tests {
         run(seed, &scheduler::schedule, &manner)
     }
 
+    /// Runs seeds as the command line does.
+    fn assert_pass(seeds: &[u64]) {
+        let manner = Manner {
+            wish: Wish::default(),
+            keep: Keep::Nothing,
+            broken: None,
+        };
+        for seed in seeds {
+            let outcome = run(*seed, &scheduler::schedule, &manner);
+            assert_eq!(outcome.violation, None, "seed {seed}");
+        }
+    }
+
     #[test]
     fn a_seed_is_one_run_to_the_last_line_of_its_trace() {
         let (first, second) = (tried(3, Course::Storm), tried(3, Course::Storm));
         assert_eq!(first.hash, second.hash);
         assert_eq!(first.statistics, second.statistics);
         assert_ne!(first.hash, tried(5, Course::Storm).hash);
+    }
+
+    #[test]
+    fn a_confirmation_outlasts_the_return_of_the_quorum() {
+        assert_pass(&[304_986, 306_949, 307_266, 308_069, 308_120]);
     }
 
     #[test]

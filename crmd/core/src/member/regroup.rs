@@ -16,10 +16,11 @@ use crate::{
     command::Severity,
     evaluate,
     generation::{self, Position, Service},
-    ids::{NodeName, RaftId},
+    ids::{NodeName, RaftId, Term},
     input::FenceOutcome,
     member::{Facts, Local, concerns::Finding},
     message::Message,
+    request::Request,
     state::MemberState,
 };
 use absent::AbsentFencing;
@@ -27,7 +28,7 @@ use ballot::Ballot;
 use positions::Positions;
 use reconcile::Reconciler;
 use scheduler::NoQuorum;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The parts.
 #[derive(Debug, Default)]
@@ -36,11 +37,23 @@ pub(crate) struct Regroup {
     pub(crate) ballot: Ballot,
     pub(crate) absent: AbsentFencing,
     pub(crate) reconciler: Reconciler,
+    /// The confirmations that were answered here, and that no coordinator has heard.
+    words: BTreeMap<NodeName, Word>,
+}
+
+/// A person's word that a node is down.
+#[derive(Debug)]
+struct Word {
+    who: String,
+    at_ms: u64,
+    term: Term,
+    life_number: u64,
 }
 
 impl Regroup {
     /// Takes note of a message. Returns whether the rest of the node may see it.
     pub(crate) fn admits(&mut self, facts: &Facts, from: &NodeName, message: &Message) -> bool {
+        self.words.remove(from);
         !self.ballot.shuts_out(facts, from) && self.positions.admits(facts, from, message)
     }
 
@@ -90,6 +103,7 @@ impl Local {
         if !self.raft.has_started() || self.exiting {
             return;
         }
+        self.pass_on_words();
         self.regroup.positions.expire(&self.facts);
         if self
             .boot_guard
@@ -137,6 +151,28 @@ impl Local {
         parts.positions.tell(facts, own, receivers, out);
     }
 
+    /// Hands the confirmations to the coordinator if the quorum has returned without a new generation, which would have
+    /// recorded them. A request names no life, so each lapses soon, like any request that finds no quorum.
+    fn pass_on_words(&mut self) {
+        let facts = &self.facts;
+        if self.regroup.words.is_empty() || facts.is_stuck() || !facts.is_admitted() {
+            return;
+        }
+        for (target, word) in std::mem::take(&mut self.regroup.words) {
+            let member = facts.state.members.get(&target);
+            let deadline_ms = word.at_ms + facts.settings.answer_timeout_ms;
+            if facts.ms() < deadline_ms
+                && member.is_some_and(MemberState::is_active)
+                && facts.life_to_end(&target) == word.life_number
+                && !generation::is_foreign(facts.raft.term, word.term)
+            {
+                let origin = word.who;
+                let request = Request::ConfirmDown { target, origin };
+                self.requests.open_until(facts, request, deadline_ms);
+            }
+        }
+    }
+
     /// Handles the outcome of a fencing. Returns whether it was ordered for a new generation.
     pub(crate) fn absent_fenced(&mut self, intent: &str, outcome: &FenceOutcome) -> bool {
         let (facts, out) = (&self.facts, &mut self.out);
@@ -162,6 +198,13 @@ impl Local {
         let counts = is_awaited && facts.is_gone(node) && !present.contains(node);
         if counts {
             parts.positions.confirm(node, who);
+            let word = Word {
+                who: who.to_owned(),
+                at_ms: facts.ms(),
+                term: facts.raft.term,
+                life_number: facts.life_to_end(node),
+            };
+            parts.words.insert(node.clone(), word);
             self.out.log(
                 Severity::Error,
                 format!("{who} declared {node} to be down: accepted, NOT verified"),

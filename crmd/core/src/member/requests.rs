@@ -104,6 +104,14 @@ impl Requests {
         id
     }
 
+    /// Takes a request whose caller has had its answer, for the rest of its time. It is due at once.
+    pub(crate) fn open_until(&mut self, facts: &Facts, request: Request, deadline_ms: u64) {
+        let id = self.open(facts, None, request);
+        if let Some(open) = self.open.get_mut(&id) {
+            open.deadline_ms = deadline_ms;
+        }
+    }
+
     /// Ends a request. Returns the caller, if that still waits.
     pub(crate) fn close(&mut self, id: u64) -> Option<ClientId> {
         self.open.remove(&id)?.client
