@@ -445,6 +445,11 @@ mod tests {
     }
 
     #[test]
+    fn a_voter_that_has_booted_asks_for_its_own_confirmation() {
+        assert_pass(&[305_722]);
+    }
+
+    #[test]
     fn every_course_ends_at_rest() {
         for course in Course::ALL {
             for seed in 1..3 {

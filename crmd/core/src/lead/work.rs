@@ -531,6 +531,14 @@ impl Lead<'_> {
             );
             return;
         }
+        // Another entry would release nothing, and a forwarded request may be older than this boot (safety.md, 18).
+        if self.local.down_by_word_only().contains(&target) {
+            let me = self.local.me();
+            let text = format!(
+                "{me} has booted since {target} was declared down: wait a few seconds, then confirm it on {me}"
+            );
+            return self.reply(&origin, refused(RefusalKind::Other, text));
+        }
         let life_number = member.admitted.as_ref().map_or(0, |l| l.number);
         let open = self
             .local
