@@ -450,6 +450,11 @@ mod tests {
     }
 
     #[test]
+    fn a_monitor_does_not_replace_the_probe_after_a_refresh() {
+        assert_pass(&[200_641]);
+    }
+
+    #[test]
     fn every_course_ends_at_rest() {
         for course in Course::ALL {
             for seed in 1..3 {

@@ -51,6 +51,11 @@ impl Lead<'_> {
         let Some(name) = action.node.as_deref().filter(|_| is_ordered(action)) else {
             return true;
         };
+        // Alone in an erased history, its result would prevent the probe that records the resource's parameters.
+        let recurs = action.operation == "monitor" && !action.key.ends_with("_0");
+        if recurs && self.c.work.is_erasing() {
+            return false;
+        }
         let name: NodeName = name.into();
         if matches!(&*action.operation, "delete" | "lrm_delete") && self.has_left(&name) {
             return true;

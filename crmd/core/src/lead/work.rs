@@ -59,6 +59,8 @@ struct Cleanup {
 struct Piece {
     origin: Origin,
     remaining: usize,
+    /// It erases histories.
+    erases: bool,
     failed: Option<String>,
 }
 
@@ -81,6 +83,11 @@ impl Work {
     /// Whether a node's membership has been proposed and is not committed yet.
     pub(super) fn has_newcomers(&self) -> bool {
         !self.joining.is_empty()
+    }
+
+    /// Whether the statuses may still show histories that a clean-up has erased.
+    pub(super) fn is_erasing(&self) -> bool {
+        self.pieces.values().any(|piece| piece.erases)
     }
 
     pub(super) fn is_idle(&self) -> bool {
@@ -345,7 +352,7 @@ impl Lead<'_> {
             );
             return;
         }
-        let work = self.piece(origin, 1);
+        let work = self.piece(origin, 1, false);
         self.order(
             node,
             OrderKind::SetAttribute { name, value },
@@ -355,7 +362,7 @@ impl Lead<'_> {
         );
     }
 
-    fn piece(&mut self, origin: Origin, remaining: usize) -> u64 {
+    fn piece(&mut self, origin: Origin, remaining: usize, erases: bool) -> u64 {
         self.c.work.next_piece += 1;
         let id = self.c.work.next_piece;
         self.c.work.pieces.insert(
@@ -363,6 +370,7 @@ impl Lead<'_> {
             Piece {
                 origin,
                 remaining,
+                erases,
                 failed: None,
             },
         );
@@ -453,7 +461,7 @@ impl Lead<'_> {
             }
             return;
         }
-        let work = self.piece(origin, orders.len());
+        let work = self.piece(origin, orders.len(), true);
         for (name, kind) in orders {
             self.order(&name, kind, BY_OPERATOR.to_owned(), None, Some(work));
         }
