@@ -169,7 +169,8 @@ impl World<'_> {
         self.repairs_due = false;
         for node in 0..self.universe.nodes {
             let is_lost = self.hosts[node].lost.is_some();
-            if is_lost && (unsure || awaited.contains(&self.hosts[node].name)) {
+            let name = &self.hosts[node].name;
+            if is_lost && (unsure || awaited.contains(name) || self.has_detached(name)) {
                 self.steps.push_back(Step::Do(Deed::TakeAway(node)));
                 self.confirm_down(node);
             }
@@ -215,6 +216,14 @@ impl World<'_> {
                 self.confirm_down(node);
             }
         }
+    }
+
+    /// Returns whether a node has left with resources running. Nobody fences it for that (safety.md, 14).
+    fn has_detached(&self, node: &NodeName) -> bool {
+        let at_work = self.hosts.iter().filter(|h| h.serves());
+        at_work
+            .filter_map(|h| h.daemon.as_ref()?.core.replicated().members.get(node))
+            .any(|member| !member.detached.is_empty())
     }
 
     /// Returns the lost nodes that need a person's confirmation, or `None` if the cluster says that it will soon know itself.

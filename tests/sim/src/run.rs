@@ -455,6 +455,11 @@ mod tests {
     }
 
     #[test]
+    fn a_dead_node_with_detached_resources_is_confirmed() {
+        assert_pass(&[309_430]);
+    }
+
+    #[test]
     fn every_course_ends_at_rest() {
         for course in Course::ALL {
             for seed in 1..3 {
