@@ -18,7 +18,7 @@ use crmd_core::{
     request::{Request, Response},
     view::{Alone, Waits},
 };
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 /// Time after which every machine that can has booted and communicates.
 const TAKEOVER_AFTER_MS: u64 = 25_000;
@@ -215,6 +215,17 @@ impl World<'_> {
             if self.hosts[node].lost.is_some() {
                 self.confirm_down(node);
             }
+        }
+    }
+
+    /// Switches off the only voter if it is deaf for good. The others do not go on while they hear it serve (safety.md, 33).
+    pub(crate) fn take_away_deaf_voter(&mut self) {
+        let deaf = self.hosts.iter().position(|host| {
+            let alone = [BTreeSet::from([host.member.raft_id])];
+            host.lost == Some(Lost::Deaf) && host.log().config().1.voters == alone
+        });
+        if let Some(node) = deaf {
+            self.steps.push_back(Step::Do(Deed::TakeAway(node)));
         }
     }
 

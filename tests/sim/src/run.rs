@@ -156,6 +156,8 @@ impl World<'_> {
         let healed_ms = self.now;
         if self.has_lost_its_quorum() {
             self.take_over_by_hand();
+        } else {
+            self.take_away_deaf_voter();
         }
         if !self.has_lost_its_quorum() || !self.steps.is_empty() {
             self.until_rest();
@@ -457,6 +459,11 @@ mod tests {
     #[test]
     fn a_dead_node_with_detached_resources_is_confirmed() {
         assert_pass(&[309_430]);
+    }
+
+    #[test]
+    fn the_others_go_on_once_a_deaf_sole_voter_is_off() {
+        assert_pass(&[309_522]);
     }
 
     #[test]
