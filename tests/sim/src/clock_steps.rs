@@ -1,4 +1,5 @@
-//! Wall clocks that are set, forwards and backwards, on one machine or on all. No checker makes allowance for that.
+//! Wall clocks that are set, forwards and backwards, on one machine or on all. The checkers allow only for a shorter
+//! fencing pause.
 
 use crate::{
     rng::Rng,
@@ -36,5 +37,16 @@ impl World<'_> {
         self.note(Some(node), format_args!("wall clock is set by {by_s:+} s"));
         self.hosts[node].wall_ahead_s += by_s;
         self.clock_was_set = true;
+        if self.fencing_pause.is_some() {
+            *self.set_in_pause_s.entry(node).or_default() += by_s;
+        }
+    }
+
+    /// A daemon that starts has only its wall clock to tell how much of a fencing pause is left (safety.md, 26 and 28).
+    pub(crate) fn shorten_pause(&mut self, node: usize) {
+        let ahead_s = self.set_in_pause_s.remove(&node).unwrap_or(0).max(0);
+        if let Some((_, until_ms)) = &mut self.fencing_pause {
+            *until_ms = until_ms.saturating_sub(1_000 * ahead_s.unsigned_abs());
+        }
     }
 }

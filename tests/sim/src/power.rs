@@ -135,6 +135,7 @@ impl World<'_> {
         );
         let place = self.hosts[node].place();
         self.tell(ActualEvent::Lives(place));
+        self.shorten_pause(node);
         self.guarded(node, "recover", |core, _| core.recover(journal));
         self.declare(node);
         self.report_sbd(node);

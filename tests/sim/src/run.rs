@@ -467,6 +467,11 @@ mod tests {
     }
 
     #[test]
+    fn a_restart_after_a_clock_step_may_end_a_pause() {
+        assert_pass(&[308_843]);
+    }
+
+    #[test]
     fn every_course_ends_at_rest() {
         for course in Course::ALL {
             for seed in 1..3 {

@@ -254,6 +254,8 @@ pub(crate) struct World<'a> {
     pub(crate) ended_lives: BTreeMap<(u64, NodeName, u64), u64>,
     /// Until when the cluster must not fence a node, or any node if there is no name.
     pub(crate) fencing_pause: Option<(Option<NodeName>, u64)>,
+    /// By how many seconds the clock of each machine has been set during that pause, since its daemon started.
+    pub(crate) set_in_pause_s: BTreeMap<usize, i64>,
     /// Until when devices may carry out orders that they accepted earlier.
     pub(crate) acts_until_ms: u64,
     pub(crate) asked: BTreeMap<ClientId, Asked>,
@@ -309,6 +311,7 @@ impl<'a> World<'a> {
             defects: Defects::default(),
             ended_lives: BTreeMap::new(),
             fencing_pause: None,
+            set_in_pause_s: BTreeMap::new(),
             acts_until_ms: 0,
             asked: BTreeMap::new(),
             steps: VecDeque::new(),
