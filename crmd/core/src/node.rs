@@ -239,8 +239,11 @@ impl Node {
             Input::RaftMembers { voters, learners } => {
                 self.local.facts.raft.voters = voters;
                 self.local.facts.raft.learners = learners;
-                self.local.facts.membership.hurry(self.local.now.mono_ms);
-                self.local.rehearse_if_halved();
+                // Only the voters' heartbeats make a quorum.
+                if self.local.raft.may_vote(self.local.identity.member.raft_id) {
+                    self.local.facts.membership.hurry(self.local.now.mono_ms);
+                }
+                self.local.rehearse_if_affected();
                 if let Some(mut lead) = self.leading() {
                     lead.voters_changed();
                 }
@@ -496,14 +499,14 @@ impl Node {
             }
             Entry::FenceResult { target, .. } => {
                 self.life_ended(target);
-                self.local.rehearse_soon();
+                self.local.rehearse_if_affected();
             }
             Entry::Admitted { node, life } => self.local.admitted(node, life),
             Entry::Tolerance { .. } => self.local.take_tolerance(),
             Entry::FencingPause { pause, .. } => self.local.time_pause(pause),
             Entry::Left { node, detached, .. } => {
                 self.local.note_left_promoted(detached);
-                self.local.rehearse_soon();
+                self.local.rehearse_if_affected();
                 let is_news = self.local.leads.is_none() && self.local.raft.has_started();
                 if is_news && self.local.is_present(node) {
                     let text = format!("{node} has stopped all resources and is leaving");

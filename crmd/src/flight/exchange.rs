@@ -1,5 +1,5 @@
 //! Passes the record on to the other members: this node's own lines as they are written, and everything else that they lack
-//! when they connect, when a node is lost, and once a minute.
+//! when they connect, when a node is lost, and once a minute. In a large cluster, only the nodes near a lost one tell all others.
 
 use super::writer::{News, Scope, Tape, Theirs};
 use crate::{links::Links, peer_link::Latest};
@@ -19,8 +19,7 @@ const GATHER: Duration = Duration::from_millis(200);
 /// So many members get new lines without a further delay.
 const NEAR: usize = 4;
 
-/// Each further member gets them this much later. Every node records a loss, and in a large cluster the calls from all to all
-/// would compete with the failover.
+/// Each further member gets them this much later, so that in a large cluster the calls do not compete with a failover.
 const STAGGER: Duration = Duration::from_millis(150);
 
 /// How often all tapes are compared.
@@ -91,9 +90,10 @@ impl Exchange {
                 continue;
             }
             let delay = || delay(&self.tape.node, &peer, &self.peers());
+            let spreads = |lost: &str| spreads(&self.tape.node, &peer, lost, &self.peers());
             let mut peer = Peer::new(&self.tape, main.clone());
             let follow = async {
-                peer.follow(delay).await;
+                peer.follow(delay, spreads).await;
                 sleep(RETRY_AFTER).await;
             };
             tokio::select! {
@@ -121,20 +121,29 @@ impl<'t> Peer<'t> {
         }
     }
 
-    /// Returns when a call fails.
-    async fn follow(&mut self, delay: impl Fn() -> Duration) -> Option<()> {
+    /// Returns when a call fails. `spreads` says whether the loss of a node is a reason to compare all tapes with this member.
+    async fn follow(
+        &mut self,
+        delay: impl Fn() -> Duration,
+        spreads: impl Fn(&str) -> bool,
+    ) -> Option<()> {
         let mut news = self.tape.news.clone();
         loop {
-            let mut seen = *news.borrow();
-            let (losses, due) = (seen.losses, Instant::now() + SWEEP_EVERY);
+            let mut seen = news.borrow().clone();
+            let (mut must_sweep, due) = (false, Instant::now() + SWEEP_EVERY);
             self.sweep().await?;
-            while seen.losses == losses && Instant::now() < due {
-                tokio::select! {
-                    next = gather(&mut news, seen) => seen = next?,
+            while !must_sweep && Instant::now() < due {
+                let next = tokio::select! {
+                    next = gather(&mut news, &seen) => next?,
                     () = sleep_until(due) => break,
+                };
+                let losses = next.losses - seen.losses;
+                must_sweep = losses > 1 || losses == 1 && spreads(&next.lost);
+                if must_sweep || next.written != seen.written {
+                    sleep(delay()).await;
+                    self.catch_up(Scope::Own).await?;
                 }
-                sleep(delay()).await;
-                self.catch_up(Scope::Own).await?;
+                seen = next;
             }
         }
     }
@@ -177,13 +186,13 @@ impl<'t> Peer<'t> {
 }
 
 /// Waits until there is something new to pass on. `None`: the writer has ended.
-async fn gather(news: &mut watch::Receiver<News>, seen: News) -> Option<News> {
-    let now = *news.wait_for(|now| *now != seen).await.ok()?;
-    if now.failures == seen.failures {
+async fn gather(news: &mut watch::Receiver<News>, seen: &News) -> Option<News> {
+    let failures = news.wait_for(|now| now != seen).await.ok()?.failures;
+    if failures == seen.failures {
         // Either way it is time to send.
         let _ = timeout(GATHER, news.wait_for(|now| now.failures != seen.failures)).await;
     }
-    Some(*news.borrow())
+    Some(news.borrow().clone())
 }
 
 /// Returns how long new lines wait before they go to this peer. The names form a ring, so each node is near to some others.
@@ -195,9 +204,27 @@ fn delay(own: &str, peer: &str, peers: &[String]) -> Duration {
     STAGGER * distance.saturating_sub(NEAR) as u32
 }
 
+/// Whether this node tells a peer of a loss at once: the peer is near, or this node was among the first to get the lost node's lines.
+fn spreads(own: &str, peer: &str, lost: &str, peers: &[String]) -> bool {
+    let survivors = peers.iter().filter(|name| *name != lost).cloned();
+    let survivors: Vec<String> = survivors.chain([own.to_owned()]).collect();
+    delay(own, peer, peers).is_zero() || delay(lost, own, &survivors).is_zero()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_the_four_after_a_lost_node_tell_everybody() {
+        let all = ["a", "b", "c", "d", "e", "f", "g", "h"].map(str::to_owned);
+        let told = ["a", "b", "c", "d", "e", "g", "h"].map(|own| {
+            let peers = Vec::from_iter(all.iter().filter(|name| *name != own).cloned());
+            let told = peers.iter().filter(|peer| spreads(own, peer, "f", &peers));
+            told.count()
+        });
+        assert_eq!(told, [7, 7, 4, 4, 4, 7, 7]);
+    }
 
     #[test]
     fn only_members_beyond_the_next_four_wait() {

@@ -102,13 +102,16 @@ pub(super) enum Scope {
 }
 
 /// Counts the reasons to offer something to the other members.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct News {
+    /// New lines, except a follower's report of a loss: every member writes one of its own.
     pub(super) written: u64,
     /// Failures: this node may be fenced for one within moments.
     pub(super) failures: u64,
     /// Lost nodes: not every member may have their last lines.
     pub(super) losses: u64,
+    /// The last of those.
+    pub(super) lost: String,
 }
 
 /// The way to the thread; clones share it.
@@ -382,9 +385,13 @@ impl Writer {
             self.dropped.fetch_add(count + 1, Ordering::Relaxed);
         }
         self.teller.send_modify(|news| {
-            news.written += 1;
+            let is_loss = matches!(what, What::Lost { .. });
+            news.written += u64::from(self.leads || !is_loss);
             news.failures += u64::from(matches!(what, What::Operation(o) if o.failure.is_some()));
-            news.losses += u64::from(matches!(what, What::Lost { .. }));
+            if let What::Lost { node, .. } = what {
+                news.losses += 1;
+                news.lost.clone_from(node);
+            }
         });
     }
 

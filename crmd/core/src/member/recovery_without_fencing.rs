@@ -35,6 +35,31 @@ const MOST_UNSEEN_STOPS: u64 = 3;
 pub(crate) struct NoQuorumForecast {
     due_ms: Option<u64>,
     run: Option<RunId>,
+    /// Those of the latest run.
+    premises: Option<Premises>,
+}
+
+/// All that a forecast depends on and that a change of the members or voters can alter.
+#[derive(Debug, PartialEq, Eq)]
+struct Premises {
+    is_admitted: bool,
+    is_cut_off: bool,
+    /// The sum of the priorities must be current before the voters can be parted into halves.
+    is_even: bool,
+    keeps_running: bool,
+    unseen_ms: u64,
+}
+
+impl Premises {
+    fn of(facts: &Facts) -> Self {
+        Self {
+            is_admitted: facts.is_admitted(),
+            is_cut_off: facts.runs_on_cut_off(facts.me()),
+            is_even: facts.raft.is_even(),
+            keeps_running: facts.may_be_in_half() || facts.runs_on_as_last(),
+            unseen_ms: facts.executor.unseen_ms(&facts.own),
+        }
+    }
 }
 
 /// What happens to the resources of a lost node.
@@ -119,7 +144,15 @@ impl NoQuorumForecast {
     /// Returns true once when a calculation is due.
     pub(super) fn take_due(&mut self, facts: &Facts) -> bool {
         let is_due = self.deadline(facts).is_some_and(|at| at <= facts.ms());
-        self.due_ms.take_if(|_| is_due).is_some()
+        if is_due {
+            (self.due_ms, self.premises) = (None, Some(Premises::of(facts)));
+        }
+        is_due
+    }
+
+    /// Whether the latest forecast holds for the present members and voters.
+    pub(super) fn still_applies(&self, facts: &Facts) -> bool {
+        self.premises == Some(Premises::of(facts))
     }
 
     /// Notes that the scheduler runs.

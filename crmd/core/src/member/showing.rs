@@ -13,6 +13,10 @@ use crate::{
 /// Changes of a status wait one millisecond for so many histories.
 const HISTORIES_PER_MS: usize = 100;
 
+/// Each member beyond these adds [`MS_PER_MEMBER`] to the wait, because it makes both the document longer and changes more frequent.
+const FEW_MEMBERS: usize = 7;
+const MS_PER_MEMBER: usize = 4;
+
 /// What the document says about the members apart from their status. It can change merely because time passes.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Appearance {
@@ -59,10 +63,12 @@ impl Showing {
         }
         let statuses = facts.others.all().chain([facts.own.status()]);
         let histories: usize = statuses.map(|status| status.resources.len()).sum();
+        let more_members = facts.state.members.len().saturating_sub(FEW_MEMBERS);
+        let wait_ms = histories / HISTORIES_PER_MS + more_members * MS_PER_MEMBER;
         *self = Self {
             appearance,
             is_stale: false,
-            next_ms: facts.ms() + (histories / HISTORIES_PER_MS) as u64,
+            next_ms: facts.ms() + wait_ms as u64,
         };
         out.push(Command::Changed {
             configuration: false,

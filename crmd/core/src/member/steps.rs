@@ -79,7 +79,7 @@ impl Local {
             self.facts.membership.expect_anew(self.ms(), node);
         }
         self.startup.note_admission(&self.facts, node, life);
-        self.rehearse_soon();
+        self.rehearse_if_affected();
     }
 
     /// Notes that a node's lives up to this number are over. Returns whether that includes its current one; of a node
@@ -177,9 +177,10 @@ impl Local {
         }
     }
 
-    /// The same because the voters have changed, if this node may now find itself in a half that keeps running.
-    pub(crate) fn rehearse_if_halved(&mut self) {
-        if self.may_be_in_half() {
+    /// The same after a change of the members or voters. Most members of a large cluster are not affected, and each would
+    /// send two changes of its status to all others.
+    pub(crate) fn rehearse_if_affected(&mut self) {
+        if !self.forecast.still_applies(&self.facts) {
             self.rehearse_soon();
         }
     }

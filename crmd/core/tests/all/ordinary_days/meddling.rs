@@ -153,6 +153,19 @@ fn what_is_out_of_date_is_not_relied_upon() {
     assert_ne!(said(&stage), "runs-on");
 }
 
+/// Otherwise every member would send a new forecast to every other.
+#[test]
+fn the_admission_of_another_node_leaves_a_forecast_alone() {
+    let mut stage = serving_on_a();
+    stage.pass(10_000);
+    let before = stage.journal.len();
+    let (node, life) = ("c".into(), life(1, "c"));
+    stage.apply(Entry::Admitted { node, life });
+    stage.pass(10_000);
+    let since = format!("{:?}", &stage.journal[before..]);
+    assert!(!since.contains("without-quorum"), "{since}");
+}
+
 /// An operator orders a node to lead alone, although it follows a coordinator or leads. Only a leader that can commit
 /// nothing does so: the voters were being changed when c was lost.
 #[test]
