@@ -207,8 +207,7 @@ impl<'e> Links<'e> {
         else {
             return false;
         };
-        let mut fencings = changes.iter().filter(|change| change.starts_with("Fence"));
-        fencings.any(|change| change.split(' ').any(|word| word == node))
+        crate::Change::all(changes).any(|change| change.fenced() == Some(node))
     }
 
     fn of_decision(&self, at: usize, at_ms: i64) -> Option<usize> {
@@ -243,14 +242,7 @@ impl<'e> Links<'e> {
         let What::Decided { changes, .. } = &decision.what else {
             return None;
         };
-        let is_cleared = |node: &str| {
-            let mut taken = changes.iter().filter(|c| {
-                ["Move", "Stop", "Demote", "Migrate"]
-                    .iter()
-                    .any(|verb| c.starts_with(verb))
-            });
-            taken.any(|change| change.split(['(', ')', ' ']).any(|word| word == node))
-        };
+        let is_cleared = |node: &str| crate::Change::all(changes).any(|change| change.leaves(node));
         let mut busy_ms = decision.at_ms;
         for (later, event) in self.events.iter().enumerate().skip(at + 1).take(LOOK_AHEAD) {
             let follows = |took_ms: i64| event.at_ms - took_ms - busy_ms <= CONTINUES_MS;

@@ -7,6 +7,7 @@
 //! The cluster must never depend on anything in here: a record that is lost or damaged costs only its readers.
 
 pub mod causes;
+mod change;
 pub mod event;
 pub mod ledger;
 mod line;
@@ -18,6 +19,7 @@ pub mod states;
 mod steps;
 pub mod store;
 
+pub use change::Change;
 pub use event::{Event, What};
 pub use observer::{Committed, Observer};
 

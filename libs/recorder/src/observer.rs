@@ -72,7 +72,7 @@ impl Observer {
             Input::Scheduled { run, decision } => {
                 let first = decision.plan.iter().take(CHANGES);
                 let more = decision.plan.len().saturating_sub(CHANGES);
-                self.decision = Some((*run, first.map(|p| p.short_line()).collect(), more));
+                self.decision = Some((*run, first.map(crate::Change::write).collect(), more));
                 None
             }
             Input::FenceDone { intent, outcome } => self.fence_done(intent, outcome),

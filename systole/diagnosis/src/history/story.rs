@@ -11,7 +11,7 @@ use client::{
 use crmd_core::{record::RecordKind, view::NodeView};
 use dashboard::model::{Author, Cause, Entry, Timeline, span};
 use recorder::{
-    Answer, Event, Question, ReadError, What, causes,
+    Answer, Change, Event, Question, ReadError, What, causes,
     event::Role,
     ledger::{self, Ledger},
     search::{Found, Query},
@@ -465,11 +465,7 @@ impl Story {
     fn only_probes(&self, at: usize, changes: &[String]) -> bool {
         let forgets =
             |e: &Event| matches!(&e.what, What::Request(r) if causes::is_cleanup_request(r));
-        let runs_already = |change: &String| {
-            let words: Vec<&str> = change.split_whitespace().collect();
-            let ["Start", resource, ..] = words[..] else {
-                return false;
-            };
+        let runs_already = |resource: &str| {
             // The start may be planned for another node than the one on which it runs.
             let mut nodes = std::collections::BTreeSet::new();
             let mut earlier = self.events.iter().take(at).rev();
@@ -485,7 +481,9 @@ impl Story {
         };
         let [before, after] = [false, true].map(|after| self.near(at, BLIP_MS, after));
         before.iter().chain(after).any(forgets)
-            && changes.iter().any(runs_already)
+            && Change::all(changes)
+                .filter_map(Change::started)
+                .any(runs_already)
             && !self.events.iter().zip(&self.causes).any(acts)
     }
 
