@@ -45,6 +45,14 @@ pub fn cargo(args: &[&str]) -> Command {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let mut command = Command::new(cargo);
     command.args(args).env("CARGO_TERM_COLOR", "never");
+    // `cargo run` has described this program's own package in these. The build script of ring watches them, so half of the
+    // workspace would be rebuilt whenever cargo is called from somewhere else.
+    for (name, _) in std::env::vars_os() {
+        let begins = |prefix: &str| name.as_encoded_bytes().starts_with(prefix.as_bytes());
+        if begins("CARGO_PKG_") || begins("CARGO_MANIFEST_") {
+            command.env_remove(&name);
+        }
+    }
     command
 }
 
