@@ -23,7 +23,9 @@ pub fn verify(mut tally: Tally) -> Tally {
     lints(&mut tally);
     if let Some(tests) = Tests::plain(&mut tally) {
         tests.leave(Kind::Needy, "run by 'cargo xtask test'", &mut tally);
-        tests.leave(Kind::Long, "run by 'cargo xtask soak'", &mut tally);
+        for kind in [Kind::Long, Kind::Measuring] {
+            tests.leave(kind, "run by 'cargo xtask soak'", &mut tally);
+        }
     }
     tally
 }
@@ -54,7 +56,9 @@ pub fn test(tally: Tally) -> Tally {
         ],
         &mut tally,
     );
-    tests.leave(Kind::Long, "run by 'cargo xtask soak'", &mut tally);
+    for kind in [Kind::Long, Kind::Measuring] {
+        tests.leave(kind, "run by 'cargo xtask soak'", &mut tally);
+    }
     lints(&mut tally);
     simulated(tally)
 }

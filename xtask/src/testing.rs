@@ -27,6 +27,8 @@ pub enum Kind {
     Needy,
     /// "soak: …": `soak` runs it.
     Long,
+    /// "soak: a measurement …": `soak` runs it alone.
+    Measuring,
     /// "not a test: …": a child process of another test, or a tool. It is not counted.
     NoTest,
 }
@@ -35,6 +37,7 @@ impl Kind {
     fn of(reason: &str) -> Option<Self> {
         let kinds = [
             ("needs ", Self::Needy),
+            ("soak: a measurement", Self::Measuring),
             ("soak: ", Self::Long),
             ("not a test: ", Self::NoTest),
         ];
@@ -42,11 +45,13 @@ impl Kind {
         known.map(|(_, kind)| *kind)
     }
 
-    /// How many run side by side. Labs mostly wait, but some long tests measure.
+    /// How many run side by side. Labs mostly wait.
     fn at_once(self) -> usize {
         match self {
-            Self::Needy => thread::available_parallelism().map_or(2, |cores| cores.get() + 1),
-            Self::Long | Self::NoTest => 1,
+            Self::Needy | Self::Long => {
+                thread::available_parallelism().map_or(2, |cores| cores.get() + 1)
+            }
+            Self::Measuring | Self::NoTest => 1,
         }
     }
 }

@@ -121,9 +121,9 @@ struct Sum {
 }
 
 /// Compares the 10,000 seeds of `cargo xtask soak`.
-pub(crate) fn many(tally: &mut Tally) {
+pub(crate) fn many(count: u64, tally: &mut Tally) {
     let args = DifferentialArgs {
-        seeds: MANY,
+        seeds: count.max(FEW),
         recompute: true,
         ..DifferentialArgs::default()
     };

@@ -22,15 +22,6 @@ pub(crate) struct FuzzArgs {
     pub(crate) target: Option<String>,
 }
 
-impl Default for FuzzArgs {
-    fn default() -> Self {
-        Self {
-            minutes: 10,
-            target: None,
-        }
-    }
-}
-
 /// Targets that take documents.
 const OF_DOCUMENTS: [&str; 2] = ["parse", "schedule"];
 /// Targets that take what strangers and fence devices can send. They write their own first inputs.
@@ -51,6 +42,11 @@ const GRACE: Duration = Duration::from_secs(120);
 
 /// Runs the targets one after another.
 pub(crate) fn fuzz(args: &FuzzArgs, tally: &mut Tally) {
+    targets(args.target.as_deref(), args.minutes * 60, tally);
+}
+
+/// Runs one target or all, each for so many seconds.
+pub(crate) fn targets(only: Option<&str>, seconds: u64, tally: &mut Tally) {
     let Some(triple) = triple() else {
         return tally.check("rustc reports its target", false);
     };
@@ -64,7 +60,7 @@ pub(crate) fn fuzz(args: &FuzzArgs, tally: &mut Tally) {
         &triple,
     ]);
     build
-        .args(args.target.iter().flat_map(|name| ["--bin", name]))
+        .args(only.into_iter().flat_map(|name| ["--bin", name]))
         .arg("--manifest-path")
         .arg(run::root().join("tests/fuzz/Cargo.toml"))
         .arg("--target-dir")
@@ -77,16 +73,16 @@ pub(crate) fn fuzz(args: &FuzzArgs, tally: &mut Tally) {
         Ok(seeds) => seeds,
         Err(error) => return tally.check(&format!("seeds for the fuzz targets: {error}"), false),
     };
-    let wanted = |name: &&str| args.target.as_deref().is_none_or(|only| only == *name);
+    let wanted = |name: &&str| only.is_none_or(|only| only == *name);
     let all = OF_DOCUMENTS.into_iter().chain(OF_STRANGERS);
     for name in all.chain(OF_OLD_CLUSTERS).filter(wanted) {
         let program = dir.join(&triple).join("release").join(name);
-        let ok = one(&program, &dir, &seeds, name, args.minutes);
-        tally.check(&format!("fuzz {name}, {} minutes", args.minutes), ok);
+        let ok = one(&program, &dir, &seeds, name, seconds);
+        tally.check(&format!("fuzz {name}, {seconds} s"), ok);
     }
 }
 
-fn one(program: &Path, dir: &Path, seeds: &Path, name: &str, minutes: u64) -> bool {
+fn one(program: &Path, dir: &Path, seeds: &Path, name: &str, seconds: u64) -> bool {
     let corpus = dir.join("corpus").join(name);
     let found = dir.join("found").join(format!("{name}-"));
     let made = fs::create_dir_all(&corpus).and_then(|()| fs::create_dir_all(dir.join("found")));
@@ -96,7 +92,7 @@ fn one(program: &Path, dir: &Path, seeds: &Path, name: &str, minutes: u64) -> bo
     }
     let mut command = Command::new(program);
     command
-        .arg(format!("-max_total_time={}", minutes * 60))
+        .arg(format!("-max_total_time={seconds}"))
         .args(["-timeout=30", "-rss_limit_mb=3072", "-max_len=65536"])
         .args(["-print_final_stats=1", "-verbosity=0"])
         .arg(format!("-artifact_prefix={}", found.display()))
@@ -106,7 +102,7 @@ fn one(program: &Path, dir: &Path, seeds: &Path, name: &str, minutes: u64) -> bo
     run::run(
         &mut command,
         Show::Everything,
-        Duration::from_secs(minutes * 60) + GRACE,
+        Duration::from_secs(seconds) + GRACE,
     )
     .ok
 }

@@ -1,10 +1,7 @@
 //! `soak`: everything that takes long, or needs servers, Pacemaker or its clients. It tests the release build.
 
 use crate::{
-    bench_cluster::DRILLS,
-    beside, clients, conformance, days, differential,
-    fuzz::{self, FuzzArgs},
-    upgrade,
+    bench_cluster::DRILLS, beside, clients, conformance, days, differential, fuzz, upgrade,
 };
 use std::{
     process::Command,
@@ -52,7 +49,10 @@ const ENDURANCE: [(&str, u64); 9] = [
     ("bench busy --minutes", 10),
 ];
 
-/// With a time limit below this, endurance tests and fuzzing are shortened in proportion.
+/// How long each target is fuzzed.
+const FUZZING_S: u64 = 600;
+
+/// With a time limit below this, the suites that merely repeat something are shortened in proportion.
 const FULL_MINUTES: u64 = 60;
 
 /// Runs every suite once, then new seeds and drills in a lab in turn, until the time is up or something fails.
@@ -64,22 +64,20 @@ pub(crate) fn soak(minutes: u64, mut tally: Tally) -> Tally {
         return tally;
     }
     tests(&mut tally);
-    peers(&mut tally);
+    let share = |full: u64| (full * minutes / FULL_MINUTES).clamp(1, full);
+    peers(share(differential::MANY), &mut tally);
     tally.group("an administrator's days");
     days::few(&mut tally);
     tally.group("endurance");
-    let share = |full: u64| (full * minutes / FULL_MINUTES).clamp(1, full);
     for (words, full) in ENDURANCE {
         let line = format!("{words} {}", share(full));
         let mut command = Command::new(executable("release"));
         let outcome = run::run(command.args(line.split(' ')), Show::Everything, BUILD);
         tally.check(&line, outcome.ok);
     }
-    tally = simulated(tally);
+    tally = simulated(share, tally);
     tally.group("fuzzing");
-    let mut fuzzing = FuzzArgs::default();
-    fuzzing.minutes = share(fuzzing.minutes);
-    fuzz::fuzz(&fuzzing, &mut tally);
+    fuzz::targets(None, share(FUZZING_S), &mut tally);
     until(end, tally)
 }
 
@@ -104,14 +102,14 @@ fn tests(tally: &mut Tally) {
     let mut variables = vec![("SYSTOLE_BIN", new.as_path())];
     variables.extend(old.as_deref().map(|old| ("SYSTOLE_OLD_BIN", old)));
     tally.group("tests with daemons");
-    for kind in [Kind::Needy, Kind::Long] {
+    for kind in [Kind::Needy, Kind::Long, Kind::Measuring] {
         tests.run(kind, &variables, tally);
     }
 }
 
-fn peers(tally: &mut Tally) {
+fn peers(seeds: u64, tally: &mut Tally) {
     tally.group("beside Debian's Pacemaker");
-    differential::many(tally);
+    differential::many(seeds, tally);
     beside::few(tally);
     tally.group("existing Pacemaker clients");
     clients::few(tally);
@@ -120,15 +118,15 @@ fn peers(tally: &mut Tally) {
 }
 
 /// Runs simulated clusters, and proves that their checkers detect lying hardware and disabled rules.
-fn simulated(mut tally: Tally) -> Tally {
+fn simulated(share: impl Fn(u64) -> u64, mut tally: Tally) -> Tally {
     tally.group("simulated clusters");
     let shells = [
         ShellArgs {
-            runs: 24,
+            runs: share(24),
             ..ShellArgs::default()
         },
         ShellArgs {
-            runs: 4,
+            runs: share(4),
             twice: true,
             ..ShellArgs::default()
         },
