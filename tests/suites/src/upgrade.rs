@@ -10,7 +10,11 @@ pub(crate) use xtask::last_release::tree;
 use xtask::last_release::{commit, unpack, version};
 
 /// Returns the executable of the last release, unless the git history here lacks it or its build fails.
+/// `SYSTOLE_OLD_BIN` names one that is built already.
 pub(crate) fn last_release(tally: &mut Tally) -> Option<PathBuf> {
+    if let Some(given) = std::env::var_os("SYSTOLE_OLD_BIN") {
+        return Some(given.into());
+    }
     version()?;
     let (release, tree) = (commit(), tree());
     let built = unpack().inspect_err(|error| println!("{error}")).is_ok() && build(&tree);
