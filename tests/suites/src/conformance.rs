@@ -57,6 +57,9 @@ pub(crate) fn scheduler(tally: &mut Tally, executable: &Path) {
         tally.skip("scheduler conformance: no ../shared/pacemaker-kinds next to the workspace");
         return;
     }
+    let mut small = Command::new(&script);
+    let small = small.arg(&simulate).arg("--cases").arg(&corners);
+    compare(tally, "small cases", small, MUTANTS_FLOOR_PERCENT);
     for group in CORNERS {
         let mut corner = Command::new(&script);
         let corner = corner.arg(&simulate).arg("--cases").arg(&corners);
