@@ -133,11 +133,13 @@ async fn wait_for_operations(config: &Config, limit: Duration) -> Result<(), Fai
     }
 }
 
-/// Ends a daemon, which its supervisor then restarts.
+/// Ends a daemon, and waits until its supervisor has started another. The old one's socket may outlast its lock for a moment.
 async fn replace(config: &Config, daemon: &str, pid: u32) -> Result<(), Failure> {
     send(pid, Signal::TERM)?;
     if ends_within(config, daemon, pid, RETURN).await {
-        return Ok(());
+        let path = config.paths.lock_file(daemon);
+        let is_new = async || matches!(lock::holder(&path), Ok(Some(new)) if new != pid);
+        return wait_until(&format!("{daemon} is started again"), is_new).await;
     }
     Err(format!("{daemon} (process {pid}) did not exit in time").into())
 }
