@@ -83,7 +83,13 @@ fn the_ledger_agrees_with_a_client() {
     );
     let mut wrong = 0;
     for (number, kind) in KINDS.iter().cycle().take(50).enumerate() {
-        sleep(Duration::from_millis(700));
+        // Until the address has passed a monitor, the ledger cannot tell its next outage from the last one.
+        let pause_ms = if *kind == "deleted address" {
+            2_500
+        } else {
+            700
+        };
+        sleep(Duration::from_millis(pause_ms));
         let from = requests(&lab).len();
         cause(&lab, kind);
         eventually("the client sees an outage end", || {
