@@ -78,6 +78,8 @@ fn document(workspace: &Path, folder: &str) -> io::Result<(PathBuf, String)> {
         let mut command = cargo(args);
         command
             .args(["--quiet", "--locked", "--workspace"])
+            // Optimising the crates with macros would take most of the time.
+            .args(["--config", r#"profile.dev.package."*".opt-level=0"#])
             .current_dir(workspace);
         command
             .env("CARGO_TARGET_DIR", &target)
