@@ -6,9 +6,11 @@ use cib::{
     options::{Kind, Setting},
 };
 
-/// Writes a list of options with their defaults and descriptions.
+/// Writes a list of options with their defaults and descriptions. XML has every option under each of its names, because pcs
+/// refuses a name that it does not find there.
 pub fn list(options: &[Setting], name: &str, all: bool, output: &mut Output) {
     let mut parameters = Element::new("parameters");
+    let all = all || output.is_xml();
     for option in options.iter().filter(|o| all || !o.is_advanced) {
         output.line(&format!("  * {}: {}", option.name, option.about));
         let default = match option.default {
@@ -34,7 +36,9 @@ pub fn list(options: &[Setting], name: &str, all: bool, output: &mut Output) {
             .with_child(about("longdesc"))
             .with_child(about("shortdesc"))
             .with_child(content);
-        parameters.push(parameter);
+        for name in option.names() {
+            parameters.push(parameter.clone().with_attr("name", name));
+        }
     }
     let agent = Element::new("resource-agent")
         .with_attr("name", name)

@@ -175,3 +175,14 @@ fn booth_changes_a_ticket_with_one_command() {
     assert_eq!(run("-r --force -S owner -v-1 -D expires").0, 0);
     assert_eq!(values(), "false\n-1\n2\n");
 }
+
+/// pcs 0.12 refuses every property that is not in this list, and crmsh 5 warns of it.
+#[test]
+fn the_xml_list_of_options_has_every_name() {
+    let place = Place::with(DOCUMENT);
+    let (code, list) = place.feed("crm_attribute --list-options cluster --output-as xml", "");
+    assert_eq!(code, 0);
+    for name in ["fencing-enabled", "stonith-enabled", "enable-acl"] {
+        assert!(list.contains(&format!("name=\"{name}\"")), "no {name}");
+    }
+}
