@@ -128,9 +128,12 @@ wait $asking
 read -r asked lost <"$root/asked"
 t "no request of $asked is lost by the upgrade" test "$lost" = 0 -a "$asked" -gt 50
 t "the service was not touched" test "$before" = "$(inside crm_resource --locate -r web; pgrep -f http.server)"
-with deb t "crm history peinputs" inside sh -c 'crm history peinputs | grep /one/pengine/pe-input-'
-# It collects a new report each time. That failed once in about a hundred times, for a reason that it did not print.
-with deb t "crm history transition" until_true inside sh -c 'crm history transition nograph | grep "Transition one:pe-input"'
+# crmsh 5 reads the journal instead of our log file, and a system that has not booted has none.
+if [ "$SUITE" = bookworm ]; then
+	with deb t "crm history peinputs" inside sh -c 'crm history peinputs | grep /one/pengine/pe-input-'
+	# It collects a new report each time. That failed once in about a hundred times, for a reason that it did not print.
+	with deb t "crm history transition" until_true inside sh -c 'crm history transition nograph | grep "Transition one:pe-input"'
+fi
 t "crm_simulate replays a decision" inside sh -c 'crm_simulate -S -x "$(ls -t /var/lib/pacemaker/pengine/pe-input-*.bz2 | tail -n 1)" | grep "execution date"'
 t "is removed" erase
 t "nothing of it runs" sh -c '! pgrep -x systole && ! pgrep -f "[h]ttp.server"'
