@@ -4,7 +4,7 @@
 use porcupine_rs::{Model, Operation};
 use std::{collections::BTreeSet, error::Error, fs, process::ExitCode};
 
-/// The registers with their version, counted from the first one that was read.
+/// The registers with their version, counted from the first one that a client has changed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct Registers {
     version: u64,
@@ -59,14 +59,27 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
 }
 
 /// Parses a history. An operation without an answer took effect, at any time after its call, if somebody has read its value;
-/// otherwise it is left out.
+/// otherwise it is left out. Nobody reads the very last value, so the earliest attempt at it stays.
 fn history(text: &str) -> Option<Vec<Operation<Registers>>> {
-    let mut all: Vec<_> = text.lines().map(operation).collect::<Option<_>>()?;
-    let first = all.iter().map(|o| o.op.read.version).min()?;
-    all.iter_mut().for_each(|o| o.op.read.version -= first);
+    let all: Vec<_> = text.lines().map(operation).collect::<Option<_>>()?;
+    let last = all.iter().map(|o| o.op.read.version).max()?;
     let seen: BTreeSet<u64> = all.iter().flat_map(|o| o.op.read.values).collect();
-    all.retain(|o| o.return_time < i64::MAX || seen.contains(&o.op.value));
-    Some(all)
+    let (mut known, unknown): (Vec<_>, Vec<_>) = all
+        .into_iter()
+        .partition(|o| o.return_time < i64::MAX || seen.contains(&o.op.value));
+    let changes = known.iter().filter(|o| !o.op.is_refused);
+    let changed: BTreeSet<u64> = changes.map(|o| o.op.read.version).collect();
+    if !changed.contains(&last) {
+        let attempts = unknown.into_iter().filter(|o| o.op.read.version == last);
+        known.extend(attempts.min_by_key(|o| o.call_time));
+    }
+    // A slow member may still show an earlier version, from the set-up of the cluster. That equals no later one.
+    let first = *changed.first()?;
+    for operation in &mut known {
+        let read = &mut operation.op.read;
+        read.version = read.version.wrapping_sub(first);
+    }
+    Some(known)
 }
 
 fn operation(line: &str) -> Option<Operation<Registers>> {
