@@ -120,7 +120,7 @@ struct Sum {
     classes: BTreeMap<String, (u64, Vec<u64>)>,
 }
 
-/// Compares the 10,000 seeds of `cargo xtask soak`.
+/// Compares so many seeds for `cargo xtask soak`, and at least [`FEW`].
 pub(crate) fn many(count: u64, tally: &mut Tally) {
     let args = DifferentialArgs {
         seeds: count.max(FEW),
