@@ -21,7 +21,7 @@ use std::{
 };
 use tokio::{
     sync::Notify,
-    time::{Instant, sleep_until},
+    time::{Instant, sleep_until, timeout_at},
 };
 use tracing::{debug, info};
 
@@ -66,6 +66,7 @@ pub(crate) struct Pace {
     distrusted: Arc<AtomicBool>,
     beaten: Arc<Notify>,
     hurried: Arc<Notify>,
+    heard: Arc<Notify>,
 }
 
 impl Pace {
@@ -78,12 +79,14 @@ impl Pace {
             distrusted: Arc::default(),
             beaten: Arc::default(),
             hurried: Arc::default(),
+            heard: Arc::default(),
         }
     }
 
     /// Notes that the leader was heard.
     pub(crate) fn heard(&self) {
         self.signs().leader = Some(Instant::now());
+        self.heard.notify_one();
     }
 
     /// Notes that a candidate was promised or given this node's vote.
@@ -174,7 +177,8 @@ impl Pace {
         loop {
             let due = wait.due(*self.signs());
             if due > Instant::now() {
-                sleep_until(due).await;
+                // Moving the timer while the thread is awake costs less than letting it expire.
+                let _ = timeout_at(due, self.heard.notified()).await;
                 continue;
             }
             if !self.is_held() {
