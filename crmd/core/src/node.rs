@@ -520,8 +520,13 @@ impl Node {
             // Anything it proposed now would be based on a document that differs from everybody else's.
             self.quarantine_step();
         }
-        let configuration = configuration || matches!(entry, Entry::MemberAdded(_));
-        self.local.out.push(Command::Changed { configuration });
+        if configuration || matches!(entry, Entry::MemberAdded(_)) {
+            self.local.out.push(Command::Changed {
+                configuration: true,
+            });
+        } else {
+            self.local.showing.outdate();
+        }
         if let Some(mut lead) = self.leading() {
             lead.applied(entry);
             // Requests that arrived while the entry was being committed; the earlier ones are already in progress.
@@ -790,9 +795,11 @@ impl Node {
             let (facts, out) = (&self.local.facts, &mut self.local.out);
             self.local.alerts.membership(facts, &me, true, out);
         }
-        let has_news = std::mem::take(&mut self.local.facts.membership.has_news);
+        if std::mem::take(&mut self.local.facts.membership.has_news) {
+            self.local.showing.outdate();
+        }
         let (facts, out) = (&self.local.facts, &mut self.local.out);
-        self.local.showing.show(facts, has_news, out);
+        self.local.showing.show(facts, out);
         self.local.leave_if_done();
         self.local.flush();
     }

@@ -2,15 +2,16 @@
 //!
 //! Assembling it takes longer the more histories there are, and every operation changes one. So in a large cluster such
 //! changes are shown together; otherwise starting ten times the resources would cost a hundred times as much.
+//! Changes of the configuration and of the quorum never wait.
 
 use crate::{
-    command::Command,
+    command::{Command, Progress},
     document::Standing,
     ids::NodeName,
     member::{Facts, Outbox},
 };
 
-/// Changes of a status wait one millisecond for so many histories.
+/// Changes wait one millisecond for so many histories.
 const HISTORIES_PER_MS: usize = 100;
 
 /// Each member beyond these adds [`MS_PER_MEMBER`] to the wait, because it makes both the document longer and changes more frequent.
@@ -25,11 +26,11 @@ pub(crate) struct Appearance {
     pub(crate) quorate: bool,
 }
 
-/// What was shown last, and what is to be shown.
+/// Whether a new document is needed, and when.
 #[derive(Debug, Default)]
 pub(crate) struct Showing {
     appearance: Appearance,
-    /// A status has changed since.
+    /// Something has changed since the last document.
     is_stale: bool,
     next_ms: u64,
 }
@@ -40,7 +41,7 @@ impl Showing {
         self.is_stale.then_some(self.next_ms)
     }
 
-    /// Notes that a status has changed.
+    /// Notes a change other than of the configuration.
     pub(crate) fn outdate(&mut self) {
         self.is_stale = true;
     }
@@ -51,12 +52,18 @@ impl Showing {
     }
 
     /// Has the document assembled anew, if that is due.
-    pub(crate) fn show(&mut self, facts: &Facts, has_news: bool, out: &mut Outbox) {
+    pub(crate) fn show(&mut self, facts: &Facts, out: &mut Outbox) {
         let appearance = facts.appearance();
-
-        let is_urgent = has_news || appearance != self.appearance;
+        let is_urgent = appearance.quorate != self.appearance.quorate;
+        self.is_stale |= appearance != self.appearance;
+        self.appearance = appearance;
         // Whoever learns that something is done must find it in the document.
-        let ends = |c: &Command| matches!(c, Command::Reply { .. } | Command::Transition(_));
+        let ends = |c: &Command| {
+            matches!(
+                c,
+                Command::Reply { .. } | Command::Transition(Progress::Over { .. })
+            )
+        };
         let is_due = || facts.ms() >= self.next_ms || out.iter().any(ends);
         if !(is_urgent || self.is_stale && is_due()) {
             return;
@@ -65,11 +72,7 @@ impl Showing {
         let histories: usize = statuses.map(|status| status.resources.len()).sum();
         let more_members = facts.state.members.len().saturating_sub(FEW_MEMBERS);
         let wait_ms = histories / HISTORIES_PER_MS + more_members * MS_PER_MEMBER;
-        *self = Self {
-            appearance,
-            is_stale: false,
-            next_ms: facts.ms() + wait_ms as u64,
-        };
+        (self.is_stale, self.next_ms) = (false, facts.ms() + wait_ms as u64);
         out.push(Command::Changed {
             configuration: false,
         });

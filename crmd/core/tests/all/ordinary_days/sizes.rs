@@ -1,6 +1,7 @@
 //! Thousands of resources: what a member does for one change must not grow with them.
 
 use super::*;
+use crmd_core::level::Level;
 
 const RESOURCES: usize = 2_000;
 
@@ -40,6 +41,19 @@ fn many_changes_make_few_documents_and_the_last_has_them_all() {
     assert!(stage.documents.len() <= 3, "{}", stage.documents.len());
     let load = stage.documents.last().unwrap().find_id("status-2-load");
     assert_eq!(load.unwrap().attr("value"), Some("100"));
+}
+
+#[test]
+fn entries_of_the_log_are_shown_together() {
+    let mut stage = large();
+    stage.documents.clear();
+    for _ in 0..20 {
+        stage.apply(Entry::FeatureLevel { level: Level::ONE });
+    }
+    assert!(stage.documents.len() <= 1, "{}", stage.documents.len());
+    stage.documents.clear();
+    stage.pass(50);
+    assert_eq!(stage.documents.len(), 1);
 }
 
 #[test]
