@@ -57,13 +57,7 @@ impl Coordinator {
         let is_to_fence = self.planner.fence_reasons().contains_key(&**node);
         let has_failed = self.backoff.has_failed(node);
         let is_unclean = local.options.fencing && local.standing(node) == Standing::Unclean;
-        let holds_any = || {
-            let mut histories = local
-                .status_of(node)
-                .into_iter()
-                .flat_map(|k| k.resources.values());
-            histories.any(scheduler::history::is_running) || self.doubts.concerns(node)
-        };
+        let holds_any = || local.runs_any(node) || self.doubts.concerns(node);
         let resting = local.devices.resting(local.now.wall_s);
         let resting = Vec::from_iter(resting.map(|(id, _)| id)).join(" and ");
         let is_paused = is_to_fence && self.held.is_held_back(node);

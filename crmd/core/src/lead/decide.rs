@@ -205,7 +205,7 @@ impl Lead<'_> {
                 .local
                 .status_of(node)
                 .into_iter()
-                .flat_map(|k| &k.resources);
+                .flat_map(|k| k.resources.pending());
             for (resource, history) in histories {
                 for entry in history::pending(history) {
                     let key = entry.attr("transition-key").unwrap_or_default();

@@ -158,9 +158,8 @@ impl Facts {
     /// The configured resources that none of these nodes is known to run.
     fn running_on_none<'a>(&self, nodes: impl IntoIterator<Item = &'a NodeName>) -> Vec<&str> {
         let known = nodes.into_iter().filter_map(|n| self.status_of(n));
-        let histories = known.flat_map(|k| &k.resources);
-        let running = histories.filter(|(_, h)| scheduler::history::is_running(h));
-        let running: BTreeSet<&str> = running.map(|(name, _)| without_instance(name)).collect();
+        let running = known.flat_map(|k| k.resources.running());
+        let running: BTreeSet<&str> = running.map(without_instance).collect();
         let names = self.primitives.iter().map(String::as_str);
         names.filter(|id| !running.contains(id)).collect()
     }

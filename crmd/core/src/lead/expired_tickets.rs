@@ -93,7 +93,7 @@ fn is_active(facts: &Facts, id: &str, role: Option<&str>) -> bool {
     };
     let present = facts.state.members.keys().filter(|n| facts.is_present(n));
     let statuses = present.filter_map(|node| facts.status_of(node));
-    let mut histories = statuses.flat_map(|status| &status.resources);
+    let mut histories = statuses.flat_map(|status| status.resources.iter());
     histories.any(|(name, history)| {
         is_part(name)
             && match role {

@@ -88,7 +88,7 @@ impl Lead<'_> {
     /// Whether everything on the node is known to be stopped, or left running on purpose.
     fn has_finished(&self, name: &NodeName) -> bool {
         let transition = self.c.planner.transition();
-        let histories = self.local.status_of(name).map(|k| &k.resources);
+        let histories = self.local.status_of(name).map(|k| k.resources.iter());
         let mut histories = histories.into_iter().flatten();
         transition.is_some_and(|t| !t.unfinished_nodes().contains(&**name))
             && self.is_ready(name)
@@ -136,7 +136,7 @@ impl Lead<'_> {
     /// The histories of resources that still run there, or that wait for the node to come back (`shutdown-lock`),
     /// and the names of the others.
     fn still_running(&self, name: &NodeName) -> Vec<String> {
-        let histories = self.local.status_of(name).map(|k| &k.resources);
+        let histories = self.local.status_of(name).map(|k| k.resources.iter());
         let active = histories.into_iter().flatten().filter(|(_, e)| {
             scheduler::history::is_running(e) || e.attr(history::LOCKED).is_some()
         });

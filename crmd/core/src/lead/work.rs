@@ -430,7 +430,7 @@ impl Lead<'_> {
             let Some(known) = self.local.status_of(name) else {
                 continue;
             };
-            for (id, element) in &known.resources {
+            for (id, element) in known.resources.iter() {
                 let wanted = resource.is_none_or(|w| w == id || id.split(':').next() == Some(w));
                 let counts = self.local.fail_counts(name, id);
                 let failed = !counts.is_empty()
@@ -747,10 +747,9 @@ impl Lead<'_> {
     /// Returns why a member that left cannot be removed or replaced yet: the record of what it still runs would be
     /// lost.
     fn runs_on_there(&self, node: &NodeName) -> Option<String> {
-        let mut running = self.local.state.left_running(node)?.resources;
+        let left = self.local.state.left_running(node)?.resources;
         // The others are stopped, and wait for the node (`shutdown-lock`).
-        running.retain(|_, history| scheduler::history::is_running(history));
-        let names: Vec<String> = running.into_keys().collect();
+        let names: Vec<&str> = left.running().collect();
         (!names.is_empty()).then(|| {
             format!(
                 "{node} left while {} kept running there: first start it again, or confirm that it is down \

@@ -114,8 +114,8 @@ impl Clocks {
         if let Some(by_s) = by_s {
             let mut status = own.status().clone();
             shift(&mut status, by_s);
-            for (name, history) in status.resources {
-                own.set_resource(&name, Some(history), out);
+            for (name, history) in status.resources.iter() {
+                own.set_resource(name, Some(history.clone()), out);
             }
             for (name, value) in status.attributes {
                 own.set_attribute(&name, Some(value), out);
@@ -294,11 +294,12 @@ fn shift(status: &mut HeldStatus, by_s: i64) {
             element.set_attr(name, at_s);
         }
     };
-    for history in status.resources.values_mut() {
-        shift_attr(history, history::LOCKED);
+    for (name, mut history) in BTreeMap::clone(&status.resources) {
+        shift_attr(&mut history, history::LOCKED);
         for entry in history.children_mut() {
             shift_attr(entry, "last-rc-change");
         }
+        status.resources.insert(name, history);
     }
     for (name, value) in &mut status.attributes {
         if let Some(at_s) = moved(value).filter(|_| name.starts_with("last-failure-")) {

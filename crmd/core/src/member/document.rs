@@ -6,7 +6,7 @@ use crate::{
     status::HeldStatus,
 };
 use cib::{Element, options::cluster};
-use std::{borrow::Cow, collections::BTreeSet};
+use std::{borrow::Cow, collections::BTreeSet, iter::once};
 
 /// A node as the document shows it.
 #[derive(Debug)]
@@ -91,12 +91,14 @@ fn started_elsewhere<'a>(cib: &Element, nodes: &'a [Shown<'_>]) -> BTreeSet<&'a 
     let resources = configuration.and_then(|c| c.child("resources"));
     let tops = resources.into_iter().flat_map(Element::children);
     let single = tops.filter(|top| ["primitive", "group"].contains(&top.name()));
-    let parts = single.flat_map(|top| std::iter::once(top).chain(top.children()));
+    let parts = single.flat_map(|top| once(top).chain(top.children()));
     let runs_once: BTreeSet<&str> = parts.filter_map(Element::id).collect();
     let online = nodes.iter().filter(|n| n.standing == Standing::Online);
-    let histories = online
-        .filter_map(|n| n.status.as_ref())
-        .flat_map(|s| &s.resources);
+    let histories = online.filter_map(|n| n.status.as_ref()).flat_map(|s| {
+        s.resources
+            .running()
+            .filter_map(|id| s.resources.get_key_value(id))
+    });
     let brought_up = |e: &Element| {
         let operation = e.attr("operation");
         matches!(operation, Some("start" | "monitor")) && e.attr("rc-code") == Some("0")
@@ -104,7 +106,6 @@ fn started_elsewhere<'a>(cib: &Element, nodes: &'a [Shown<'_>]) -> BTreeSet<&'a 
     let started = histories.filter(|(id, history)| {
         runs_once.contains(id.as_str())
             && !history::is_pending(history)
-            && scheduler::history::is_running(history)
             && history.children().any(brought_up)
     });
     started.map(|(id, _)| id.as_str()).collect()
@@ -170,7 +171,16 @@ fn remote_connections(cib: &Element) -> impl Iterator<Item = &str> {
     let resources = cib
         .child("configuration")
         .and_then(|c| c.child("resources"));
-    let all = resources.into_iter().flat_map(Element::descendants);
+    let all = resources
+        .into_iter()
+        .flat_map(Element::children)
+        .flat_map(|top| {
+            let inner = (top.name() != "primitive").then(|| {
+                top.children()
+                    .flat_map(|part| once(part).chain(part.children()))
+            });
+            once(top).chain(inner.into_iter().flatten())
+        });
     let remote =
         all.filter(|e| e.attr("type") == Some("remote") && e.attr("provider") == Some("pacemaker"));
     remote.filter_map(Element::id)
@@ -214,14 +224,9 @@ fn node_state(node: &Shown<'_>) -> Element {
 }
 
 fn operations(id: &str, status: &HeldStatus) -> Element {
-    let mut resources = Element::new("lrm_resources");
-    status
-        .resources
-        .values()
-        .for_each(|r| resources.push(r.clone()));
     Element::new("lrm")
         .with_attr("id", id)
-        .with_child(resources)
+        .with_child(status.resources.element())
 }
 
 fn transient(id: &str, status: &HeldStatus, standing: Standing) -> Element {
@@ -316,9 +321,10 @@ mod tests {
                     );
                     (id.to_owned(), Element::parse(&entry).unwrap())
                 };
-                let mut known = HeldStatus::default();
-                known.resources.extend(["db", "net"].map(history));
-                known
+                HeldStatus {
+                    resources: ["db", "net"].into_iter().map(history).collect(),
+                    ..HeldStatus::default()
+                }
             };
             let (here, there) = (known(operation, rc), known("start", "0"));
             let shown = |name, id: &str, standing, status| Shown {

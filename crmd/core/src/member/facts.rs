@@ -81,6 +81,7 @@ impl Facts {
     pub(crate) fn check(&self) -> Checked {
         self.membership.check()?;
         self.executor.check()?;
+        self.own.status().resources.check()?;
         self.shots.check()?;
         self.split_brain.check(self)?;
         self.pause_ends.check(self)?;

@@ -288,7 +288,7 @@ pub(crate) fn only_pending(history: &Element) -> Option<Element> {
 /// The history as the scheduler should see it while operations are in progress: a resource being stopped still runs,
 /// and one being promoted or demoted counts as promoted.
 pub(crate) fn before_its_end(history: &Element) -> Option<Element> {
-    let mut before = history.clone();
+    let mut before = is_pending(history).then(|| history.clone())?;
     let mut changed = false;
     for entry in before.children_mut() {
         let found = match (entry.attr("op-status"), entry.attr("operation")) {

@@ -210,9 +210,14 @@ impl Facts {
 
     /// The resources running here, without instance numbers.
     pub(crate) fn running(&self) -> BTreeSet<&str> {
-        let histories = self.own.status().resources.iter();
-        let running = histories.filter(|(_, e)| scheduler::history::is_running(e));
-        running.map(|(name, _)| without_instance(name)).collect()
+        let running = self.own.status().resources.running();
+        running.map(without_instance).collect()
+    }
+
+    /// Whether a node's status shows a resource that may be running.
+    pub(crate) fn runs_any(&self, node: &NodeName) -> bool {
+        self.status_of(node)
+            .is_some_and(|k| k.resources.running().next().is_some())
     }
 
     fn fate(&self, node: &NodeName) -> Fate {
@@ -249,14 +254,9 @@ impl Facts {
 
     /// Whether resources of a lost node will start elsewhere merely because time passes.
     pub(crate) fn takes_over_soon(&self) -> bool {
-        self.unfenced().iter().any(|node| {
-            let histories = self
-                .status_of(node)
-                .into_iter()
-                .flat_map(|k| k.resources.values());
-            let mut running = histories.filter(|h| scheduler::history::is_running(h));
-            running.next().is_some() && matches!(self.waits(node), Some(Waits::ForMs(_)))
-        })
+        self.unfenced()
+            .iter()
+            .any(|node| self.runs_any(node) && matches!(self.waits(node), Some(Waits::ForMs(_))))
     }
 
     /// Whether the resources of a lost node count as stopped.

@@ -4,6 +4,8 @@
 //! Statuses are ordered by stamp (life, incarnation, sequence). The status of a life that is proven over is erased and
 //! never comes back (safety.md, 2). After a gap, the complete status is requested.
 
+mod histories;
+
 use crate::{
     command::{AgentAction, Command},
     history,
@@ -12,6 +14,7 @@ use crate::{
     message::{Message, NodeStatus, PeerIdentity},
 };
 use cib::Element;
+use histories::Histories;
 use std::collections::BTreeMap;
 
 /// The status of one node, as this node holds it.
@@ -22,7 +25,7 @@ pub(crate) struct HeldStatus {
     /// The owner's stamp for this status.
     pub stamp: Stamp,
     /// `<lrm_resource>` elements, by resource.
-    pub resources: BTreeMap<String, Element>,
+    pub resources: Histories,
     /// Transient attributes.
     pub attributes: BTreeMap<String, String>,
     /// Live migrations away from the node, by resource.
@@ -36,7 +39,7 @@ impl HeldStatus {
                 match xml.as_deref().map(|xml| history::read(Some(resource), xml)) {
                     Some(element) => self.resources.insert(resource.clone(), element),
                     None => self.resources.remove(resource),
-                };
+                }
             }
             JournalRecord::Attribute { name, value } => {
                 match value {
@@ -413,7 +416,7 @@ impl Others {
 
 fn differences(old: &HeldStatus, new: &HeldStatus) -> Vec<JournalRecord> {
     let mut changes = Vec::new();
-    for (name, element) in &new.resources {
+    for (name, element) in new.resources.iter() {
         if old.resources.get(name) != Some(element) {
             let xml = Some(element.to_xml_compact());
             changes.push(JournalRecord::Resource {

@@ -48,7 +48,7 @@ impl Executor {
             }
         }
         let known = own.status();
-        for (name, element) in &known.resources {
+        for (name, element) in known.resources.iter() {
             self.next_call = self.next_call.max(history::last_call_id(element) + 1);
             self.slots.entry(name.clone()).or_default();
         }
@@ -61,7 +61,7 @@ impl Executor {
             let due_ms = now.mono_ms + due::resumes_in_ms(job.action.interval_ms, nth, count);
             self.resume(own, job, due_ms);
         }
-        for (name, element) in &known.resources {
+        for (name, element) in known.resources.pending() {
             let begun = open.values().any(|job| job.action.resource == *name);
             let entry = history::pending(element).next().filter(|_| !begun);
             let Some(entry) = entry else {
@@ -172,8 +172,15 @@ impl Executor {
     /// Whether the histories cover everything that may run here. Called for every input, but recalculated only after a
     /// change, because there may be thousands of resources.
     pub(crate) fn has_seen_all(&mut self, own: &Own) -> bool {
-        let now = (self.started.changes(), own.stamp().sequence);
-        if self.all_seen != Some(now) || !self.arrivals.is_empty() {
+        let now = (
+            self.started.changes(),
+            own.status().resources.name_changes(),
+        );
+        if !self.arrivals.is_empty() {
+            self.all_seen = None;
+            return self.unseen(own).is_empty();
+        }
+        if self.all_seen != Some(now) {
             self.all_seen = self.unseen(own).is_empty().then_some(now);
         }
         self.all_seen.is_some()
