@@ -58,6 +58,44 @@ mod tests {
         );
     }
 
+    /// The other tests hold the stored words. This one fails if the scheduler comes to write others.
+    #[test]
+    fn what_the_scheduler_writes_is_read_back() {
+        let state = |id, name, is_up: bool, runs: &[&str]| {
+            let histories = String::from_iter(runs.iter().map(|id| format!(
+                r#"<lrm_resource id="{id}" class="ocf" provider="a" type="b"><lrm_rsc_op id="{id}_last_0" operation="start"
+                interval="0" call-id="1" rc-code="0" op-status="0" transition-key="1:1:0:x"/></lrm_resource>"#
+            )));
+            let (crmd, join) = if is_up {
+                ("online", "member")
+            } else {
+                ("offline", "down")
+            };
+            format!(
+                r#"<node_state id="{id}" uname="{name}" in_ccm="{is_up}" crmd="{crmd}" join="{join}" expected="member">
+                <lrm id="{id}"><lrm_resources>{histories}</lrm_resources></lrm></node_state>"#
+            )
+        };
+        let xml = format!(
+            r#"<cib have-quorum="1"><configuration><crm_config/><nodes><node id="1" uname="alpha"/><node id="2" uname="beta"/></nodes>
+            <resources><primitive id="power" class="stonith" type="lab"/><primitive id="web" class="ocf" provider="a" type="b"/>
+            </resources><constraints/></configuration><status>{}{}</status></cib>"#,
+            state(1, "alpha", true, &[]),
+            state(2, "beta", false, &["web", "deleted"]),
+        );
+        let decision = scheduler::schedule(&cib::Element::parse(&xml).unwrap(), 0);
+        let lines = Vec::from_iter(decision.plan.iter().map(Change::write));
+        let read = Change::all(&lines).map(|c| (c.fenced(), c.started(), c.leaves("beta")));
+        let leaves = (None, None, true);
+        let expected = [
+            (Some("beta"), None, false),
+            (None, Some("power"), false),
+            leaves,
+            leaves,
+        ];
+        assert_eq!(Vec::from_iter(read), expected, "{lines:?}");
+    }
+
     #[test]
     fn a_move_leaves_only_its_source() {
         let moved = Change("Move web ( alpha -> beta )");
