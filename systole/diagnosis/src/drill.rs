@@ -1,10 +1,12 @@
 //! What drills have in common, in a lab and on a running cluster: where every resource serves, and what the scheduler would make
-//! of a fault. [`claim`] is what a drill puts into the configuration, and [`record`] what it leaves in the history.
+//! of a fault. [`rules`] compares that with what happened. [`claim`] is what a drill puts into the configuration, and
+//! [`record`] what it leaves in the history.
 
 pub mod claim;
 pub mod faults;
 pub mod fencing;
 pub mod record;
+pub mod rules;
 
 use crate::{
     settled_state::{self, Limit},
@@ -279,10 +281,7 @@ fn settle(cib: &Element, now_s: i64) -> Result<(Element, Vec<Planned>), Failure>
 }
 
 fn lines(plan: &[Planned]) -> Vec<String> {
-    let line = |p: &Planned| {
-        let words: Vec<String> = p.to_string().split_whitespace().map(Into::into).collect();
-        words.join(" ").replace("( ", "(").replace(" )", ")")
-    };
+    let line = |p: &Planned| p.short_line().replace("( ", "(").replace(" )", ")");
     plan.iter().map(line).collect()
 }
 

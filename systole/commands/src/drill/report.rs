@@ -168,8 +168,8 @@ impl Report {
         let mut all = self.figures();
         all["prediction"] = json!(self.forecast);
         let run = &mut all["runs"][0];
-        run["during"] = json!(self.seen.during);
-        run["after"] = json!(self.seen.after);
+        run["during"] = json!(self.seen.cluster.during);
+        run["after"] = json!(self.seen.cluster.after);
         run["probes"] = json!(self.seen.probes);
         run["checks"] = json!(self.checks);
         run["broken"] = json!(self.broken());

@@ -5,21 +5,17 @@ use super::{
     probe::Measured,
 };
 use dashboard::model::span;
-use diagnosis::drill::{Forecast, Placement};
+use diagnosis::drill::{
+    Forecast,
+    rules::{Breaches, Observed},
+};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What happened.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Seen {
-    /// The placement once the cluster had dealt with the fault.
-    pub(super) during: Placement,
-    /// The placement at the end.
-    pub(super) after: Placement,
-    /// Failed operations: the resource, and what happened.
-    pub(super) failures: BTreeSet<(String, String)>,
-    /// The nodes that were off, or have booted.
-    pub(super) fenced: BTreeSet<String>,
+    pub(super) cluster: Observed,
     /// The longest outage of each resource that had one. `None`: there is no flight recorder to tell.
     pub(super) downtime_ms: Option<BTreeMap<String, i64>>,
     pub(super) probes: Vec<Measured>,
@@ -54,21 +50,31 @@ pub(super) fn judge(
     max_ms: Option<u64>,
 ) -> Vec<Check> {
     let names = forecast.before.0.keys();
-    let resources = names.map(|name| resource(name, plan, forecast, seen, max_ms));
+    let mut observed = seen.cluster.clone();
+    let places = [&seen.cluster.during, &seen.cluster.after];
+    let moved = names.clone().filter(|name| {
+        places
+            .iter()
+            .any(|then| then.get(name) != forecast.before.get(name))
+    });
+    let down = seen.downtime_ms.iter().flat_map(BTreeMap::keys);
+    observed.disturbed.extend(moved.chain(down).cloned());
+    let breaches = observed.breaches(forecast);
+    let resources = names.map(|name| resource(name, plan, forecast, seen, &breaches, max_ms));
     let probes = seen
         .probes
         .iter()
         .map(|measured| probe(measured, seen, max_ms));
     resources
         .chain(probes)
-        .chain([cluster(forecast, seen)])
+        .chain([cluster(forecast, seen, &breaches)])
         .collect()
 }
 
 /// The resources that another node took over.
 pub(super) fn taken_over(forecast: &Forecast, seen: &Seen) -> Vec<String> {
     let all = forecast.before.0.iter();
-    let moved = all.filter(|(name, place)| place.is_taken_over(&seen.during.get(name)));
+    let moved = all.filter(|(name, place)| place.is_taken_over(&seen.cluster.during.get(name)));
     moved.map(|(name, _)| name.clone()).collect()
 }
 
@@ -92,18 +98,22 @@ fn resource(
     plan: &Plan,
     forecast: &Forecast,
     seen: &Seen,
+    breaches: &Breaches<'_>,
     max_ms: Option<u64>,
 ) -> Check {
     let (before, predicted) = (forecast.before.get(name), forecast.during.get(name));
-    let (during, after) = (seen.during.get(name), seen.after.get(name));
+    let (during, after) = (seen.cluster.during.get(name), seen.cluster.after.get(name));
     let down_ms = seen
         .downtime_ms
         .as_ref()
         .and_then(|all| all.get(name).copied());
-    let failures = seen.failures.iter().filter(|(failed, _)| failed == name);
+    let failures = seen
+        .cluster
+        .failures
+        .iter()
+        .filter(|(failed, _)| failed == name);
     let mut broken: Vec<String> = failures.map(|(_, what)| what.clone()).collect();
-    // A node that is back at once hides a loss that a real failure would show.
-    if let Some(lack) = before.lack(&during).or(before.lack(&predicted)) {
+    if let Some(lack) = breaches.lost_during.get(name) {
         broken.push(format!("it {lack} while the fault lasts"));
     } else if matches!(plan.act, Act::Ban(_)) && predicted != before && during == before {
         broken.push("it did not move".to_owned());
@@ -113,14 +123,10 @@ fn resource(
     {
         broken.push("no other node took it over".to_owned());
     }
-    if let Some(lack) = before
-        .lack(&after)
-        .or(after.is_missing().then_some("runs nowhere"))
-    {
+    if let Some(lack) = breaches.lost_after.get(name) {
         broken.push(format!("it {lack} now"));
     }
-    let is_disturbed = down_ms.is_some() || during != before || after != before;
-    if is_disturbed && !forecast.touched.contains(name) && predicted == before {
+    if breaches.disturbed.contains(&name) {
         broken.push("it was disturbed, which was not predicted".to_owned());
     }
     broken.extend(too_long(down_ms, max_ms));
@@ -173,17 +179,18 @@ fn too_long(down_ms: Option<i64>, max_ms: Option<u64>) -> Option<String> {
     ))
 }
 
-fn cluster(forecast: &Forecast, seen: &Seen) -> Check {
-    let strangers = seen.fenced.difference(&forecast.fenced);
+fn cluster(forecast: &Forecast, seen: &Seen, breaches: &Breaches<'_>) -> Check {
+    let strangers = breaches.fenced.iter();
     let strangers = strangers.map(|node| format!("{node} went down, which was not predicted"));
-    let spared = forecast.fenced.difference(&seen.fenced);
+    let spared = breaches.spared.iter();
     let spared = spared.map(|node| format!("{node} was not fenced"));
     let others = seen
+        .cluster
         .failures
         .iter()
         .filter(|(name, _)| !forecast.before.0.contains_key(name));
     let others = others.map(|(name, what)| format!("{name}: {what}"));
-    let fenced: Vec<&str> = seen.fenced.iter().map(String::as_str).collect();
+    let fenced: Vec<&str> = seen.cluster.fenced.iter().map(String::as_str).collect();
     let mut summary = match fenced.is_empty() {
         true => "no node was fenced".to_owned(),
         false => format!("fenced: {}", fenced.join(", ")),
@@ -212,7 +219,7 @@ fn cluster(forecast: &Forecast, seen: &Seen) -> Check {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use diagnosis::drill::Place;
+    use diagnosis::drill::{Place, Placement};
 
     /// `web` and `mail` on these nodes; "" is none.
     fn on(web: &str, mail: &str) -> Placement {
@@ -238,12 +245,12 @@ mod tests {
             ..Forecast::default()
         };
         let mut seen = Seen {
-            during: on("gamma", "alpha"),
-            after: on("gamma", "alpha"),
-            fenced: ["beta".into()].into(),
             downtime_ms: Some([("web".into(), 900)].into()),
             ..Seen::default()
         };
+        seen.cluster.during = on("gamma", "alpha");
+        seen.cluster.after = on("gamma", "alpha");
+        seen.cluster.fenced = ["beta".into()].into();
         change(&mut forecast, &mut seen);
         let checks = judge(&plan, &forecast, &seen, Some(2_000));
         let lines = checks
@@ -256,7 +263,7 @@ mod tests {
     fn a_failover_passes_also_to_another_node_than_predicted() {
         assert_eq!(broken(|_, _| {}), [""; 0]);
         assert_eq!(
-            broken(|_, seen| seen.during = on("alpha", "alpha")),
+            broken(|_, seen| seen.cluster.during = on("alpha", "alpha")),
             [""; 0]
         );
     }
@@ -264,13 +271,16 @@ mod tests {
     #[test]
     fn a_loss_fails_even_if_the_node_is_back_before_anybody_looks() {
         let lost = ["web: it runs nowhere while the fault lasts"];
-        assert_eq!(broken(|_, seen| seen.during = on("", "alpha")), lost);
+        assert_eq!(
+            broken(|_, seen| seen.cluster.during = on("", "alpha")),
+            lost
+        );
         assert_eq!(
             broken(|forecast, _| forecast.during = on("", "alpha")),
             lost
         );
         assert_eq!(
-            broken(|_, seen| seen.after = on("", "alpha")),
+            broken(|_, seen| seen.cluster.after = on("", "alpha")),
             ["web: it runs nowhere now"]
         );
     }
@@ -278,7 +288,7 @@ mod tests {
     #[test]
     fn a_restart_on_the_fenced_node_is_no_failover() {
         assert_eq!(
-            broken(|_, seen| seen.during = on("beta", "alpha")),
+            broken(|_, seen| seen.cluster.during = on("beta", "alpha")),
             ["web: no other node took it over"]
         );
     }
@@ -290,14 +300,15 @@ mod tests {
             ["mail: it was disturbed, which was not predicted"]
         );
         assert_eq!(
-            broken(|_, seen| seen.fenced = ["gamma".into()].into()),
+            broken(|_, seen| seen.cluster.fenced = ["gamma".into()].into()),
             [
                 "cluster: gamma went down, which was not predicted",
                 "cluster: beta was not fenced"
             ]
         );
         assert_eq!(
-            broken(|_, seen| seen.failures = [("web".into(), "its start failed".into())].into()),
+            broken(|_, seen| seen.cluster.failures =
+                [("web".into(), "its start failed".into())].into()),
             ["web: its start failed"]
         );
     }

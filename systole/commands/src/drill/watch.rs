@@ -123,7 +123,7 @@ impl<'d> Watch<'d> {
             let text = "the cluster had not dealt with the fault when its time was up (--limit)";
             self.seen.troubles.push(text.to_owned());
         }
-        self.seen.during = self.placement.clone();
+        self.seen.cluster.during = self.placement.clone();
         drop(progress);
         if !self.is_cut_short() {
             self.seen.silent_during = self.verify(source, until, &self.forecast.during);
@@ -171,10 +171,10 @@ impl<'d> Watch<'d> {
             let _ = self.look(source);
             self.seen.silent_after = self.silent_probes(source, Instant::now() + limit, expected);
         }
-        if !self.seen.failures.is_empty() {
+        if !self.seen.cluster.failures.is_empty() {
             crate::failures::note_recovery(source, &self.last_good);
         }
-        self.seen.after = self.placement.clone();
+        self.seen.cluster.after = self.placement.clone();
     }
 
     /// Tries the probes, waits for the next monitor of all that has been started, and tries them again. Returns the silent ones.
@@ -194,7 +194,7 @@ impl<'d> Watch<'d> {
             self.is_cut_short()
         });
         let _ = self.look(source);
-        if self.seen.failures.is_empty() {
+        if self.seen.cluster.failures.is_empty() {
             self.seen
                 .troubles
                 .extend(failed.unwrap_or_else(|failure| vec![failure.text]));
@@ -219,7 +219,7 @@ impl<'d> Watch<'d> {
     }
 
     fn has_failed(&self) -> bool {
-        let is_flawless = self.seen.failures.is_empty() && self.seen.troubles.is_empty();
+        let is_flawless = self.seen.cluster.failures.is_empty() && self.seen.troubles.is_empty();
         !is_flawless || self.has_silent_probes() || !self.serves(&self.forecast.before)
     }
 
@@ -228,7 +228,9 @@ impl<'d> Watch<'d> {
         // Counts and times change while a problem stays the same.
         let gist = |text: &String| text.replace(|c: char| c.is_ascii_digit(), "");
         let known: BTreeSet<String> = known.iter().map(gist).collect();
-        if !self.seen.fenced.is_empty() && self.live.members.iter().any(|m| m.addresses.len() > 1) {
+        if !self.seen.cluster.fenced.is_empty()
+            && self.live.members.iter().any(|m| m.addresses.len() > 1)
+        {
             sleep(LINK_REPORTING);
         }
         let until = Instant::now() + PATIENCE;
@@ -330,7 +332,7 @@ impl<'d> Watch<'d> {
             }
             let is_final = self.serves(expected) || busy.elapsed() > self.patience;
             // A resource that keeps failing never leaves the cluster idle for long.
-            let has_failed = looks > 0 && !self.seen.failures.is_empty();
+            let has_failed = looks > 0 && !self.seen.cluster.failures.is_empty();
             if has_failed || looks >= IDLE_LOOKS && is_final {
                 return true;
             }
@@ -373,12 +375,12 @@ impl<'d> Watch<'d> {
         let new = failures(&view)
             .into_iter()
             .filter(|f| !self.old_failures.contains(f));
-        self.seen.failures.extend(new);
+        self.seen.cluster.failures.extend(new);
         let down = self
             .members()
             .filter(|(then, now)| now.life > then.life || now.state == "off");
         let down: Vec<String> = down.map(|(_, now)| now.node.to_string()).collect();
-        self.seen.fenced.extend(down);
+        self.seen.cluster.fenced.extend(down);
         Ok(())
     }
 
@@ -411,7 +413,7 @@ impl<'d> Watch<'d> {
                 let tolerance = self.first.stall_tolerance_ms.unwrap_or(5_000);
                 self.began.elapsed() > Duration::from_millis(2 * tolerance) + LINK_MARGIN
             }
-            Act::Isolate { node, .. } | Act::Fence(node) => self.seen.fenced.contains(node),
+            Act::Isolate { node, .. } | Act::Fence(node) => self.seen.cluster.fenced.contains(node),
         }
     }
 }

@@ -31,7 +31,6 @@ pub(super) fn play(before: &mut Baseline<'_>) -> Result<Run, LabError> {
             killed.text.trim()
         )));
     }
-    let mut run = Run::default();
     let back = wait_for(
         &format!("the return of crmd on {node}"),
         EFFECT_LIMIT,
@@ -42,9 +41,8 @@ pub(super) fn play(before: &mut Baseline<'_>) -> Result<Run, LabError> {
         Ok(last_look(before.lab(), &node, &resource).filter(|at| *at > back))
     })?;
     before.cluster.settle()?;
-    run = Run {
+    let mut run = Run {
         began_ms: began,
-        broken: run.broken,
         ..before.run()?
     };
     run.span("return_ms", began, back);
@@ -62,9 +60,6 @@ pub(super) fn play(before: &mut Baseline<'_>) -> Result<Run, LabError> {
     run.expect(alive && last == start, || {
         format!("{resource} is no longer process {}", start.pid)
     });
-    let strangers = before.strangers(|_| false)?;
-    run.expect(strangers.is_empty(), || strangers.join(", "));
-    run.expect_none("fenced:", &before.fenced()?);
     run.downtime_ms.insert(resource, 0.0);
     Ok(run)
 }

@@ -72,9 +72,6 @@ pub(super) fn play(before: &mut Baseline<'_>) -> Result<Run, LabError> {
     run.expect(now == incarnation, || {
         format!("the daemon of {victim} was restarted")
     });
-    let strangers = before.strangers(|_| false)?;
-    run.expect(strangers.is_empty(), || strangers.join(", "));
-    run.expect_none("fenced:", &before.fenced()?);
     Ok(run)
 }
 

@@ -1,6 +1,6 @@
 //! Judges every configured resource by what the cluster says of it. The audit knows only its own agent.
 
-use super::EFFECT_LIMIT;
+use super::{Drill, EFFECT_LIMIT, report::Run};
 use crate::{
     cluster::{Cluster, without_instance},
     error::LabError,
@@ -8,7 +8,7 @@ use crate::{
 };
 use cib::Element;
 use client::time::now_s;
-use diagnosis::drill::{Effect, Forecast, Placement, failures};
+use diagnosis::drill::{Effect, Forecast, Placement, failures, rules::Observed};
 use scheduler::view::View;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -16,6 +16,16 @@ use std::{
 };
 
 const POLL: Duration = Duration::from_millis(50);
+
+/// The events of an audited agent that show that its resource was not left alone.
+const CHANGES: [&str; 6] = [
+    "start",
+    "started",
+    "stop",
+    "stopped",
+    "double",
+    "monitor-failed",
+];
 
 /// The cluster before a fault.
 pub(super) struct Everything {
@@ -44,11 +54,6 @@ impl Everything {
         self.placement.0.contains_key(audited)
     }
 
-    /// Whether the scheduler would do anything to what has this name in the audit.
-    pub(super) fn touches(&self, audited: &str, forecast: &Forecast) -> bool {
-        forecast.touched.contains(self.primitive(audited))
-    }
-
     /// Whether another node would start it when its own is lost.
     pub(super) fn is_taken_over(&self, audited: &str, forecast: &Forecast) -> bool {
         !audited.contains('@') && !forecast.lost().contains_key(self.primitive(audited))
@@ -75,40 +80,80 @@ impl Everything {
         Ok(self.wait_served(cluster, &forecast.during)?.placement)
     }
 
-    /// What has not survived the loss of these nodes. One that is back at once hides that from the `survivors`.
-    pub(super) fn losses(
-        &self,
-        forecast: &Forecast,
-        survivors: &Placement,
-        nodes: &[String],
-    ) -> Vec<String> {
-        let mut lost = forecast.lost();
-        lost.extend(self.placement.lost_in(survivors));
-        let (all, nodes) = (lost.into_iter(), nodes.join(" and "));
-        all.map(|(name, lack)| format!("{name} {lack} without {nodes}"))
-            .collect()
-    }
-
-    /// What is wrong after any drill. The failures of a `crashed` resource are the drill's own.
-    pub(super) fn at_the_end(
+    /// Waits for the end of a run, and adds the rules that it has broken.
+    pub(super) fn judge(
         &self,
         cluster: &Cluster<'_>,
-        crashed: Option<&str>,
-    ) -> Result<Vec<String>, LabError> {
+        forecast: &Forecast,
+        drill: Drill,
+        run: &mut Run,
+    ) -> Result<(), LabError> {
         let now = self.wait_served(cluster, &self.placement)?;
-        let never = self
-            .placement
-            .0
+        // Its failures are the drill's own.
+        let crashed = (drill == Drill::ResourceCrash).then_some(run.resource.as_str());
+        let mut observed = Observed::default();
+        observed.failures = self.new_failures(&now).cloned().collect();
+        observed
+            .failures
+            .retain(|(name, _)| Some(name.as_str()) != crashed);
+        observed.after = now.placement;
+        self.add_breaches(drill, forecast, observed, run);
+        Ok(())
+    }
+
+    /// Completes what the cluster has reported with the events of the run, and puts the breaches into words.
+    fn add_breaches(
+        &self,
+        drill: Drill,
+        forecast: &Forecast,
+        mut observed: Observed,
+        run: &mut Run,
+    ) {
+        let changes = run.events.iter().filter(|e| CHANGES.contains(&&*e.event));
+        let switches_all = matches!(drill, Drill::FullRestart | Drill::ColdStart);
+        let fencings = run
+            .events
             .iter()
-            .filter(|(_, place)| place.is_missing());
-        let never = never.map(|(name, _)| format!("{name} did not run even before the fault"));
-        let lost = self.placement.lost_in(&now.placement).into_iter();
-        let lost = lost.map(|(name, lack)| format!("{name} {lack} afterwards"));
-        let failed = self
-            .new_failures(&now)
-            .filter(|(name, _)| Some(name.as_str()) != crashed);
-        let failed = failed.map(|(name, what)| format!("{name}: {what}"));
-        Ok(never.chain(lost).chain(failed).collect())
+            .filter(|e| e.event == "fence-request" && !(switches_all && e.detail == "by operator"));
+        observed.during = run.survivors.as_ref().unwrap_or(&forecast.during).clone();
+        observed.disturbed = changes
+            .clone()
+            .map(|e| self.primitive(&e.resource).to_owned())
+            .collect();
+        observed.fenced = fencings.map(|e| e.node.clone()).collect();
+        // The drill has waited for the fencing of its victims, so none was spared.
+        let breaches = observed.breaches(forecast);
+        let needless =
+            changes.filter(|e| breaches.disturbed.contains(&self.primitive(&e.resource)));
+        let needless = Vec::from_iter(
+            needless.map(|e| format!("{} of {} on {}", e.event, e.resource, e.node)),
+        );
+        let victims = Vec::from_iter(forecast.fenced.clone()).join(" and ");
+        for (name, lack) in breaches
+            .lost_during
+            .iter()
+            .filter(|_| run.survivors.is_some())
+        {
+            run.broken.push(format!("{name} {lack} without {victims}"));
+        }
+        run.expect_none("started or stopped without need:", &needless);
+        let fenced = if victims.is_empty() {
+            "fenced:"
+        } else {
+            "also fenced:"
+        };
+        run.expect_none(fenced, &breaches.fenced);
+        for (name, place) in &self.placement.0 {
+            if place.is_missing() {
+                run.broken
+                    .push(format!("{name} did not run even before the fault"));
+            } else if let Some(lack) = breaches.lost_after.get(&**name) {
+                run.broken.push(format!("{name} {lack} afterwards"));
+            }
+        }
+        let failures = observed.failures.iter();
+        run.broken
+            .extend(failures.map(|(name, what)| format!("{name}: {what}")));
     }
 
     fn primitive<'n>(&self, audited: &'n str) -> &'n str {
@@ -137,5 +182,49 @@ impl Everything {
                 Ok(is_final.then_some(now))
             },
         )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::events::Event;
+
+    #[test]
+    fn only_what_the_forecast_lacks_fails_a_run() {
+        let everything = Everything {
+            cib: Element::new("cib"),
+            placement: Placement::default(),
+            failures: BTreeSet::new(),
+        };
+        let forecast = Forecast {
+            touched: ["db".into()].into(),
+            fenced: ["beta".into()].into(),
+            ..Forecast::default()
+        };
+        let events = [
+            ("fence-request", "", "beta", "by alpha"),
+            ("fence-request", "", "gamma", "by alpha"),
+            ("fence-request", "", "delta", "by operator"),
+            ("start", "db-promoted", "alpha", ""),
+            ("stop", "mail", "alpha", ""),
+        ];
+        let events = events.map(|(event, resource, node, detail)| Event {
+            resource: resource.into(),
+            detail: detail.into(),
+            ..Event::now(event).node(node, 1)
+        });
+        for (drill, fenced) in [
+            (Drill::Pause, "also fenced: delta, gamma"),
+            (Drill::ColdStart, "also fenced: gamma"),
+        ] {
+            let mut run = Run {
+                events: events.to_vec(),
+                ..Run::default()
+            };
+            everything.add_breaches(drill, &forecast, Observed::default(), &mut run);
+            let needless = "started or stopped without need: stop of mail on alpha";
+            assert_eq!(run.broken, [needless, fenced]);
+        }
     }
 }

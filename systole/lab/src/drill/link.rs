@@ -41,9 +41,6 @@ pub(super) fn play(before: &mut Baseline<'_>, number: u32) -> Result<Run, LabErr
     run.downtime_ms.insert(before.resource.clone(), 0.0);
     run.expect_none("lost as members:", &lost);
     run.expect_none("the lost link was not logged on", &silent);
-    let strangers = before.strangers(|_| false)?;
-    run.expect(strangers.is_empty(), || strangers.join(", "));
-    run.expect_none("fenced:", &before.fenced()?);
     Ok(run)
 }
 

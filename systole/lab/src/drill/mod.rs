@@ -27,7 +27,7 @@ use crate::{
     wait::wait_for,
 };
 use clap::{Parser, ValueEnum};
-use diagnosis::drill::faults;
+use diagnosis::drill::{Effect, Forecast, faults};
 use everything::Everything;
 use report::{Report, Run};
 use std::{
@@ -202,9 +202,9 @@ impl Drill {
             Self::DaemonCrash => daemon_crash::play(&mut before),
         };
         let mut run = played.inspect_err(|_| before.print_unfinished(number))?;
-        let crashed = (self == Self::ResourceCrash).then_some(before.resource.as_str());
-        run.broken
-            .extend(before.everything.at_the_end(before.cluster, crashed)?);
+        before
+            .everything
+            .judge(before.cluster, &before.forecast, self, &mut run)?;
         Ok(run)
     }
 }
@@ -223,6 +223,8 @@ pub(crate) struct Baseline<'a> {
     pub(crate) struck: Vec<String>,
     /// All configured resources, audited or not.
     everything: Everything,
+    /// What the run is judged by. Unless the drill changes it, nothing may be started, stopped or fenced.
+    forecast: Forecast,
     seen_audit: usize,
     seen_lab: usize,
 }
@@ -274,6 +276,11 @@ impl<'a> Baseline<'a> {
             resource,
             node,
             struck,
+            forecast: Forecast {
+                before: everything.placement.clone(),
+                during: everything.placement.clone(),
+                ..Forecast::default()
+            },
             everything,
             seen_audit: audit.len(),
             seen_lab: lab.len(),
@@ -338,35 +345,18 @@ impl<'a> Baseline<'a> {
         timeline::print(&run.events, run.began_ms, Paint::of_terminal());
     }
 
-    /// Returns starts and stops that should not have happened.
-    pub(crate) fn strangers(
-        &self,
-        concerned: impl Fn(&Event) -> bool,
-    ) -> Result<Vec<String>, LabError> {
-        let changes = [
-            "start",
-            "started",
-            "stop",
-            "stopped",
-            "double",
-            "monitor-failed",
-        ];
-        let strange = self
-            .audit()?
-            .into_iter()
-            .filter(|e| changes.contains(&e.event.as_str()) && !concerned(e));
-        Ok(strange
-            .map(|e| format!("{} of {} on {}", e.event, e.resource, e.node))
-            .collect())
+    /// Expects what the scheduler would make of a fault of the observed resource, but no fencing.
+    fn expect(&mut self, effect: &Effect) -> Result<(), LabError> {
+        self.forecast = self.everything.forecast(effect)?;
+        self.forecast.touched.insert(self.resource.clone());
+        self.forecast.fenced.clear();
+        Ok(())
     }
 
-    /// Returns the nodes that were fenced.
-    pub(crate) fn fenced(&self) -> Result<Vec<String>, LabError> {
-        let requests = self
-            .power()?
-            .into_iter()
-            .filter(|e| e.event == "fence-request");
-        Ok(requests.map(|e| e.node).collect())
+    /// For a fault in several steps, which the scheduler cannot foresee: any resource may move, and these nodes are fenced.
+    fn expect_any_move(&mut self, victims: &[String]) {
+        self.forecast.touched = self.forecast.before.0.keys().cloned().collect();
+        self.forecast.fenced = victims.iter().cloned().collect();
     }
 }
 

@@ -86,7 +86,7 @@ pub(super) fn play(drill: Drill, before: &mut Baseline<'_>, number: u32) -> Resu
     hold(false)?;
     fenced?;
     let (starts, survivors) = (starts?, survivors?);
-    let mut broken = before.everything.losses(&forecast, &survivors, &victims);
+    let mut broken = Vec::new();
     let mut back = Vec::new();
     for victim in &victims {
         match rejoin(before, victim) {
@@ -104,7 +104,11 @@ pub(super) fn play(drill: Drill, before: &mut Baseline<'_>, number: u32) -> Resu
     run.events
         .sort_by(|a, b| a.at.boottime_ms.total_cmp(&b.at.boottime_ms));
     measure(&mut run, &victims, &starts, served_ms);
-    check(before, &mut run, &victims, &moving, &forecast)?;
+    check_order(before, &mut run, &victims, &moving);
+    before.forecast = Forecast {
+        fenced: victims.into_iter().collect(),
+        ..forecast
+    };
     Ok(run)
 }
 
@@ -237,13 +241,8 @@ fn measure(run: &mut Run, victims: &[String], starts: &[Event], served_ms: Optio
     }
 }
 
-fn check(
-    before: &Baseline<'_>,
-    run: &mut Run,
-    victims: &[String],
-    moving: &[String],
-    forecast: &Forecast,
-) -> Result<(), LabError> {
+/// Checks that nothing was started before its node was proven down.
+fn check_order(before: &Baseline<'_>, run: &mut Run, victims: &[String], moving: &[String]) {
     for victim in victims {
         let home = |r: &String| before.active.get(r) == Some(victim);
         let fenced = moment(run, "fence-done", std::slice::from_ref(victim));
@@ -265,13 +264,4 @@ fn check(
             )
         });
     }
-    let strangers = before.strangers(|e| before.everything.touches(&e.resource, forecast))?;
-    run.expect_none("started or stopped without need:", &strangers);
-    let others: Vec<String> = before
-        .fenced()?
-        .into_iter()
-        .filter(|n| !victims.contains(n))
-        .collect();
-    run.expect_none("also fenced:", &others);
-    Ok(())
 }

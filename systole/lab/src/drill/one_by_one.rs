@@ -32,9 +32,7 @@ pub(super) fn play(before: &mut Baseline<'_>) -> Result<Run, LabError> {
     for (left, outage_ms) in (1..lab.spec().nodes.len()).rev().zip(outages) {
         run.span(&format!("down_to_{left}_ms"), 0.0, outage_ms);
     }
-    let mut fenced = before.fenced()?;
-    fenced.retain(|node| !lost.contains(node));
-    run.expect_none("also fenced:", &fenced);
+    before.expect_any_move(&lost);
     Ok(run)
 }
 

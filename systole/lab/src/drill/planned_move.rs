@@ -34,9 +34,7 @@ pub(super) fn play(before: &mut Baseline<'_>) -> Result<Run, LabError> {
         .with_attr("rsc", &resource)
         .with_attr("node", &to)
         .with_attr("score", "INFINITY");
-    let forecast = before
-        .everything
-        .forecast(&Effect::Constraint(constraint.clone()))?;
+    before.expect(&Effect::Constraint(constraint.clone()))?;
     let coordinator = before.cluster.coordinator()?;
     let began = Moment::now().boottime_ms;
     coordinator.change(
@@ -71,13 +69,8 @@ pub(super) fn play(before: &mut Baseline<'_>) -> Result<Run, LabError> {
         run.downtime_ms
             .insert(resource.clone(), started.at.boottime_ms - stop);
     }
-    let strangers = before.strangers(|e| {
-        e.resource == resource || before.everything.touches(&e.resource, &forecast)
-    })?;
-    run.expect_none("started or stopped without need:", &strangers);
-    run.expect_none("fenced:", &before.fenced()?);
     let now = active.get(&resource).cloned().unwrap_or_default();
-    run.expect(now == to || !forecast.afterwards.is_empty(), || {
+    run.expect(now == to || !before.forecast.afterwards.is_empty(), || {
         format!("{resource} moved on to {now}")
     });
     Ok(run)

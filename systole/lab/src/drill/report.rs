@@ -11,7 +11,7 @@ use crate::{
 };
 use diagnosis::drill::Placement;
 use serde_json::{Map, Value, json};
-use std::{collections::BTreeMap, path::Path};
+use std::{borrow::Borrow, collections::BTreeMap, path::Path};
 
 /// One run of a drill.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -43,7 +43,7 @@ impl Run {
     }
 
     /// Records what was `found`, after these words, as an expectation that was not met.
-    pub(crate) fn expect_none(&mut self, words: &str, found: &[String]) {
+    pub(crate) fn expect_none(&mut self, words: &str, found: &[impl Borrow<str>]) {
         self.expect(found.is_empty(), || format!("{words} {}", found.join(", ")));
     }
 

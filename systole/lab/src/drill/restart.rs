@@ -60,7 +60,7 @@ pub(super) fn play(drill: Drill, before: &mut Baseline<'_>) -> Result<Run, LabEr
     run.expect(now == configuration, || {
         "the configuration has changed".into()
     });
-    run.expect_none("fenced:", &by_others(before)?);
+    before.expect_any_move(&[]);
     Ok(run)
 }
 
@@ -76,11 +76,4 @@ fn configuration(before: &Baseline<'_>) -> Result<String, LabError> {
         .child("configuration")
         .map(cib::Element::to_xml)
         .unwrap_or_default())
-}
-
-/// Returns the nodes that were fenced by the cluster.
-fn by_others(before: &Baseline<'_>) -> Result<Vec<String>, LabError> {
-    let power = before.power()?.into_iter();
-    let requests = power.filter(|e| e.event == "fence-request" && e.detail != "by operator");
-    Ok(requests.map(|e| e.node).collect())
 }

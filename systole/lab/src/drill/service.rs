@@ -15,7 +15,7 @@ pub(super) const EXPECTATIONS: [&str; 3] = [
 pub(super) fn play(before: &mut Baseline<'_>) -> Result<Run, LabError> {
     let (resource, node) = (before.resource.clone(), before.node.clone());
     let pid = before.cluster.last_start(&resource)?.pid.to_string();
-    let forecast = before.everything.forecast(&Effect::Failure {
+    before.expect(&Effect::Failure {
         resource: resource.clone(),
         node: node.clone(),
     })?;
@@ -46,10 +46,5 @@ pub(super) fn play(before: &mut Baseline<'_>) -> Result<Run, LabError> {
     run.expect(started.node == node, || {
         format!("{resource} was started on {}", started.node)
     });
-    let strangers = before.strangers(|e| {
-        e.resource == resource || before.everything.touches(&e.resource, &forecast)
-    })?;
-    run.expect_none("started or stopped without need:", &strangers);
-    run.expect_none("fenced:", &before.fenced()?);
     Ok(run)
 }
