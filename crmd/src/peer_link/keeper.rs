@@ -22,7 +22,7 @@ use transport::tls::{ConnectError, Connection, Ending};
 /// Maximum number of messages queued in one stream.
 const WINDOW: usize = 64;
 
-/// Time allowed between the end of a stream and the end of its connection.
+/// Time allowed between the end of a stream and the end of its connection, or of the port.
 const SETTLE: Duration = Duration::from_millis(20);
 
 /// A large transfer stays on its connection until it has stood still for this many times `link_stale_ms`.
@@ -57,6 +57,7 @@ impl Keeper {
     ) {
         let mut log = ChangeLog::default();
         let mut calls = self.calls.clone();
+        let mut was_reset = false;
         for (first, address) in self.node.addresses.iter().enumerate().cycle() {
             let began = Instant::now();
             let opened = tokio::select! {
@@ -70,7 +71,11 @@ impl Keeper {
                     if matches!(error, WireError::Disowned(_)) {
                         self.reporter.disowned();
                     }
-                    self.pause(began, &mut calls).await;
+                    // The port of a dying daemon outlasts its connections by a moment, and only a refusal shows its end.
+                    match std::mem::take(&mut was_reset) {
+                        true => tokio::time::sleep(SETTLE).await,
+                        false => self.pause(began, &mut calls).await,
+                    }
                     continue;
                 }
             };
@@ -90,6 +95,7 @@ impl Keeper {
                     End::Ended(how) => {
                         outboxes.both().into_iter().for_each(Outbox::ended);
                         main.send_replace(None);
+                        was_reset = matches!(how, Ending::Reset(_));
                         self.reporter.ended(&how);
                         tracing::info!(peer = %self.node.node, ?how, "connection closed; reconnecting");
                         break;
