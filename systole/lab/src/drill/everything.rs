@@ -1,4 +1,4 @@
-//! Judges every configured resource by what the cluster says of it. The audit knows only its own agent.
+//! Judges a run by its events and by what the cluster says of every configured resource. The audit knows only its own agent.
 
 use super::{Drill, EFFECT_LIMIT, report::Run};
 use crate::{

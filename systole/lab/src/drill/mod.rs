@@ -346,7 +346,7 @@ impl<'a> Baseline<'a> {
     }
 
     /// Expects what the scheduler would make of a fault of the observed resource, but no fencing.
-    fn expect(&mut self, effect: &Effect) -> Result<(), LabError> {
+    fn predict(&mut self, effect: &Effect) -> Result<(), LabError> {
         self.forecast = self.everything.forecast(effect)?;
         self.forecast.touched.insert(self.resource.clone());
         self.forecast.fenced.clear();
@@ -354,7 +354,7 @@ impl<'a> Baseline<'a> {
     }
 
     /// For a fault in several steps, which the scheduler cannot foresee: any resource may move, and these nodes are fenced.
-    fn expect_any_move(&mut self, victims: &[String]) {
+    fn allow_any_move(&mut self, victims: &[String]) {
         self.forecast.touched = self.forecast.before.0.keys().cloned().collect();
         self.forecast.fenced = victims.iter().cloned().collect();
     }

@@ -82,7 +82,7 @@ pub(super) fn play(before: &mut Baseline<'_>, number: u32) -> Result<Run, LabErr
     run.expect(kept == Some(&mark), || {
         "the change made after the backup is lost".into()
     });
-    before.expect_any_move(&victims);
+    before.allow_any_move(&victims);
     before.cluster.change(
         "delete",
         "crm_config",

@@ -32,7 +32,7 @@ pub(super) fn play(before: &mut Baseline<'_>) -> Result<Run, LabError> {
     for (left, outage_ms) in (1..lab.spec().nodes.len()).rev().zip(outages) {
         run.span(&format!("down_to_{left}_ms"), 0.0, outage_ms);
     }
-    before.expect_any_move(&lost);
+    before.allow_any_move(&lost);
     Ok(run)
 }
 

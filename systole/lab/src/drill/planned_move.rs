@@ -34,7 +34,7 @@ pub(super) fn play(before: &mut Baseline<'_>) -> Result<Run, LabError> {
         .with_attr("rsc", &resource)
         .with_attr("node", &to)
         .with_attr("score", "INFINITY");
-    before.expect(&Effect::Constraint(constraint.clone()))?;
+    before.predict(&Effect::Constraint(constraint.clone()))?;
     let coordinator = before.cluster.coordinator()?;
     let began = Moment::now().boottime_ms;
     coordinator.change(

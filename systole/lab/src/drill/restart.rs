@@ -60,7 +60,7 @@ pub(super) fn play(drill: Drill, before: &mut Baseline<'_>) -> Result<Run, LabEr
     run.expect(now == configuration, || {
         "the configuration has changed".into()
     });
-    before.expect_any_move(&[]);
+    before.allow_any_move(&[]);
     Ok(run)
 }
 

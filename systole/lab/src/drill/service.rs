@@ -15,7 +15,7 @@ pub(super) const EXPECTATIONS: [&str; 3] = [
 pub(super) fn play(before: &mut Baseline<'_>) -> Result<Run, LabError> {
     let (resource, node) = (before.resource.clone(), before.node.clone());
     let pid = before.cluster.last_start(&resource)?.pid.to_string();
-    before.expect(&Effect::Failure {
+    before.predict(&Effect::Failure {
         resource: resource.clone(),
         node: node.clone(),
     })?;
