@@ -21,12 +21,7 @@ use transport::{config::Config, members::List};
 
 /// Variants that the last release cannot decode. Each may be proposed or sent only once the cluster's feature level
 /// allows it (`crmd_core::level`).
-const BEHIND_A_LEVEL: &[Variant] = &[
-    ("Entry", "Continued"),
-    ("Entry", "PromotionsHeld"),
-    ("Entry", "Sbd"),
-    ("Message", "Position"),
-];
+const BEHIND_A_LEVEL: &[Variant] = &[];
 
 /// A type that is stored or sent.
 struct Kind {
