@@ -1,8 +1,6 @@
 //! `audit`: the checks of the sources that need further programs or a build of their own. They cover the licences and sources of
 //! dependencies, the links in comments, and the public interface against that of the last release.
 
-mod changelog;
-
 use crate::{
     dist, last_release,
     run::{self, Show, cargo},
@@ -53,19 +51,13 @@ fn interfaces(tally: &mut Tally) -> io::Result<()> {
     print!("{warnings}");
     tally.check("rustdoc has no warnings", warnings.is_empty());
     let (released, _) = document(&last_release::unpack()?, "api/released")?;
-    let changelog = fs::read_to_string(run::root().join("CHANGELOG.md"))?;
     for entry in fs::read_dir(&released)? {
         let file = PathBuf::from(entry?.file_name());
         if file
             .extension()
             .is_some_and(|extension| extension == "json")
         {
-            compare(
-                &released.join(&file),
-                &current.join(&file),
-                &changelog,
-                tally,
-            );
+            compare(&released.join(&file), &current.join(&file), tally);
         }
     }
     Ok(())
@@ -78,7 +70,7 @@ fn document(workspace: &Path, folder: &str) -> io::Result<(PathBuf, String)> {
         let mut command = cargo(args);
         command
             .args(["--quiet", "--locked", "--workspace"])
-            // Optimising the crates with macros would take most of the time.
+            // The profile of the last release optimises the crates with macros, which would take most of the time.
             .args(["--config", r#"profile.dev.package."*".opt-level=0"#])
             .current_dir(workspace);
         command
@@ -102,8 +94,8 @@ fn document(workspace: &Path, folder: &str) -> io::Result<(PathBuf, String)> {
     Ok((folder, documented.output))
 }
 
-/// Judges a crate as a minor release, whatever its version says: below 1.0, the version would allow every change.
-fn compare(released: &Path, current: &Path, changelog: &str, tally: &mut Tally) {
+/// Judges a crate as a compatible release, whatever its version says: below 1.0, a new version would allow every change.
+fn compare(released: &Path, current: &Path, tally: &mut Tally) {
     let name = released.file_stem().unwrap_or_default().display();
     let mut command = cargo(&[
         "semver-checks",
@@ -111,18 +103,8 @@ fn compare(released: &Path, current: &Path, changelog: &str, tally: &mut Tally) 
         "--baseline-rustdoc",
     ]);
     command.arg(released).arg("--current-rustdoc").arg(current);
-    let compared = run::run(&mut command, Show::OnlyFailure, DEADLINE);
-    let items = changelog::changed_items(&compared.output);
-    if compared.ok || items.is_empty() {
-        return tally.check(
-            &format!("{name} is compatible with {}", last_release::commit()),
-            compared.ok,
-        );
-    }
-    for item in items {
-        tally.check(
-            &format!("the changelog names the change of `{item}` in {name}"),
-            changelog::names(changelog, item),
-        );
-    }
+    tally.check(
+        &format!("{name} is compatible with {}", last_release::commit()),
+        run::run(&mut command, Show::OnlyFailure, DEADLINE).ok,
+    );
 }
