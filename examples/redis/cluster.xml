@@ -5,10 +5,15 @@
       <meta_attributes id="redis-clone-meta">
         <nvpair id="redis-clone-promotable" name="promotable" value="true"/>
         <nvpair id="redis-clone-notify" name="notify" value="true"/>
+        <!-- A killed primary would restart with what it last saved, and the replicas would copy that. -->
+        <nvpair id="redis-clone-migration-threshold" name="migration-threshold" value="1"/>
+        <nvpair id="redis-clone-failure-timeout" name="failure-timeout" value="130s"/>
       </meta_attributes>
       <primitive id="redis" class="ocf" provider="heartbeat" type="redis">
         <instance_attributes id="redis-params">
           <nvpair id="redis-config" name="config" value="/run/node/redis/redis.conf"/>
+          <!-- Once all instances have stopped, only the last primary is known to have every write. -->
+          <nvpair id="redis-wait" name="wait_last_known_master" value="true"/>
         </instance_attributes>
         <operations>
           <op id="redis-start" name="start" interval="0s" timeout="60s"/>

@@ -22,6 +22,7 @@ pub const TOOLS: &[&str] = &[
     "openipmi",
     "openssh-client",
     "procps",
+    "redis-tools",
     "resource-agents",
     "rpm",
     "rpmlint",

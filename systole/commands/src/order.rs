@@ -16,7 +16,7 @@ use crate::{
     report::Report,
     validation,
 };
-pub(crate) use checks::{Checks, new_advice};
+pub(crate) use checks::{Checks, new_advice, new_risks};
 use cib::Element;
 use clap::Args;
 use client::{

@@ -8,6 +8,7 @@ pub mod explain;
 pub mod fence_agents;
 pub mod history;
 pub mod operation_input;
+mod redis;
 pub mod rolling;
 mod settled_state;
 pub mod status;

@@ -2,6 +2,7 @@
 
 mod advice_cost;
 mod by_hand;
+mod copies;
 mod device_times;
 mod devices;
 mod fencing;
@@ -522,6 +523,7 @@ impl Answer {
         problems.extend(pauses::with_pending(paused, view));
         problems.extend(problems::doubles(view));
         problems.extend(problems::lost_nodes(view, &cluster));
+        problems.extend(copies::awaited(cib, settled, now_s).filter(|_| cluster.quorum));
         problems.extend(services.down);
         if !is_limited {
             problems.extend(fencing.problems(view, &cluster.stopped));
@@ -575,6 +577,7 @@ impl Answer {
                 !weak.concat().is_empty(),
             )
         });
+        notes.splice(..0, copies::risks(cib));
         notes.extend(live.into_iter().flat_map(fencing::past_loops));
         notes.extend(live.and_then(|live| fencing.unknown_times(live)));
         notes.extend(live.and_then(network::late));

@@ -1,4 +1,5 @@
 //! Finds what is wrong with a configuration although its schema accepts it.
 
 pub mod advice;
+pub mod data_loss;
 pub mod mistakes;

@@ -13,7 +13,7 @@ use client::{
 };
 use diagnosis::{
     status,
-    verification::{advice, mistakes},
+    verification::{advice, data_loss, mistakes},
 };
 use std::{collections::BTreeSet, ffi::OsString, path::PathBuf, process::ExitCode};
 
@@ -74,8 +74,14 @@ fn run(arguments: &Arguments, output: &mut Output) -> Result<u8, Failure> {
     let name = name(arguments);
     let of_schema = schema::check(&document);
     let mut said = Said::default();
-    if arguments.verbose > 0 && !arguments.quiet && !output.is_xml() {
-        said = advise(&document, &of_schema, &name, output);
+    if !arguments.quiet && !output.is_xml() {
+        // Unlike other advice, a risk to the data is shown without being asked for.
+        for risk in data_loss::find(&document) {
+            output.line(&format!("advice: {name}: {risk}"));
+        }
+        if arguments.verbose > 0 {
+            said = advise(&document, &of_schema, &name, output);
+        }
     }
     if arguments.live_check && arguments.verbose > 1 && !arguments.quiet && !output.is_xml() {
         let mut source = Source::from_environment()?;

@@ -165,6 +165,10 @@ fn different(seen: &Seen) -> Option<Finding> {
             "cannot replicate",
             "keep one, and replace the others with copies of it",
         ),
+        Kind::Storage => (
+            "would find other data after a failover",
+            "attach the same storage to every node",
+        ),
         Kind::Package => (
             "may behave differently after a failover",
             "install the same version on every node",

@@ -1,6 +1,7 @@
 //! Lists what resources need on this node, and the state in which each thing is found.
 
 use super::{
+    durability,
     machine::{self, Unit},
     survey,
 };
@@ -106,6 +107,7 @@ impl Inventory {
         for need in needs.iter().filter(|need| new.find_id(&need.id).is_some()) {
             taker.resource(need);
             taker.not_running(need);
+            taker.keeps_data(need);
             taker.validate(need, document, node);
         }
         taker.finish()
@@ -118,6 +120,7 @@ struct Need {
     agent: String,
     paths: BTreeMap<String, PathBuf>,
     hypervisor: Option<String>,
+    drbd_resource: Option<String>,
 }
 
 impl Need {
@@ -155,6 +158,7 @@ impl Need {
         Some(Self {
             id: id.to_owned(),
             hypervisor: parameters.get("hypervisor").cloned(),
+            drbd_resource: parameters.get("drbd_resource").cloned(),
             agent: resource.agent.clone(),
             paths: paths(parameters),
         })
@@ -362,7 +366,7 @@ impl Taker {
             None => self.path(need, Kind::File, file, required),
         }
         if need.kind() == "VirtualDomain" {
-            for disk in disks(file) {
+            for disk in disks(&definition(file)).filter_map(source) {
                 self.path(need, Kind::Storage, &disk, true);
             }
         }
@@ -459,6 +463,49 @@ impl Taker {
         }
     }
 
+    /// Warns of settings with which the server loses acknowledged writes, and identifies the storage that all nodes must share.
+    fn keeps_data(&mut self, need: &Need) {
+        let defaults = self.defaults(need);
+        let path = |name: &str| need.paths.get(name).or(defaults.get(name));
+        let mut shared = Vec::new();
+        let warnings = match (need.kind(), path("config")) {
+            ("redis", Some(file)) => durability::redis(file, machine::text),
+            ("pgsql", _) => durability::postgresql(|name| {
+                machine::postgresql_setting(
+                    path("pgctl")?,
+                    path("pgdata")?,
+                    need.paths.get("config"),
+                    name,
+                )
+            }),
+            ("drbd", _) => {
+                let name = need.drbd_resource.as_deref().unwrap_or_default();
+                durability::drbd(name, &machine::drbd_configuration())
+            }
+            ("nfs-server" | "nfs-kernel-server" | "nfsserver", _) => {
+                durability::exports(&machine::exports())
+            }
+            ("VirtualDomain", Some(file)) => {
+                let domain = definition(file);
+                let written = || disks(&domain).filter(|disk| durability::is_written(disk));
+                shared.extend(written().filter_map(source));
+                written().filter_map(durability::virtual_disk).collect()
+            }
+            ("Filesystem", _) if !need.is_on_drbd() => {
+                shared.extend(path("device").cloned());
+                Vec::new()
+            }
+            _ => Vec::new(),
+        };
+        self.remarks.extend(warnings);
+        for path in shared {
+            if let Some(identity) = machine::storage_identity(&path) {
+                let name = format!("behind {}", path.display());
+                self.note(&need.id, Kind::Storage, &name, || Some(identity));
+            }
+        }
+    }
+
     /// Asks the agent whether it could start the resource here, unless it is already known that something is missing.
     fn validate(&mut self, need: &Need, document: &Element, node: &str) {
         let lacks = |i: &Item| i.required && i.state.is_none() && i.resources.contains(&need.id);
@@ -483,16 +530,22 @@ impl Taker {
     }
 }
 
-/// The disks in libvirt's definition of a virtual machine.
-fn disks(definition: &Path) -> Vec<PathBuf> {
-    let text = cib::store::read_text(definition).unwrap_or_default();
-    let Ok(domain) = Element::parse(&text) else {
-        return Vec::new();
-    };
-    let disks = domain.descendants().filter(|e| e.name() == "disk");
-    let sources = disks.filter_map(|disk| disk.child("source"));
-    let paths = sources.filter_map(|source| source.attr("file").or(source.attr("dev")));
-    paths.map(PathBuf::from).collect()
+/// Reads libvirt's definition of a virtual machine. One that cannot be read has no disks.
+fn definition(file: &Path) -> Element {
+    let text = cib::store::read_text(file).unwrap_or_default();
+    Element::parse(&text).unwrap_or_else(|_| Element::new("domain"))
+}
+
+fn disks(domain: &Element) -> impl Iterator<Item = &Element> {
+    domain.descendants().filter(|e| e.name() == "disk")
+}
+
+fn source(disk: &Element) -> Option<PathBuf> {
+    let source = disk.child("source")?;
+    source
+        .attr("file")
+        .or(source.attr("dev"))
+        .map(PathBuf::from)
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use std::{
     collections::BTreeMap,
     fs,
     io::Read as _,
-    os::unix::fs::OpenOptionsExt as _,
+    os::unix::fs::{FileTypeExt as _, MetadataExt as _, OpenOptionsExt as _},
     path::{Path, PathBuf},
     process::{Command, Stdio},
 };
@@ -34,17 +34,26 @@ pub(super) fn content(path: &Path) -> Option<String> {
     match about.len() {
         _ if !about.is_file() => Some(String::new()),
         bytes if bytes > LARGE_BYTES => Some(format!("{bytes} bytes")),
-        _ => {
-            let mut options = fs::OpenOptions::new();
-            let file = options
-                .read(true)
-                .custom_flags(nix::libc::O_NONBLOCK)
-                .open(path);
-            let mut bytes = Vec::new();
-            file.ok()?.take(LARGE_BYTES).read_to_end(&mut bytes).ok()?;
-            Some(short_digest(&bytes))
-        }
+        _ => Some(short_digest(&beginning(path)?)),
     }
+}
+
+/// The text of a configuration file.
+pub(super) fn text(path: &Path) -> Option<String> {
+    let bytes = beginning(path)?;
+    let text = String::from_utf8_lossy(&bytes);
+    Some(text.trim_start_matches('\u{feff}').to_owned())
+}
+
+fn beginning(path: &Path) -> Option<Vec<u8>> {
+    let mut options = fs::OpenOptions::new();
+    let file = options
+        .read(true)
+        .custom_flags(nix::libc::O_NONBLOCK)
+        .open(path);
+    let mut bytes = Vec::new();
+    file.ok()?.take(LARGE_BYTES).read_to_end(&mut bytes).ok()?;
+    Some(bytes)
 }
 
 /// The files below a folder, by their path from there.
@@ -86,6 +95,48 @@ pub(super) fn database(data: &Path) -> Option<String> {
     let mut control = fs::File::open(data.join("global/pg_control")).ok()?;
     control.read_exact(&mut identifier).ok()?;
     Some(u64::from_ne_bytes(identifier).to_string())
+}
+
+/// The value that PostgreSQL would use for a setting. `config` is its configuration file, unless that is in the data directory.
+pub(super) fn postgresql_setting(
+    pg_ctl: &Path,
+    data: &Path,
+    config: Option<&PathBuf>,
+    name: &str,
+) -> Option<String> {
+    let mut postgres = Command::new(pg_ctl.with_file_name("postgres"));
+    // With `-C` as its first option, the server only prints the value, and does so for root too.
+    postgres.args(["-C", name, "-D"]).arg(data);
+    postgres.args(config.map(|file| format!("--config-file={}", file.display())));
+    Some(output(&mut postgres).trim().to_owned()).filter(|value| !value.is_empty())
+}
+
+/// DRBD's configuration, as `drbdadm` has understood it. The dump of a single resource would lack the common section.
+pub(super) fn drbd_configuration() -> String {
+    output(Command::new("drbdadm").args(["dump", "all"]))
+}
+
+/// What the kernel's NFS server is to export.
+pub(super) fn exports() -> String {
+    let more = files_below(Path::new("/etc/exports.d"), 1, &mut { MOST_FILES });
+    let more = more
+        .into_iter()
+        .filter(|file| file.extension().is_some_and(|e| e == "exports"));
+    let files = [PathBuf::from("/etc/exports")].into_iter().chain(more);
+    files
+        .filter_map(|file| text(&file))
+        .collect::<Vec<_>>()
+        .join("\n")
+}
+
+/// What all nodes see alike if they share this file or disk: the number of the inode, or the UUID of what is on the disk.
+pub(super) fn storage_identity(path: &Path) -> Option<String> {
+    let about = fs::metadata(path).ok()?;
+    if !about.file_type().is_block_device() {
+        return about.is_file().then(|| about.ino().to_string());
+    }
+    let tags = ["--probe", "-s", "UUID", "-s", "PTUUID", "-o", "value"];
+    Some(output(Command::new("blkid").args(tags).arg(path)))
 }
 
 pub(super) fn libvirt_answers(hypervisor: Option<&str>) -> bool {

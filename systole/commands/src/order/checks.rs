@@ -6,7 +6,7 @@ use cib::{
     schema::{self, Problem},
 };
 use client::{Failure, exit, time};
-use diagnosis::verification::{advice, mistakes};
+use diagnosis::verification::{advice, data_loss, mistakes};
 use std::collections::BTreeSet;
 
 /// What is wrong with a change.
@@ -37,7 +37,8 @@ impl Checks {
         let (choices, slips) = new_advice(before, after);
         // The document is made of several files, so its line numbers would mislead.
         let words = |found| Problem { line: 0, ..found }.to_string();
-        checks.advice.extend(choices.into_iter().map(words));
+        let advice = new_risks(before, after).into_iter().chain(choices);
+        checks.advice.extend(advice.map(words));
         checks.slips.extend(slips.into_iter().map(words));
         checks
     }
@@ -74,20 +75,27 @@ pub(super) fn refusal() -> Failure {
 
 /// The advice that applies only after a change: on what may be meant, and on slips. Every warning of the schema is a slip.
 pub(crate) fn new_advice(before: &Element, after: &Element) -> (Vec<Problem>, Vec<Problem>) {
-    let only_new = |find: fn(&Element) -> Vec<Problem>| {
-        let mut new = find(after);
-        if !new.is_empty() {
-            let known: BTreeSet<_> = find(before).into_iter().map(|p| (p.id, p.text)).collect();
-            new.retain(|p| !known.contains(&(p.id.clone(), p.text.clone())));
-        }
-        new
-    };
-    let (choices, mut slips): (Vec<_>, Vec<_>) =
-        only_new(advice::find).into_iter().partition(may_be_meant);
-    let mut of_schema = only_new(schema::check);
+    let (choices, mut slips): (Vec<_>, Vec<_>) = only_new(advice::find, before, after)
+        .into_iter()
+        .partition(may_be_meant);
+    let mut of_schema = only_new(schema::check, before, after);
     of_schema.retain(|found| slips.iter().all(|slip| slip.id != found.id));
     slips.append(&mut of_schema);
     (choices, slips)
+}
+
+/// The ways to lose data that a change brings. They never stop it: the data may be a cache that nobody misses.
+pub(crate) fn new_risks(before: &Element, after: &Element) -> Vec<Problem> {
+    only_new(data_loss::find, before, after)
+}
+
+fn only_new(find: fn(&Element) -> Vec<Problem>, before: &Element, after: &Element) -> Vec<Problem> {
+    let mut new = find(after);
+    if !new.is_empty() {
+        let known: BTreeSet<_> = find(before).into_iter().map(|p| (p.id, p.text)).collect();
+        new.retain(|p| !known.contains(&(p.id.clone(), p.text.clone())));
+    }
+    new
 }
 
 /// Bans, colocations without an order, the timing of operations, and options that only Pacemaker reads are a matter of choice.

@@ -17,6 +17,8 @@ pub(super) fn before(
 ) -> Vec<Finding> {
     let view = View::of_status(present, time::now_s());
     let mut found = new_advice(present, future);
+    let risks = crate::order::new_risks(present, future).into_iter();
+    found.extend(risks.map(|p| Finding::warning(format!("{}.", p.text), p.expected)));
     if source.is_partial() {
         return found;
     }

@@ -11,7 +11,7 @@ use cib::{
     Element,
     options::{
         clone::{CLONE_MAX, INTERLEAVE},
-        resource::{FAILURE_TIMEOUT, RESOURCE_STICKINESS},
+        resource::{FAILURE_TIMEOUT, MIGRATION_THRESHOLD, RESOURCE_STICKINESS},
     },
 };
 use client::{Failure, time, values};
@@ -31,6 +31,8 @@ const MOST_TURNS: usize = 3;
 const KEEPALIVES: &str =
     "connect_timeout=2 keepalives_idle=2 keepalives_interval=1 keepalives_count=3";
 const PROMOTABLE: [(&str, &str); 2] = [("promotable", "true"), ("notify", "true")];
+/// A killed Redis would come back with its last snapshot, and its replicas would copy that. So a replica takes over instead.
+const NO_RESTART_IN_PLACE: (&str, &str) = (MIGRATION_THRESHOLD.name, "1");
 const POSTGRESQL: &str = "/usr/lib/postgresql";
 
 /// Returns the `<configuration>` to add to `document`.
@@ -71,9 +73,12 @@ pub(super) fn make(
         ),
         Template::Vm => (vec![maker.alone(maker.machine())], Vec::new()),
         Template::Job => (vec![maker.alone(maker.job())], Vec::new()),
-        Template::Redis => (maker.replicated(&maker.redis()), vec![maker.with_primary()]),
+        Template::Redis => (
+            maker.replicated(&maker.redis(), &[NO_RESTART_IN_PLACE]),
+            vec![maker.with_primary()],
+        ),
         Template::Postgresql => (
-            maker.replicated(&maker.postgresql()?),
+            maker.replicated(&maker.postgresql()?, &[]),
             maker.around_primary(),
         ),
     };
@@ -301,9 +306,11 @@ impl Maker<'_> {
             .with_all(self.wish)
     }
 
+    /// The agent does not compare the copies. Once all have stopped, only the last primary is known to have every write.
     fn redis(&self) -> Part {
         Part::new("server", "ocf:heartbeat:redis")
             .with("config", self.config_or("/etc/redis/redis.conf"))
+            .with("wait_last_known_master", "true")
             .with_all(self.wish)
     }
 
@@ -356,11 +363,12 @@ impl Maker<'_> {
         self.marked(self.grouped(self.name, &parts), self.stickiness())
     }
 
-    fn replicated(&self, server: &Part) -> Vec<Element> {
+    fn replicated(&self, server: &Part, meta: &[(&str, &str)]) -> Vec<Element> {
         let clone = config::element("clone", self.name);
         let clone = clone.with_child(server.primitive(&self.id(&server.role), true));
         let address = self.address().primitive(&self.id("address"), false);
-        vec![self.marked(clone, &PROMOTABLE), self.marked(address, &[])]
+        let meta = [&PROMOTABLE, meta].concat();
+        vec![self.marked(clone, &meta), self.marked(address, &[])]
     }
 
     fn chosen_parts(&self) -> Result<Vec<Part>, Failure> {

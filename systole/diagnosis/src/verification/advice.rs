@@ -54,7 +54,7 @@ fn hidden(document: &Element, found: &mut Vec<Problem>) {
     found.extend(options.map(|(pair, text, expected)| problem(pair, text, expected)));
 }
 
-fn problem(element: &Element, text: String, expected: String) -> Problem {
+pub(super) fn problem(element: &Element, text: String, expected: String) -> Problem {
     Problem {
         line: element.line(),
         element: element.name().to_owned(),

@@ -1,0 +1,295 @@
+//! Judges a server's own settings: with which of them does a killed process, a second failure or a blackout lose acknowledged writes?
+//!
+//! The results are warnings, because a user may prefer speed. Nothing here reads a file or runs a program.
+
+use super::inventory::Remark;
+use cib::Element;
+use std::path::Path;
+
+/// Redis's `include` lines are followed this deep, since they may form a loop.
+const MOST_INCLUDES: usize = 4;
+
+fn warning(what: impl Into<String>, next: impl Into<String>) -> Remark {
+    Remark {
+        fails: false,
+        what: what.into(),
+        next: next.into(),
+    }
+}
+
+/// Judges Redis's configuration file. `read` returns the text of a file.
+pub(super) fn redis(file: &Path, read: impl Fn(&Path) -> Option<String>) -> Vec<Remark> {
+    let Some(directives) = redis_directives(file, &read, MOST_INCLUDES) else {
+        return Vec::new();
+    };
+    let is = |name: &str, value: &str| {
+        let last = directives
+            .iter()
+            .rfind(|(known, _)| known.eq_ignore_ascii_case(name));
+        last.is_some_and(|(_, set)| set.eq_ignore_ascii_case(value))
+    };
+    let lost = match (is("appendonly", "yes"), is("appendfsync", "always")) {
+        (true, true) => return Vec::new(),
+        (true, false) => "a blackout loses the last writes to Redis",
+        (false, _) => {
+            "a blackout, or a crash while no replica runs, loses all writes to Redis since its last snapshot"
+        }
+    };
+    let next = format!(
+        "unless it is only a cache, put 'appendonly yes' and 'appendfsync always' into {}. If it has data already, first run \
+         'redis-cli config set appendonly yes' on it",
+        file.display()
+    );
+    vec![warning(lost, next)]
+}
+
+/// Returns the name and the first argument of each directive in order, or `None` if a file cannot be read.
+fn redis_directives(
+    file: &Path,
+    read: &impl Fn(&Path) -> Option<String>,
+    depth: usize,
+) -> Option<Vec<(String, String)>> {
+    let mut all = Vec::new();
+    for line in read(file)?.lines() {
+        let mut words = line
+            .split_whitespace()
+            .map(|word| word.trim_matches(['"', '\'']));
+        match words.next().zip(words.next()) {
+            Some((name, included)) if name.eq_ignore_ascii_case("include") => {
+                all.extend(redis_directives(
+                    Path::new(included),
+                    read,
+                    depth.checked_sub(1)?,
+                )?);
+            }
+            Some((name, value)) => all.push((name.to_owned(), value.to_owned())),
+            None => {}
+        }
+    }
+    Some(all)
+}
+
+/// Judges PostgreSQL's configuration. `setting` returns the value that the server would use.
+pub(super) fn postgresql(setting: impl Fn(&str) -> Option<String>) -> Vec<Remark> {
+    let (damage, failover) = (
+        "a blackout can damage the database",
+        "a failover loses the last commits",
+    );
+    let unsafe_values = [
+        ("fsync", "off", damage),
+        ("full_page_writes", "off", damage),
+        ("synchronous_commit", "off", failover),
+        ("synchronous_commit", "local", failover),
+        (
+            "synchronous_commit",
+            "remote_write",
+            "a blackout can lose the last commits",
+        ),
+    ];
+    let found = unsafe_values
+        .into_iter()
+        .filter(|(name, value, _)| setting(name).as_deref() == Some(value));
+    found
+        .map(|(name, value, effect)| {
+            warning(
+                format!("PostgreSQL has {name} = {value}, so {effect}"),
+                format!("set {name} = on"),
+            )
+        })
+        .collect()
+}
+
+/// Judges a resource in the output of `drbdadm dump`. What it does not set comes from the common section.
+pub(super) fn drbd(resource: &str, dump: &str) -> Vec<Remark> {
+    let section = |head: &str| {
+        let lines = dump
+            .lines()
+            .skip_while(|line| line.replace('"', "") != format!("{head} {{"));
+        lines.take_while(|line| *line != "}").collect::<Vec<_>>()
+    };
+    let (common, own) = (section("common"), section(&format!("resource {resource}")));
+    if own.is_empty() {
+        return Vec::new();
+    }
+    let option = |name: &str| {
+        let lines = common.iter().chain(&own);
+        let mut options = lines.filter_map(|line| line.trim().split_once(char::is_whitespace));
+        let (_, value) = options.rfind(|(known, _)| *known == name)?;
+        Some(value.trim().trim_end_matches(';'))
+    };
+    let mut found = Vec::new();
+    if let Some(protocol @ ("A" | "B")) = option("protocol") {
+        found.push(warning(
+            format!("the DRBD resource {resource} has protocol {protocol}, so a failover can lose the last writes"),
+            "set 'protocol C'",
+        ));
+    }
+    let is_fenced = option("fencing").is_some_and(|policy| policy != "dont-care");
+    if !is_fenced || option("fence-peer").is_none() {
+        found.push(warning(
+            format!(
+                "the DRBD resource {resource} does not fence its peer, so after a second failure the node with old data can become the primary"
+            ),
+            "set 'fencing resource-and-stonith', and the handlers crm-fence-peer.sh and crm-unfence-peer.sh",
+        ));
+    }
+    found
+}
+
+/// Judges the exports of the kernel's NFS server.
+pub(super) fn exports(text: &str) -> Vec<Remark> {
+    let joined = text.replace("\\\r\n", " ").replace("\\\n", " ");
+    let lines = joined.lines().filter_map(|line| {
+        line.split('#')
+            .next()?
+            .trim()
+            .split_once(char::is_whitespace)
+    });
+    let is_async = |clients: &str| {
+        let mut options = clients.split([' ', '\t', '(', ')', ',']);
+        options.any(|option| matches!(option, "async" | "-async"))
+    };
+    lines
+        .filter(|(_, clients)| is_async(clients))
+        .map(|(path, _)| {
+            warning(
+                format!("{path} is exported with 'async', so the loss of its node loses writes that clients have committed"),
+                "export it with 'sync'",
+            )
+        })
+        .collect()
+}
+
+/// Whether a virtual machine writes to this `<disk>` of its definition.
+pub(super) fn is_written(disk: &Element) -> bool {
+    disk.attr("device") != Some("cdrom") && disk.child("readonly").is_none()
+}
+
+/// Judges a `<disk>` to which a virtual machine writes.
+pub(super) fn virtual_disk(disk: &Element) -> Option<Remark> {
+    disk.child("driver")
+        .filter(|driver| driver.attr("cache") == Some("unsafe"))?;
+    let name = disk
+        .child("target")
+        .and_then(|target| target.attr("dev"))
+        .unwrap_or("of the machine");
+    Some(warning(
+        format!(
+            "the disk {name} has cache='unsafe', so the loss of its node loses writes that the guest has flushed"
+        ),
+        "set cache='none' in the machine's definition",
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn said(remarks: impl IntoIterator<Item = Remark>) -> String {
+        remarks
+            .into_iter()
+            .map(|remark| remark.what + "\n")
+            .collect()
+    }
+
+    fn of_redis(main: &str, included: &str) -> String {
+        let files = [("/main", main), ("/more", included)];
+        let read = |path: &Path| {
+            Some(
+                files
+                    .iter()
+                    .find(|(name, _)| path == Path::new(name))?
+                    .1
+                    .to_owned(),
+            )
+        };
+        said(redis(Path::new("/main"), read))
+    }
+
+    #[test]
+    fn redis_must_write_each_command_to_its_disk() {
+        assert!(of_redis("# appendonly yes\nappendfsync always", "").contains("last snapshot"));
+        assert!(of_redis("appendonly yes", "").contains("the last writes"));
+        assert_eq!(
+            of_redis("  APPENDONLY \"Yes\"\r\nappendfsync\talways \r\n", ""),
+            ""
+        );
+    }
+
+    #[test]
+    fn the_last_directive_of_redis_counts_wherever_it_is() {
+        let safe = "appendonly yes\nappendfsync always";
+        assert_eq!(of_redis("appendonly no\ninclude /more", safe), "");
+        assert!(of_redis("include /more\nappendonly no", safe).contains("last snapshot"));
+        for unknown in ["include /main", "include /conf.d/*.conf"] {
+            assert_eq!(of_redis(unknown, ""), "", "the settings are not known");
+        }
+    }
+
+    #[test]
+    fn postgresql_must_flush_and_wait_for_its_standby() {
+        let with = |commit: &str, other: &str| {
+            said(postgresql(|name| {
+                Some(
+                    if name == "synchronous_commit" {
+                        commit
+                    } else {
+                        other
+                    }
+                    .to_owned(),
+                )
+            }))
+        };
+        assert_eq!(with("on", "on") + &with("remote_apply", "on"), "");
+        assert!(with("local", "on").contains("synchronous_commit = local, so a failover"));
+        assert_eq!(with("on", "off").matches("damage the database").count(), 2);
+    }
+
+    #[test]
+    fn drbd_must_be_synchronous_and_fence_its_peer() {
+        let example = include_str!("../../../../examples/mail-store/mail.res");
+        assert_eq!(said(drbd("mail", example)), "");
+        let in_common = format!("common {{\n net {{\n  protocol   A;\n }}\n}}\n{example}");
+        assert_eq!(said(drbd("mail", &in_common)), "");
+        let inherited =
+            in_common.replace("protocol C;", "") + "resource other {\n protocol C;\n}\n";
+        assert!(said(drbd("mail", &inherited)).contains("protocol A"));
+        assert!(
+            said(drbd("mail", &example.replace("protocol C", "protocol A"))).contains("protocol A")
+        );
+        for (safe, other) in [
+            ("resource-and-stonith", "dont-care"),
+            ("fencing r", "# "),
+            ("fence-peer \"", "# "),
+        ] {
+            assert!(
+                said(drbd("mail", &example.replace(safe, other))).contains("old data"),
+                "{safe}"
+            );
+        }
+    }
+
+    #[test]
+    fn exports_must_be_synchronous() {
+        let text = "/srv/async a(rw,sync) # async\n#/old *(async)\n/b x(ro) \\\n y(rw,async)\n/c -async z\n";
+        let found = exports(text);
+        let paths: Vec<_> = found
+            .iter()
+            .filter_map(|r| r.what.split(' ').next())
+            .collect();
+        assert_eq!(paths, ["/b", "/c"]);
+    }
+
+    #[test]
+    fn a_virtual_disk_must_pass_on_flushes() {
+        let disk = |cache: &str| {
+            let text = format!("<disk><driver cache='{cache}'/><target dev='vda'/></disk>");
+            said(virtual_disk(&Element::parse(&text).unwrap()))
+        };
+        assert!(disk("unsafe").contains("the disk vda"));
+        assert_eq!(disk("writeback"), "");
+        assert!(!is_written(
+            &Element::parse("<disk device='cdrom'/>").unwrap()
+        ));
+    }
+}

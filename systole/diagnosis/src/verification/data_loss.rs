@@ -1,0 +1,107 @@
+//! Finds configurations in which an ordinary failure erases acknowledged writes from every copy.
+
+use super::advice::problem;
+use crate::redis::{self, Server, WAIT_FOR_LAST_PRIMARY};
+use cib::{Element, options::resource::MIGRATION_THRESHOLD, schema::Problem};
+
+/// Returns each risk with its remedy, in document order.
+pub fn find(document: &Element) -> Vec<Problem> {
+    let servers = redis::servers(document, client::time::now_s());
+    let risks = servers
+        .iter()
+        .flat_map(|server| [restart(server), old_copy(server)]);
+    risks.flatten().collect()
+}
+
+fn restart(server: &Server) -> Option<Problem> {
+    let id = server.id;
+    let text = format!(
+        "{id} can lose its data: if the primary's process dies, it restarts with what it last saved, and the replicas copy that"
+    );
+    let remedy = format!(
+        "let a replica take over: systole service set {id} --meta {}=1",
+        MIGRATION_THRESHOLD.name
+    );
+    server
+        .restarts_in_place
+        .then(|| problem(server.primitive, text, remedy))
+}
+
+fn old_copy(server: &Server) -> Option<Problem> {
+    let id = server.id;
+    let text = format!(
+        "{id} can lose its data: once all instances have stopped, one with old data can be promoted, and the others copy that"
+    );
+    let remedy = format!(
+        "make sure that Redis saves its data, because this restarts every instance: systole service set {id} {WAIT_FOR_LAST_PRIMARY}=true"
+    );
+    (!server.waits_for_last_primary).then(|| problem(server.primitive, text, remedy))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const THRESHOLD: &str = "migration-threshold=1";
+
+    fn set(kind: &str, id: &str, pairs: &str) -> String {
+        let pairs = pairs
+            .split_whitespace()
+            .filter_map(|pair| pair.split_once('='));
+        let pairs: String = pairs
+            .map(|(name, value)| {
+                format!("<nvpair id='{id}-{name}' name='{name}' value='{value}'/>")
+            })
+            .collect();
+        format!("<{kind}_attributes id='{id}'>{pairs}</{kind}_attributes>")
+    }
+
+    /// The last words of the remedies for a clone of Redis.
+    fn remedies(defaults: &str, of_clone: &str, in_primitive: &str) -> Vec<String> {
+        let (defaults, of_clone) = (set("meta", "d", defaults), set("meta", "c", of_clone));
+        let text = format!(
+            "<cib><configuration><nodes><node id='1' uname='alpha'/><node id='2' uname='beta'/></nodes><resources>\
+             <clone id='cache'>{of_clone}<primitive id='server' class='ocf' provider='heartbeat' type='redis'>{in_primitive}\
+             </primitive></clone></resources><rsc_defaults>{defaults}</rsc_defaults></configuration><status/></cib>"
+        );
+        let found = find(&Element::parse(&text).unwrap());
+        let last_word = |p: &Problem| p.expected.rsplit(' ').next().unwrap().to_owned();
+        found.iter().map(last_word).collect()
+    }
+
+    #[test]
+    fn replicated_redis_needs_both_settings() {
+        let both = [THRESHOLD, "wait_last_known_master=true"];
+        assert_eq!(remedies("", "promotable=true", ""), both);
+        assert!(remedies("", "", "").is_empty(), "nothing replicates");
+        // The cluster would understand this word, but the agent does not.
+        let unknown = set("instance", "p", "wait_last_known_master=y");
+        assert_eq!(remedies("", "promotable=true", &unknown), both);
+    }
+
+    #[test]
+    fn the_threshold_that_applies_is_the_one_that_counts() {
+        let waits = set("instance", "p", "wait_last_known_master=true");
+        let with_threshold = format!("promotable=true {THRESHOLD}");
+        assert!(remedies("", &with_threshold, &waits).is_empty());
+        assert!(remedies(THRESHOLD, "promotable=true", &waits).is_empty());
+        let overridden = waits.clone() + &set("meta", "m", "migration-threshold=3");
+        assert_eq!(remedies("", &with_threshold, &overridden), [THRESHOLD]);
+        let fenced = waits
+            + "<operations><op id='o' name='monitor' interval='3s' role='Promoted' on-fail='fence'/></operations>";
+        assert!(remedies("", "promotable=true", &fenced).is_empty());
+    }
+
+    #[test]
+    fn the_example_is_safe() {
+        let example = include_str!("../../../../examples/redis/cluster.xml");
+        let nodes = "<configuration><nodes><node id='1' uname='alpha'/></nodes>";
+        let text = format!(
+            "<cib>{}<status/></cib>",
+            example.replace("<configuration>", nodes)
+        );
+        let document = Element::parse(&text).unwrap();
+        assert_eq!(redis::servers(&document, 0).len(), 1);
+        assert_eq!(find(&document), []);
+    }
+}

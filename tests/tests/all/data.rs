@@ -1,0 +1,322 @@
+//! Asks of the templates for databases whether every acknowledged write is still there after a killed process, a second failure or
+//! a blackout. The servers and their agents are Debian's.
+
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // nothing here but tests
+
+use std::{ops::RangeInclusive, path::Path, time::Duration};
+use tests::{
+    Wait, assert_has,
+    cluster::{Cluster, NODES, other},
+    executable, is_root,
+};
+
+const ADDRESS: &str = "192.0.2.100";
+const WAIT: Wait = Wait::up_to(Duration::from_secs(120)).every_ms(300);
+
+/// Debian's `redis-server` is a link to this program, whose package starts no service.
+const REDIS: &str = "/usr/bin/redis-check-rdb";
+/// Redis's default: a snapshot now and then.
+const SNAPSHOTS: &str = "";
+const EVERY_WRITE_ON_DISK: &str = "appendonly yes\nappendfsync always";
+
+/// A lab with a client, and a service `db` that listens at [`ADDRESS`].
+struct Site {
+    cluster: Cluster,
+    /// What `service add` has printed.
+    added: String,
+}
+
+impl Site {
+    fn empty(test: &str, needs: [&str; 2]) -> Option<Cluster> {
+        let program = executable(test)?;
+        if !is_root() || !needs.iter().all(|file| Path::new(file).exists()) {
+            println!("skipped: {test}: needs root and {needs:?}");
+            return None;
+        }
+        Some(Cluster::with(&program, &["--guests", "1"], "", ""))
+    }
+
+    fn add(cluster: Cluster, options: &str) -> Self {
+        let add = format!("systole service add db --address {ADDRESS} --yes --hold 0 {options}");
+        let added = cluster.run(&add);
+        Self { cluster, added }
+    }
+
+    fn client(&self, command: &str) -> String {
+        self.cluster.lab.sh("guest1", command).text
+    }
+
+    /// Returns the node that has the address.
+    fn primary(&self) -> &'static str {
+        let addresses = |node| self.cluster.lab.sh(node, "ip -o address").text;
+        let has = |node: &&'static str| addresses(node).contains(&format!(" {ADDRESS}/"));
+        WAIT.find("a node has the address", || NODES.into_iter().find(has))
+    }
+
+    fn switch_off(&self, nodes: &[&str]) {
+        // A node that still ran could save its data, or fence the others.
+        for verb in ["pause", "off"] {
+            for node in nodes {
+                self.cluster.lab.must(verb, &[node]);
+            }
+        }
+    }
+
+    fn switch_on(&self, nodes: &[&str]) {
+        for node in nodes {
+            self.cluster.lab.must("on", &[node]);
+        }
+    }
+
+    fn status(&self, node: &str) -> String {
+        self.cluster.lab.sh(node, "systole status").text
+    }
+}
+
+struct Redis(Site);
+
+impl Redis {
+    fn up(test: &str, settings: &str, options: &str) -> Option<Self> {
+        let cluster = Site::empty(test, [REDIS, "/usr/lib/ocf/resource.d/heartbeat/redis"])?;
+        let settings = format!(
+            "bind 0.0.0.0\nprotected-mode no\ndir /run/node/redis\nrepl-diskless-sync-delay 0\n{settings}\n"
+        );
+        let config = cluster.lab.share("redis.conf", &settings);
+        cluster.run(&format!("cp {REDIS} /run/lab/redis-server"));
+        for node in NODES {
+            cluster.on(node, "install -d -o redis -g redis /run/node/redis");
+        }
+        let server = format!("--template redis --config {config} -p bin=/run/lab/redis-server");
+        let redis = Self(Site::add(cluster, &format!("{server} {options}")));
+        redis.wait_for_replicas(2);
+        Some(redis)
+    }
+
+    fn ask(&self, command: &str) -> String {
+        let ask = format!("timeout 3 redis-cli -h {ADDRESS} {command}");
+        self.0.client(&ask).trim().to_owned()
+    }
+
+    fn wait_for_replicas(&self, count: usize) {
+        WAIT.until("the replicas follow a primary", || {
+            let info = self.ask("info replication");
+            info.contains("role:master") && info.matches("state=online").count() == count
+        });
+        self.0.cluster.on(self.0.primary(), "crm_resource --wait");
+    }
+
+    /// Writes these numbers, and has so many replicas confirm them.
+    fn write(&self, numbers: RangeInclusive<u32>, replicas: usize) {
+        let (first, last) = numbers.into_inner();
+        let confirmed = self.0.client(&format!(
+            "{{ seq -f 'sadd written %g' {first} {last}; echo wait {replicas} 20000; }} | redis-cli -h {ADDRESS} | tail -n 1"
+        ));
+        assert_eq!(confirmed.trim(), replicas.to_string());
+    }
+
+    fn runs_on(&self, node: &str) -> bool {
+        self.0.cluster.lab.sh(node, "redis-cli ping").text.trim() == "PONG"
+    }
+
+    fn kill_process(&self) {
+        let kill = "kill -9 $(cat /run/redis/redis-server.pid)";
+        self.0.cluster.on(self.0.primary(), kill);
+    }
+
+    /// Returns how many numbers the primary has, once there is one.
+    fn count(&self) -> u32 {
+        WAIT.until("a primary takes writes", || self.ask("set probe 1") == "OK");
+        self.ask("scard written").parse().unwrap()
+    }
+}
+
+#[test]
+#[ignore = "needs a lab"]
+fn redis_keeps_confirmed_writes_when_one_primary_after_the_other_is_killed() {
+    let Some(redis) = Redis::up("killed Redis", SNAPSHOTS, "") else {
+        return;
+    };
+    redis.write(1..=1000, 2);
+    redis.kill_process();
+    assert_eq!(redis.count(), 1000);
+
+    redis.wait_for_replicas(1);
+    redis.write(1001..=1100, 1);
+    redis.kill_process();
+    assert_eq!(redis.count(), 1100);
+    assert_has(&redis.0.added, "appendonly yes");
+}
+
+#[test]
+#[ignore = "needs a lab"]
+fn redis_waits_for_its_last_primary_after_a_blackout() {
+    let Some(redis) = Redis::up("Redis in a blackout", EVERY_WRITE_ON_DISK, "") else {
+        return;
+    };
+    let site = &redis.0;
+    redis.write(1..=100, 2);
+    // Both replicas miss the next writes.
+    let last = site.primary();
+    let behind: Vec<&str> = NODES.into_iter().filter(|node| *node != last).collect();
+    for node in &behind {
+        let standby = format!("crm_standby -N {node} -v on -l reboot && crm_resource --wait");
+        site.cluster.run(&standby);
+    }
+    redis.write(101..=200, 0);
+
+    // The replicas boot first, and their fencing of the missing node does not switch it on.
+    site.cluster.run("crm_attribute -n stonith-action -v off");
+    site.switch_off(&NODES);
+    site.switch_on(&behind);
+    let is_idle = || site.cluster.lab.sh(behind[0], "crm_resource --wait").code == Some(0);
+    WAIT.until_or_show(
+        "the copies that are behind have started",
+        || behind.iter().all(|node| redis.runs_on(node)) && is_idle(),
+        || site.status(behind[0]),
+    );
+    let status = site.status(behind[0]);
+    site.switch_on(&[last]);
+    assert_eq!(redis.count(), 200);
+    redis.wait_for_replicas(2);
+    assert_eq!(redis.count(), 200);
+    assert_has(&status, &format!("db waits for {last}"));
+    assert!(!site.added.contains("Warning"), "{}", site.added);
+}
+
+#[test]
+#[ignore = "soak: slow"]
+fn an_older_redis_service_is_warned_of_and_the_advice_protects_it() {
+    let older = "--meta migration-threshold=INFINITY -p wait_last_known_master=false";
+    let Some(redis) = Redis::up("older Redis service", SNAPSHOTS, older) else {
+        return;
+    };
+    let cluster = &redis.0.cluster;
+    redis.write(1..=1000, 2);
+    let remedies = [
+        "systole service set db-server --meta migration-threshold=1",
+        "systole service set db-server wait_last_known_master=true",
+    ];
+    for remedy in remedies {
+        assert_has(&redis.0.added, remedy);
+        cluster.tells("systole status", &[remedy]);
+        cluster.tells("crm_verify --live-check", &[remedy]);
+        cluster.run(&format!("{remedy} --yes --hold 0"));
+    }
+    assert!(!redis.0.status("alpha").contains("service set"));
+    redis.wait_for_replicas(2);
+    redis.write(1001..=1100, 2);
+    redis.kill_process();
+    assert_eq!(redis.count(), 1100);
+}
+
+#[test]
+#[ignore = "soak: slow"]
+fn redis_goes_on_without_its_last_primary_as_status_advises() {
+    let Some(redis) = Redis::up("Redis without its last primary", EVERY_WRITE_ON_DISK, "") else {
+        return;
+    };
+    let site = &redis.0;
+    redis.write(1..=100, 2);
+    let last = site.primary();
+    let asked = other(last);
+    site.cluster.run(&format!(
+        "crm_resource -r db --meta -p target-role -v Stopped && crm_resource --wait && crm_standby -N {last} -v on && \
+         crm_resource -r db --meta -d target-role"
+    ));
+    let advice = WAIT.find("status says how to go on", || {
+        let status = site.status(asked);
+        let (_, advice) = status.split_once(&format!("db waits for {last}"))?;
+        let command = advice[advice.find("crm_attribute")?..].lines().next();
+        command.map(|command| command.replace("NODE", asked))
+    });
+    site.cluster.on(asked, &advice);
+    assert_eq!(redis.count(), 100);
+    assert_eq!(site.primary(), asked);
+}
+
+struct Postgresql {
+    site: Site,
+    /// How many commits were acknowledged.
+    written: u32,
+}
+
+impl Postgresql {
+    const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/postgresql");
+
+    fn up(test: &str) -> Option<Self> {
+        let agent = "/usr/lib/ocf/resource.d/heartbeat/pgsql";
+        let cluster = Site::empty(test, ["/usr/lib/postgresql/15/bin/pg_ctl", agent])?;
+        cluster.run(&format!(
+            "{}/first-data && tar -C /run/node -cf /run/lab/data.tar postgresql",
+            Self::SCRIPTS
+        ));
+        for node in &NODES[1..] {
+            cluster.on(node, "tar -C /run/node -xf /run/lab/data.tar");
+        }
+        let site = Site::add(cluster, "--data /run/node/postgresql/data");
+        let database = Self { site, written: 0 };
+        database.wait_for_synchronous_standby();
+        database.sql("create table written (n int)");
+        Some(database)
+    }
+
+    fn sql(&self, statement: &str) -> String {
+        let server = format!("host={ADDRESS} user=postgres connect_timeout=2");
+        let psql = format!("timeout 30 psql '{server}' -Atc \"{statement}\"");
+        self.site.client(&psql).trim().to_owned()
+    }
+
+    fn wait_for_synchronous_standby(&self) {
+        WAIT.until("a standby may take over", || {
+            let primary = self.site.primary();
+            let shown = self.site.cluster.lab.sh(primary, "crm_mon -1A").text;
+            let standbys = "select count(*) from pg_stat_replication where sync_state = 'sync'";
+            shown.contains("HS:sync") && self.sql(standbys) == "1"
+        });
+    }
+
+    fn write(&mut self) {
+        let insert = "insert into written select generate_series(1, 100)";
+        assert_eq!(self.sql(insert), "INSERT 0 100");
+        self.written += 100;
+    }
+
+    fn assert_nothing_is_lost(&self) {
+        WAIT.until("a primary answers", || {
+            self.sql("select pg_is_in_recovery()") == "f"
+        });
+        let count = self.sql("select count(*) from written");
+        assert_eq!(count, self.written.to_string());
+    }
+
+    fn kill_processes(&self) {
+        let primary = self.site.primary();
+        self.site.cluster.on(primary, "pkill -9 -x postgres");
+    }
+}
+
+#[test]
+#[ignore = "soak: slow"]
+fn postgresql_keeps_its_commits_when_one_primary_after_the_other_is_killed() {
+    let Some(mut database) = Postgresql::up("killed PostgreSQL") else {
+        return;
+    };
+    for _ in 0..2 {
+        database.wait_for_synchronous_standby();
+        database.write();
+        database.kill_processes();
+        database.assert_nothing_is_lost();
+    }
+}
+
+#[test]
+#[ignore = "soak: slow"]
+fn postgresql_keeps_its_commits_in_a_blackout() {
+    let Some(mut database) = Postgresql::up("PostgreSQL in a blackout") else {
+        return;
+    };
+    database.write();
+    database.site.switch_off(&NODES);
+    database.site.switch_on(&NODES);
+    database.assert_nothing_is_lost();
+}
