@@ -6,7 +6,7 @@ use crate::{
     tally::Tally,
 };
 use clap::Args;
-use std::fs;
+use std::{fs, process::Command};
 
 /// What to simulate.
 #[derive(Args, Default)]
@@ -140,6 +140,8 @@ const HISTORIES: [&str; 4] = ["--runs", "20", "--faults-s", "60"];
 
 /// Checks that the histories of clients that compare and set are linearizable, and that they are not if crmd answers too early.
 pub fn linearizability(mut tally: Tally) -> Tally {
+    let tested = run::run(&mut checker("test"), Show::OnlyFailure, BUILD);
+    tally.check("the checker of histories passes its own tests", tested.ok);
     let checked = |name: &str, more: &[&str]| {
         let dir = run::target().join("histories").join(name);
         fs::create_dir_all(&dir).ok()?;
@@ -150,9 +152,7 @@ pub fn linearizability(mut tally: Tally) -> Tally {
             .arg("--histories")
             .arg(&dir);
         let recorded = run::run(&mut record, Show::OnlyFailure, BUILD);
-        let mut check = run::cargo(&["run", "--quiet", "--locked", "--manifest-path"]);
-        check.arg(run::root().join("tests/sim-shell/checker/Cargo.toml"));
-        check.arg("--target-dir").arg(run::target().join("checker"));
+        let mut check = checker("run");
         check.args(fs::read_dir(dir).ok()?.flatten().map(|file| file.path()));
         Some((recorded.ok, run::run(&mut check, Show::Everything, BUILD)))
     };
@@ -162,6 +162,14 @@ pub fn linearizability(mut tally: Tally) -> Tally {
     let noticed = broken.is_some_and(|(_, check)| check.output.contains("NOT LINEARIZABLE"));
     tally.check("a crmd that answers before the commit is detected", noticed);
     tally
+}
+
+/// Returns a cargo command for the checker of histories, which is a workspace of its own.
+fn checker(verb: &str) -> Command {
+    let mut cargo = run::cargo(&[verb, "--quiet", "--locked", "--manifest-path"]);
+    cargo.arg(run::root().join("tests/sim-shell/checker/Cargo.toml"));
+    cargo.arg("--target-dir").arg(run::target().join("checker"));
+    cargo
 }
 
 /// Disables each rule of crmd-core in turn, in a single build. A line for each says whether it was detected.
