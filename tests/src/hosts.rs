@@ -136,10 +136,8 @@ impl Hosts {
                     sleep(Duration::from_millis(50));
                     continue;
                 }
-                let mut boot = Command::new(lab.program());
-                boot.args(["lab", "exec", "--dir"]).arg(lab.dir());
-                boot.args([node, "/run/lab/host.sh"]);
-                let ended = run(&mut boot, Duration::from_secs(24 * 3600));
+                let day = Duration::from_secs(24 * 3600);
+                let ended = lab.lab.run("exec", &[node, "/run/lab/host.sh"], day);
                 if *ending.lock().unwrap() {
                     return;
                 }

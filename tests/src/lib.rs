@@ -7,12 +7,14 @@
 pub mod cluster;
 pub mod debian;
 pub mod hosts;
+pub mod lab;
 pub mod reader;
 pub mod sshd;
 mod wait;
 
 pub use wait::Wait;
 
+use lab::Lab;
 use std::{
     env,
     fs::{self, File},
@@ -67,9 +69,29 @@ pub struct Ended {
     pub code: Option<i32>,
     /// Standard output and error together.
     pub text: String,
+    timed_out: bool,
 }
 
 impl Ended {
+    /// The exit code of `timeout` for a command that it has ended.
+    pub const TIMED_OUT: i32 = 124;
+
+    /// Returns the exit code. Without one, returns [`Self::TIMED_OUT`] if the deadline has passed, and 128 otherwise.
+    pub fn exit_code(&self) -> i32 {
+        let otherwise = if self.timed_out { Self::TIMED_OUT } else { 128 };
+        self.code.unwrap_or(otherwise)
+    }
+
+    /// Returns the output if the command has succeeded, or else an error that says what has failed.
+    pub fn output(self, what: &str) -> Result<String, String> {
+        let how = match self.exit_code() {
+            0 => return Ok(self.text),
+            _ if self.timed_out => "did not end in time".to_owned(),
+            code => format!("failed with exit code {code}"),
+        };
+        Err(format!("{what} {how}: {}", self.text.trim()))
+    }
+
     /// Returns the output of a command that must have succeeded.
     #[track_caller]
     pub fn succeeds(&self) -> String {
@@ -95,7 +117,11 @@ pub fn assert_has(text: &str, part: &str) {
 
 /// Runs a command until it ends. At the deadline its process group is killed.
 pub fn run(command: &mut Command, limit: Duration) -> Ended {
-    let nothing = |text: String| Ended { code: None, text };
+    let nothing = |text: String| Ended {
+        code: None,
+        text,
+        timed_out: false,
+    };
     let (mut output, out, err) = match outputs() {
         Ok(files) => files,
         Err(e) => return nothing(format!("cannot keep output: {e}")),
@@ -129,6 +155,7 @@ pub fn run(command: &mut Command, limit: Duration) -> Ended {
     Ended {
         code,
         text: String::from_utf8_lossy(&text).into_owned(),
+        timed_out: code.is_none() && Instant::now() >= deadline,
     }
 }
 
@@ -137,10 +164,14 @@ fn outputs() -> std::io::Result<(File, File, File)> {
     Ok((file.try_clone()?, file.try_clone()?, file))
 }
 
-/// A lab that is controlled through the command line and ends with the test.
+/// Time limit for a command of a test's lab.
+const LAB_LIMIT: Duration = Duration::from_secs(120);
+
+/// A [`Lab`] for a test: it has a temporary directory, and fails the test where a [`Lab`] returns an error.
 pub struct CommandLab {
-    program: PathBuf,
-    dir: tempfile::TempDir,
+    lab: Lab,
+    /// Declared after the lab, so that it is removed after the lab has ended.
+    _parent: tempfile::TempDir,
 }
 
 impl CommandLab {
@@ -148,41 +179,37 @@ impl CommandLab {
     ///
     /// # Panics
     /// Panics with the output if the lab does not start.
+    #[allow(clippy::expect_used)] // only tests call this
     pub fn up(program: &Path, args: &[&str]) -> Self {
-        let dir = tempfile::Builder::new().prefix("lab").tempdir();
-        #[allow(clippy::expect_used)] // only tests call this
+        let parent = tempfile::Builder::new().prefix("lab").tempdir();
+        let parent = parent.expect("a directory for the lab");
         let lab = Self {
-            program: program.to_owned(),
-            dir: dir.expect("a directory for the lab"),
+            lab: Lab::new(program, &parent.path().join("lab")).expect("a lab"),
+            _parent: parent,
         };
-        let up = lab.lab("up", args);
-        assert_eq!(up.code, Some(0), "lab up: {}", up.text);
+        let up = lab.lab.up(args, LAB_LIMIT);
+        assert!(up.is_ok(), "{}", up.err().unwrap_or_default());
         lab
     }
 
     /// Returns the executable that created the lab.
     pub fn program(&self) -> &Path {
-        &self.program
+        self.lab.program()
     }
 
     /// Returns its directory.
     pub fn dir(&self) -> PathBuf {
-        self.dir.path().join("lab")
+        self.lab.dir().to_owned()
     }
 
     /// Runs `systole lab VERB --dir … ARGS`.
     pub fn lab(&self, verb: &str, args: &[&str]) -> Ended {
-        let mut command = Command::new(&self.program);
-        command
-            .args(["lab", verb, "--dir"])
-            .arg(self.dir())
-            .args(args);
-        run(&mut command, Duration::from_secs(120))
+        self.lab.run(verb, args, LAB_LIMIT)
     }
 
     /// Runs a shell command in a node.
     pub fn sh(&self, node: &str, command: &str) -> Ended {
-        self.lab("exec", &[node, "bash", "-c", command])
+        self.lab.sh(node, command, LAB_LIMIT)
     }
 
     /// Runs a shell command that must succeed in a node, and returns its output.
@@ -238,7 +265,7 @@ impl CommandLab {
 
     /// Runs a drill once in this lab.
     pub fn drill(&self, drill: &str, more: &[&str]) -> Ended {
-        let mut command = Command::new(&self.program);
+        let mut command = Command::new(self.program());
         command
             .args(["drill", drill, "--lab"])
             .arg(self.dir())
@@ -251,12 +278,6 @@ impl Drop for CommandLab {
     fn drop(&mut self) {
         if thread::panicking() {
             show_logs(&self.dir());
-        }
-        if self.dir().exists() {
-            let down = self.lab("down", &[]);
-            if down.code != Some(0) {
-                println!("lab down: {}", down.text);
-            }
         }
     }
 }

@@ -17,6 +17,7 @@ use std::{
     process::Command,
     time::Duration,
 };
+use tests::lab::Lab;
 
 const DEADLINE: Duration = Duration::from_secs(20 * 60);
 /// Programs that are required for these tests.
@@ -71,7 +72,7 @@ pub(crate) fn clients(args: &ClientsArgs, tally: &mut Tally) {
             true => house.dist.join(format!("{name}.sh")),
             false => house.trials.join(name),
         };
-        house.in_lab(tally, |tally| house.play(&trial, name, tally));
+        house.in_lab(tally, |lab, tally| house.play(lab, &trial, name, tally));
     }
     if is_wanted(&"nfs") {
         house.nfs(tally);
@@ -121,10 +122,10 @@ impl House {
     }
 
     fn few(&self, tally: &mut Tally) {
-        self.in_lab(tally, |tally| {
-            self.play(&self.dist.join("few.sh"), "few", tally);
+        self.in_lab(tally, |lab, tally| {
+            self.play(lab, &self.dist.join("few.sh"), "few", tally);
             for name in ["exporter", "folklore"] {
-                self.play(&self.trials.join(name), name, tally);
+                self.play(lab, &self.trials.join(name), name, tally);
             }
         });
     }
@@ -139,38 +140,21 @@ impl House {
         count(&mut command, "nfs", tally);
     }
 
-    fn systole(&self) -> Command {
-        let program = self.dist.join("sbin/systole");
-        let mut command = Command::new(&program);
-        command.env("SYSTOLE_BIN", program);
-        command
-    }
-
-    fn in_lab(&self, tally: &mut Tally, what: impl FnOnce(&mut Tally)) {
-        let lab = |words: &[&str]| {
-            let mut command = self.systole();
-            command.arg("lab").args(words).arg("--dir").arg(&self.lab);
-            run::run(&mut command, Show::OnlyFailure, DEADLINE).ok
-        };
+    fn in_lab(&self, tally: &mut Tally, what: impl FnOnce(&Lab, &mut Tally)) {
         // crmsh logs in to the other nodes for a few commands, which fail without it.
-        let is_up = match run::exists("sshd") {
-            true => lab(&["up", "--ssh"]),
-            false => lab(&["up"]),
-        };
-        match is_up {
-            true => what(tally),
-            false => tally.check("clients: their lab starts", false),
+        let ssh = run::exists("sshd").then_some("--ssh");
+        let lab = Lab::new(&self.dist.join("sbin/systole"), &self.lab);
+        match lab.and_then(|lab| lab.up(ssh.as_slice(), DEADLINE).map(|()| lab)) {
+            Ok(lab) => what(&lab, tally),
+            Err(error) => tally.check(&format!("clients: their lab starts: {error}"), false),
         }
-        lab(&["down"]);
     }
 
     /// Runs a test script on a node. Each line it prints is a client's command and its result.
-    fn play(&self, trial: &Path, name: &str, tally: &mut Tally) {
-        let mut command = self.systole();
+    fn play(&self, lab: &Lab, trial: &Path, name: &str, tally: &mut Tally) {
+        let mut command = lab.command("exec", &["alpha"]);
         command
-            .args(["lab", "exec", "--dir"])
-            .arg(&self.lab)
-            .args(["alpha", "env", "CLIENT=inside", "EDITOR=true", "WITHIN=8"])
+            .args(["env", "CLIENT=inside", "EDITOR=true", "WITHIN=8"])
             .arg(format!("LOG=/var/tmp/{name}.log"))
             .arg(self.trials.join("world"))
             .arg(&self.dist)

@@ -137,7 +137,13 @@ fn one(args: &DaysArgs, day: &Day, pool: &mut LabPool, tally: &mut Tally) -> boo
     println!("  repeat: {again}");
     if let Some(session) = &mut pool.session {
         session.tell();
-        session.lab.keep = args.keep;
+        if args.keep {
+            session.lab.keep();
+            println!(
+                "kept: systole lab exec --dir {} alpha …",
+                pool.dir.display()
+            );
+        }
     }
     tally.check(&format!("{name}, wrong after step {}", found.number), false);
     // The lab may be in an unknown state.

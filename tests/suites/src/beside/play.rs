@@ -101,7 +101,7 @@ pub(crate) fn play(side: &Side, sequence: &Sequence) -> Result<Vec<Played>, Stri
 /// Carries out a step and returns the exit code of its command.
 fn act(side: &Side, deed: &Deed) -> Result<i32, String> {
     match deed {
-        Deed::Shell { node, command } => return Ok(side.run(node, command).code),
+        Deed::Shell { node, command } => return Ok(side.run(node, command).exit_code()),
         Deed::Put { item, known } => {
             let verb = if *known { "replace" } else { "create" };
             let scope = item.section;
@@ -186,7 +186,7 @@ fn clear(side: &Side) -> Result<(), String> {
         return Err(format!("resources are left:\n{left}"));
     }
     let said = side.run(NODES[0], FORGET);
-    if said.code != 0 {
+    if said.code != Some(0) {
         return Err(format!("attributes are left: {}", said.text.trim()));
     }
     for node in NODES {

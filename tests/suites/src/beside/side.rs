@@ -3,12 +3,12 @@
 use super::sequence::{FENCE_AGENT, Item};
 use std::{
     fs, io,
-    os::unix::{fs::PermissionsExt, process::CommandExt},
+    os::unix::fs::PermissionsExt,
     path::{Path, PathBuf},
-    process::{Child, Command, Stdio},
     thread::sleep,
     time::{Duration, Instant},
 };
+use tests::{Ended, lab::Lab};
 
 /// The lab's names for the nodes.
 pub(crate) const NODES: [&str; 3] = ["alpha", "beta", "gamma"];
@@ -31,8 +31,8 @@ const PEER_ENVIRONMENT: [&str; 4] = [
 const UP_LIMIT: Duration = Duration::from_secs(180);
 /// Time limit for a node's daemons, or for the effects of a command.
 const REST_LIMIT: Duration = Duration::from_secs(90);
-/// Time limit for a command, in seconds.
-const COMMAND_LIMIT_S: &str = "120";
+/// Time limit for a command.
+const COMMAND_LIMIT: Duration = Duration::from_secs(120);
 /// Interval between two looks at a cluster that forms. Each look starts several tools.
 const FORMING_POLL: Duration = Duration::from_secs(1);
 const POLL: Duration = Duration::from_millis(100);
@@ -61,12 +61,9 @@ while [ $quiet -lt 3 ]; do
 	[ $SECONDS -gt 100 ] && { echo "$state"; exit 1; }
 	sleep 0.2
 done
-exec crm_mon --one-shot --inactive --failcounts"#;
-
-/// Closes all other file descriptors.
-const ONLY_OUTPUTS: &str = r#"for fd in /proc/self/fd/*; do
-	fd=${fd##*/}; [ "$fd" -gt 2 ] && eval "exec $fd>&-"
-done; exec "$@""#;
+# Its errors are put last, because only what follows the summary is compared.
+{ errors=$(crm_mon --one-shot --inactive --failcounts 2>&1 >&3); code=$?; } 3>&1
+printf %s "$errors"; exit $code"#;
 
 /// Which of the two clusters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -95,23 +92,14 @@ impl Setup {
     };
 }
 
-/// A running cluster. It ends when this value is dropped, or when this process ends for any reason.
+/// A running cluster. It ends with its lab.
 pub(crate) struct Side {
     pub(crate) kind: Kind,
     setup: Setup,
-    program: PathBuf,
-    dir: PathBuf,
-    /// The process that ends it, or `None` if it is kept.
-    end: Option<Child>,
+    lab: Lab,
     /// The `<nodes>` of its configuration, and its own properties.
     nodes: String,
     properties: String,
-}
-
-/// Result of a command.
-pub(crate) struct Said {
-    pub(crate) code: i32,
-    pub(crate) text: String,
 }
 
 impl Side {
@@ -153,29 +141,25 @@ impl Side {
         keep: bool,
         setup: Setup,
     ) -> Result<Self, String> {
-        let end = if keep {
-            None
-        } else {
-            Some(ender(program, dir))
-        };
-        let side = Self {
-            kind,
-            setup,
-            program: program.to_owned(),
-            dir: dir.to_owned(),
-            end: end.transpose().map_err(|e| format!("start a shell: {e}"))?,
-            nodes: String::new(),
-            properties: String::new(),
+        let lab = match keep {
+            true => Lab::kept(program, dir),
+            false => Lab::new(program, dir)?,
         };
         if !dir.join("lab.json").exists() {
             let nodes = format!("--nodes={}", setup.nodes.len());
             let disk = setup.disk_mib.map(|mib| format!("--disk-mib={mib}"));
-            let mut words = vec!["up", &nodes];
+            let mut words = vec![nodes.as_str()];
             words.extend(disk.as_deref());
             words.extend((kind == Kind::Peer).then_some("--bare"));
-            side.lab(&words)?;
+            lab.up(&words, UP_LIMIT)?;
         }
-        Ok(side)
+        Ok(Self {
+            kind,
+            setup,
+            lab,
+            nodes: String::new(),
+            properties: String::new(),
+        })
     }
 
     /// Adds an agent of the provider `beside` to running nodes, and to `/run/lab/told`.
@@ -194,18 +178,18 @@ impl Side {
 
     /// Lets the nodes of a lab that runs nothing yet run this script.
     pub(crate) fn serve(&self, script: &str) -> Result<(), String> {
-        let written = program(&self.dir.join("shared/peer/service"), script);
+        let written = program(&self.dir().join("shared/peer/service"), script);
         let begun = written.and_then(|()| {
             self.setup
                 .nodes
                 .iter()
                 .try_for_each(|n| self.begin_service(n))
         });
-        begun.map_err(|e| format!("{}: {e}", self.dir.display()))
+        begun.map_err(|e| format!("{}: {e}", self.dir().display()))
     }
 
     fn agents_dir(&self) -> PathBuf {
-        self.dir.join(match self.kind {
+        self.dir().join(match self.kind {
             Kind::Ours => "shared/agents/beside",
             Kind::Peer => "shared/peer/add/usr/lib/ocf/resource.d/beside",
         })
@@ -213,26 +197,26 @@ impl Side {
 
     /// The lab's directory.
     pub(crate) fn dir(&self) -> &Path {
-        &self.dir
+        self.lab.dir()
     }
 
     /// The folder that both see at `/run/lab/told`.
     pub(crate) fn exchange_dir(&self) -> PathBuf {
-        self.dir.join("shared/told")
+        self.dir().join("shared/told")
     }
 
     /// The folder that a node sees at `/run`.
     pub(crate) fn run_of(&self, node: &str) -> PathBuf {
-        self.dir.join("nodes").join(node).join("run")
+        self.dir().join("nodes").join(node).join("run")
     }
 
     /// The lab's log of power switches and lives.
     pub(crate) fn events(&self) -> PathBuf {
-        self.dir.join("events.jsonl")
+        self.dir().join("events.jsonl")
     }
 
     fn install(&self) -> io::Result<()> {
-        let shared = self.dir.join("shared");
+        let shared = self.dir().join("shared");
         for folder in ["calls", "tell"] {
             fs::create_dir_all(self.exchange_dir().join(folder))?;
         }
@@ -261,7 +245,7 @@ impl Side {
             Kind::Peer => "/run/lab/peer/service\n",
             Kind::Ours => "/run/lab/bin/systole\nsupervise\n",
         };
-        let file = self.dir.join("nodes").join(node).join("etc/service");
+        let file = self.dir().join("nodes").join(node).join("etc/service");
         let whole = file.with_extension("new");
         fs::write(&whole, service)?;
         fs::rename(whole, file)
@@ -288,50 +272,20 @@ impl Side {
     }
 
     /// Runs a shell line in a node.
-    pub(crate) fn run(&self, node: &str, line: &str) -> Said {
-        let mut command = Command::new("timeout");
-        command
-            .args(["-k", "5", COMMAND_LIMIT_S])
-            .arg(&self.program);
-        command
-            .args(["lab", "exec", "--dir"])
-            .arg(&self.dir)
-            .arg(node);
+    pub(crate) fn run(&self, node: &str, line: &str) -> Ended {
+        let mut words = vec![node];
         if self.kind == Kind::Peer {
-            command.args(PEER_ENVIRONMENT);
+            words.extend(PEER_ENVIRONMENT);
         }
-        command.args(["bash", "-c", line]).stdin(Stdio::null());
-        match command.output() {
-            Ok(output) => Said {
-                code: output.status.code().unwrap_or(128),
-                text: String::from_utf8_lossy(&output.stdout).into_owned()
-                    + &String::from_utf8_lossy(&output.stderr),
-            },
-            Err(e) => Said {
-                code: 127,
-                text: e.to_string(),
-            },
-        }
+        words.extend(["bash", "-c", line]);
+        self.lab.run("exec", &words, COMMAND_LIMIT)
     }
 
     /// Runs a command of the lab.
     pub(crate) fn lab(&self, words: &[&str]) -> Result<(), String> {
         let (verb, rest) = words.split_first().ok_or("no words")?;
-        // Agents must not inherit file descriptors that this process has open.
-        let mut command = Command::new("bash");
-        command
-            .args(["-c", ONLY_OUTPUTS, "bash"])
-            .arg(&self.program);
-        command
-            .args(["lab", verb, "--dir"])
-            .arg(&self.dir)
-            .args(rest);
-        let output = command.output().map_err(|e| format!("start a lab: {e}"))?;
-        if output.status.success() {
-            return Ok(());
-        }
-        let text = String::from_utf8_lossy(&output.stderr);
-        Err(format!("lab {}: {}", words.join(" "), text.trim()))
+        let ended = self.lab.run(verb, rest, COMMAND_LIMIT);
+        ended.output(&format!("lab {}", words.join(" "))).map(drop)
     }
 
     /// Stops a node's daemons cleanly, or starts them.
@@ -359,7 +313,7 @@ impl Side {
     /// Whether a node's daemons have stopped cleanly.
     pub(crate) fn has_stopped(&self, node: &str) -> bool {
         !self
-            .dir
+            .dir()
             .join("nodes")
             .join(node)
             .join("etc/service")
@@ -395,7 +349,7 @@ impl Side {
         let file = self.exchange_dir().join("new.xml");
         fs::write(&file, xml).map_err(|e| format!("{}: {e}", file.display()))?;
         let line = format!("cibadmin {what} --xml-file /run/lab/told/new.xml");
-        Ok(self.run(self.living(), &line).code)
+        Ok(self.run(self.living(), &line).exit_code())
     }
 
     /// Inserts this side's name of the fence agent.
@@ -409,7 +363,7 @@ impl Side {
 
     /// Returns the first node whose daemons answer.
     pub(crate) fn living(&self) -> &'static str {
-        let answers = |node: &&&str| self.run(node, "timeout 4 crmadmin -D").code == 0;
+        let answers = |node: &&&str| self.run(node, "timeout 4 crmadmin -D").code == Some(0);
         self.setup.nodes.iter().find(answers).unwrap_or(&NODES[0])
     }
 
@@ -423,7 +377,7 @@ impl Side {
     pub(crate) fn rest(&self) -> Result<String, String> {
         for node in self.setup.nodes {
             let said = self.run(node, REST);
-            match said.code {
+            match said.exit_code() {
                 0 => return Ok(said.text),
                 NOBODY => {}
                 _ => {
@@ -438,15 +392,6 @@ impl Side {
     }
 }
 
-impl Drop for Side {
-    fn drop(&mut self) {
-        if let Some(mut end) = self.end.take() {
-            drop(end.stdin.take());
-            let _ = end.wait();
-        }
-    }
-}
-
 /// Whether the output of `crm_mon` lists all of these nodes as online.
 pub(crate) fn are_online(status: &str, nodes: &[&str]) -> bool {
     let online = status
@@ -456,15 +401,6 @@ pub(crate) fn are_online(status: &str, nodes: &[&str]) -> bool {
     nodes
         .iter()
         .all(|node| online.split(' ').any(|word| word == *node))
-}
-
-/// Starts a shell that removes the lab when our end of its input is closed for any reason.
-fn ender(program: &Path, dir: &Path) -> io::Result<Child> {
-    let mut shell = Command::new("sh");
-    shell.args(["-c", r#"cat; "$0" lab down --dir "$1"; rm -rf "$1""#]);
-    shell.arg(program).arg(dir).process_group(0);
-    let quiet = shell.stdout(Stdio::null()).stderr(Stdio::null());
-    quiet.stdin(Stdio::piped()).spawn()
 }
 
 fn program(file: &Path, text: &str) -> io::Result<()> {

@@ -3,7 +3,7 @@
 use super::{
     dice::Dice,
     kinds::Kind,
-    lab::Lab,
+    lab,
     model::Model,
     play::{LabSession, Wrong},
     steps::{self, Step},
@@ -22,7 +22,7 @@ impl LabPool {
     pub(super) fn open(&mut self) -> Result<&mut LabSession, String> {
         let session = match self.session.take() {
             Some(session) => session,
-            None => LabSession::open(Lab::up(&self.program, &self.dir)?)?,
+            None => LabSession::open(lab::up(&self.program, &self.dir)?)?,
         };
         Ok(self.session.insert(session))
     }

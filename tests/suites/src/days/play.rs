@@ -3,7 +3,7 @@
 use super::{
     checks::{self, Scene},
     dice::Dice,
-    lab::Lab,
+    lab,
     look::{Said, Seen},
     model::{Model, NODES, Resource},
     news::{DAEMONS, Logs, News},
@@ -14,6 +14,7 @@ use std::{
     fs, thread,
     time::{Duration, Instant},
 };
+use tests::{Ended, lab::Lab};
 
 /// Time limit for a command. Each agent's timeouts are shorter.
 const COMMAND: Duration = Duration::from_secs(60);
@@ -48,7 +49,7 @@ impl LabSession {
     /// Uses a lab whose own configuration will be replaced by the first step.
     pub(super) fn open(lab: Lab) -> Result<Self, String> {
         Ok(Self {
-            seen: lab.look()?,
+            seen: lab::look(&lab)?,
             logs: Logs::of(lab.dir()),
             model: Model::default(),
             typed: Vec::new(),
@@ -116,16 +117,19 @@ impl LabSession {
     /// Runs a command that must succeed in time, and returns its output.
     fn command(&mut self, node: &str, line: &str) -> Result<String, Wrong> {
         let began = Instant::now();
-        let ended = self.lab.on(node, line, COMMAND + REST);
+        let ended = self.lab.sh(node, line, COMMAND + REST);
         let took = began.elapsed().as_secs_f64();
         self.typed.push(format!("{took:5.2} s  {node}: {line}"));
-        let how = match ended.code {
+        let how = match ended.exit_code() {
             0 if took < COMMAND.as_secs_f64() => return Ok(ended.text),
             0 => format!("took {took:.0} s"),
-            124 => format!("did not end within {took:.0} s"),
+            Ended::TIMED_OUT => format!("did not end within {took:.0} s"),
             code => format!("failed with exit code {code}"),
         };
-        Err((DONE, format!("{node}: {line}: {how}: {}", ended.text)))
+        Err((
+            DONE,
+            format!("{node}: {line}: {how}: {}", ended.text.trim()),
+        ))
     }
 
     /// Reads the configuration, replaces its resources and constraints, and writes it back.
@@ -138,7 +142,7 @@ impl LabSession {
             _ => head.to_owned(),
         };
         let xml = format!("{head}{}</configuration>", model.xml());
-        let file = self.lab.shared().join("new.xml");
+        let file = lab::shared(&self.lab).join("new.xml");
         fs::write(&file, xml).map_err(|e| (DONE, format!("{}: {e}", file.display())))?;
         let line = "cibadmin --replace --scope configuration --xml-file /run/lab/days/new.xml";
         self.command(node, line).map(drop)
@@ -146,7 +150,7 @@ impl LabSession {
 
     /// Checks that everything that was there before the step is still there and was not restarted.
     pub(super) fn untouched(&self, what: &Untouched, before: &Model) -> Result<(), Wrong> {
-        let now = self.lab.look().map_err(|e| (DONE, e))?;
+        let now = lab::look(&self.lab).map_err(|e| (DONE, e))?;
         let counted = before.resources().filter(|(top, resource)| {
             what.top.as_ref().is_none_or(|t| *t == top.id) && !what.but.contains(&resource.id)
         });
@@ -172,14 +176,14 @@ impl LabSession {
             println!("    {line}");
         }
         let node = self.anywhere(&self.model.clone());
-        let ended = self.lab.on(node, "crm_mon -1rf", COMMAND);
+        let ended = self.lab.sh(node, "crm_mon -1rf", COMMAND);
         for line in ended.text.lines() {
             println!("    | {line}");
         }
         for node in NODES {
             let logs = DAEMONS.map(|log| format!("/run/node/{log}")).join(" ");
             let latest = format!("tail -q -n 40 {logs}");
-            let log = self.lab.on(node, &latest, COMMAND);
+            let log = self.lab.sh(node, &latest, COMMAND);
             for line in log.text.lines() {
                 println!("    {node}| {line}");
             }
@@ -235,8 +239,8 @@ impl LabSession {
     pub(super) fn look(&mut self, plan: &Plan, news: &mut News) -> Vec<Wrong> {
         news.add(self.logs.news());
         let node = self.anywhere(&self.model.clone());
-        let looked = self.lab.look();
-        match looked.and_then(|seen| Ok((seen, self.lab.said(node)?))) {
+        let looked = lab::look(&self.lab);
+        match looked.and_then(|seen| Ok((seen, lab::said(&self.lab, node)?))) {
             Ok((seen, said)) => self.compare(plan, news, seen, said),
             Err(error) => {
                 let fenced = news.fenced.iter().map(|f| (checks::FENCED, f.clone()));
