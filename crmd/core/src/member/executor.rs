@@ -123,7 +123,7 @@ struct Current {
     job: Job,
     /// The action as ordered, if it runs with the parameters the resource was started with instead.
     ordered: Option<AgentAction>,
-    /// A recurring operation that was cancelled while running: its result is discarded.
+    /// It was cancelled while running, or killed to make way for a stop: its result is discarded.
     unwanted: bool,
     /// The configured time-outs for taking it back, once it is being killed.
     undo_limits: Option<StopLimits>,
@@ -397,7 +397,7 @@ impl Executor {
         own: &mut Own,
         out: &mut Vec<Command>,
     ) {
-        self.enqueue(Job {
+        let job = Job {
             action,
             transition_key,
             target_rc: 0,
@@ -405,7 +405,11 @@ impl Executor {
             order: None,
             queued_ms: now.mono_ms,
             cut_off: None,
-        });
+        };
+        match job.changes_state() {
+            true => self.overtake_checks(job, out),
+            false => self.enqueue(job),
+        }
         self.begin_all(now, own, out);
     }
 
@@ -562,7 +566,7 @@ impl Executor {
         let unseen = (blind && scheduler::history::cannot_run(history::effective_rc(outcome)))
             .then(|| not_seen(outcome, self.started.is_promoted(&resource)));
         let outcome = moved.as_ref().or(unseen.as_ref()).unwrap_or(outcome);
-        if self.is_to_be_looked_for_anew(&current) {
+        if !current.unwanted && self.is_to_be_looked_for_anew(&current) {
             if current.job.cut_off.is_none() {
                 out.push(Command::Journal(JournalRecord::Ended { exec }));
             }

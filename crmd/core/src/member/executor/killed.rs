@@ -1,5 +1,5 @@
-//! Kills starts and promotions when the node loses its quorum, because everything must be stopped within a limited time.
-//! That is not a failure: a start is followed by a stop, a promotion by a demotion.
+//! Kills what holds up the stops when the node loses its quorum, because everything must be stopped within a limited time.
+//! That is not a failure: a start is followed by a stop, a promotion by a demotion, and a check simply has no result.
 
 use super::*;
 
@@ -20,6 +20,22 @@ impl Executor {
                 None => out.push(Command::KillAgent { exec: current.exec }),
             }
         }
+    }
+
+    /// Queues a stop or demotion ahead of the resource's monitors and notifications, and kills the one that is running. Such an
+    /// operation may wait for the quorum until its time-out, which the other nodes do not allow for (safety.md, 27).
+    pub(super) fn overtake_checks(&mut self, job: Job, out: &mut Vec<Command>) {
+        let resource = job.action.resource.clone();
+        let slot = self.slots.entry(resource.clone()).or_default();
+        // A probe after a restart of the daemon stands for the operation that was interrupted.
+        let is_check = |job: &Job| !job.changes_state() && job.cut_off.is_none();
+        let last_change = slot.queue.iter().rposition(|queued| !is_check(queued));
+        slot.queue.insert(last_change.map_or(0, |at| at + 1), job);
+        if let Some(current) = slot.current.as_mut().filter(|c| is_check(&c.job)) {
+            current.unwanted = true;
+            out.push(Command::KillAgent { exec: current.exec });
+        }
+        self.queued.insert(resource);
     }
 
     /// Takes back what was killed while it was coming up, because nobody knows how far it got.

@@ -693,3 +693,55 @@ fn monitors_resume_spread_over_their_interval() {
         .filter(|ms| !b.tick(*ms).is_empty());
     assert_eq!(Vec::from_iter(times), [100_000, 102_500, 105_000, 107_500]);
 }
+
+/// The node has lost its quorum and demotes the resource by itself. Returns what is killed, and what is started.
+fn demote_without_quorum(b: &mut Bench) -> (Vec<ExecId>, Vec<ExecId>) {
+    let (own, out) = (&mut b.own, &mut b.out);
+    let key = "1:1:0:isolated".to_owned();
+    b.executor
+        .run_own(at(5_000), action("demote", 0), key, own, out);
+    let killed = b.out.iter().filter_map(|command| match command {
+        Command::KillAgent { exec } => Some(*exec),
+        _ => None,
+    });
+    (killed.collect(), b.started())
+}
+
+#[test]
+fn without_a_quorum_a_demotion_waits_for_no_monitor_or_notification() {
+    for (operation, interval_ms) in [("monitor", 3_000), ("monitor", 0), ("notify", 0)] {
+        let mut b = Bench::new();
+        let start = b.run(1, "start", 0)[0];
+        b.done(10, start, 0);
+        // The agent retries a change of the configuration until it has a quorum, and a deeper monitor is queued behind it.
+        let hanging = b.run(1, operation, interval_ms)[0];
+        assert!(b.run(1, "monitor", 60_000).is_empty());
+        assert_eq!(demote_without_quorum(&mut b), (vec![hanging], vec![]));
+
+        let cancelled = AgentOutcome {
+            status: ExecStatus::Cancelled,
+            ..done(1)
+        };
+        b.executor
+            .agent_done(at(5_010), hanging, &cancelled, &mut b.own, &mut b.out);
+        let begun = b.out.iter().filter_map(|command| match command {
+            Command::RunAgent { action, .. } => Some(action.operation.as_str()),
+            _ => None,
+        });
+        assert_eq!(begun.collect::<Vec<_>>(), ["demote"], "after {operation}");
+        // Being killed is no failure of the resource.
+        assert!(b.own.status().attributes.is_empty());
+        assert!(
+            !b.own.status().resources["r"]
+                .children()
+                .any(history::is_last_failure)
+        );
+    }
+}
+
+#[test]
+fn without_a_quorum_a_stop_that_is_under_way_is_not_killed() {
+    let mut b = Bench::new();
+    b.run(1, "stop", 0);
+    assert_eq!(demote_without_quorum(&mut b), (vec![], vec![]));
+}
