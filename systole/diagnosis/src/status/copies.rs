@@ -6,7 +6,7 @@ use crate::{
     verification::data_loss,
 };
 use cib::Element;
-use scheduler::view::{Role, View};
+use scheduler::view::{NodeIndex, Role, View};
 
 /// The ways in which the configuration would lose data.
 pub(super) fn risks(cib: &Element) -> impl Iterator<Item = Problem> {
@@ -30,22 +30,39 @@ fn without_last_primary(server: &Server, last: &str, view: &View) -> Option<Prob
         .filter(|n| n.online)
         .map(|n| n.name.as_str())
         .collect();
-    if nodes.is_empty() || nodes.contains(&last) || instances().any(|r| r.role == Role::Promoted) {
+    if nodes.is_empty() || instances().any(|r| r.role == Role::Promoted) {
         return None;
     }
-    let name = &view
-        .resources
-        .get(view.top_of(instances().next()?.parent?))?
-        .name;
+    let top = view.top_of(instances().next()?.parent?);
+    let name = &view.resources.get(top)?.name;
+    let choose = format!(
+        "crm_attribute --name {} --update NODE",
+        server.last_primary_property()
+    );
+    if !nodes.contains(&last) {
+        return Some(problem(
+            format!(
+                "{name} waits for {last}, which was its last primary: the data on {} may be older.",
+                nodes.join(", ")
+            ),
+            format!(
+                "let {name} run on {last} again. To go on with the data of another NODE, and lose the writes that it lacks: {choose}"
+            ),
+        ));
+    }
+    let is_last = |at: NodeIndex| view.nodes.get(at).is_some_and(|node| node.name == last);
+    let mut bans = view
+        .bans
+        .iter()
+        .filter(|ban| ban.score <= -cib::value::INFINITY);
+    let ban = bans.find(|ban| view.top_of(ban.resource) == top && is_last(ban.node))?;
     Some(problem(
         format!(
-            "{name} waits for {last}, which was its last primary: the data on {} may be older.",
-            nodes.join(", ")
+            "{name} has no primary: its agent promotes only {last}, the last primary that it knows of, and {} forbids that.",
+            ban.id
         ),
         format!(
-            "let {name} run on {last} again. To go on with the data of another NODE, and lose the writes that it lacks: \
-             crm_attribute --name {} --update NODE",
-            server.last_primary_property()
+            "if another NODE was the primary after {last}, wait until it is back, and then choose it: {choose}. If none was, delete that constraint"
         ),
     ))
 }
