@@ -19,6 +19,7 @@ mod parse;
 pub mod patch;
 pub mod path;
 pub mod pattern;
+pub mod rooms;
 pub mod schema;
 pub mod secrets;
 pub mod store;

@@ -14,6 +14,7 @@ mod network;
 pub mod pauses;
 pub mod pending;
 mod problems;
+mod rooms;
 mod services;
 mod split_address;
 mod votes;
@@ -273,6 +274,9 @@ struct Answer {
     loss: Option<Loss>,
     /// Which nodes can be lost at the same time.
     at_once: Option<String>,
+    /// The rooms of the nodes, if there are several.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    rooms: Vec<rooms::Room>,
     /// Members that do not hear each other.
     cuts: Vec<Cut>,
     resources: Vec<ResourceState>,
@@ -578,6 +582,12 @@ impl Answer {
             )
         });
         notes.splice(..0, copies::risks(cib));
+        // A file does not say who votes, and knows no witness.
+        let rooms = match live.is_some() && cluster.quorum && !is_limited {
+            true => rooms::of(cib, &votes),
+            false => Vec::new(),
+        };
+        notes.extend(rooms::note(&rooms));
         notes.extend(live.into_iter().flat_map(fencing::past_loops));
         notes.extend(live.and_then(|live| fencing.unknown_times(live)));
         notes.extend(live.and_then(network::late));
@@ -616,6 +626,7 @@ impl Answer {
             fencing,
             at_once: loss.as_ref().and(live).and_then(|_| votes.at_once()),
             loss,
+            rooms,
             resources: resources(view, now_s),
             cuts,
             problems,
@@ -637,7 +648,12 @@ impl Answer {
         lines.extend(pauses.map(|pause| format!("           {}", pauses::line(pause))));
         let online = self.nodes.iter().filter(|n| n.state == "online").count();
         lines.extend(self.loss.as_ref().map(|loss| loss.line(online)));
-        lines.extend(self.at_once.iter().map(|text| format!("           {text}")));
+        let spare = self
+            .at_once
+            .clone()
+            .into_iter()
+            .chain(rooms::line(&self.rooms));
+        lines.extend(spare.map(|text| format!("           {text}")));
         lines
     }
 

@@ -188,3 +188,37 @@ fn two_that_were_both_declared_down_do_not_go_on_side_by_side() {
         serves(gone).contains(other(gone))
     });
 }
+
+/// Without rooms, the three nodes would vote and the witness would not, so the larger room could not be lost.
+#[test]
+#[ignore = "needs a lab"]
+fn with_a_witness_the_larger_of_two_rooms_can_be_lost() {
+    let Some(program) = executable("rooms") else {
+        return;
+    };
+    let on_gamma = r#"<rsc_location id="web-on-gamma" rsc="web" node="gamma" score="INFINITY"/>"#;
+    let cluster = Cluster::with(&program, &["--guests", "1", "--witness"], WEB, on_gamma);
+    for (node, room) in NODES.into_iter().zip(["east", "east", "west"]) {
+        cluster.run(&format!(
+            "crm_attribute --node {node} --name site --update {room}"
+        ));
+    }
+    let status = || cluster.lab.sh("gamma", "systole status").text;
+    eventually("the votes are spread", || {
+        status().contains("room east or west can be lost")
+    });
+    let before = cluster.events(0).len();
+    for verb in ["pause", "off"] {
+        PAIR.iter().for_each(|node| cluster.lab.must(verb, &[node]));
+    }
+    eventually("gamma and the witness have fenced the other room", || {
+        let history = cluster.lab.sh("gamma", "stonith_admin --history '*'").text;
+        PAIR.iter()
+            .all(|node| history.contains(&format!("reboot of {node}")))
+    });
+    eventually("the room is back with one vote", || {
+        status().contains("room east or west can be lost")
+    });
+    cluster.wait_all_online("gamma");
+    assert_eq!(cluster.events(before), []);
+}

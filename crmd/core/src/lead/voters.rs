@@ -1,5 +1,7 @@
 //! Which members vote. It owns the change that Raft was last asked for, and the broken paths that bear on the choice.
 
+mod rooms;
+
 use crate::{
     command::{Command, Severity},
     ids::{NodeName, RaftId},
@@ -8,9 +10,10 @@ use crate::{
     member::{Facts, Outbox, power::Power},
 };
 use cib::fencing::Action;
+use rooms::Room;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Maximum number of voters.
+/// Maximum number of voters, except while one is being exchanged.
 const VOTERS: usize = 7;
 
 /// The choice of the voters in one term.
@@ -96,14 +99,44 @@ impl Voters {
         out.push(Command::ChangeVoters { voters, learners });
     }
 
-    /// The voters that there should be: members that are present or may be running resources, at most seven. If that is
+    /// The voters that there should be.
+    pub(super) fn wanted(&self, facts: &Facts, power: &Power) -> BTreeSet<RaftId> {
+        let voters = self.whatever_their_rooms(facts, power);
+        let state = &facts.state;
+        if voters.len() >= state.members.len() {
+            return voters;
+        }
+        let named = cib::rooms::by_node(&state.cib);
+        if named.is_empty() && (state.witnesses.is_empty() || voters.len() < VOTERS) {
+            return voters;
+        }
+        let members = state.members.iter().map(|(name, m)| {
+            let is_present = facts.is_present(name);
+            let is_cut = self.lasting_cuts(facts).any(|ends| ends.contains(name));
+            let stays = !facts.is_leaving(name) && self.may_vote(facts, name, m.is_active());
+            rooms::Member {
+                id: m.member.raft_id,
+                room: match state.witnesses.contains(&m.member.raft_id) {
+                    true => Room::Witnesses,
+                    false => Room::Nodes(named.get(&**name).copied()),
+                },
+                votes: facts.raft.may_vote(m.member.raft_id),
+                may_lose_vote: is_present && name != facts.me(),
+                may_get_vote: is_present && stays && !is_cut,
+            }
+        });
+        rooms::spread(voters, &members.collect::<Vec<_>>())
+    }
+
+    /// The voters without regard to rooms: members that are present or may be running resources, at most seven. If that is
     /// an even number, a member that is away but has a vote keeps it: this changes nothing while it is away, and when
     /// another is lost after it has come back, the remaining two are a majority. If there is no such member, the fourth
     /// or sixth (`odd_one_out`) only follows the log for now. Halves that can fence each other do not need a tie-breaker
     /// that does not boot: the surviving half takes over. A leader never removes its own vote: if it failed with that entry in
     /// its log alone, nobody could be elected. The next leader does it.
-    pub(super) fn wanted(&self, facts: &Facts, power: &Power) -> BTreeSet<RaftId> {
-        let eligible: Vec<RaftId> = facts
+    fn whatever_their_rooms(&self, facts: &Facts, power: &Power) -> BTreeSet<RaftId> {
+        let own = facts.identity.member.raft_id;
+        let mut eligible: Vec<RaftId> = facts
             .state
             .members
             .iter()
@@ -111,6 +144,8 @@ impl Voters {
             .filter(|(name, _)| !facts.is_absent_witness(name))
             .map(|(_, m)| m.member.raft_id)
             .collect();
+        // During an exchange, one voter too many is eligible.
+        eligible.sort_by_key(|id| !(*id == own && facts.raft.may_vote(own)));
         let mut voters: BTreeSet<RaftId> = eligible
             .iter()
             .copied()
@@ -127,7 +162,6 @@ impl Voters {
             }
         }
         let boots = self.somebody_boots(facts, power, &voters);
-        let own = facts.identity.member.raft_id;
         let mut witnesses = facts.state.witnesses.iter();
         if (voters.len() != 2 || !boots)
             && voters.len().is_multiple_of(2)
