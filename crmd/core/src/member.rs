@@ -6,6 +6,7 @@ mod addresses;
 pub mod alerts;
 pub(crate) mod boots;
 mod clocks;
+mod compat;
 pub(crate) mod concerns;
 pub(crate) mod dampening;
 mod devices;

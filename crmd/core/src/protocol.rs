@@ -4,6 +4,7 @@ pub mod agents;
 pub(crate) mod attributes;
 pub(crate) mod cause;
 pub mod command;
+pub mod confirmation;
 pub mod entry;
 pub mod generation;
 pub mod ids;

@@ -170,7 +170,7 @@ pub struct Offer {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Grade {
-    /// Switched off, and the device reported "off" when asked afterwards.
+    /// The device reported "off" when asked afterwards. If it only guards access, the node may still be running.
     VerifiedOff,
     /// The device only accepted the command, but is declared trusted.
     AcknowledgedTrusted,

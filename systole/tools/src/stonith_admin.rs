@@ -325,7 +325,10 @@ fn act(fencing: &mut Fencing, arguments: &Arguments) -> Result<CommandResult, Da
         client: format!("{}.{}", arguments.client, std::process::id()),
         reason: arguments.reason.clone(),
     })?;
+    let access =
+        document().and_then(|cib| show::of_access(&reply.grade, action, &reply.device, &cib));
     Ok(CommandResult::Fenced {
+        access,
         action,
         target: target.clone(),
         reply,
@@ -429,8 +432,16 @@ fn forget(target: &str) -> Result<CommandResult, DaemonError> {
 }
 
 fn history(target: &str) -> Result<CommandResult, DaemonError> {
-    let (events, complete) = events(target)?;
+    let (mut events, complete) = events(target)?;
+    if let Some(cib) = complete.then(document).flatten() {
+        events.iter_mut().for_each(|e| e.look_up_devices(&cib));
+    }
     Ok(CommandResult::History { events, complete })
+}
+
+/// The document that says what kind each device is. A result is shown without it, too.
+fn document() -> Option<cib::Element> {
+    Daemon::connect().and_then(|mut d| d.document()).ok()
 }
 
 /// Returns the fencing history, and whether it is that of the whole cluster. While crmd does not answer, it is only

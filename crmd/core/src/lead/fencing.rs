@@ -13,6 +13,7 @@ use crate::{
     broken::{self, Breakage},
     cause::Cause,
     command::{Command, FenceOrder, Severity},
+    confirmation::Confirmation,
     entry::{Entry, Grade},
     history,
     ids::NodeName,
@@ -187,31 +188,38 @@ impl Lead<'_> {
             return;
         };
         let fencing = self.c.fencing.remove(intent);
-        let (severity, text) = match result {
-            Ok(_) if fencing.as_ref().is_some_and(|f| f.action == Action::On) => (
+        let action = fencing.as_ref().map_or(Action::Off, |f| f.action);
+        let confirmed =
+            |grade: &Grade| Confirmation::of(*grade, action, device, &self.local.state.cib);
+        let (severity, text) = match result.as_ref().map(confirmed) {
+            Ok(Confirmation::AccessRestored) => (
+                Severity::Info,
+                format!("{target} got its access back ({device})"),
+            ),
+            Ok(_) if action == Action::On => (
                 Severity::Info,
                 format!("{target} was switched on ({device})"),
             ),
-            Ok(Grade::Asked) => (
+            Ok(Confirmation::Asked) => (
                 Severity::Warning,
                 format!(
                     "{target} was only asked to shut down ({device}): its resources wait until it has rebooted, or \
                      until someone confirms that it is down: stonith_admin --confirm {target}"
                 ),
             ),
-            Ok(Grade::Acknowledged) => (
+            Ok(Confirmation::Acknowledged) => (
                 Severity::Warning,
                 format!(
                     "{device} has accepted the command against {target}, which does not prove that it is down"
                 ),
             ),
-            Ok(grade) if device.is_empty() => (
+            Ok(how) if device.is_empty() => (
                 Severity::Info,
-                format!("{target} is known to have been down ({})", grade.in_words()),
+                format!("{target} is known to have been down ({how})"),
             ),
-            Ok(grade) => (
+            Ok(how) => (
                 Severity::Info,
-                format!("{target} was fenced by {device} ({})", grade.in_words()),
+                format!("{target} was fenced by {device} ({how})"),
             ),
             Err(reason) => (
                 Severity::Error,

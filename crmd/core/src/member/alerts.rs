@@ -10,13 +10,14 @@ mod hooks;
 
 pub use crate::command::Call;
 use crate::{
+    confirmation::Confirmation,
     entry::Grade,
     history::{effective_rc, status_code},
     ids::NodeName,
     input::{AgentOutcome, ExecStatus},
     view::Concern,
 };
-use cib::{Element, value};
+use cib::{Element, fencing::Action, value};
 pub(crate) use hooks::Alerts;
 use std::{collections::BTreeMap, fmt::Write};
 
@@ -112,7 +113,7 @@ pub fn calls(document: &Element, event: &Event, teller: Teller<'_>) -> Vec<Call>
         };
         for settings in Settings::of(document, alert, teller.now_s) {
             let mut environment = settings.parameters;
-            environment.extend(about(event));
+            environment.extend(about(document, event));
             let mut say = |name: &str, value: String| {
                 environment.insert(format!("CRM_alert_{name}"), value);
             };
@@ -269,7 +270,7 @@ fn is_variable(name: &str) -> bool {
 }
 
 /// The `CRM_alert_*` variables that describe the event.
-fn about(event: &Event) -> BTreeMap<String, String> {
+fn about(document: &Element, event: &Event) -> BTreeMap<String, String> {
     let mut variables = BTreeMap::new();
     let mut say = |name: &str, value: String| {
         variables.insert(format!("CRM_alert_{name}"), value);
@@ -301,7 +302,7 @@ fn about(event: &Event) -> BTreeMap<String, String> {
             say("kind", "fencing".to_owned());
             say("node", target.to_string());
             say("task", action.clone());
-            say("desc", fencing_words(event));
+            say("desc", fencing_words(document, event));
             let rc = if result.is_ok() {
                 0
             } else {
@@ -348,7 +349,7 @@ fn about(event: &Event) -> BTreeMap<String, String> {
     variables
 }
 
-fn fencing_words(event: &Event) -> String {
+fn fencing_words(document: &Element, event: &Event) -> String {
     let Event::Fencing {
         target,
         action,
@@ -371,7 +372,8 @@ fn fencing_words(event: &Event) -> String {
     let _ = write!(text, " for {origin}: ");
     match result {
         Ok(grade) => {
-            let _ = write!(text, "OK ({})", grade.in_words());
+            let how = Confirmation::of(*grade, Action::of(action), device, document);
+            let _ = write!(text, "OK ({how})");
         }
         Err(reason) => {
             let _ = write!(text, "failed: {reason}");

@@ -99,8 +99,13 @@ impl Devices {
 
     /// Whether a level has verified that a node has lost its access, and has left it running.
     pub(crate) fn has_cut_off(&self, level: &str, grade: Grade) -> bool {
+        grade == Grade::VerifiedOff && self.guard_only_access(level)
+    }
+
+    /// Whether a level acts on a node's access, and leaves the machine alone.
+    pub(super) fn guard_only_access(&self, level: &str) -> bool {
         let has = |kind| self.among(level, kind).next().is_some();
-        grade == Grade::VerifiedOff && has(Kind::Access) && !has(Kind::Power) && !has(Kind::Message)
+        has(Kind::Access) && !has(Kind::Power) && !has(Kind::Message)
     }
 
     /// Whether a device of this level is told to reboot a machine in one step.

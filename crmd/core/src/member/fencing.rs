@@ -4,6 +4,7 @@
 use crate::{
     cause::THE_CLUSTER,
     command::{Command, FenceOrder, Severity},
+    confirmation::Confirmation,
     entry::{self, Entry, Grade},
     ids::{NodeName, RaftId},
     input::{ClientId, DeviceSays, FenceOutcome},
@@ -201,7 +202,7 @@ impl Local {
                     format!(
                         "{device} cannot prove that {target} is down ({}), so this node may not take over: \
                          make sure that {target} is off, then run: stonith_admin --confirm {target}",
-                        grade.in_words()
+                        Confirmation::from(*grade)
                     )
                 })
             }

@@ -353,11 +353,12 @@ impl Default for Ports {
     }
 }
 
-/// How certain it is that a node is down. safety.md, 24 lists what each grade permits.
+/// How certain it is that a node is down. safety.md, 24 lists what each grade permits. People are shown a
+/// [`Confirmation`](crate::confirmation::Confirmation).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Grade {
-    /// Switched off, and the device reported "off" when queried afterwards.
+    /// The device reported "off" when queried afterwards. If it only guards access, the node may still be running.
     VerifiedOff,
     /// The node came back in a new life.
     NewLife,
@@ -384,19 +385,6 @@ impl Grade {
             | Self::WatchdogElapsed
             | Self::Human => true,
             Self::Acknowledged | Self::Asked => false,
-        }
-    }
-
-    /// For people.
-    pub(crate) fn in_words(self) -> &'static str {
-        match self {
-            Self::VerifiedOff => "verified off",
-            Self::NewLife => "came back with a new life",
-            Self::Acknowledged => "acknowledged by the device only",
-            Self::AcknowledgedTrusted => "acknowledged by a trusted device",
-            Self::WatchdogElapsed => "its watchdog has reset it",
-            Self::Asked => "asked only",
-            Self::Human => "a person said so",
         }
     }
 

@@ -570,6 +570,25 @@ impl Fencer {
         !op.attempts.is_empty()
     }
 
+    /// The grade for the log. The "off" of a level that only guards access is not about the machine (safety.md, 39).
+    fn outcome_in_words(&self, grade: Grade, action: Action, level: &str) -> &'static str {
+        let kind_of = |id| {
+            self.registry
+                .devices
+                .get(id)
+                .map_or(Kind::Power, Device::effect)
+        };
+        let has = |kind| level.split(',').any(|id| kind_of(id) == kind);
+        let is_of_access = has(Kind::Access) && !has(Kind::Power) && !has(Kind::Message);
+        match grade {
+            Grade::VerifiedOff if is_of_access && action.fences() => {
+                "cut off from its storage or network, not switched off"
+            }
+            Grade::VerifiedOff if is_of_access => "access given back",
+            grade => grade.name(),
+        }
+    }
+
     /// Answers everybody who asked, and records the result.
     pub(super) fn finish(
         &mut self,
@@ -614,7 +633,7 @@ impl Fencer {
                     "done by {} from {}, {}",
                     reply.device,
                     reply.by_node,
-                    grade.name()
+                    self.outcome_in_words(*grade, request.action(), &reply.device)
                 ),
             ),
             Err(reason) => (Severity::Error, format!("failed: {reason}")),

@@ -5,8 +5,11 @@ use super::{
     call::{self, call},
     output::say,
 };
+use cib::fencing::Action;
 use clap::Args;
 use crmd_core::{
+    confirmation::Confirmation,
+    entry::Grade,
     ids::NodeName,
     request::Request,
     view::{NodeView, TakeoverView},
@@ -42,10 +45,16 @@ impl Takeover {
             return Err("a node has come or gone in the meantime; nothing was changed: run the command again".into());
         }
         let origin = format!("{}@{}", client::daemon::origin(), view.node);
+        let document = call::document(config).await?;
+        let how =
+            |devices: &str| Confirmation::of(Grade::VerifiedOff, Action::Off, devices, &document);
         for node in gone {
             say(format_args!("Trying to power off {node}…"));
             match switch_off(config, &view, node, &origin).await {
-                Ok(()) => say(format_args!("{node} is off.")),
+                Ok(devices) if how(&devices) == Confirmation::CutOff => say(format_args!(
+                    "{devices} has only cut {node} off from its storage or network; relying on your word that it is off."
+                )),
+                Ok(_) => say(format_args!("{node} is off.")),
                 Err(reason) => say(format_args!(
                     "{node} could not be powered off ({reason}); relying on your word that it is off."
                 )),
@@ -82,13 +91,13 @@ fn to_remove(view: &NodeView) -> Result<&[NodeName], Failure> {
     }
 }
 
-/// Has the fence devices of this node power another one off and leave it off.
+/// Has the fence devices of this node power another one off and leave it off. Returns those that have reported "off".
 async fn switch_off(
     config: &Config,
     view: &NodeView,
     node: &str,
     origin: &str,
-) -> Result<(), String> {
+) -> Result<String, String> {
     let socket = config.paths.stonithd_socket();
     let limit_ms = config.timing.local_connect_timeout_ms;
     let channel = transport::local::connect(&socket, limit_ms).await;
@@ -105,7 +114,7 @@ async fn switch_off(
     let reply = client.execute(request).await;
     let reply = reply.map_err(|s| s.message().to_owned())?.into_inner();
     match reply.done && reply.grade == "verified-off" {
-        true => Ok(()),
+        true => Ok(reply.device),
         false if reply.done => Err(format!("the device only reports '{}'", reply.grade)),
         false => Err(reply.reason),
     }

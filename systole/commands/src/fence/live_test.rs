@@ -1,5 +1,6 @@
 //! `systole fence test`: fences a node for real, to see that it works before it is needed.
 
+use cib::{Element, fencing::Action};
 use clap::Args;
 use client::{
     Failure,
@@ -10,7 +11,7 @@ use client::{
     source::{Source, of_daemon},
     values,
 };
-use crmd_core::{request::Request, view::MemberView};
+use crmd_core::{confirmation::Confirmation, request::Request, view::MemberView};
 use diagnosis::status;
 use proto::fencing::{AskRequest, FenceReply};
 use std::{
@@ -50,6 +51,7 @@ impl LiveTest {
             );
             return Err(Failure::new(exit::UNSAFE, text));
         }
+        let document = source.document()?;
         let begun = Instant::now();
         let reply = self.fence(node)?;
         if !reply.done {
@@ -60,7 +62,10 @@ impl LiveTest {
             return Err(Failure::new(exit::ERROR, text));
         }
         // Printed at once, because the user is waiting.
-        print(&format!("{}\n", confirmed(node, &reply, begun.elapsed())));
+        print(&format!(
+            "{}\n",
+            confirmed(node, &reply, &document, begun.elapsed())
+        ));
         if !reply.reason.is_empty() {
             print(&format!("Earlier attempts failed: {}.\n", reply.reason));
         }
@@ -159,24 +164,37 @@ impl LiveTest {
     }
 }
 
-/// Describes how it is known that the node was off.
-fn confirmed(node: &str, reply: &FenceReply, took: Duration) -> String {
+/// Describes how it is known that the node was fenced.
+fn confirmed(node: &str, reply: &FenceReply, document: &Element, took: Duration) -> String {
     let FenceReply {
-        device, by_node, ..
+        device,
+        by_node,
+        grade,
+        ..
     } = reply;
     let took = seconds(took);
-    match reply.grade.as_str() {
-        "verified-off" => format!(
+    match Confirmation::of_name(grade, Action::Reboot, device, document) {
+        Some(Confirmation::CutOff) => format!(
+            "{node} was cut off from its storage or network after {took}: {device}, used from {by_node}, confirmed that. \
+             It was not switched off: reboot it."
+        ),
+        Some(Confirmation::VerifiedOff) => format!(
             "{node} was off after {took}: {device}, used from {by_node}, switched it off and confirmed that."
         ),
-        "asked" => format!(
+        Some(Confirmation::Asked) => format!(
             "{node} was asked to shut down after {took} ({device}), which proves nothing: its resources wait until it has \
              rebooted."
         ),
-        "new-life" if device.is_empty() => format!("{node} rebooted within {took}."),
-        "watchdog-elapsed" => format!("{node} counted as reset by its watchdog after {took}."),
-        "new-life" => format!("{node} rebooted within {took}, before {device} answered."),
-        grade => format!(
+        Some(Confirmation::NewLife) if device.is_empty() => {
+            format!("{node} rebooted within {took}.")
+        }
+        Some(Confirmation::WatchdogElapsed) => {
+            format!("{node} counted as reset by its watchdog after {took}.")
+        }
+        Some(Confirmation::NewLife) => {
+            format!("{node} rebooted within {took}, before {device} answered.")
+        }
+        _ => format!(
             "{device} accepted the command to fence {node} within {took} but cannot tell whether it is off ({grade}): its \
              resources may wait until it has rebooted."
         ),

@@ -10,13 +10,14 @@ use crate::status::{
     settled_state::{self, Limit},
     watchdogs,
 };
-use cib::Element;
+use cib::{Element, fencing::Action};
 use client::{
     Failure, fencing,
     source::{self, Source},
     time,
 };
 use crmd_core::{
+    confirmation::Confirmation,
     entry::Grade,
     request::{Request, Response},
     state::FenceRecord,
@@ -64,25 +65,12 @@ pub(super) struct Shot {
     pub(super) action: String,
     /// `None` while it is in progress.
     pub(super) succeeded: Option<bool>,
+    /// It has only taken the node's access away, so the node may still be running.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(super) cut_off: bool,
     pub(super) reason: String,
     /// When it ended, or when the cluster will give up, in UTC.
     pub(super) at: String,
-}
-
-impl From<&FenceRecord> for Shot {
-    fn from(record: &FenceRecord) -> Self {
-        let reason = match &record.result {
-            Some(Err(reason)) => reason.clone(),
-            _ => String::new(),
-        };
-        Self {
-            node: record.target.to_string(),
-            action: record.action.clone(),
-            succeeded: record.result.as_ref().map(Result::is_ok),
-            reason,
-            at: scheduler::show_moment(record.at_s),
-        }
-    }
 }
 
 impl Fencing {
@@ -98,8 +86,9 @@ impl Fencing {
 
     /// Asks the daemons for the rest. What does not answer is left out: that is reported as another problem.
     pub(super) fn ask(&mut self, view: &View, source: &mut Source) {
-        if let Ok(cib) = source.document() {
-            self.resting = pauses::resting(&cib, time::now_s());
+        let cib = source.document().ok();
+        if let Some(cib) = &cib {
+            self.resting = pauses::resting(cib, time::now_s());
         }
         let own = source.own_node();
         let is_other = |n: &&Node| n.kind == NodeKind::Member && n.name != own;
@@ -128,7 +117,9 @@ impl Fencing {
                 .filter(|r| r.result != Some(Ok(Grade::NewLife)) || !r.device.is_empty());
             // The newest comes first. One that is still in progress will end after all others.
             let open = shots.clone().find(|r| r.result.is_none());
-            self.last = open.or_else(|| shots.next()).map(Shot::from);
+            self.last = open
+                .or_else(|| shots.next())
+                .map(|record| Shot::of(record, cib.as_ref()));
         }
     }
 
@@ -214,6 +205,7 @@ impl Fencing {
         };
         let outcome = match last.succeeded {
             None => "in progress",
+            Some(true) if last.cut_off => "successful (cut off, not switched off)",
             Some(true) => "successful",
             Some(false) => "FAILED",
         };
@@ -320,6 +312,29 @@ impl Checked {
 }
 
 impl Shot {
+    fn of(record: &FenceRecord, cib: Option<&Element>) -> Self {
+        let grade = record
+            .result
+            .as_ref()
+            .and_then(|result| result.as_ref().ok());
+        let action = Action::of(&record.action);
+        let how = grade
+            .zip(cib)
+            .map(|(grade, cib)| Confirmation::of(*grade, action, &record.device, cib));
+        let reason = match &record.result {
+            Some(Err(reason)) => reason.clone(),
+            _ => String::new(),
+        };
+        Self {
+            node: record.target.to_string(),
+            action: record.action.clone(),
+            succeeded: record.result.as_ref().map(Result::is_ok),
+            cut_off: how == Some(Confirmation::CutOff),
+            reason,
+            at: scheduler::show_moment(record.at_s),
+        }
+    }
+
     fn failure(&self) -> Problem {
         let Self { node, reason, .. } = self;
         let test = "test each device (stonith_admin --query DEVICE)";
@@ -537,6 +552,7 @@ mod tests {
                 node: "beta".to_owned(),
                 action: "reboot".to_owned(),
                 succeeded: Some(false),
+                cut_off: false,
                 reason: "no device is for it".to_owned(),
                 at: "2026-12-21 00:26:34Z".to_owned(),
             }),
@@ -568,6 +584,7 @@ mod tests {
             node: "gamma".to_owned(),
             action: "on".to_owned(),
             succeeded: Some(false),
+            cut_off: false,
             reason: "no answer".to_owned(),
             at: "2026-12-21 00:26:34Z".to_owned(),
         };

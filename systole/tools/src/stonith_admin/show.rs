@@ -1,9 +1,9 @@
 //! Formats the results of `stonith_admin` as text and XML.
 
 use crate::crm_mon::asked_by;
-use cib::Element;
+use cib::{Element, fencing::Action};
 use client::output::{Output, list, text_element};
-use crmd_core::{entry::Grade, state::FenceRecord};
+use crmd_core::{confirmation::Confirmation, entry::Grade, state::FenceRecord};
 use jiff::{Timestamp, tz::TimeZone};
 use proto::fencing::{Device, FenceReply, HistoryEntry};
 use std::{collections::BTreeMap, fmt::Write};
@@ -30,6 +30,8 @@ pub(super) enum CommandResult {
         action: &'static str,
         target: String,
         reply: FenceReply,
+        /// What is shown instead of the grade, if the devices only guard access.
+        access: Option<Confirmation>,
     },
     /// The fencing history. If not `complete`, it is only that of this node.
     History { events: Vec<Event>, complete: bool },
@@ -57,6 +59,8 @@ pub(super) struct Event {
     /// `pending`, `success`, `failed`.
     state: &'static str,
     grade: String,
+    /// What is shown instead of the grade, if the devices only guard access.
+    access: Option<Confirmation>,
     reason: String,
     device: String,
     delegate: String,
@@ -76,6 +80,7 @@ impl From<FenceRecord> for Event {
             target: record.target.to_string(),
             state,
             grade,
+            access: None,
             reason,
             device: record.device,
             delegate: record.by.map(|n| n.to_string()).unwrap_or_default(),
@@ -96,6 +101,7 @@ impl From<HistoryEntry> for Event {
                 _ => "failed",
             },
             grade: entry.grade,
+            access: None,
             reason: entry.reason,
             device: entry.device,
             delegate: entry.by_node,
@@ -105,7 +111,26 @@ impl From<HistoryEntry> for Event {
     }
 }
 
+/// What a grade means, if by this configuration its devices only guard access.
+pub(super) fn of_access(
+    grade: &str,
+    action: &str,
+    devices: &str,
+    cib: &Element,
+) -> Option<Confirmation> {
+    Confirmation::of_name(grade, Action::of(action), devices, cib).filter(|how| how.is_of_access())
+}
+
+fn shown_grade(grade: &str, access: Option<Confirmation>) -> String {
+    access.map_or_else(|| grade.to_owned(), |how| how.to_string())
+}
+
 impl Event {
+    /// Finds out whether its devices only guard access.
+    pub(super) fn look_up_devices(&mut self, cib: &Element) {
+        self.access = of_access(&self.grade, &self.action, &self.device, cib);
+    }
+
     /// Whether this action succeeded.
     pub(super) fn is_done(&self, action: &str) -> bool {
         self.state == "success" && self.action == action
@@ -171,7 +196,8 @@ impl CommandResult {
                 action,
                 target,
                 reply,
-            } => outcome(action, target, reply),
+                access,
+            } => outcome(action, target, reply, *access),
             Self::History { events, complete } => history(events, *complete),
             Self::Last { node, at_s } => match at_s {
                 Some(at_s) => format!("{node} was last fenced at {}\n", time(*at_s)),
@@ -225,13 +251,17 @@ impl CommandResult {
             ),
             Self::Metadata(text) => output.document("metadata", text),
             Self::Fenced { reply, .. } if !reply.done => output.message(&reply.reason),
-            Self::Fenced { reply, .. } => {
+            Self::Fenced { reply, access, .. } => {
+                let access = access.map(|how| how.to_string());
                 let facts = [
                     ("grade", &reply.grade),
                     ("device", &reply.device),
                     ("delegate", &reply.by_node),
                     ("reason", &reply.reason),
                 ];
+                let facts = facts
+                    .into_iter()
+                    .chain(access.iter().map(|how| ("access", how)));
                 let items =
                     facts.map(|(name, text)| text_element("item", text).with_attr("name", name));
                 output.element(list("fence-result", items));
@@ -292,7 +322,7 @@ fn device_line(device: &Device) -> String {
     )
 }
 
-fn outcome(action: &str, target: &str, reply: &FenceReply) -> String {
+fn outcome(action: &str, target: &str, reply: &FenceReply, access: Option<Confirmation>) -> String {
     if !reply.done {
         return format!("{action} of {target} failed: {}\n", reply.reason);
     }
@@ -313,7 +343,7 @@ fn outcome(action: &str, target: &str, reply: &FenceReply) -> String {
     };
     format!(
         "{action} of {target} done{by}{device}: {}\n{tried}",
-        reply.grade
+        shown_grade(&reply.grade, access)
     )
 }
 
@@ -344,7 +374,10 @@ fn event_line(e: &Event) -> String {
         (node, device) => format!("delegate={node}, device={device}, "),
     };
     let (head, key) = match e.state {
-        "success" => (format!("successful ({})", e.grade), "completed"),
+        "success" => (
+            format!("successful ({})", shown_grade(&e.grade, e.access)),
+            "completed",
+        ),
         "pending" => ("pending".to_owned(), "started"),
         _ => (format!("failed [{}]", e.reason), "failed"),
     };
@@ -367,6 +400,10 @@ fn event_element(e: &Event) -> Element {
         ("pending", _) => "pending".to_owned(),
         (_, "") => e.grade.clone(),
         (_, device) => format!("{} with {device}", e.grade),
+    };
+    let details = match e.access {
+        Some(how) => format!("{details}: {how}"),
+        None => details,
     };
     Element::new("fence_event")
         .with_attr("action", &e.action)
@@ -411,6 +448,7 @@ mod tests {
             action: "reboot",
             target: "n2".into(),
             reply: reply(done),
+            access: None,
         };
         assert_eq!(
             shown(true).text(false),

@@ -177,6 +177,17 @@ fn a_start_that_took_too_long() {
 }
 
 #[test]
+fn a_node_that_has_only_lost_its_storage_is_not_called_off() {
+    let device = r#"<resources><primitive id="fence-lab" class="stonith" type="fence_scsi"/></resources><alerts>"#;
+    let document = plain("").replace("<alerts>", device);
+    let calls = called(&document, &fencing(Ok(Grade::VerifiedOff)));
+    assert_eq!(
+        calls[0].environment["CRM_alert_desc"],
+        "reboot of beta by alpha with fence-lab for the cluster: OK (cut off from its storage or network, not switched off)"
+    );
+}
+
+#[test]
 fn fencing_that_worked_and_that_failed() {
     check(
         &plain(""),

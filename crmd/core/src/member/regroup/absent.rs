@@ -8,6 +8,7 @@ use crate::{
     broken::{self, Breakage},
     cause::THE_CLUSTER,
     command::{Command, FenceOrder, Severity},
+    confirmation::Confirmation,
     entry::Grade,
     generation::{ABSENT, Group},
     ids::NodeName,
@@ -157,7 +158,7 @@ impl AbsentFencing {
                     facts,
                     &node,
                     BOOT_MS,
-                    &format!("{device}: {}", grade.in_words()),
+                    &format!("{device}: {}", Confirmation::from(*grade)),
                     out,
                 )
             }

@@ -1,0 +1,77 @@
+//! Converts released types, which cannot grow, into their successors.
+
+use super::devices::Devices;
+use crate::{confirmation::Confirmation, entry::Grade};
+use cib::{Element, fencing::Action};
+use serde::{
+    Deserialize as _,
+    de::value::{Error, StrDeserializer},
+};
+
+impl Confirmation {
+    /// What a grade means if it comes from these devices of this configuration. `devices` is as in a fencing record. A device
+    /// that is not configured is taken to switch power.
+    #[must_use]
+    pub fn of(grade: Grade, action: Action, devices: &str, cib: &Element) -> Self {
+        match action {
+            _ if !Devices::of(cib).guard_only_access(devices) => grade.into(),
+            Action::On => Self::AccessRestored,
+            _ if grade == Grade::VerifiedOff => Self::CutOff,
+            _ => grade.into(),
+        }
+    }
+
+    /// The same for a grade as the fencing daemon names it. `None` if that is no grade.
+    #[must_use]
+    pub fn of_name(grade: &str, action: Action, devices: &str, cib: &Element) -> Option<Self> {
+        let grade = Grade::deserialize(StrDeserializer::<Error>::new(grade)).ok()?;
+        Some(Self::of(grade, action, devices, cib))
+    }
+}
+
+/// Takes the devices to switch power. [`Confirmation::of`] finds out whether they do.
+impl From<Grade> for Confirmation {
+    fn from(grade: Grade) -> Self {
+        match grade {
+            Grade::VerifiedOff => Self::VerifiedOff,
+            Grade::NewLife => Self::NewLife,
+            Grade::Acknowledged => Self::Acknowledged,
+            Grade::AcknowledgedTrusted => Self::AcknowledgedTrusted,
+            Grade::WatchdogElapsed => Self::WatchdogElapsed,
+            Grade::Asked => Self::Asked,
+            Grade::Human => Self::Human,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_level_that_leaves_the_machine_alone_cuts_off() {
+        use Confirmation::{AccessRestored, AcknowledgedTrusted, CutOff, VerifiedOff};
+        let cib = r#"<cib><configuration><resources><primitive id="disk" class="stonith" type="fence_scsi"/>
+            <primitive id="bmc" class="stonith" type="ipmi"/><primitive id="sbd" class="stonith" type="fence_sbd"/>
+            <primitive id="ping" class="stonith" type="fence_heuristics_ping"/></resources></configuration></cib>"#;
+        let cib = Element::parse(cib).unwrap();
+        for (grade, action, devices, expected) in [
+            ("verified-off", Action::Reboot, "disk", Some(CutOff)),
+            ("verified-off", Action::Off, "ping,disk", Some(CutOff)),
+            ("verified-off", Action::On, "disk", Some(AccessRestored)),
+            ("verified-off", Action::Off, "disk,bmc", Some(VerifiedOff)),
+            ("verified-off", Action::Off, "disk,sbd", Some(VerifiedOff)),
+            ("verified-off", Action::Off, "unknown", Some(VerifiedOff)),
+            (
+                "acknowledged-trusted",
+                Action::Off,
+                "disk",
+                Some(AcknowledgedTrusted),
+            ),
+            ("", Action::Off, "disk", None),
+        ] {
+            let read = Confirmation::of_name(grade, action, devices, &cib);
+            assert_eq!(read, expected, "{grade} for {action} by {devices}");
+        }
+    }
+}
