@@ -6,6 +6,7 @@ use crmd_core::{
     record::RecordKind,
     request::{RefusalKind, Request, Response},
 };
+use recorder::Deed;
 use transport::{join::token_id, log::Throttle};
 
 /// Transient attributes by which people control a node. Agents set the others many times a minute.
@@ -87,12 +88,12 @@ pub(crate) fn describe(request: &Request, is_privileged: bool) -> Option<String>
             node,
             failed_only,
         } => {
-            let deed = recorder::causes::cleanup_word(*failed_only);
-            let resource = resource.as_deref().unwrap_or("all resources");
-            format!(
-                "{deed} of {resource} on {}",
-                node.as_deref().unwrap_or("all nodes")
-            )
+            let deed = Deed::Cleanup {
+                failed_only: *failed_only,
+                resource: resource.clone(),
+                node: node.as_deref().map(str::to_owned),
+            };
+            deed.lines().concat()
         }
         Request::ConfirmDown { target, .. } => format!("declaration that {target} is down"),
         Request::TakeOver { .. } => "takeover without a majority".to_owned(),

@@ -171,7 +171,8 @@ impl Driver {
     fn handle(&mut self, input: Input) {
         let now = self.now();
         if let Some(flight) = &mut self.effects.flight {
-            flight.input(&input, self.recovered && self.node.keeps_up());
+            let is_fresh = self.recovered && self.node.keeps_up();
+            flight.input(&input, self.node.configuration(), is_fresh);
         }
         let setting = self.node.clock_setting();
         let address_changes = self.node.address_changes();
@@ -277,7 +278,7 @@ impl Driver {
     fn carry_out_all(&mut self) {
         while let Some(command) = self.node.poll_command() {
             if let Some(flight) = &mut self.effects.flight {
-                flight.command(&command);
+                flight.command(&command, self.node.configuration());
             }
             self.carry_out(command);
         }

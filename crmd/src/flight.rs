@@ -73,17 +73,21 @@ impl Flight {
         }
     }
 
-    /// Sees an input before the core does. `is_fresh`: the log is not being replayed.
-    pub(crate) fn input(&mut self, input: &Input, is_fresh: bool) {
+    /// Sees an input before the core does. `cib` is the core's configuration. `is_fresh`: the log is not being replayed.
+    pub(crate) fn input(&mut self, input: &Input, cib: &Element, is_fresh: bool) {
         let now_ms = self.tape.clock.now_ms();
         if let Input::Applied { index, entry } = input {
             let events = self.observer.applied(now_ms, *index, entry, is_fresh);
             if !events.is_empty() {
-                self.tape.send(Job::Committed(events));
+                let events = events.into_iter().map(|event| {
+                    let details = self.observer.details(&event.what, cib);
+                    (event, details)
+                });
+                self.tape.send(Job::Committed(events.collect()));
             }
         }
         if let Some(what) = self.observer.input(now_ms, input) {
-            self.tape.send(Job::Event(now_ms, what));
+            self.record(now_ms, what, cib);
         }
         self.has_new_signs |= matches!(input, Input::AgentDone { .. });
         self.has_gap |= self.tape.has_dropped();
@@ -102,7 +106,7 @@ impl Flight {
     }
 
     /// Sees a command before it is carried out.
-    pub(crate) fn command(&mut self, command: &Command) {
+    pub(crate) fn command(&mut self, command: &Command, cib: &Element) {
         // Whatever changes the view is logged, or changes the document.
         self.is_stirred |= match command {
             Command::Log { severity, .. } => *severity > Severity::Debug,
@@ -114,8 +118,13 @@ impl Flight {
             if matches!(what, What::Decided { .. }) {
                 self.decided_ms = Some(now_ms);
             }
-            self.tape.send(Job::Event(now_ms, what));
+            self.record(now_ms, what, cib);
         }
+    }
+
+    fn record(&self, at_ms: i64, what: What, cib: &Element) {
+        let details = self.observer.details(&what, cib);
+        self.tape.send(Job::Event(at_ms, what, details));
     }
 
     pub(crate) fn complaint(&mut self, exec: ExecId, lines: &[String]) {
@@ -147,7 +156,7 @@ impl Flight {
         }
         let (view, at_ms) = (node.view(now), self.tape.clock.now_ms());
         for what in self.observer.view(&view) {
-            self.tape.send(Job::Event(at_ms, what));
+            self.record(at_ms, what, node.configuration());
         }
         let leads = recorder::states::leads(&view);
         if std::mem::replace(&mut self.leads, leads) != leads {

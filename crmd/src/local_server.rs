@@ -376,7 +376,7 @@ impl Local for Client {
         );
         let reading = self.work.compute(&threads::TOOLS, move || {
             let _turn = turn;
-            let answer = recorder::answer(&record, &question);
+            let answer = recorder::reply(&record, &question);
             let answer = answer.map_err(|e| Status::not_found(e.to_string()))?;
             serde_json::to_vec(&answer).map_err(|e| Status::internal(e.to_string()))
         });

@@ -8,7 +8,7 @@ use cib::Element;
 use crmd_core::view::NodeView;
 use proto::peer::{Hello, Holdings as Held, Lines};
 use recorder::{
-    Committed, EVENTS, STATES, What, states,
+    Committed, Details, EVENTS, STATES, What, states,
     store::{self, Holdings, Store},
 };
 use std::{
@@ -56,8 +56,8 @@ pub(super) const OFFER_BYTES: usize = 128 * 1024;
 /// Work for the thread.
 #[derive(Debug)]
 pub(super) enum Job {
-    Event(i64, What),
-    Committed(Vec<Committed>),
+    Event(i64, What, Details),
+    Committed(Vec<(Committed, Details)>),
     Leads(bool),
     Signs(Signs),
     State(Box<State>),
@@ -71,7 +71,7 @@ pub(super) enum Job {
 impl Job {
     fn is_routine(&self) -> bool {
         match self {
-            Self::Event(_, What::Operation(operation)) => operation.failure.is_none(),
+            Self::Event(_, What::Operation(operation), _) => operation.failure.is_none(),
             Self::Committed(_) | Self::State(_) | Self::Signs(_) => true,
             _ => false,
         }
@@ -157,7 +157,7 @@ impl Tape {
 
     /// Records something that has just happened.
     pub(crate) fn note(&self, what: What) {
-        self.send(Job::Event(self.clock.now_ms(), what));
+        self.send(Job::Event(self.clock.now_ms(), what, Details::default()));
     }
 
     /// Waits until everything so far is written.
@@ -220,7 +220,7 @@ struct Writer {
     /// The name of the tape of the replicated log, which the coordinator of the moment writes.
     log: String,
     leads: bool,
-    backlog: VecDeque<Committed>,
+    backlog: VecDeque<(Committed, Details)>,
     states: states::Writer,
     /// The latest state, if it is not recorded yet.
     waiting: Option<Box<State>>,
@@ -283,7 +283,7 @@ impl Writer {
                 last_sign_ms: sign.and_then(|(_, ms)| ms.parse().ok()),
             },
         };
-        self.work(Job::Event(self.clock.now_ms(), first));
+        self.work(Job::Event(self.clock.now_ms(), first, Details::default()));
         if self
             .stores
             .as_ref()
@@ -315,8 +315,8 @@ impl Writer {
 
     fn work(&mut self, job: Job) {
         match job {
-            Job::Event(at_ms, what @ What::ClockSet(_)) => self.clock_set(at_ms, &what),
-            Job::Event(at_ms, what) => self.event(at_ms, &what),
+            Job::Event(at_ms, what @ What::ClockSet(_), _) => self.clock_set(at_ms, &what),
+            Job::Event(at_ms, what, details) => self.event(at_ms, &what, &details),
             Job::Committed(events) => {
                 self.backlog.extend(events);
                 self.backlog
@@ -367,7 +367,7 @@ impl Writer {
         }
     }
 
-    fn event(&mut self, at_ms: i64, what: &What) {
+    fn event(&mut self, at_ms: i64, what: &What, details: &Details) {
         // A step that is too small for a mark must not change the order either.
         self.event_ms = self.event_ms.max(at_ms);
         let at_ms = self.event_ms;
@@ -376,8 +376,10 @@ impl Writer {
         let own = self.own.clone();
         let written = self.write(|stores| {
             let (mut lines, first) = (Vec::new(), stores.events.holdings().last(&own) + 1);
-            for (number, what) in (first..).zip(gap.iter().chain([what])) {
-                store::write_event(&mut lines, (&own, number), at_ms, what);
+            let none = Details::default();
+            let events = gap.iter().map(|gap| (gap, &none)).chain([(what, details)]);
+            for (number, (what, details)) in (first..).zip(events) {
+                store::write(&mut lines, (&own, number), at_ms, what, details);
             }
             stores.events.add(&lines)
         });
@@ -399,7 +401,7 @@ impl Writer {
     fn clock_set(&mut self, at_ms: i64, what: &What) {
         self.write_backlog_if_due();
         if let What::ClockSet(step) = what {
-            for event in &mut self.backlog {
+            for (event, _) in &mut self.backlog {
                 event.at_ms = event.at_ms.saturating_add(step.by_ms);
             }
         }
@@ -407,13 +409,13 @@ impl Writer {
             self.state(*state);
         }
         (self.event_ms, self.sign_due) = (at_ms, Instant::now());
-        self.event(at_ms, what);
+        self.event(at_ms, what, &Details::default());
         // The mark ends the chain of patches.
         self.states = states::Writer::default();
         let own = self.own.clone();
         self.write(|stores| {
             let (mut line, number) = (Vec::new(), stores.states.holdings().last(&own) + 1);
-            store::write_event(&mut line, (&own, number), at_ms, what);
+            store::write(&mut line, (&own, number), at_ms, what, &Details::default());
             stores.states.add(&line)
         });
     }
@@ -424,12 +426,13 @@ impl Writer {
             return;
         }
         let mut lines = Vec::new();
-        for event in &self.backlog {
-            store::write_event(
+        for (event, details) in &self.backlog {
+            store::write(
                 &mut lines,
                 (&self.log, event.number),
                 event.at_ms,
                 &event.what,
+                details,
             );
         }
         match self.write(|stores| stores.events.add(&lines)) {

@@ -39,7 +39,7 @@ fn kinds() -> Vec<Kind> {
         kind::<Snapshot>("snapshot"),
         kind::<SnapshotHead>("snapshot-head"),
         kind::<journal::Line>("journal"),
-        kind::<recorder::event::Event>("record-events"),
+        kind::<recorder::Occurrence>("record-events"),
         kind::<NodeView>("record-views"),
         kind::<List>("members"),
         kind::<Config>("systole-toml"),

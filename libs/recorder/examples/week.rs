@@ -4,9 +4,9 @@
 
 use crmd_core::record::{Record, RecordKind};
 use recorder::{
-    EVENTS, What,
+    EVENTS, Event, Occurrence, What,
     event::{Operation, Role},
-    store::{Store, write_event},
+    store::{self, Store},
 };
 use std::{
     error::Error,
@@ -26,12 +26,15 @@ fn main() -> Result<(), Box<dyn Error>> {
         let noise = second.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 40;
         let at_ms = i64::try_from((first_s + second) * 1_000 + noise % 1_000)?;
         let (node, what) = step(second, at_ms / 1_000, i64::try_from(noise % 500)?);
+        let by = node.to_owned();
+        let event = Occurrence::from(Event { at_ms, by, what });
         lines.clear();
-        write_event(
+        store::write(
             &mut lines,
             (&format!("{node}/0123abcd"), second + 1),
             at_ms,
-            &what,
+            &event.what,
+            &event.details,
         );
         store.add(&lines)?;
     }

@@ -3,11 +3,12 @@
 //! An operation names its transition, and a fencing its target, so those links are certain. What led to a decision is inferred:
 //! it is the last thing that happened since the decision before, or a graver one just before that.
 
+pub use crate::compat::{cleanup_word, is_cleanup_request, link};
 use crate::{
-    event::{Event, Operation, What},
-    ledger::STOP_REQUEST,
+    Deed,
+    event::{Occurrence, Operation, What},
 };
-use crmd_core::record::{Record, RecordKind};
+use crmd_core::record::RecordKind;
 use std::collections::BTreeMap;
 
 /// A decision follows its cause within this many milliseconds.
@@ -33,7 +34,7 @@ const LOOK_AHEAD: usize = 5_000;
 
 /// For each event, in the order of time, the index of the event that set it off. That one has no cause itself.
 #[must_use]
-pub fn link(events: &[Event]) -> Vec<Option<usize>> {
+pub fn of(events: &[Occurrence]) -> Vec<Option<usize>> {
     let mut links = Links {
         events,
         causes: Vec::with_capacity(events.len()),
@@ -57,7 +58,7 @@ pub fn link(events: &[Event]) -> Vec<Option<usize>> {
 }
 
 struct Links<'e> {
-    events: &'e [Event],
+    events: &'e [Occurrence],
     causes: Vec<Option<usize>>,
     /// Nodes that are lost or being fenced, and why.
     gone: BTreeMap<&'e str, usize>,
@@ -78,7 +79,7 @@ struct Links<'e> {
 }
 
 impl<'e> Links<'e> {
-    fn cause(&mut self, at: usize, event: &'e Event) -> Option<usize> {
+    fn cause(&mut self, at: usize, event: &'e Occurrence) -> Option<usize> {
         self.note_leaving(at, event);
         match &event.what {
             What::Lost { node, .. } => self.lost(at, node, &event.by),
@@ -145,9 +146,9 @@ impl<'e> Links<'e> {
         }
     }
 
-    fn note_leaving(&mut self, at: usize, event: &'e Event) {
+    fn note_leaving(&mut self, at: usize, event: &'e Occurrence) {
         let stays: &str = match &event.what {
-            What::Request(record) if is_stop_request(record) => {
+            What::Request(record) if is_stop_request(event) => {
                 self.leaving.entry(&record.node).or_insert(at);
                 return;
             }
@@ -161,7 +162,7 @@ impl<'e> Links<'e> {
 
     /// The cause of the transition that ordered an operation. A coordinator that is stopped hands over while the first
     /// stops are running, and the next one may decide again without a new cause.
-    fn ordered(&self, event: &Event, operation: &Operation) -> Option<usize> {
+    fn ordered(&self, event: &Occurrence, operation: &Operation) -> Option<usize> {
         let (changed_ms, before) = &self.handed_over;
         let began_before = event.at_ms - operation.took_ms <= changed_ms.saturating_add(LATE_MS);
         let number = operation.transition?;
@@ -202,12 +203,8 @@ impl<'e> Links<'e> {
     /// Whether the last decision before `at` was to fence this node.
     fn is_planned_fencing(&self, at: usize, node: &str) -> bool {
         let last = self.undecided.checked_sub(1).filter(|last| *last < at);
-        let Some(What::Decided { changes, .. }) =
-            last.and_then(|l| self.events.get(l)).map(|e| &e.what)
-        else {
-            return false;
-        };
-        crate::Change::all(changes).any(|change| change.fenced() == Some(node))
+        let decision = last.and_then(|last| self.events.get(last));
+        decision.is_some_and(|e| e.details.plan.iter().any(|change| change.fences(node)))
     }
 
     fn of_decision(&self, at: usize, at_ms: i64) -> Option<usize> {
@@ -239,17 +236,20 @@ impl<'e> Links<'e> {
     /// or not at all if it was gone before; but the work goes on without a pause until the node has left.
     fn stop_of_node(&self, at: usize) -> Option<usize> {
         let decision = self.events.get(at)?;
-        let What::Decided { changes, .. } = &decision.what else {
-            return None;
+        let is_cleared = |node: &str| {
+            decision
+                .details
+                .plan
+                .iter()
+                .any(|change| change.leaves(node))
         };
-        let is_cleared = |node: &str| crate::Change::all(changes).any(|change| change.leaves(node));
         let mut busy_ms = decision.at_ms;
         for (later, event) in self.events.iter().enumerate().skip(at + 1).take(LOOK_AHEAD) {
             let follows = |took_ms: i64| event.at_ms - took_ms - busy_ms <= CONTINUES_MS;
             match &event.what {
                 What::Operation(operation) if follows(operation.took_ms) => busy_ms = event.at_ms,
                 What::Request(record)
-                    if follows(0) && is_stop_request(record) && is_cleared(&record.node) =>
+                    if follows(0) && is_stop_request(event) && is_cleared(&record.node) =>
                 {
                     return Some(later);
                 }
@@ -271,7 +271,7 @@ impl<'e> Links<'e> {
 }
 
 /// The gravest of the first possible cause and those together with it.
-fn gravest<'e>(events: impl Iterator<Item = (usize, &'e Event)>) -> Option<usize> {
+fn gravest<'e>(events: impl Iterator<Item = (usize, &'e Occurrence)>) -> Option<usize> {
     let ranked = events.filter_map(|(at, event)| Some((rank(&event.what)?, at, event.at_ms)));
     let mut ranked = ranked.peekable();
     let (first_rank, _, first_ms) = *ranked.peek()?;
@@ -296,23 +296,9 @@ fn rank(what: &What) -> Option<u8> {
     }
 }
 
-/// Whether somebody asked to stop the node of the record.
-pub(crate) fn is_stop_request(record: &Record) -> bool {
-    record.kind == RecordKind::Done && record.what == [STOP_REQUEST]
-}
-
-/// Returns the word with which the record of a clean-up begins. It is stored, so it never changes.
-pub fn cleanup_word(failed_only: bool) -> &'static str {
-    if failed_only { "clean-up" } else { "refresh" }
-}
-
-/// Whether somebody asked the cluster to forget the history of resources.
-pub fn is_cleanup_request(record: &Record) -> bool {
-    let mut deeds = record
-        .what
-        .iter()
-        .filter_map(|what| what.split_once(" of "));
-    deeds.any(|(deed, _)| [true, false].map(cleanup_word).contains(&deed))
+/// Whether somebody asked to stop the node on which the request was made.
+pub(crate) fn is_stop_request(event: &Occurrence) -> bool {
+    event.details.deed == Some(Deed::StopRequest)
 }
 
 fn may_be_late(what: &What) -> bool {

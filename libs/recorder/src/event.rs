@@ -1,17 +1,47 @@
 //! What can happen in a cluster, as plain data. Readers put it into words.
 
-use crmd_core::{entry::Grade, record::Record};
+pub use crate::compat::Event;
+use crate::{Deed, PlannedChange};
+use cib::{Element, fencing::Action};
+use crmd_core::{confirmation::Confirmation, entry::Grade, record::Record};
 use serde::{Deserialize, Serialize};
 
-/// Something that happened.
+/// Something that happened. It succeeds [`Event`], whose readers take its JSON for their own.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Event {
+#[serde(from = "crate::compat::AnyEvent")]
+#[non_exhaustive]
+pub struct Occurrence {
     /// When, in milliseconds since the epoch, by the coordinator's clock as far as the node that saw it knew that.
     pub at_ms: i64,
     /// The node that saw it; empty for what the whole cluster has committed.
     pub by: String,
     /// What it was.
     pub what: What,
+    /// What else is known of it.
+    #[serde(skip_serializing_if = "Details::is_empty")]
+    pub details: Details,
+}
+
+/// What [`What`] has no field for, or holds only as words for people. New facts about an event go here.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Details {
+    /// The changes of a decision.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub plan: Vec<PlannedChange>,
+    /// What a request has done.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub deed: Option<Deed>,
+    /// What a fencing has shown, by the devices of that time. `None` also if only the grade was recorded.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub confirmation: Option<Confirmation>,
+}
+
+impl Details {
+    pub(crate) fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
 }
 
 /// The kinds of event. An older reader skips those that it does not know.
@@ -124,7 +154,7 @@ pub enum What {
     Decided {
         /// Its number in the coordinator's term.
         transition: u64,
-        /// What is to happen, as in a transition summary.
+        /// What is to happen, as in a transition summary. Programs read [`Details::plan`].
         changes: Vec<String>,
         /// The number of further changes.
         more: usize,
@@ -169,7 +199,15 @@ pub struct Fenced {
 }
 
 impl Fenced {
-    /// Whether nothing runs on the node any more.
+    /// What it has shown, if its devices are those of this configuration. `None` if it has failed.
+    #[must_use]
+    pub fn confirmation(&self, cib: &Element) -> Option<Confirmation> {
+        let (grade, action) = (*self.result.as_ref().ok()?, Action::of(&self.action));
+        Some(Confirmation::of(grade, action, &self.device, cib))
+    }
+
+    /// Whether the node's resources are out of service there, and may start elsewhere. A node that is
+    /// [cut off](Confirmation::CutOff) may still be running.
     #[must_use]
     pub fn proves_down(&self) -> bool {
         self.action != "on" && self.result.as_ref().is_ok_and(|g| g.frees_resources())

@@ -3,9 +3,10 @@
 //! The cluster does not see the moment at which a resource fails. It knows the last good sign and the first certain bad one, so
 //! an outage begins within an interval. It ends when an agent reports the resource started or promoted.
 
+pub use crate::compat::{STOP_REQUEST, add_up, says_deleted};
 use crate::{
     causes::is_stop_request,
-    event::{Event, Operation, Role, What},
+    event::{Occurrence, Operation, Role, What},
 };
 use crmd_core::entry::Grade;
 use serde::Serialize;
@@ -16,9 +17,6 @@ pub const LOOK_BACK_MS: i64 = 2 * 3_600_000;
 
 /// How often a node notes that it is up, in milliseconds. The next boot reports the last of these signs.
 pub const SIGN_EVERY_MS: i64 = 60_000;
-
-/// What the history says when somebody stops a node.
-pub const STOP_REQUEST: &str = "request to stop this node";
 
 /// Why something was down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -101,7 +99,7 @@ pub type Ledger = BTreeMap<(String, Role), Account>;
 
 /// Adds up events, in the order of time, with their [`crate::causes`]. Nodes in `lost` are missing at the end, and not fenced yet.
 #[must_use]
-pub fn add_up(events: &[Event], causes: &[Option<usize>], lost: &[&str]) -> Ledger {
+pub fn of(events: &[Occurrence], causes: &[Option<usize>], lost: &[&str]) -> Ledger {
     let mut books = Books {
         events,
         causes,
@@ -152,7 +150,7 @@ struct Doubt<'e> {
 type Place<'e> = (&'e str, &'e str, Role);
 
 struct Books<'e> {
-    events: &'e [Event],
+    events: &'e [Occurrence],
     causes: &'e [Option<usize>],
     /// What is in service, since when, and by which event.
     open: BTreeMap<Place<'e>, (i64, usize)>,
@@ -171,7 +169,7 @@ struct Books<'e> {
 }
 
 impl<'e> Books<'e> {
-    fn enter(&mut self, at: usize, event: &'e Event) {
+    fn enter(&mut self, at: usize, event: &'e Occurrence) {
         let (now_ms, by) = (event.at_ms, event.by.as_str());
         let cause = self.causes.get(at).copied().flatten().unwrap_or(at);
         let since = |earliest_ms: i64| End {
@@ -215,6 +213,7 @@ impl<'e> Books<'e> {
                 let has_doubt = self.doubts.contains_key(&*fenced.node);
                 self.down(&fenced.node, since(if has_doubt { now_ms } else { up_ms }));
             }
+            // A node that is only cut off may run on, but nobody can count on its services any more.
             What::Fenced(fenced) if fenced.proves_down() => self.down(&fenced.node, since(now_ms)),
             What::Fenced(fenced) => self
                 .doubts
@@ -229,7 +228,13 @@ impl<'e> Books<'e> {
         }
     }
 
-    fn operation(&mut self, at: usize, event: &'e Event, operation: &'e Operation, cause: usize) {
+    fn operation(
+        &mut self,
+        at: usize,
+        event: &'e Occurrence,
+        operation: &'e Operation,
+        cause: usize,
+    ) {
         let (node, resource) = (event.by.as_str(), operation.resource.as_str());
         if operation.has_failed() {
             let failures = self.failures.entry(scheduler::base_name(resource));
@@ -400,7 +405,7 @@ impl<'e> Books<'e> {
         let has_failed =
             failures.is_some_and(|f| f.range(gap.earliest_ms..=end_ms).next().is_some());
         let has_failed = has_failed || self.harmful.contains(&gap.cause);
-        let reason = match self.events.get(gap.cause).map(|event| reason(&event.what)) {
+        let reason = match self.events.get(gap.cause).map(reason) {
             Some(Reason::Change | Reason::Shutdown) if has_failed => Reason::FailedChange,
             Some(Reason::Rebalancing) if has_failed => Reason::Failure,
             reason => reason.unwrap_or(Reason::Rebalancing),
@@ -415,16 +420,9 @@ impl<'e> Books<'e> {
     }
 }
 
-/// Whether a detail of a change says that this resource was deleted: "web deleted", or in a group "site: web deleted".
-#[must_use]
-pub fn says_deleted(detail: &str, resource: &str) -> bool {
-    let last = detail.rsplit(": ").next();
-    last.and_then(|last| last.strip_suffix(" deleted")) == Some(resource)
-}
-
-fn reason(cause: &What) -> Reason {
-    match cause {
-        What::Request(record) if is_stop_request(record) => Reason::Shutdown,
+fn reason(cause: &Occurrence) -> Reason {
+    match &cause.what {
+        What::Request(_) if is_stop_request(cause) => Reason::Shutdown,
         What::Left { .. } => Reason::Shutdown,
         What::Request(_) => Reason::Change,
         What::Operation(operation) if operation.has_failed() || operation.is_check() => {

@@ -8,6 +8,8 @@
 
 pub mod causes;
 mod change;
+mod compat;
+mod deed;
 pub mod event;
 pub mod ledger;
 mod line;
@@ -19,8 +21,10 @@ pub mod states;
 mod steps;
 pub mod store;
 
-pub use change::Change;
-pub use event::{Event, What};
+pub use change::{ChangeAction, PlannedChange};
+pub use compat::{Answer, Change, Event, answer};
+pub use deed::{Deed, DrillStage};
+pub use event::{Details, Occurrence, What};
 pub use observer::{Committed, Observer};
 
 use serde::{Deserialize, Serialize};
@@ -44,11 +48,12 @@ pub enum Question {
     State(i64),
 }
 
-/// The answer to a [`Question`].
+/// The reply to a [`Question`]. It succeeds [`Answer`], whose readers take its JSON for their own.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub enum Answer {
+#[non_exhaustive]
+pub enum Reply {
     /// The events.
-    Events(search::Found),
+    Events(search::Findings),
     /// The state.
     State(Box<states::Moment>),
 }
@@ -84,11 +89,11 @@ fn begins(oldest_ms: Option<i64>) -> String {
 ///
 /// # Errors
 /// The record cannot be read, or does not have that state.
-pub fn answer(directory: &Path, question: &Question) -> Result<Answer, ReadError> {
+pub fn reply(directory: &Path, question: &Question) -> Result<Reply, ReadError> {
     Ok(match question {
-        Question::Events(query) => Answer::Events(search::events(&directory.join(EVENTS), query)?),
+        Question::Events(query) => Reply::Events(search::find(&directory.join(EVENTS), query)?),
         Question::State(at_ms) => {
-            Answer::State(Box::new(states::at(&directory.join(STATES), *at_ms)?))
+            Reply::State(Box::new(states::at(&directory.join(STATES), *at_ms)?))
         }
     })
 }

@@ -1,9 +1,11 @@
 //! Turns what goes into a node's core, and what comes out of it, into events. It only watches, and does no I/O.
 
 use crate::{
-    event::{Fenced, What},
+    Deed, PlannedChange,
+    event::{Details, Fenced, What},
     outcomes::Outcomes,
 };
+use cib::Element;
 use crmd_core::{
     command::{Command, ExecId, FenceOrder, Progress, RunId},
     entry::Entry,
@@ -13,6 +15,7 @@ use crmd_core::{
     record::Record,
     view::{MemberView, NodeView},
 };
+use scheduler::Planned;
 use std::collections::BTreeMap;
 
 /// The most changes that the event of a decision lists.
@@ -43,6 +46,8 @@ pub struct Observer {
     has_had_quorum: bool,
     /// The latest decision with the first lines of its summary, and the number of the others.
     decision: Option<(RunId, Vec<String>, usize)>,
+    /// The same changes as data.
+    plan: Vec<PlannedChange>,
     /// Fencing in progress: action and origin by intent.
     intents: BTreeMap<String, (String, String)>,
     /// The orders to this node's fencing daemon.
@@ -72,7 +77,8 @@ impl Observer {
             Input::Scheduled { run, decision } => {
                 let first = decision.plan.iter().take(CHANGES);
                 let more = decision.plan.len().saturating_sub(CHANGES);
-                self.decision = Some((*run, first.map(crate::Change::write).collect(), more));
+                self.plan = first.clone().map(PlannedChange::from).collect();
+                self.decision = Some((*run, first.map(Planned::short_line).collect(), more));
                 None
             }
             Input::FenceDone { intent, outcome } => self.fence_done(intent, outcome),
@@ -112,6 +118,19 @@ impl Observer {
             }
             _ => None,
         }
+    }
+
+    /// The details of an event that it has just returned. `cib` is the configuration at that time.
+    #[must_use]
+    pub fn details(&self, what: &What, cib: &Element) -> Details {
+        let mut details = Details::default();
+        match what {
+            What::Decided { .. } => details.plan.clone_from(&self.plan),
+            What::Request(record) => details.deed = Deed::of(record),
+            What::Fenced(fenced) => details.confirmation = fenced.confirmation(cib),
+            _ => {}
+        }
+        details
     }
 
     /// The last good sign of each resource that is in service here, for the next run of the daemon.

@@ -1,11 +1,12 @@
 //! Finds events in a record.
 
+pub use crate::compat::{Found, events};
 use crate::{
-    Event, ReadError,
+    Occurrence, ReadError,
     causes::{LATE_MS, SOON_MS},
     line::{self, Kind, Line},
     segment::{self, Segment},
-    steps,
+    steps, store,
 };
 use memchr::memmem::Finder;
 use serde::{Deserialize, Serialize};
@@ -63,9 +64,10 @@ impl Query {
 
 /// The result of a search.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Found {
+#[non_exhaustive]
+pub struct Findings {
     /// The events, oldest first.
-    pub events: Vec<Event>,
+    pub events: Vec<Occurrence>,
     /// Nothing before this time was searched: the record begins there, or the limit was reached.
     pub begins_ms: Option<i64>,
     /// Files that could not be read.
@@ -79,7 +81,7 @@ pub struct Found {
 ///
 /// # Errors
 /// The directory cannot be read.
-pub fn events(directory: &Path, query: &Query) -> Result<Found, ReadError> {
+pub fn find(directory: &Path, query: &Query) -> Result<Findings, ReadError> {
     let (mut open, mut sealed) = segment::snapshot(directory)?;
     let (mut damaged, mut steps_ms) = (Vec::new(), Vec::new());
     if let Some(from_ms) = reach_of_steps(&open, &sealed, query) {
@@ -111,7 +113,7 @@ pub fn events(directory: &Path, query: &Query) -> Result<Found, ReadError> {
     let is_cut = excess > 0 || sieves.iter().any(Sieve::is_full);
     events.drain(..excess);
     damaged.extend(sieves.into_iter().flat_map(|s| s.damaged));
-    Ok(Found {
+    Ok(Findings {
         begins_ms: match events.first() {
             Some(first) if is_cut => Some(first.at_ms),
             _ => begins_ms,
@@ -203,18 +205,11 @@ fn add_causes(to: &mut Vec<u8>, lines: &[u8], mut decided_ms: Vec<i64>) {
 }
 
 /// Parses lines into events, each once and in the order of time.
-fn parse<'t>(texts: impl Iterator<Item = &'t [u8]>) -> Vec<Event> {
+fn parse<'t>(texts: impl Iterator<Item = &'t [u8]>) -> Vec<Occurrence> {
     let mut lines: Vec<Line<'_>> = texts.flat_map(line::all).collect();
     lines.sort_by_key(|line| (line.at_ms, line.tape, line.number));
     lines.dedup_by_key(|line| (line.tape, line.number));
-    let events = lines.iter().filter_map(|line| {
-        Some(Event {
-            at_ms: line.at_ms,
-            by: line.node().to_owned(),
-            what: serde_json::from_slice(line.json).ok()?,
-        })
-    });
-    events.collect()
+    lines.iter().filter_map(store::read).collect()
 }
 
 /// Collects the lines that a query may want, without parsing their JSON.

@@ -7,7 +7,7 @@
 use crate::{
     event::{Step, What},
     line::{self, Line},
-    store::Holdings,
+    store::{self, Holdings},
 };
 use std::collections::BTreeMap;
 
@@ -61,19 +61,20 @@ pub(crate) fn converted(lines: &[u8]) -> Vec<u8> {
     for (line, stamp) in lines.iter().zip(stamps) {
         let by_ms = stamp.at_ms.saturating_sub(line.at_ms);
         let before_ms = last_by_ms.insert(line.node(), by_ms).unwrap_or(0);
-        let what = (by_ms != 0 || before_ms != 0).then(|| serde_json::from_slice(line.json));
-        let Some(Ok(mut what)) = what else {
+        let event = (by_ms != 0 || before_ms != 0).then(|| store::read(line));
+        let Some(Some(mut event)) = event else {
             text.extend_from_slice(line.text);
             continue;
         };
         let moved = |ms: &mut Option<i64>, by_ms: i64| *ms = ms.map(|ms| ms.saturating_add(by_ms));
-        match &mut what {
+        match &mut event.what {
             What::Operation(operation) => moved(&mut operation.last_good_ms, by_ms),
             // That sign is by the clock of the boot before.
             What::Booted { last_sign_ms } => moved(last_sign_ms, before_ms),
             _ => {}
         }
-        crate::store::write_event(&mut text, (line.tape, line.number), stamp.at_ms, &what);
+        let place = (line.tape, line.number);
+        store::write(&mut text, place, stamp.at_ms, &event.what, &event.details);
     }
     text
 }

@@ -3,12 +3,15 @@
 //! A tape is what one run of one daemon has written. Its lines are numbered and always passed on in order, so one number per
 //! tape says what a node has ([`Holdings`]), and copies can be merged in any order without a quorum.
 
+pub use crate::compat::write_event;
 use crate::{
-    event::{Operation, What},
+    compat::AnyEvent,
+    event::{Details, Occurrence, Operation, What},
     line::{self, Kind, Line},
     segment::{self, OPEN, Segment},
 };
 use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 use std::{
     collections::{BTreeMap, VecDeque},
     fs::{self, DirBuilder, File},
@@ -52,7 +55,10 @@ impl Holdings {
 }
 
 /// Appends an event to `lines`, as the line with this number on this tape.
-pub fn write_event(lines: &mut Vec<u8>, place: (&str, u64), at_ms: i64, what: &What) {
+///
+/// The details become one more field of the event, which readers that do not know it skip. So an event without named fields
+/// cannot have any.
+pub fn write(lines: &mut Vec<u8>, place: (&str, u64), at_ms: i64, what: &What, details: &Details) {
     let kind = match what {
         What::Operation(Operation { failure: None, .. })
         | What::Decided { .. }
@@ -60,7 +66,36 @@ pub fn write_event(lines: &mut Vec<u8>, place: (&str, u64), at_ms: i64, what: &W
         What::Operation(_) | What::Request(_) => Kind::Cause,
         _ => Kind::Cluster,
     };
-    line::write(lines, kind, at_ms, place, what);
+    if details.is_empty() {
+        return line::write(lines, kind, at_ms, place, what);
+    }
+    let mut event = json!(what);
+    let fields = event
+        .as_object_mut()
+        .and_then(|one| one.values_mut().next());
+    if let Some(Value::Object(fields)) = fields {
+        fields.insert("details".to_owned(), json!(details));
+    }
+    line::write(lines, kind, at_ms, place, &event);
+}
+
+/// Reads the event of a line. `None` if it is damaged or of an unknown kind. Details that cannot be read count as missing.
+pub(crate) fn read(line: &Line<'_>) -> Option<Occurrence> {
+    #[derive(Deserialize)]
+    struct Fields {
+        details: Details,
+    }
+    let has_details = memchr::memmem::find(line.json, b"\"details\":").is_some();
+    let fields =
+        has_details.then(|| serde_json::from_slice::<BTreeMap<&str, Fields>>(line.json).ok());
+    let fields = fields.flatten().and_then(|one| one.into_values().next());
+    let event = AnyEvent {
+        at_ms: line.at_ms,
+        by: line.node().to_owned(),
+        what: serde_json::from_slice(line.json).ok()?,
+        details: fields.map(|fields| fields.details),
+    };
+    Some(event.into())
 }
 
 /// The lines of many tapes in one directory. Only one may be open on it at a time.

@@ -10,7 +10,7 @@ use proto::local::{
     CallRequest, QueryRequest, RecordedRequest, StateRequest, local_client::LocalClient,
 };
 use proto::tasks::{DispatchReply, DispatchRequest, Task, dispatcher_client::DispatcherClient};
-use recorder::{Answer, Question};
+use recorder::{Answer, Question, Reply};
 use std::{
     future::Future,
     io::ErrorKind,
@@ -310,11 +310,19 @@ impl Daemon {
         serde_json::from_slice(&answer.state).map_err(|e| DaemonError::Answer(e.to_string()))
     }
 
+    /// [`Self::ask_recorder`] without details.
+    ///
+    /// # Errors
+    /// The same as there.
+    pub fn recorded(&mut self, question: &Question) -> Result<Answer, DaemonError> {
+        self.ask_recorder(question).map(Answer::from)
+    }
+
     /// Asks the flight recorder.
     ///
     /// # Errors
     /// The daemon does not answer, this user may not ask, or the record does not have the answer.
-    pub fn recorded(&mut self, question: &Question) -> Result<Answer, DaemonError> {
+    pub fn ask_recorder(&mut self, question: &Question) -> Result<Reply, DaemonError> {
         let unreadable = |e: serde_json::Error| DaemonError::Answer(e.to_string());
         let question = serde_json::to_vec(question).map_err(unreadable)?;
         let reply = self.ask(true, |mut client| {

@@ -103,7 +103,7 @@ impl Arguments {
             story: &story,
             view: &view,
             period: period.clone(),
-            drills: record::periods(story.deeds()),
+            drills: record::periods_of(story.done()),
         };
         let tops = match &self.resource {
             Some(id) => vec![

@@ -26,15 +26,12 @@ use client::{
     time, values,
 };
 use diagnosis::{
-    drill::{
-        Forecast,
-        claim::Claim,
-        record::{self, Line},
-    },
+    drill::{Forecast, claim::Claim},
     status,
 };
 use plan::{Fault, Plan};
 use probe::{Probe, Probing};
+use recorder::{Deed, DrillStage};
 use report::Report;
 use scheduler::view::View;
 use std::{
@@ -307,16 +304,16 @@ fn carry_out(source: &mut Source, outlook: Outlook, options: &Options) -> Result
     let (mut seen, events) = watch.end(source, &objections);
     seen.probes = probing.end();
     let checks = verdict::judge(&plan, &forecast, &seen, options.max_downtime);
-    let mut lines = record::withdrawn(&verdict::doubted(&forecast, &checks));
+    let withdrawn = Deed::Withdrawn(verdict::doubted(&forecast, &checks));
     let report = Report::new(&plan, forecast, seen, checks, events);
-    lines.extend(record::proved(&report.proved));
+    let proved = Deed::Proved(report.proved.clone());
     let verdict = if report.ok {
-        Line::Passed
+        DrillStage::Passed
     } else {
-        Line::Failed
+        DrillStage::Failed
     };
-    lines.push(verdict.about(&plan.what));
-    if let Err(failure) = traces.end(source, &lines) {
+    let deeds = [withdrawn, proved, Deed::Drill(verdict, plan.what.clone())];
+    if let Err(failure) = traces.end(source, &deeds) {
         print_error(&format!(
             "{NAME}: the drill is not in the history: {}",
             failure.text

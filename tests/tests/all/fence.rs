@@ -361,7 +361,7 @@ fn a_switch_port_stays_down_and_its_node_gets_nothing_until_it_is_unfenced() {
     // The port leads to the storage, so the node is still heard.
     let says = |command: &str| cluster.lab.sh(other(&before), command).text;
     cluster.on(other(&before), &format!("crm_resource --move -r web -N {0} && crm_resource --wait && crm_resource --move -r web -N {before} && crm_resource --wait", other(&before)));
-    cluster.on(other(&before), &format!("stonith_admin --reboot {before}"));
+    let fenced = cluster.on(other(&before), &format!("stonith_admin --reboot {before}"));
     let port = NODES.iter().position(|node| *node == before).unwrap() + 1;
     let states = || std::fs::read_to_string(dir.join(port.to_string())).unwrap();
     eventually("the port goes down", || states() != "1\n");
@@ -369,6 +369,18 @@ fn a_switch_port_stays_down_and_its_node_gets_nothing_until_it_is_unfenced() {
         let place = says(locate);
         NODES.contains(&place.trim()) && place.trim() != before
     });
+    let told = [
+        "systole history",
+        "systole status",
+        "stonith_admin --history '*'",
+    ]
+    .map(says);
+    for text in told.iter().chain([&fenced]) {
+        assert!(
+            text.contains("not switched off") && !text.contains("verified"),
+            "{text}"
+        );
+    }
     assert_eq!(cluster.lab.lab("off", &[&before, "--keep"]).code, Some(0));
     assert_eq!(cluster.lab.lab("on", &[&before]).code, Some(0));
     let unfence = format!("stonith_admin --unfence {before}");
@@ -382,6 +394,14 @@ fn a_switch_port_stays_down_and_its_node_gets_nothing_until_it_is_unfenced() {
     eventually("web returns", || says(locate).trim() == before);
     let check = cluster.on(&before, "systole fence check");
     assert!(check.contains("access"), "{check}");
+    // The record knows what the device was.
+    cluster.configure(&format!("{}{web}", tests::cluster::FENCE), "");
+    let history = says("systole history");
+    let lines = [
+        "was fenced by switch, cut off",
+        "was given its access back by switch",
+    ];
+    assert!(lines.iter().all(|line| history.contains(line)), "{history}");
 }
 
 #[test]

@@ -24,15 +24,13 @@ use client::{
     time,
 };
 use crmd_core::{record::RecordKind, request::Request};
-use diagnosis::drill::{
-    claim::{self, Ban, Claim},
-    record::Line,
-};
+use diagnosis::drill::claim::{self, Ban, Claim};
 use nix::{
     sys::signal::{Signal, kill},
     unistd::Pid,
 };
 use proto::fencing::AskRequest;
+use recorder::{Deed, DrillStage};
 use scheduler::view::View;
 use serde::{Deserialize, Serialize};
 use std::{
@@ -113,7 +111,7 @@ impl Traces {
             exit::EXISTS => Failure::new(exit::UNSAFE, "another drill has just begun"),
             _ => failure,
         })?;
-        note(source, Line::Began.about(&plan.what))?;
+        note(source, &Deed::Drill(DrillStage::Began, plan.what.clone()))?;
         Ok(traces)
     }
 
@@ -194,11 +192,9 @@ impl Traces {
     }
 
     /// Adds these lines to the history, and makes way for the next drill.
-    pub(super) fn end(&self, source: &mut Source, lines: &[String]) -> Result<(), Failure> {
+    pub(super) fn end(&self, source: &mut Source, deeds: &[Deed]) -> Result<(), Failure> {
         if Claim::find(&source.document()?).is_some_and(|claim| claim.token == self.token) {
-            lines
-                .iter()
-                .try_for_each(|line| note(source, line.clone()))?;
+            deeds.iter().try_for_each(|deed| note(source, deed))?;
         }
         release(source, &self.token)?;
         if !rights::is_root() {
@@ -231,11 +227,11 @@ impl Traces {
     pub(super) fn undo(&self, source: &mut Source) -> Result<(), Failure> {
         self.lift_once(source)?;
         configuration::is_idle(source, RECOVERY_LIMIT)?;
-        let line = match own_life(source)? == self.life {
-            true => Line::Interrupted,
-            false => Line::Abandoned,
+        let stage = match own_life(source)? == self.life {
+            true => DrillStage::Interrupted,
+            false => DrillStage::Abandoned,
         };
-        self.end(source, &[line.about(&self.what)])
+        self.end(source, &[Deed::Drill(stage, self.what.clone())])
     }
 
     fn hand_to_guard(&mut self, config: &Config) -> Result<(), Failure> {
@@ -362,17 +358,16 @@ fn fence(node: &str, time: Duration) -> Result<(), Failure> {
     }
 }
 
-fn note(source: &mut Source, what: String) -> Result<(), Failure> {
-    let request = Request::Record {
-        origin: origin(),
-        kind: RecordKind::Done,
-        what,
-    };
-    source
-        .live()?
-        .call(&request, None)
-        .map(drop)
-        .map_err(of_daemon)
+fn note(source: &mut Source, deed: &Deed) -> Result<(), Failure> {
+    for what in deed.lines() {
+        let request = Request::Record {
+            origin: origin(),
+            kind: RecordKind::Done,
+            what,
+        };
+        source.live()?.call(&request, None).map_err(of_daemon)?;
+    }
+    Ok(())
 }
 
 fn create(source: &mut Source, section: &str, element: Element) -> Result<(), Failure> {
@@ -411,7 +406,10 @@ fn release(source: &mut Source, token: &str) -> Result<(), Failure> {
 
 pub(super) fn abandon(source: &mut Source, claim: &Claim) -> Result<(), Failure> {
     remove_ban(source, &claim.token)?;
-    note(source, Line::Abandoned.about(&claim.what))?;
+    note(
+        source,
+        &Deed::Drill(DrillStage::Abandoned, claim.what.clone()),
+    )?;
     release(source, &claim.token)
 }
 

@@ -20,11 +20,11 @@ use client::{
 use crmd_core::view::{MemberView, NodeView};
 use dashboard::model::Entry;
 use diagnosis::{
-    drill::{Forecast, Placement, failures, record::Line},
+    drill::{Forecast, Placement, failures},
     history::Story,
     status,
 };
-use recorder::{ledger::LOOK_BACK_MS, search::Query};
+use recorder::{Deed, DrillStage, ledger::LOOK_BACK_MS, search::Query};
 use scheduler::view::View;
 use std::{
     collections::BTreeSet,
@@ -304,8 +304,8 @@ impl<'d> Watch<'d> {
     fn story(&self, source: &mut Source) -> (Story, i64) {
         let query = Query::since(self.began_ms - LOOK_BACK_MS);
         let story = Story::read(&query, Some(source), None);
-        let line = Line::Began.about(&self.plan.what);
-        let began = story.deeds().filter(|(_, text)| *text == line).last();
+        let start = Deed::Drill(DrillStage::Began, self.plan.what.clone());
+        let began = story.done().filter(|(_, deed)| **deed == start).last();
         let began_ms = began.map_or(self.began_ms, |(at_ms, _)| at_ms);
         (story, began_ms)
     }

@@ -1,95 +1,36 @@
-//! The lines that a drill writes into the cluster's history, and what readers make of them. They are stored, so their words
-//! never change.
+//! What readers make of the deeds that drills leave in the cluster's history.
+
+mod compat;
+
+pub use compat::{Line, periods, proved, withdrawn};
 
 use super::Placement;
 use crate::history::{self, Story};
 use client::{Failure, daemon::Daemon, source::Source, time};
-use crmd_core::record::RecordKind;
-use recorder::search::Query;
+use crmd_core::record::Record;
+use recorder::{
+    Deed,
+    DrillStage::{Abandoned, Began, Failed, Interrupted, Passed},
+    search::Query,
+};
 use scheduler::view::View;
 use std::{
     collections::{BTreeMap, BTreeSet},
     ops::RangeInclusive,
 };
 
-/// The length of a list of names that leaves room for the words before it: the history cuts a line at 200 characters.
-const NAMES_LENGTH: usize = 160;
-
-/// How the line begins that names the resources whose failover a drill has put in doubt.
-const WITHDRAWN: &str = "drill withdrew the proof of ";
-
-/// The kinds of line.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Line {
-    /// The fault is about to be caused.
-    Began,
-    /// Every expectation held.
-    Passed,
-    /// Some did not.
-    Failed,
-    /// The command was ended, and the fault with it.
-    Interrupted,
-    /// What a drill had left was removed later.
-    Abandoned,
-    /// These resources were taken over by another node, in a drill that passed.
-    Proved,
-}
-
-impl Line {
-    fn words(self) -> &'static str {
-        match self {
-            Self::Began => "drill began: ",
-            Self::Passed => "drill passed: ",
-            Self::Failed => "drill FAILED: ",
-            Self::Interrupted => "drill was interrupted: ",
-            Self::Abandoned => "drill was abandoned: ",
-            Self::Proved => "drill proved the failover of ",
-        }
-    }
-
-    /// The line about a fault.
-    pub fn about(self, what: &str) -> String {
-        format!("{}{what}", self.words())
-    }
-
-    fn rest(self, text: &str) -> Option<&str> {
-        text.strip_prefix(self.words())
-    }
-}
-
-/// The lines that say that the failover of these resources was proved.
-pub fn proved(resources: &[String]) -> Vec<String> {
-    naming(Line::Proved.words(), resources)
-}
-
-/// The lines that say that earlier proofs for these resources no longer count.
-pub fn withdrawn(resources: &[String]) -> Vec<String> {
-    naming(WITHDRAWN, resources)
-}
-
-fn naming(words: &str, resources: &[String]) -> Vec<String> {
-    let mut lists: Vec<String> = Vec::new();
-    for name in resources {
-        match lists.last_mut() {
-            Some(list) if list.len() + name.len() < NAMES_LENGTH => *list += &format!(", {name}"),
-            _ => lists.push(name.clone()),
-        }
-    }
-    lists.iter().map(|list| format!("{words}{list}")).collect()
-}
-
-/// When drills ran, in milliseconds since the epoch, from [`Story::deeds`]. One that nobody saw to its end does not count: it may
+/// When drills ran, in milliseconds since the epoch, from [`Story::done`]. One that nobody saw to its end does not count: it may
 /// have died of a real failure.
-pub fn periods<'t>(deeds: impl Iterator<Item = (i64, &'t str)>) -> Vec<RangeInclusive<i64>> {
+pub fn periods_of<'d>(deeds: impl Iterator<Item = (i64, &'d Deed)>) -> Vec<RangeInclusive<i64>> {
     let (mut all, mut began_ms) = (Vec::new(), None);
-    for (at_ms, text) in deeds {
-        let is = |line: Line| line.rest(text).is_some();
-        if is(Line::Began) {
-            began_ms = Some(at_ms);
-        } else if is(Line::Passed) || is(Line::Failed) || is(Line::Interrupted) {
-            all.extend(began_ms.take().map(|from_ms| from_ms..=at_ms));
-        } else if is(Line::Abandoned) {
-            began_ms = None;
+    for (at_ms, deed) in deeds {
+        match deed {
+            Deed::Drill(Began, _) => began_ms = Some(at_ms),
+            Deed::Drill(Passed | Failed | Interrupted, _) => {
+                all.extend(began_ms.take().map(|from_ms| from_ms..=at_ms))
+            }
+            Deed::Drill(Abandoned, _) => began_ms = None,
+            _ => {}
         }
     }
     all
@@ -129,21 +70,15 @@ impl Results {
         let view = View::of_status(&source.document()?, time::now_s());
         source.live()?;
         let story = Story::read(&Query::since(i64::MIN), Some(&mut source), None);
-        Ok(Self::of(story.deeds(), Placement::of(&view).0.into_keys()))
+        Ok(Self::of(story.done(), Placement::of(&view).0.into_keys()))
     }
 
     /// Reads them from the latest actions, which the daemon has in its memory.
     pub(crate) fn of_latest(daemon: &mut Daemon, view: &View) -> Self {
         let records = history::of_cluster(daemon).unwrap_or_default().records;
-        let done = records
-            .iter()
-            .filter(|record| record.kind == RecordKind::Done);
-        let deeds = done.filter_map(|record| {
-            Some((
-                record.at_s.saturating_mul(1_000),
-                record.what.first()?.as_str(),
-            ))
-        });
+        let dated = |record: &Record| Some((record.at_s.saturating_mul(1_000), Deed::of(record)?));
+        let deeds = Vec::from_iter(records.iter().filter_map(dated));
+        let deeds = deeds.iter().map(|(at_ms, deed)| (*at_ms, deed));
         Self::of(deeds, Placement::of(view).0.into_keys())
     }
 
@@ -184,36 +119,30 @@ impl Results {
         })
     }
 
-    fn of<'t>(
-        deeds: impl Iterator<Item = (i64, &'t str)>,
+    fn of<'d>(
+        deeds: impl Iterator<Item = (i64, &'d Deed)>,
         configured: impl IntoIterator<Item = String>,
     ) -> Self {
         let (mut results, mut proofs, mut drill) = (Self::default(), BTreeMap::new(), "");
-        for (at_ms, text) in deeds {
-            drill = Line::Began.rest(text).unwrap_or(drill);
-            let names = |words| {
-                text.strip_prefix(words)
-                    .into_iter()
-                    .flat_map(|list: &'t str| list.split(", "))
-            };
-            for name in names(Line::Proved.words()) {
-                proofs.insert(
-                    name,
-                    Proof {
-                        at_ms,
-                        drill: drill.to_owned(),
-                    },
-                );
-                results.end_doubts(|doubted| doubted == name);
-            }
-            for name in names(WITHDRAWN) {
-                proofs.remove(name);
-                results.fail(drill, at_ms).doubted.insert(name.to_owned());
-            }
-            if let Some(what) = Line::Failed.rest(text) {
-                results.fail(what, at_ms);
-            } else if let Some(what) = Line::Passed.rest(text) {
-                results.failed.remove(what);
+        for (at_ms, deed) in deeds {
+            match deed {
+                Deed::Drill(Began, fault) => drill = fault,
+                Deed::Drill(Failed, fault) => _ = results.fail(fault, at_ms),
+                Deed::Drill(Passed, fault) => _ = results.failed.remove(fault),
+                Deed::Proved(names) => {
+                    for name in names {
+                        let drill = drill.to_owned();
+                        proofs.insert(name.as_str(), Proof { at_ms, drill });
+                    }
+                    results.end_doubts(|doubted| names.iter().any(|name| name == doubted));
+                }
+                Deed::Withdrawn(names) => {
+                    for name in names {
+                        proofs.remove(name.as_str());
+                        results.fail(drill, at_ms).doubted.insert(name.clone());
+                    }
+                }
+                _ => {}
             }
         }
         let proofs = BTreeMap::from_iter(
@@ -266,11 +195,9 @@ mod tests {
         let names: Vec<String> = (0..40).map(|n| format!("resource-{n}")).collect();
         let lines = proved(&names);
         assert!(lines.iter().all(|line| line.len() <= 200), "{lines:?}");
-        let deeds = lines.iter().map(|line| (7, line.as_str()));
-        let read = Results::of(
-            [(1, "drill began: fence beta")].into_iter().chain(deeds),
-            names,
-        );
+        let mut deeds = vec![Deed::Drill(Began, "fence beta".to_owned())];
+        deeds.extend(lines.iter().filter_map(|line| Deed::of_line(line)));
+        let read = Results::of((0..).zip(&deeds), names);
         assert!(
             read.proofs
                 .values()
@@ -290,9 +217,10 @@ mod tests {
             "drill began: fence alpha",
             "drill proved the failover of web",
         ];
+        let deeds = lines.map(|line| Deed::of_line(line).unwrap());
         let after = |count: usize, names: &[&str]| {
             let results = Results::of(
-                (0..).zip(lines).take(count),
+                (0..).zip(&deeds).take(count),
                 names.iter().map(ToString::to_string),
             );
             (

@@ -2,10 +2,10 @@
 
 use crate::view;
 use client::time::lasting;
-use crmd_core::{entry::Grade, record::RecordKind};
+use crmd_core::{confirmation::Confirmation, entry::Grade, record::RecordKind};
 use dashboard::model::{Tone, span};
 use recorder::{
-    What,
+    Occurrence, What,
     event::{Fenced, Operation, Role},
 };
 
@@ -28,10 +28,10 @@ fn line(kind: &'static str, tone: Tone, text: String) -> Line {
 }
 
 /// `by` is who saw it. `None` if it is only there for the ledger.
-pub(super) fn of(what: &What, by: &str) -> Option<Line> {
+pub(super) fn of(event: &Occurrence, by: &str) -> Option<Line> {
     use Tone::{Bad, Good, Notice, Plain};
     #[rustfmt::skip] // a table
-    let (kind, tone, text) = match what {
+    let (kind, tone, text) = match &event.what {
         What::Booted { .. } => ("node-booted", Plain, format!("{by} has booted")),
         What::Restarted => ("daemon-started", Plain, format!("crmd on {by} was started again")),
         What::Joined { node } => ("node-started", Good, format!("node {node} started and joined the cluster")),
@@ -62,7 +62,7 @@ pub(super) fn of(what: &What, by: &str) -> Option<Line> {
         },
         What::Decided { changes, more, .. } => ("decided", Plain, decided(by, changes, *more)),
         What::Dropped { count } => ("dropped", Notice, format!("{count} events of {by} are missing here: they could not be written to its disk")),
-        What::Fenced(fenced) => return Some(of_fenced(fenced)),
+        What::Fenced(fenced) => return Some(of_fenced(fenced, event.details.confirmation)),
         What::Operation(operation) => return of_operation(operation, by),
         What::ClockSet(step) if step.leads => ("clock-set", Notice, format!("the cluster's clock, that of {by}, went {} by {}; earlier times are converted",
             if step.by_ms < 0 { "back" } else { "forward" }, span(step.by_ms.saturating_abs()))),
@@ -98,7 +98,7 @@ fn stalled(node: &str, ms: u64, allowed_ms: u64, by: &str) -> String {
     }
 }
 
-fn of_fenced(fenced: &Fenced) -> Line {
+fn of_fenced(fenced: &Fenced, known: Option<Confirmation>) -> Line {
     let Fenced {
         node,
         action,
@@ -109,12 +109,20 @@ fn of_fenced(fenced: &Fenced) -> Line {
         "" => String::new(),
         device => format!(" by {device}"),
     };
-    let proof = match &fenced.result {
+    let how = |grade: &Grade| known.unwrap_or_else(|| Confirmation::from(*grade));
+    let proof = match fenced.result.as_ref().map(how) {
         Err(reason) => {
             return line(
                 "fencing-failed",
                 Tone::Bad,
                 format!("fencing {node} FAILED ({action}{by}): {reason}"),
+            );
+        }
+        Ok(Confirmation::AccessRestored) => {
+            return line(
+                "powered-on",
+                Tone::Plain,
+                format!("{node} was given its access back{by}"),
             );
         }
         Ok(_) if action == "on" => {
@@ -124,19 +132,19 @@ fn of_fenced(fenced: &Fenced) -> Line {
                 format!("{node} was powered on{by}"),
             );
         }
-        Ok(Grade::Human) => format!("a person confirmed that {node} was off"),
-        Ok(Grade::NewLife) if device.is_empty() => {
+        Ok(Confirmation::Human) => format!("a person confirmed that {node} was off"),
+        Ok(Confirmation::NewLife) if device.is_empty() => {
             format!("{node} had been down: it has restarted")
         }
-        Ok(Grade::NewLife) => format!("{node} was fenced{by}, and has restarted"),
-        Ok(Grade::WatchdogElapsed) => format!("{node} counts as reset by its watchdog"),
-        Ok(Grade::VerifiedOff) => format!("{node} was fenced{by}, verified off"),
-        Ok(Grade::AcknowledgedTrusted) => {
+        Ok(Confirmation::NewLife) => format!("{node} was fenced{by}, and has restarted"),
+        Ok(Confirmation::WatchdogElapsed) => format!("{node} counts as reset by its watchdog"),
+        Ok(Confirmation::AcknowledgedTrusted) => {
             format!("{node} was fenced{by}, which is trusted without proof")
         }
-        Ok(Grade::Acknowledged | Grade::Asked) => {
+        Ok(Confirmation::Acknowledged | Confirmation::Asked) => {
             format!("{node} was told to go down{by}; that is no proof, so its resources wait")
         }
+        Ok(how) => format!("{node} was fenced{by}, {how}"),
     };
     line("fenced", Tone::Notice, proof)
 }

@@ -11,13 +11,13 @@ use crmd_core::{
     request::{Request, Response},
 };
 use recorder::{
-    Event, What,
+    Occurrence, What,
     event::{Failure, Fenced, Operation},
 };
 use scheduler::view::{NodeIndex, ResourceIndex, View};
 
 /// The events that are part of the replicated state, and who did what if this user may know.
-pub(super) fn by_cluster(daemon: &mut Daemon, may_know: bool) -> Vec<Event> {
+pub(super) fn by_cluster(daemon: &mut Daemon, may_know: bool) -> Vec<Occurrence> {
     let history = may_know.then(|| configuration::of_cluster(daemon));
     let mut history = history.flatten().unwrap_or_default();
     if history.fencing.is_empty()
@@ -38,19 +38,19 @@ pub(super) fn by_cluster(daemon: &mut Daemon, may_know: bool) -> Vec<Event> {
         .collect()
 }
 
-fn event(at_s: i64, by: &str, what: What) -> Event {
-    Event {
+fn event(at_s: i64, by: &str, what: What) -> Occurrence {
+    Occurrence::from(recorder::Event {
         at_ms: at_s.saturating_mul(1_000),
         by: by.to_owned(),
         what,
-    }
+    })
 }
 
-fn request(record: Record) -> Event {
+fn request(record: Record) -> Occurrence {
     event(record.at_s, "", What::Request(record))
 }
 
-fn fenced(record: FenceRecord) -> Option<Event> {
+fn fenced(record: FenceRecord) -> Option<Occurrence> {
     let fenced = Fenced {
         node: record.target.to_string(),
         action: record.action,
@@ -61,7 +61,7 @@ fn fenced(record: FenceRecord) -> Option<Event> {
     Some(event(record.at_s, "", What::Fenced(fenced)))
 }
 
-fn paused(pause: PauseEvent) -> Event {
+fn paused(pause: PauseEvent) -> Occurrence {
     let (node, origin) = (pause.node.map(|node| node.to_string()), pause.origin);
     let what = match pause.kind {
         PauseEventKind::Began { for_ms } | PauseEventKind::Changed { for_ms } => What::Paused {
@@ -76,7 +76,7 @@ fn paused(pause: PauseEvent) -> Event {
 }
 
 /// The last change of the configuration, as the document tells it.
-pub(super) fn last_change(view: &View) -> Option<Event> {
+pub(super) fn last_change(view: &View) -> Option<Occurrence> {
     let last = &view.summary.last_change;
     let at_s = cib::dates::parse_written(&last.time)?;
     let origin = format!("{}/{}", view::user(&last.user), last.client);
@@ -92,7 +92,7 @@ pub(super) fn last_change(view: &View) -> Option<Event> {
 }
 
 /// The last failure and the last change of each resource on each node.
-pub(super) fn operations(view: &View) -> Vec<Event> {
+pub(super) fn operations(view: &View) -> Vec<Occurrence> {
     let of = |resource: ResourceIndex, node: NodeIndex, name: &str, at_s: Option<i64>, failure| {
         let operation = Operation {
             resource: view.resources.get(resource)?.name.clone(),
@@ -165,7 +165,7 @@ mod tests {
             let recorded = operations(&view);
             let recorded: Vec<_> = recorded
                 .iter()
-                .map(|e| (e.at_ms, line::of(&e.what, &e.by).unwrap().text))
+                .map(|e| (e.at_ms, line::of(e, &e.by).unwrap().text))
                 .collect();
             assert_eq!(
                 recorded,

@@ -11,10 +11,10 @@ use client::{
 use crmd_core::{record::RecordKind, view::NodeView};
 use dashboard::model::{Author, Cause, Entry, Timeline, span};
 use recorder::{
-    Answer, Change, Event, Question, ReadError, What, causes,
+    ChangeAction, Deed, Occurrence, PlannedChange, Question, ReadError, Reply, What, causes,
     event::Role,
     ledger::{self, Ledger},
-    search::{Found, Query},
+    search::{Findings, Query},
 };
 use scheduler::view::View;
 use std::{collections::BTreeMap, io::ErrorKind};
@@ -33,7 +33,7 @@ const TOGETHER_MS: i64 = 10_000;
 const BLIP_MS: i64 = 2_000;
 
 /// Asks this node's record: directly, which works without a daemon, or else through the daemon.
-fn ask(question: &Question) -> Result<Answer, Failure> {
+fn ask(question: &Question) -> Result<Reply, Failure> {
     let config = Config::load(&config::path(None));
     let config = config.map_err(|error| source::of_daemon(error.into()))?;
     if config.recorder.size_mib == 0 {
@@ -41,9 +41,9 @@ fn ask(question: &Question) -> Result<Answer, Failure> {
             "the flight recorder is switched off on this node",
         ));
     }
-    match recorder::answer(&config.paths.recorder_dir(), question) {
+    match recorder::reply(&config.paths.recorder_dir(), question) {
         Err(ReadError::File { source, .. }) if source.kind() == ErrorKind::PermissionDenied => {
-            let answer = Daemon::connect().and_then(|mut daemon| daemon.recorded(question));
+            let answer = Daemon::connect().and_then(|mut daemon| daemon.ask_recorder(question));
             answer.map_err(source::of_daemon)
         }
         answer => answer.map_err(|error| Failure::no_such(error.to_string())),
@@ -94,7 +94,7 @@ impl Past {
                 format!("cannot show {}: {}", times::shown(at_ms), f.text),
             )
         };
-        let Answer::State(moment) = answer.map_err(about)? else {
+        let Reply::State(moment) = answer.map_err(about)? else {
             return Err(unexpected());
         };
         check_was_up(&moment.view.node, at_ms).map_err(about)?;
@@ -123,7 +123,7 @@ impl Past {
 
 /// The last state before a power failure of all nodes would pass for all of the time without power.
 fn check_was_up(node: &str, at_ms: i64) -> Result<(), Failure> {
-    let Answer::Events(found) = ask(&Question::Events(Query::of_nodes(at_ms)))? else {
+    let Reply::Events(found) = ask(&Question::Events(Query::of_nodes(at_ms)))? else {
         return Err(unexpected());
     };
     match found
@@ -157,33 +157,31 @@ pub(crate) struct Filter {
 }
 
 impl Filter {
-    fn wants(&self, event: &Event) -> bool {
+    fn wants(&self, event: &Occurrence) -> bool {
         let is_ours = |name: &str| {
             self.resources
                 .iter()
                 .any(|r| r == scheduler::base_name(name))
         };
         let is_part = |c: char| c.is_alphanumeric() || "-_.".contains(c);
-        let mentions = |texts: &[String], is_it: &dyn Fn(&str) -> bool| {
-            texts
-                .iter()
-                .any(|text| text.split(|c| !is_part(c)).any(is_it))
-        };
         let texts = match &event.what {
-            What::Decided { changes, .. } => changes.as_slice(),
-            What::Request(record) => &record.what,
+            What::Request(record) => record.what.as_slice(),
             What::Operation(operation) => std::slice::from_ref(&operation.resource),
             _ => &[],
         };
-        let is_there = |node: &str| node_of(event) == node || mentions(texts, &|word| word == node);
+        let names = || {
+            let words = texts.iter().flat_map(|text| text.split(|c| !is_part(c)));
+            words.chain(event.details.plan.iter().flat_map(PlannedChange::names))
+        };
+        let is_there = |node: &str| node_of(event) == node || names().any(|name| name == node);
         event.at_ms >= self.since_ms
-            && (self.resources.is_empty() || mentions(texts, &is_ours))
+            && (self.resources.is_empty() || names().any(is_ours))
             && self.node.as_deref().is_none_or(is_there)
     }
 }
 
 /// The node that an event happened to, or on.
-fn node_of(event: &Event) -> &str {
+fn node_of(event: &Occurrence) -> &str {
     match &event.what {
         What::Request(record) => &record.node,
         what => what.node().unwrap_or(&event.by),
@@ -193,7 +191,7 @@ fn node_of(event: &Event) -> &str {
 /// Events with their causes and the outages that they add up to.
 #[derive(Debug)]
 pub struct Story {
-    events: Vec<Event>,
+    events: Vec<Occurrence>,
     causes: Vec<Option<usize>>,
     /// The outages.
     pub ledger: Ledger,
@@ -223,8 +221,8 @@ impl Story {
         let found = match &source {
             Some(Source::File(_)) => Err(Failure::no_such("a file has no flight recorder")),
             _ => ask(&Question::Events(query.clone())).and_then(|answer| match answer {
-                Answer::Events(found) => Ok(found),
-                Answer::State(_) => Err(unexpected()),
+                Reply::Events(found) => Ok(found),
+                _ => Err(unexpected()),
             }),
         };
         let (mut gaps, mut unreadable) = (Vec::new(), None);
@@ -250,13 +248,13 @@ impl Story {
             );
             remembered.extend(view.map_or_else(Vec::new, remembered::operations));
             unreadable = Some(failure);
-            Found::default()
+            Findings::default()
         });
         let damaged = found.damaged.iter().map(|file| file.display());
         gaps.extend(
             damaged.map(|file| format!("{file} is damaged; another node may have its events.")),
         );
-        let state = daemon.and_then(|daemon| daemon.state().ok());
+        let state = daemon.as_deref_mut().and_then(|daemon| daemon.state().ok());
         if query.until_ms == i64::MAX
             && gaps.is_empty()
             && !state.as_ref().is_some_and(|s| s.quorate)
@@ -279,14 +277,17 @@ impl Story {
         });
         found.events.extend(remembered);
         found.events.sort_by_key(|event| event.at_ms);
+        if let Some(daemon) = daemon {
+            confirm_by_present_devices(&mut found.events, daemon);
+        }
         let members = state.iter().flat_map(|state| &state.members);
         let lost: Vec<&str> = members
             .filter(|m| m.state == "lost")
             .map(|m| &*m.node)
             .collect();
-        let causes = causes::link(&found.events);
+        let causes = causes::of(&found.events);
         Self {
-            ledger: ledger::add_up(&found.events, &causes, &lost),
+            ledger: ledger::of(&found.events, &causes, &lost),
             events: found.events,
             causes,
             begins_ms: found.begins_ms,
@@ -317,7 +318,13 @@ impl Story {
             .collect()
     }
 
-    /// What people and programs have done, other than changing the configuration: when, and its words.
+    /// What people and programs have done that readers act on, and when, in milliseconds since the epoch.
+    pub fn done(&self) -> impl Iterator<Item = (i64, &Deed)> {
+        let events = self.events.iter();
+        events.filter_map(|event| Some((event.at_ms, event.details.deed.as_ref()?)))
+    }
+
+    /// What people and programs have done, other than changing the configuration: when, and its words. Programs read [`Self::done`].
     pub fn deeds(&self) -> impl Iterator<Item = (i64, &str)> {
         self.events.iter().filter_map(|event| match &event.what {
             What::Request(record) if record.kind == RecordKind::Done => {
@@ -332,7 +339,7 @@ impl Story {
         let line = self
             .events
             .get(at)
-            .and_then(|event| line::of(&event.what, &event.by));
+            .and_then(|event| line::of(event, &event.by));
         line.map_or_else(String::new, |line| one_line(&line.text, usize::MAX))
     }
 
@@ -413,7 +420,7 @@ impl Story {
     }
 
     /// The events after one, or before it, within so many milliseconds.
-    fn near(&self, at: usize, within_ms: i64, after: bool) -> &[Event] {
+    fn near(&self, at: usize, within_ms: i64, after: bool) -> &[Occurrence] {
         let (before, rest) = self.events.split_at(at.min(self.events.len()));
         let Some((event, later)) = rest.split_first() else {
             return &[];
@@ -445,26 +452,25 @@ impl Story {
                     .and_then(|c| self.events.get(c))
                     .is_some_and(|first| is_same_loss(first, event));
                 let leaves =
-                    |e: &Event| matches!(&e.what, What::Left { node: left } if left == node);
+                    |e: &Occurrence| matches!(&e.what, What::Left { node: left } if left == node);
                 is_repeated || before.iter().chain(after).any(leaves)
             }
             What::Quorum { has } => {
-                let is_own = |e: &&Event| {
+                let is_own = |e: &&Occurrence| {
                     e.by == event.by && matches!(e.what, What::Quorum { .. } | What::Operation(_))
                 };
                 let mut own = self.near(at, BLIP_MS, !has).iter().filter(is_own);
                 let nearest = if *has { own.next_back() } else { own.next() };
                 nearest.is_some_and(|e| e.what == What::Quorum { has: !has })
             }
-            What::Decided { changes, .. } => self.only_probes(at, changes),
+            What::Decided { .. } => self.only_probes(at, &event.details.plan),
             _ => false,
         }
     }
 
     /// Whether a decision has come to nothing but probes. After a clean-up, the scheduler plans to start what still runs.
-    fn only_probes(&self, at: usize, changes: &[String]) -> bool {
-        let forgets =
-            |e: &Event| matches!(&e.what, What::Request(r) if causes::is_cleanup_request(r));
+    fn only_probes(&self, at: usize, plan: &[PlannedChange]) -> bool {
+        let forgets = |e: &Occurrence| matches!(e.details.deed, Some(Deed::Cleanup { .. }));
         let runs_already = |resource: &str| {
             // The start may be planned for another node than the one on which it runs.
             let mut nodes = std::collections::BTreeSet::new();
@@ -476,20 +482,20 @@ impl Story {
                 _ => false,
             })
         };
-        let acts = |(event, cause): (&Event, &Option<usize>)| {
+        let acts = |(event, cause): (&Occurrence, &Option<usize>)| {
             *cause == Some(at) && matches!(&event.what, What::Operation(o) if !o.is_check())
         };
         let [before, after] = [false, true].map(|after| self.near(at, BLIP_MS, after));
         before.iter().chain(after).any(forgets)
-            && Change::all(changes)
-                .filter_map(Change::started)
-                .any(runs_already)
+            && plan
+                .iter()
+                .any(|change| change.action == ChangeAction::Start && runs_already(&change.subject))
             && !self.events.iter().zip(&self.causes).any(acts)
     }
 
     fn entry(&self, at: usize, downtime: Option<&String>) -> Option<Entry> {
         let event = self.events.get(at)?;
-        let line = line::of(&event.what, &self.seen_by(at, event).join(" and "))?;
+        let line = line::of(event, &self.seen_by(at, event).join(" and "))?;
         // Reasons and names come from users and agents, who must not be able to add a line.
         let tamed = |text: &String| one_line(text, usize::MAX);
         let mut entry = Entry {
@@ -528,7 +534,7 @@ impl Story {
     }
 
     /// The nodes that report an event.
-    fn seen_by<'s>(&'s self, at: usize, event: &'s Event) -> Vec<&'s str> {
+    fn seen_by<'s>(&'s self, at: usize, event: &'s Occurrence) -> Vec<&'s str> {
         let later = match event.what {
             What::Lost { .. } => self.near(at, TOGETHER_MS, true),
             _ => &[],
@@ -547,8 +553,23 @@ impl Story {
     }
 }
 
+/// The cluster's own memory and the records of earlier releases hold only the grade of a fencing. The kinds that its devices
+/// have now are the best guess at what it has shown.
+fn confirm_by_present_devices(events: &mut [Occurrence], daemon: &mut Daemon) {
+    let mut document = None;
+    for event in events {
+        if let What::Fenced(fenced) = &event.what
+            && fenced.result.is_ok()
+            && event.details.confirmation.is_none()
+            && let Some(cib) = document.get_or_insert_with(|| daemon.document().ok())
+        {
+            event.details.confirmation = fenced.confirmation(cib);
+        }
+    }
+}
+
 /// Whether two nodes report the loss of the same third one.
-fn is_same_loss(one: &Event, other: &Event) -> bool {
+fn is_same_loss(one: &Occurrence, other: &Occurrence) -> bool {
     match (&one.what, &other.what) {
         (What::Lost { node, .. }, What::Lost { node: same, .. }) => {
             node == same && one.by != other.by
@@ -558,7 +579,7 @@ fn is_same_loss(one: &Event, other: &Event) -> bool {
 }
 
 /// Whether the record has something that the cluster remembers. `recorded` is in the order of time.
-fn is_among(event: &Event, recorded: &[Event]) -> bool {
+fn is_among(event: &Occurrence, recorded: &[Occurrence]) -> bool {
     let first = recorded.partition_point(|e| e.at_ms < event.at_ms - SAME_MS);
     let mut near = recorded
         .iter()
@@ -571,4 +592,34 @@ fn is_among(event: &Event, recorded: &[Event]) -> bool {
         (What::Resumed { origin, .. }, What::Resumed { origin: same, .. }) => origin == same,
         (one, other) => one == other,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_words_of_a_reason_are_not_taken_for_names() {
+        let what = What::Decided {
+            transition: 1,
+            changes: vec!["Stop db:0 ( beta ) due to node availability".to_owned()],
+            more: 0,
+        };
+        let event = Occurrence::from(recorder::Event {
+            at_ms: 0,
+            by: "alpha".to_owned(),
+            what,
+        });
+        let is_shown = |resource: &str, node: &str| {
+            let (resources, node) = (vec![resource.to_owned()], Some(node.to_owned()));
+            Filter {
+                since_ms: 0,
+                resources,
+                node,
+            }
+            .wants(&event)
+        };
+        assert!(is_shown("db", "beta"));
+        assert!(!is_shown("availability", "beta") && !is_shown("db", "node"));
+    }
 }
