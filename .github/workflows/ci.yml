@@ -27,6 +27,8 @@ jobs:
         with:
           persist-credentials: false
       - run: rustup component add clippy rustfmt
+      # Some labs run as an ordinary user, whom Ubuntu denies user namespaces. The privileged container may change that for its host.
+      - run: echo 0 >/proc/sys/kernel/apparmor_restrict_unprivileged_userns
       - run: .ci/run
 
   audit:

@@ -46,6 +46,7 @@ pub fn test(tally: Tally) -> Tally {
     let Some(tests) = Tests::plain(&mut tally) else {
         return tally;
     };
+    lints(&mut tally);
     // Nothing else runs meanwhile: the daemons would react to a busy disk, and elect another coordinator.
     tally.group("tests with daemons");
     tests.run(
@@ -59,7 +60,6 @@ pub fn test(tally: Tally) -> Tally {
     for kind in [Kind::Long, Kind::Measuring] {
         tests.leave(kind, "run by 'cargo xtask soak'", &mut tally);
     }
-    lints(&mut tally);
     simulated(tally)
 }
 
