@@ -22,20 +22,18 @@ use std::{
 /// How long to wait for resources to stop, unless the user says otherwise.
 pub(crate) const LIMIT: Duration = Duration::from_secs(300);
 
-/// The ends of the names of attributes that agents keep for a resource, by the type of the agent.
-const KEPT_BY_AGENTS: [(&str, &[&str]); 2] = [
-    (
-        "pgsql",
-        &[
-            "-status",
-            "-data-status",
-            "-xlog-loc",
-            "-master-baseline",
-            "-receiver-status",
-        ],
-    ),
-    ("redis", &["_REPL_INFO"]),
-];
+/// The ends of the names of attributes that agents keep for a resource, by the type of the agent. The property in which Redis's
+/// agent keeps the last primary is not among them: the data stays, and nothing else says which copy is the newest.
+const KEPT_BY_AGENTS: [(&str, &[&str]); 1] = [(
+    "pgsql",
+    &[
+        "-status",
+        "-data-status",
+        "-xlog-loc",
+        "-master-baseline",
+        "-receiver-status",
+    ],
+)];
 
 /// Stops and removes resources that are not part of another.
 ///

@@ -593,18 +593,19 @@ fn move_to(cib: &mut Element, resource: &str, node: &str, role: &str) -> Result<
     if cib.find_id(resource).is_none() {
         return Err(no_resource(resource));
     }
-    let list = cib
-        .child_or_insert("configuration")
-        .child_or_insert("constraints");
     let prefer = format!("cli-prefer-{resource}");
     let ban = format!("cli-ban-{resource}-on-{node}");
-    list.retain_children(|c| c.id() != Some(&prefer) && c.id() != Some(&ban));
     let constraint = Element::new("rsc_location")
         .with_attr("id", &prefer)
         .with_attr("rsc", resource)
         .with_attr("role", role)
         .with_attr("node", &node)
         .with_attr("score", "INFINITY");
+    let constraint = crate::verification::data_loss::safe_move(cib, constraint);
+    let list = cib
+        .child_or_insert("configuration")
+        .child_or_insert("constraints");
+    list.retain_children(|c| c.id() != Some(&prefer) && c.id() != Some(&ban));
     list.push(constraint);
     Ok(())
 }

@@ -22,7 +22,8 @@ const EVERY_WRITE_ON_DISK: &str = "appendonly yes\nappendfsync always";
 /// A lab with a client, and a service `db` that listens at [`ADDRESS`].
 struct Site {
     cluster: Cluster,
-    /// What `service add` has printed.
+    add_command: String,
+    /// What that command has printed.
     added: String,
 }
 
@@ -39,7 +40,11 @@ impl Site {
     fn add(cluster: Cluster, options: &str) -> Self {
         let add = format!("systole service add db --address {ADDRESS} --yes --hold 0 {options}");
         let added = cluster.run(&add);
-        Self { cluster, added }
+        Self {
+            cluster,
+            add_command: add,
+            added,
+        }
     }
 
     fn client(&self, command: &str) -> String {
@@ -232,6 +237,56 @@ fn redis_goes_on_without_its_last_primary_as_status_advises() {
     site.cluster.on(asked, &advice);
     assert_eq!(redis.count(), 100);
     assert_eq!(site.primary(), asked);
+}
+
+#[test]
+#[ignore = "soak: slow"]
+fn a_move_does_not_get_an_old_copy_of_redis_promoted() {
+    let Some(redis) = Redis::up("moved Redis", EVERY_WRITE_ON_DISK, "") else {
+        return;
+    };
+    let (site, cluster) = (&redis.0, &redis.0.cluster);
+    redis.write(1..=100, 2);
+    let preferred = other(site.primary());
+    cluster.run(&format!(
+        "systole service move db {preferred} --yes --hold 0"
+    ));
+    assert_eq!(site.primary(), preferred);
+    redis.wait_for_replicas(2);
+    redis.kill_process();
+    redis.wait_for_replicas(1);
+    redis.write(101..=200, 1);
+    for verb in ["stop", "cleanup", "start"] {
+        cluster.run(&format!("systole service {verb} db --yes --hold 0"));
+    }
+    redis.wait_for_replicas(2);
+    WAIT.until("the move applies again", || site.primary() == preferred);
+    assert_eq!(redis.count(), 200);
+}
+
+#[test]
+#[ignore = "soak: slow"]
+fn adding_redis_over_existing_data_keeps_the_newest_or_is_refused() {
+    let Some(redis) = Redis::up("Redis added again", EVERY_WRITE_ON_DISK, "") else {
+        return;
+    };
+    let (site, cluster) = (&redis.0, &redis.0.cluster);
+    // The last node is the one that the cluster would not choose by itself.
+    cluster.run("crm_standby -N alpha -v on && crm_standby -N beta -v on && crm_resource --wait");
+    redis.wait_for_replicas(0);
+    redis.write(1..=100, 0);
+    cluster.run(
+        "systole service remove db --yes && crm_standby -N alpha -D && crm_standby -N beta -D",
+    );
+    cluster.run(&site.add_command);
+    redis.wait_for_replicas(2);
+    assert_eq!(redis.count(), 100);
+
+    // Under another name, nothing says which copy counts.
+    cluster.run("systole service remove db --yes");
+    cluster.on("beta", "rm -r /run/node/redis/*");
+    let refusal = cluster.refused(&site.add_command.replace("add db", "add other"), 78);
+    assert_has(&refusal, "The database /run/node/redis differs between");
 }
 
 struct Postgresql {

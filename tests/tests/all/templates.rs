@@ -62,6 +62,10 @@ impl Example {
         ask("crm_resource --wait");
         assert_ne!(node_of(&ask("systole service list --json")), first);
         step(&remove, &["was stopped and removed"]);
+        if self.sign == "redis-server" {
+            // Its data stays, and with it the agent's note of the last primary.
+            ask(r#"cibadmin --delete --xml-text '<cluster_property_set id="redis_replication"/>'"#);
+        }
         assert_eq!(ask("cibadmin --query --scope configuration"), before);
         let status = ask("cibadmin --query --scope status");
         for trace in [

@@ -4,12 +4,14 @@
 
 use super::inventory::Remark;
 use cib::Element;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// Redis's `include` lines are followed this deep, since they may form a loop.
 const MOST_INCLUDES: usize = 4;
+/// A snapshot without keys has only a few fields about the server, and is shorter than this.
+const EMPTY_SNAPSHOT_BYTES: usize = 256;
 
-fn warning(what: impl Into<String>, next: impl Into<String>) -> Remark {
+pub(super) fn warning(what: impl Into<String>, next: impl Into<String>) -> Remark {
     Remark {
         fails: false,
         what: what.into(),
@@ -36,11 +38,42 @@ pub(super) fn redis(file: &Path, read: impl Fn(&Path) -> Option<String>) -> Vec<
         }
     };
     let next = format!(
-        "unless it is only a cache, put 'appendonly yes' and 'appendfsync always' into {}. If it has data already, first run \
-         'redis-cli config set appendonly yes' on it",
+        "unless it is only a cache, put 'appendonly yes' and 'appendfsync always' into {}. Redis then ignores its snapshot, so on each node that has data, first start it and run \
+         'redis-cli config set appendonly yes'",
         file.display()
     );
     vec![warning(lost, next)]
+}
+
+/// Returns the files and folders in which Redis keeps its data, or nothing if its configuration does not name their directory.
+pub(super) fn redis_data(
+    file: &Path,
+    read: impl Fn(&Path) -> Option<String>,
+) -> Option<[PathBuf; 3]> {
+    let directives = redis_directives(file, &read, MOST_INCLUDES)?;
+    let value = |name: &str| {
+        directives
+            .iter()
+            .rfind(|(known, _)| known.eq_ignore_ascii_case(name))
+    };
+    let directory = Path::new(&value("dir")?.1);
+    let names = [
+        ("dbfilename", "dump.rdb"),
+        ("appendfilename", "appendonly.aof"),
+        ("appenddirname", "appendonlydir"),
+    ];
+    Some(names.map(|(name, usual)| directory.join(value(name).map_or(usual, |(_, set)| set))))
+}
+
+/// Whether a data file of Redis that begins like this holds any key. Even a server that was never used leaves a snapshot.
+pub(super) fn has_keys(beginning: &[u8]) -> bool {
+    // In a snapshot, the keys of a database follow the codes for "select database" and for its size.
+    let selects = |codes: &[u8]| matches!(codes, [0xFE, _, 0xFB]);
+    match beginning.strip_prefix(b"REDIS") {
+        Some(snapshot) => snapshot.len() > EMPTY_SNAPSHOT_BYTES || snapshot.windows(3).any(selects),
+        // The manifest of the append-only files only lists them.
+        None => !beginning.is_empty() && !beginning.starts_with(b"file "),
+    }
 }
 
 /// Returns the name and the first argument of each directive in order, or `None` if a file cannot be read.

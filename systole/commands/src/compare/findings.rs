@@ -162,7 +162,7 @@ fn different(seen: &Seen) -> Option<Finding> {
     let sides: Vec<String> = groups.iter().map(side).collect();
     let (effect, next) = match item.kind {
         Kind::Database => (
-            "cannot replicate",
+            "cannot replicate without replacing data",
             "keep one, and replace the others with copies of it",
         ),
         Kind::Storage => (

@@ -12,6 +12,7 @@ use crate::{
 };
 use cib::Element;
 use client::{agents, time};
+use diagnosis::verification::data_loss;
 use ocf_runner::{Action, Agent, Runner};
 use scheduler::{
     Reading,
@@ -108,6 +109,7 @@ impl Inventory {
             taker.resource(need);
             taker.not_running(need);
             taker.keeps_data(need);
+            taker.redis_data(need, document, node);
             taker.validate(need, document, node);
         }
         taker.finish()
@@ -121,6 +123,7 @@ struct Need {
     paths: BTreeMap<String, PathBuf>,
     hypervisor: Option<String>,
     drbd_resource: Option<String>,
+    is_promotable: bool,
 }
 
 impl Need {
@@ -159,6 +162,7 @@ impl Need {
             id: id.to_owned(),
             hypervisor: parameters.get("hypervisor").cloned(),
             drbd_resource: parameters.get("drbd_resource").cloned(),
+            is_promotable: resource.in_promotable,
             agent: resource.agent.clone(),
             paths: paths(parameters),
         })
@@ -503,6 +507,33 @@ impl Taker {
                 let name = format!("behind {}", path.display());
                 self.note(&need.id, Kind::Storage, &name, || Some(identity));
             }
+        }
+    }
+
+    /// Notes the data that a replicated Redis already has here. The first primary's data replaces that of all others, so unless the
+    /// agent remembers a primary, all nodes must have the same.
+    fn redis_data(&mut self, need: &Need, document: &Element, node: &str) {
+        let config = need
+            .paths
+            .get("config")
+            .filter(|_| need.kind() == "redis" && need.is_promotable);
+        let Some(paths) = config.and_then(|file| durability::redis_data(file, machine::text))
+        else {
+            return;
+        };
+        let state = machine::data_files(&paths, durability::has_keys);
+        let directory = paths[0].parent().unwrap_or(&paths[0]).display().to_string();
+        match data_loss::last_primary(document, &need.id) {
+            None => {
+                self.note(&need.id, Kind::Database, &directory, || Some(state));
+            }
+            Some(last) if last != node && !state.is_empty() => {
+                self.remarks.insert(durability::warning(
+                    format!("the data in {directory} will be replaced with that of {last}, which was the last primary of {}", need.id),
+                    format!("if you need it, copy it to {last} first"),
+                ));
+            }
+            Some(_) => {}
         }
     }
 

@@ -97,6 +97,23 @@ pub(super) fn database(data: &Path) -> Option<String> {
     Some(u64::from_ne_bytes(identifier).to_string())
 }
 
+/// A digest of those among these files, and the files in these folders, whose beginning shows that they have data. It is empty if none has.
+pub(super) fn data_files(paths: &[PathBuf], has_data: fn(&[u8]) -> bool) -> String {
+    let files = paths.iter().flat_map(|path| match path.is_dir() {
+        true => files_below(path, 1, &mut { MOST_FILES }),
+        false => vec![path.clone()],
+    });
+    let states = files.filter_map(|file| {
+        let bytes = beginning(&file).filter(|bytes| has_data(bytes))?;
+        Some(format!(
+            "{}{}",
+            short_digest(&bytes),
+            fs::metadata(&file).ok()?.len()
+        ))
+    });
+    states.collect()
+}
+
 /// The value that PostgreSQL would use for a setting. `config` is its configuration file, unless that is in the data directory.
 pub(super) fn postgresql_setting(
     pg_ctl: &Path,

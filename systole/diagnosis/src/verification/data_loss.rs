@@ -4,13 +4,64 @@ use super::advice::problem;
 use crate::redis::{self, Server, WAIT_FOR_LAST_PRIMARY};
 use cib::{Element, options::resource::MIGRATION_THRESHOLD, schema::Problem};
 
-/// Returns each risk with its remedy, in document order.
+/// Returns each risk with its remedy.
 pub fn find(document: &Element) -> Vec<Problem> {
     let servers = redis::servers(document, client::time::now_s());
-    let risks = servers
+    let constraints = document
+        .child("configuration")
+        .and_then(|c| c.child("constraints"));
+    let mut found = Vec::new();
+    for server in &servers {
+        found.extend(restart(server).into_iter().chain(old_copy(server)));
+        let constraints = constraints.into_iter().flat_map(Element::children);
+        found.extend(
+            constraints
+                .filter(|c| server.is_promoted_by(c))
+                .map(|c| preference(server, c)),
+        );
+    }
+    found
+}
+
+/// Returns the constraint of a move. If it could get an instance with old data promoted, it is made to apply only while the agent
+/// gives that instance a promotion score.
+pub fn safe_move(document: &Element, mut constraint: Element) -> Element {
+    let servers = redis::servers(document, client::time::now_s());
+    let Some(server) = servers.iter().find(|s| s.is_promoted_by(&constraint)) else {
+        return constraint;
+    };
+    let resource = constraint.attr("rsc").unwrap_or_default().to_owned();
+    let part = |name: &str, id: &str| {
+        Element::new(name).with_attr("id", format!("cli-prefer-{id}-{resource}"))
+    };
+    let expression = |id: &str, attribute: &str, operation: &str| {
+        part("expression", id)
+            .with_attr("attribute", attribute)
+            .with_attr("operation", operation)
+    };
+    if let Some(node) = constraint.attr("node") {
+        let rule = part("rule", "rule")
+            .with_attr("score", "INFINITY")
+            .with_attr("boolean-op", "and")
+            .with_child(expression("expr", "#uname", "eq").with_attr("value", node));
+        constraint.remove_attr("node");
+        constraint.remove_attr("score");
+        constraint.push(rule);
+    }
+    let role = constraint.attr("role").unwrap_or_default().to_owned();
+    let rule = constraint.child_or_insert("rule");
+    rule.set_attr("role", role);
+    rule.push(expression("scored", &server.score_attribute(), "defined"));
+    constraint
+}
+
+/// Returns the node whose data a replicated server will start from, if its agent remembers one.
+pub fn last_primary<'d>(document: &'d Element, primitive: &str) -> Option<&'d str> {
+    let servers = redis::servers(document, client::time::now_s());
+    let server = servers
         .iter()
-        .flat_map(|server| [restart(server), old_copy(server)]);
-    risks.flatten().collect()
+        .find(|s| s.id == primitive && s.waits_for_last_primary)?;
+    server.last_primary(document)
 }
 
 fn restart(server: &Server) -> Option<Problem> {
@@ -36,6 +87,17 @@ fn old_copy(server: &Server) -> Option<Problem> {
         "make sure that Redis saves its data, because this restarts every instance: systole service set {id} {WAIT_FOR_LAST_PRIMARY}=true"
     );
     (!server.waits_for_last_primary).then(|| problem(server.primitive, text, remedy))
+}
+
+fn preference(server: &Server, constraint: &Element) -> Problem {
+    let (id, name) = (server.id, constraint.id().unwrap_or_default());
+    let text = format!(
+        "{id} can lose its data: {name} gets the instance on its node promoted even if that has old data, and the others copy it"
+    );
+    let remedy = format!(
+        "delete it, and choose the primary with 'systole service move': cibadmin --delete --xml-text '<rsc_location id=\"{name}\"/>'"
+    );
+    problem(constraint, text, remedy)
 }
 
 #[cfg(test)]
@@ -93,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn the_example_is_safe() {
+    fn the_example_is_safe_unless_a_constraint_overrules_the_agent() {
         let example = include_str!("../../../../examples/redis/cluster.xml");
         let nodes = "<configuration><nodes><node id='1' uname='alpha'/></nodes>";
         let text = format!(
@@ -103,5 +165,30 @@ mod tests {
         let document = Element::parse(&text).unwrap();
         assert_eq!(redis::servers(&document, 0).len(), 1);
         assert_eq!(find(&document), []);
+
+        let with = |constraint: &Element| {
+            let mut document = document.clone();
+            let constraints = document
+                .child_or_insert("configuration")
+                .child_or_insert("constraints");
+            constraints.push(constraint.clone());
+            find(&document).len()
+        };
+        let location = |role: &str, score: &str| {
+            let text = format!(
+                "<rsc_location id='l' rsc='redis-clone' role='{role}' node='alpha' score='{score}'/>"
+            );
+            Element::parse(&text).unwrap()
+        };
+        let moved = location("Promoted", "INFINITY");
+        assert_eq!(with(&moved), 1);
+        assert_eq!(with(&safe_move(&document, moved)), 0);
+        for harmless in [
+            location("Started", "INFINITY"),
+            location("Promoted", "-INFINITY"),
+        ] {
+            assert_eq!(with(&harmless), 0);
+            assert_eq!(safe_move(&document, harmless.clone()), harmless);
+        }
     }
 }

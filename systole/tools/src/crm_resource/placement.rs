@@ -14,6 +14,7 @@ use client::{
     source::Source,
     time::Moment,
 };
+use diagnosis::verification::data_loss;
 use scheduler::view::{Kind, ResourceIndex};
 
 /// A constraint to be created.
@@ -63,7 +64,7 @@ pub(super) fn move_it(
         role: role(arguments),
         until,
     };
-    add(source, prefer(&wish))?;
+    add(source, data_loss::safe_move(&state.document, prefer(&wish)))?;
     if let (true, Some(away)) = (arguments.force, away) {
         let wish = Wish {
             node: &away,
