@@ -86,6 +86,24 @@ impl Cluster {
         });
     }
 
+    /// Crashes a node, and lets it boot only when `is_recovered` holds. A lab's machine boots within a tenth of a second, so it
+    /// could otherwise be back in time to get its own services again.
+    #[track_caller]
+    pub fn crash(&self, node: &str, what: &str, is_recovered: impl FnMut() -> bool) {
+        self.lab.must("kill", &[node, "--keep"]);
+        eventually(what, is_recovered);
+        self.lab.must("on", &[node]);
+    }
+
+    /// Crashes the node of a service, and waits until another node runs it.
+    #[track_caller]
+    pub fn fail_over(&self, resource: &str) {
+        let home = self.place(resource);
+        self.crash(&home, "the service runs elsewhere", || {
+            self.places().get(resource).is_some_and(|n| *n != home)
+        });
+    }
+
     /// Waits until the cluster is idle.
     pub fn rest(&self) {
         self.on(NODES[0], "crm_resource --wait");

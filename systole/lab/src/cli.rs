@@ -100,6 +100,9 @@ enum Verb {
         at: Where,
         /// Name of the node.
         node: String,
+        /// Keep it off even if the cluster switches it on.
+        #[arg(long)]
+        keep: bool,
     },
     /// Kill a node as in a power failure: its links go dead first. Its power switch still reports "on".
     Silence {
@@ -107,6 +110,9 @@ enum Verb {
         at: Where,
         /// Name of the node.
         node: String,
+        /// Keep it off even if the cluster switches it on.
+        #[arg(long)]
+        keep: bool,
     },
     /// Cut the power of a node.
     Off {
@@ -285,8 +291,20 @@ fn act(verb: Verb) -> Result<ExitCode, LabError> {
             let code = exec::run(lab.layout(), &node, &words)?;
             return Ok(ExitCode::from(u8::try_from(code).unwrap_or(1)));
         }
-        Verb::Kill { at, node } => open(&at)?.kill(&node)?,
-        Verb::Silence { at, node } => open(&at)?.silence(&node)?,
+        Verb::Kill { at, node, keep } => {
+            let lab = open(&at)?;
+            if keep {
+                lab.keep_off(&node, true)?;
+            }
+            lab.kill(&node)?;
+        }
+        Verb::Silence { at, node, keep } => {
+            let lab = open(&at)?;
+            if keep {
+                lab.keep_off(&node, true)?;
+            }
+            lab.silence(&node)?;
+        }
         Verb::Off { at, node, keep } => {
             let lab = open(&at)?;
             lab.keep_off(&node, keep)?;

@@ -237,7 +237,8 @@ fn enable_service() {
 
 fn service_words() -> Option<Vec<String>> {
     let text = fs::read_to_string(service_file(Path::new(IN_NODE_OWN))).ok()?;
-    Some(text.lines().map(str::to_owned).collect())
+    // The file is empty for a moment while it is being written.
+    (!text.is_empty()).then(|| text.lines().map(str::to_owned).collect())
 }
 
 fn service_log(name: &str) -> io::Result<File> {

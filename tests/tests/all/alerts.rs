@@ -312,7 +312,7 @@ fn more_events_than_an_agent_can_take_are_dropped_and_said() {
         assert!(!lost, "{node} considered no node lost");
     }
     let before = Instant::now();
-    alerted.cluster.lab.must("kill", &[&home]);
+    alerted.cluster.lab.must("kill", &[&home, "--keep"]);
     eventually("the service runs elsewhere and that is told", || {
         let saw_start = |node: &&str| {
             !alerted

@@ -355,10 +355,7 @@ fn a_node_goes_for_good_and_a_new_one_comes_while_resources_run() {
     assert_eq!(shots(&cluster.lab), fenced, "no node was fenced");
 
     // It votes: with it, one of the old nodes may be lost.
-    assert_eq!(cluster.lab.lab("kill", &[&home]).code, Some(0));
-    eventually("the service runs elsewhere", || {
-        cluster.places().get("web").is_some_and(|n| *n != home)
-    });
+    cluster.fail_over("web");
 }
 
 fn join_through(lab: &CommandLab, member: &str, node: &str, address: &str) -> Ended {

@@ -104,7 +104,7 @@ fn fencing_out_of_service_comes_back_by_itself() {
     let disable = "systole fence disable --for 20s --reason 'new switches'";
     cluster.on(from, disable);
     assert!(cluster.on(from, "crm_mon -1").contains("OUT OF SERVICE"));
-    cluster.lab.must("kill", &[&before]);
+    cluster.lab.must("kill", &[&before, "--keep"]);
     sleep(Duration::from_secs(3));
     let status = cluster.lab.sh(from, "systole status").text;
     assert!(
@@ -166,10 +166,7 @@ fn two_levels(test: &str) -> Option<Cluster> {
 /// Crashes the node of web, waits until web runs elsewhere, and returns the fencing history.
 fn crash(cluster: &Cluster) -> String {
     let before = cluster.place("web");
-    assert_eq!(cluster.lab.lab("kill", &[&before]).code, Some(0));
-    eventually("web runs elsewhere", || {
-        cluster.places().get("web").is_some_and(|p| *p != before)
-    });
+    cluster.fail_over("web");
     cluster.on(
         other(&before),
         &format!("stonith_admin --history {before} -V"),

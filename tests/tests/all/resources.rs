@@ -18,7 +18,7 @@ fn lose(
 ) {
     match how {
         Loss::Crash => {
-            assert_eq!(cluster.lab.lab("kill", &[node]).code, Some(0));
+            cluster.lab.must("kill", &[node, "--keep"]);
         }
         Loss::Standby => {
             let other = NODES.iter().find(|n| **n != node).unwrap();
@@ -29,6 +29,7 @@ fn lose(
         moved(&cluster.places())
     });
     if how == Loss::Crash {
+        cluster.lab.must("on", &[node]);
         eventually(&format!("{node} is a member again"), || {
             let other = NODES.iter().find(|n| **n != node).unwrap();
             let shown = cluster.on(other, "crm_mon -1");

@@ -163,8 +163,8 @@ fn an_http_client_outside_sees_the_service_through_every_loss() {
         let constraint =
             format!(r#"<rsc_location id="away" rsc="site" node="{other}" score="INFINITY"/>"#);
         match loss {
-            "node-crash" => assert_eq!(cluster.lab.lab("kill", &[&home]).code, Some(0)),
-            "node-silent" => assert_eq!(cluster.lab.lab("silence", &[&home]).code, Some(0)),
+            "node-crash" => cluster.lab.must("kill", &[&home, "--keep"]),
+            "node-silent" => cluster.lab.must("silence", &[&home, "--keep"]),
             _ => drop(cluster.on(
                 other,
                 &format!("cibadmin -C -o constraints -X '{constraint}'"),
@@ -177,6 +177,7 @@ fn an_http_client_outside_sees_the_service_through_every_loss() {
         });
         let (errors, longest) = client.toll(before);
         println!("  {loss:<13} {home} -> {now}: {errors} errors, {longest} ms between two answers");
+        cluster.lab.must("on", &[&home]);
         eventually("all are members", || {
             cluster
                 .on(&now, "crm_mon -1")

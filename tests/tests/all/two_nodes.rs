@@ -52,7 +52,7 @@ fn either_of_two_nodes_survives_the_other() {
     let Some(cluster) = pair() else { return };
     for _ in PAIR {
         let serves = cluster.place("web");
-        cluster.lab.must("kill", &[&serves]);
+        cluster.fail_over("web");
         ends(&cluster, "the other one took over", other(&serves));
     }
     let serves = cluster.place("web");
