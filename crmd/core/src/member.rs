@@ -126,7 +126,7 @@ pub struct Identity {
 
 /// This node as a member of the cluster: the facts, the parts that act on them, and their outbox. It passes what one
 /// part returns to the next. It dereferences to the facts for reading only, so every change of them names `facts`.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Local {
     pub(crate) facts: Facts,
     pub(crate) requests: Requests,

@@ -32,7 +32,7 @@ use std::collections::BTreeMap;
 const ROUNDS: usize = 1_000;
 
 /// The core of one node's daemon: a member and, while it leads, the coordinator's state.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Node {
     local: Local,
     coordinator: Option<Coordinator>,

@@ -1,6 +1,7 @@
 //! What really happens, regardless of what the nodes believe. Every checker receives these events.
 
 use crmd_core::ids::{Life, NodeName, Term};
+use std::collections::BTreeSet;
 
 /// A place where a resource can be active: a machine and one of its boots, whatever the machine's daemon calls them.
 pub type Place = (NodeName, u64);
@@ -72,6 +73,37 @@ pub enum ActualEvent {
         /// The node that has the data.
         full: NodeName,
     },
+    /// A database has acknowledged a write.
+    Stored {
+        /// The database.
+        resource: String,
+        /// Number of the write.
+        write: u64,
+        /// Whether the cluster can know that copies without it are old: the agent has recorded that, or most members were away.
+        is_guarded: bool,
+    },
+    /// An instance of such a database was promoted.
+    Primary {
+        /// Where.
+        place: Place,
+        /// The database.
+        resource: String,
+        /// The writes that it holds.
+        writes: BTreeSet<u64>,
+        /// Those that the running instances hold which could have been promoted instead.
+        offered: BTreeSet<u64>,
+    },
+    /// A person has given up the writes of a database.
+    Forfeited {
+        /// The database.
+        resource: String,
+        /// The writes that are not given up.
+        kept: BTreeSet<u64>,
+    },
+    /// The ticket that this resource needs was revoked.
+    Revoked(String),
+    /// The cluster orders the fencing of a node, although the newest log among the members that do so has maintenance mode.
+    FencedInMaintenance(NodeName),
     /// No process of this life is left.
     Down(Place),
     /// A coordinator orders the fencing of a node.

@@ -8,15 +8,15 @@ use crate::{
     days::{option, refresh},
     host::{Host, Lost, Power},
     real_devices::SLOW_TIMEOUT_MS,
-    wanted::section,
+    wanted::{Kind, section},
     world::World,
 };
 use crmd_core::{
     entry::Member,
-    generation::ABSENT,
+    generation::{ABSENT, STALE_DATA},
     ids::NodeName,
     request::{Request, Response},
-    view::{Alone, Waits},
+    view::{Alone, Concern, Waits},
 };
 use std::collections::{BTreeSet, VecDeque};
 
@@ -92,6 +92,14 @@ pub(crate) enum Deed {
     Purge(usize, bool),
 }
 
+/// Returns the ids of the constraints that these items of a status offer to delete.
+pub(crate) fn offered_lifts(concerns: &[Concern]) -> Vec<String> {
+    let advice = concerns.iter().filter(|c| c.kind == STALE_DATA);
+    let commands = advice.flat_map(|c| c.next.split("<rsc_location id=\"").skip(1));
+    let ids = commands.filter_map(|rest| rest.split('"').next());
+    ids.map(str::to_owned).collect()
+}
+
 // Steps that are put on the list.
 impl World<'_> {
     /// Returns steps that load the whole configuration from scratch.
@@ -121,7 +129,6 @@ impl World<'_> {
             option("maintenance-mode", "false"),
             option("stop-all-resources", "false"),
             change("replace", "rsc_defaults", defaults),
-            change("replace", "constraints", "<constraints/>".to_owned()),
             section(&self.names(), self.universe.device, &self.wanted),
         ]);
         requests.into_iter().map(Step::Ask).collect()
@@ -175,6 +182,11 @@ impl World<'_> {
                 self.confirm_down(node);
             }
         }
+        let moves = self.wanted.iter().filter(|r| r.kind != Kind::Database);
+        let moves = moves.map(|r| format!(r#"<rsc_location id="sim-prefers-{}"/>"#, r.id));
+        let undone =
+            Vec::from_iter(moves.map(|xml| Step::Ask(change("delete", "constraints", xml))));
+        self.steps.extend(undone);
         self.steps.extend(self.configure());
         self.steps.extend(awake.into_iter().map(Step::Ask));
         self.steps.push_back(Step::Ask(refresh(None)));

@@ -105,7 +105,9 @@ impl World<'_> {
             _ => return,
         };
         let (resource, _) = service(action);
-        if self.is_database(&resource) {
+        if self.keeping(&resource).is_some() {
+            self.set_score(node, &resource, &action.operation);
+        } else if self.is_database(&resource) {
             let request = Request::Attribute {
                 node: self.hosts[node].name.clone(),
                 name: format!("master-{resource}"),
@@ -302,6 +304,7 @@ impl World<'_> {
             "promote" | "demote" if !self.hosts[node].active.contains_key(&service) => {
                 return (OCF_NOT_RUNNING, ExecStatus::Done);
             }
+            "promote" if !self.is_promotable(node, &service.0) => return (1, ExecStatus::Done),
             "promote" if well => self.promote(node, &service),
             "demote" if well => {
                 if let Some(a) = self.hosts[node].active.get_mut(&service) {
@@ -365,6 +368,9 @@ impl World<'_> {
         let is_empty = was_lost && !a.full && !self.healed;
         (a.promoted, a.full) = (true, true);
         self.tell_promoted(node, service, true);
+        if self.keeping(&service.0).is_some() {
+            self.tell_primary(node, &service.0);
+        }
         if let Some(full) = full.filter(|_| is_empty) {
             let (resource, place) = (service.0.clone(), self.hosts[node].place());
             self.tell(ActualEvent::EmptyPromoted {

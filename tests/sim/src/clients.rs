@@ -47,6 +47,10 @@ pub(crate) enum Purpose {
     Noise,
     /// An agent sets its resource's promotion score, and repeats that at the next monitor.
     Agent,
+    /// An agent names the current copies of its database in the configuration.
+    Record,
+    /// A step of a script.
+    Script,
 }
 
 impl World<'_> {
@@ -295,6 +299,13 @@ impl World<'_> {
         asked.any(|a| a.purpose == Purpose::Noise && a.what.is_some())
     }
 
+    /// Returns whether a client of this node waits for such an answer.
+    pub(crate) fn is_asking(&self, node: usize, purpose: Purpose) -> bool {
+        self.asked
+            .values()
+            .any(|a| a.node == node && a.purpose == purpose)
+    }
+
     /// Ends a client's wait. Its request may still be carried out.
     pub(crate) fn impatient(&mut self, client: ClientId, epoch: u64) {
         let Some(asked) = self.asked.remove(&client) else {
@@ -333,6 +344,7 @@ impl World<'_> {
                 self.tell(ActualEvent::Acknowledged { write })
             }
             Purpose::Write(write) if certain => self.tell(ActualEvent::Refused { write }),
+            Purpose::Script => self.is_granted = kind.is_none(),
             Purpose::Step if kind.is_none() => self.step_done(asked.asked_ms, response),
             // A node that was given up is no longer a member.
             Purpose::Step if self.given_up > 0 && kind == Some(RefusalKind::NotFound) => {

@@ -12,6 +12,8 @@ pub fn options(no_quorum_policy: &str) -> String {
         ("cluster-delay", "10s"),
         // Short, so that most faults outlast it.
         ("stall-tolerance", "1500ms"),
+        // These machines boot within seconds.
+        ("dc-deadtime", "5s"),
     ];
     let nvpairs: String = options
         .iter()

@@ -185,7 +185,10 @@ impl World<'_> {
                     Err(panic) => self.panicked(node, "schedule", &*panic),
                 }
             }
-            Command::Fence(order) => self.fence(node, order),
+            Command::Fence(order) => {
+                self.check_maintenance(node, &order);
+                self.fence(node, order);
+            }
             Command::FenceWithout { order, .. } => {
                 let reason = "there is no other device".to_owned();
                 let (intent, outcome) = (order.intent, FenceOutcome::Failed { reason });

@@ -2,7 +2,7 @@
 
 use crate::{
     actual_events::ActualEvent,
-    admin::Step,
+    admin::{Step, offered_lifts},
     character::Twist,
     clients::values,
     configuration::change,
@@ -13,9 +13,11 @@ use crate::{
 };
 use cib::Element;
 use crmd_core::{
+    command::FenceOrder,
     generation,
     ids::{RaftId, Term},
     input::Input,
+    view::Concern,
 };
 
 /// A step on the way to a majority without its voters.
@@ -198,16 +200,48 @@ impl World<'_> {
         concerns.filter_map(|c| self.index(&c.node)).collect()
     }
 
-    /// Lets the administrator allow the promotions that are held back, once everything is repaired.
+    /// Lets the administrator lift the holds that the status shows for machines that are lost for good.
     pub(crate) fn allow_promotions(&mut self) {
-        let has_forked = self.hosts.iter().any(|h| generation::of(h.log().term) > 0);
-        if has_forked
-            && self.healed
-            && self.steps.is_empty()
-            && !self.concerned(generation::STALE_DATA).is_empty()
-        {
-            let request = change("replace", "constraints", "<constraints/>".to_owned());
+        if !self.healed || !self.steps.is_empty() {
+            return;
+        }
+        let leader = self.hosts.iter().filter(|h| h.serves() && h.coordinates());
+        let views = leader.filter_map(|h| Some(h.daemon.as_ref()?.core.view(h.now(self.now))));
+        let mut concerns: Vec<Concern> = views.flat_map(|view| view.concerns).collect();
+        concerns.retain(|c| {
+            self.index(&c.node)
+                .is_some_and(|n| self.hosts[n].lost.is_some())
+        });
+        for id in offered_lifts(&concerns) {
+            self.statistics.interventions += 1;
+            let request = change(
+                "delete",
+                "constraints",
+                format!(r#"<rsc_location id="{id}"/>"#),
+            );
             self.steps.push_back(Step::Ask(request));
+        }
+    }
+
+    /// Returns whether the configuration of a running daemon has maintenance mode.
+    pub(crate) fn is_in_maintenance(&self, node: usize) -> bool {
+        let daemon = self.hosts[node].daemon.as_ref();
+        daemon.is_some_and(|d| scheduler::Options::of(d.core.configuration(), 0).maintenance)
+    }
+
+    /// Checks an order of members that go on without their voters against the newest log among them.
+    pub(crate) fn check_maintenance(&mut self, by: usize, order: &FenceOrder) {
+        let side = self
+            .side_of(by)
+            .into_iter()
+            .filter(|n| self.hosts[*n].daemon.is_some());
+        let side = side.filter(|n| *self.hosts[*n].name != *order.target);
+        let newest = side.max_by_key(|n| self.hosts[*n].log().last());
+        if order.intent.contains("-absent-")
+            && order.action != "on"
+            && newest.is_some_and(|node| self.is_in_maintenance(node))
+        {
+            self.tell(ActualEvent::FencedInMaintenance(order.target.clone()));
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use crate::{
     agents::{Activity, Exec, Service},
+    copies::Replica,
     raft::{Raft, Store},
     world::Event,
 };
@@ -38,7 +39,7 @@ pub(crate) enum Lost {
 }
 
 /// A machine.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Host {
     /// Its name.
     pub name: NodeName,
@@ -100,6 +101,8 @@ pub(crate) struct Host {
     pub execs: BTreeMap<u64, Exec>,
     /// What is really active here, whether the cluster knows it or not.
     pub active: BTreeMap<Service, Activity>,
+    /// The copies of databases on its disk.
+    pub replicas: BTreeMap<String, Replica>,
     /// Resources that were promoted here when the machine lost everything, and nowhere since, with the time of the loss.
     pub lost_promotions: BTreeMap<String, u64>,
     /// Number of commands to carry out before a planned fault, which strikes between two commands, and whether it is a power
@@ -108,7 +111,7 @@ pub(crate) struct Host {
 }
 
 /// One run of a daemon.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Daemon {
     /// Unique in the universe.
     pub epoch: u64,
@@ -176,6 +179,7 @@ impl Host {
             journal: Vec::new(),
             execs: BTreeMap::new(),
             active: BTreeMap::new(),
+            replicas: BTreeMap::new(),
             lost_promotions: BTreeMap::new(),
             planned_crash: None,
         }

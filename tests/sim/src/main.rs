@@ -5,10 +5,15 @@
     reason = "the duration of the runs is shown to people; no universe uses a real clock"
 )]
 
+mod scripted;
+
 use cib::Element;
 use crmd_core::broken::Breakage;
 use scheduler::Memory;
-use sim::{Course, Keep, Manner, Outcome, Statistics, Twist, Wish, checkers};
+use sim::{
+    Course, Keep, Manner, Outcome, Statistics, Twist, Wish, checkers,
+    scripts::{Search, Size},
+};
 use std::{
     fmt::Debug,
     io::{IsTerminal, Write},
@@ -43,7 +48,13 @@ sim: clusters of crmd's core under seeded faults
   --tail N                 number of trace lines shown with a failure (default 40)
   --keep-going             run all seeds even if some fail
   --break NAME             disable a rule of the core (names: crmd/core/src/broken.rs)
-  --mutations              disable every rule in turn; succeeds only if each is detected within --runs";
+  --mutations              disable every rule in turn; succeeds only if each is detected within --runs
+
+  --script TEXT            play a script, or the one in this file (language: tests/sim/src/scripts/steps.rs)
+  --enumerate DEPTH        play every script of up to so many steps, for --nodes (default 3)
+  --sample DEPTH           play a random script of so many steps for each seed
+  --witness                with these two: add a witness
+  --verbs WORD,WORD        with these two: use only the steps that begin so";
 
 /// Command-line options.
 struct Options {
@@ -56,6 +67,11 @@ struct Options {
     keep_going: bool,
     broken: Option<Breakage>,
     mutations: bool,
+    script: Option<String>,
+    /// The depth of a search for scripts, and whether it only samples them.
+    search: Option<(usize, bool)>,
+    witness: bool,
+    verbs: Vec<String>,
 }
 
 impl Options {
@@ -94,6 +110,25 @@ fn main() -> ExitCode {
     };
     // A panic in a core is reported by the harness with its seed.
     std::panic::set_hook(Box::new(|_| {}));
+    if let Some(text) = &options.script {
+        let keep = if options.trace {
+            Keep::Print
+        } else {
+            Keep::Tail(options.tail)
+        };
+        return scripted::one(text, keep);
+    }
+    if let Some((depth, samples)) = options.search {
+        let (nodes, witness) = (options.wish.nodes.unwrap_or(3), options.witness);
+        let search = Search {
+            size: Size { nodes, witness },
+            depth,
+            verbs: options.verbs,
+            jobs: options.jobs,
+        };
+        let seeds = options.seed..options.seed.saturating_add(options.runs);
+        return scripted::many(&search, samples.then(|| seeds.collect()));
+    }
     if options.trace {
         return one(&options);
     }
@@ -114,6 +149,10 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Options, String>
         keep_going: false,
         broken: None,
         mutations: false,
+        script: None,
+        search: None,
+        witness: false,
+        verbs: Vec::new(),
     };
     while let Some(argument) = arguments.next() {
         let mut value = || arguments.next().ok_or(format!("{argument}: missing value"));
@@ -126,6 +165,15 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Options, String>
             "--hours" => options.wish.hours = Some(number(&argument, &value()?)?),
             "--jobs" => options.jobs = number(&argument, &value()?)?.max(1) as usize,
             "--tail" => options.tail = number(&argument, &value()?)? as usize,
+            "--script" => options.script = Some(value()?),
+            "--enumerate" | "--sample" => {
+                options.search = Some((
+                    number(&argument, &value()?)? as usize,
+                    argument == "--sample",
+                ));
+            }
+            "--witness" => options.witness = true,
+            "--verbs" => options.verbs = value()?.split(',').map(str::to_owned).collect(),
             "--trace" => options.trace = true,
             "--keep-going" => options.keep_going = true,
             "--mutations" | "--break" if !cfg!(feature = "breakages") => {
@@ -280,6 +328,7 @@ impl Tally {
         all.faults += one.faults;
         all.fencings += one.fencings;
         all.failovers += one.failovers;
+        all.interventions += one.interventions;
         all.simulated_ms += one.simulated_ms;
         all.inputs += one.inputs;
         all.schedules += one.schedules;
@@ -290,13 +339,14 @@ impl Tally {
     fn print(&self, begun: Instant) {
         let all = &self.all;
         println!(
-            "{} runs, {:.1} simulated hours in {:.0} s: {} faults, {} fencings, {} failovers, {} inputs, {} runs of the scheduler",
+            "{} runs, {:.1} simulated hours in {:.0} s: {} faults, {} fencings, {} failovers, {} holds lifted, {} inputs, {} runs of the scheduler",
             self.runs,
             all.simulated_ms as f64 / 3_600_000.0,
             begun.elapsed().as_secs_f64(),
             all.faults,
             all.fencings,
             all.failovers,
+            all.interventions,
             all.inputs,
             all.schedules,
         );

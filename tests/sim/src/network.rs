@@ -49,7 +49,7 @@ struct Line<T> {
 }
 
 /// All directions between all nodes.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Network<T> {
     nodes: usize,
     ways: Vec<Way<T>>,

@@ -28,7 +28,7 @@ pub(crate) enum Outlet {
 }
 
 /// What is wrong with the devices.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Defects {
     /// A node, and what its device really controls. That is repaired with everything else.
     miswired: Option<(usize, Outlet)>,

@@ -98,9 +98,7 @@ pub fn run(seed: u64, schedule: Schedule<'_>, manner: &Manner) -> Outcome {
 impl World<'_> {
     /// Runs the universe. Returns how long the cluster took to come to rest after the faults, or after the slowest piece of work.
     fn live(&mut self) -> u64 {
-        self.tell(ActualEvent::Healed);
-        self.after(STEP_EVERY_MS, Event::Look);
-        self.until_rest();
+        self.begin();
         if self.violation.is_some() {
             return 0;
         }
@@ -129,6 +127,13 @@ impl World<'_> {
             self.judge();
         }
         took_ms
+    }
+
+    /// Lets the machines boot, be configured and come to rest.
+    pub(crate) fn begin(&mut self) {
+        self.tell(ActualEvent::Healed);
+        self.after(STEP_EVERY_MS, Event::Look);
+        self.until_rest();
     }
 
     /// Injects faults, then repairs whatever can be repaired and waits until the cluster is idle.
@@ -374,7 +379,7 @@ impl World<'_> {
         }
     }
 
-    fn judge(&mut self) {
+    pub(crate) fn judge(&mut self) {
         self.set_aside_on_lost_machines();
         for node in 0..self.hosts.len() {
             let host = &self.hosts[node];

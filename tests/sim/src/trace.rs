@@ -14,7 +14,7 @@ pub enum Keep {
 }
 
 /// The trace of a run.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Trace {
     keep: Keep,
     tail: VecDeque<String>,

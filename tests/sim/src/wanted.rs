@@ -30,6 +30,15 @@ impl Kind {
     }
 }
 
+/// How the agent of a database whose copies have versions keeps an old one from being promoted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Keeping {
+    /// A newer copy gets a higher score.
+    Compares,
+    /// The primary names the current copies in the configuration before it takes a write, and only those get a score.
+    Records,
+}
+
 /// A resource.
 #[derive(Clone, Debug)]
 pub(crate) struct Resource {
@@ -37,6 +46,8 @@ pub(crate) struct Resource {
     pub id: String,
     /// Its kind.
     pub kind: Kind,
+    /// For a database whose copies have versions: its agent. Other databases keep their data in memory.
+    pub keeping: Option<Keeping>,
     /// Number of its address. With another address it counts as another service.
     pub address: u64,
     /// Whether its agent can change the address while it is running.
@@ -121,6 +132,7 @@ pub(crate) fn resources(universe: &Universe, rng: &mut Rng) -> Vec<Resource> {
         Resource {
             id: format!("r{nth}"),
             kind,
+            keeping: None,
             address: 1,
             reloads: rng.chance(300),
             present: true,

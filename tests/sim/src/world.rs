@@ -224,6 +224,10 @@ pub struct Statistics {
     pub faults: u64,
     /// Number of fencing operations.
     pub fencings: u64,
+    /// Number of running machines that a device has switched off.
+    pub shots: u64,
+    /// Number of holds that the administrator has lifted.
+    pub interventions: u64,
     /// Number of starts of a resource on another node than the last time.
     pub failovers: u64,
     /// Simulated time.
@@ -239,6 +243,7 @@ pub struct Statistics {
 }
 
 /// A universe.
+#[derive(Clone)]
 pub(crate) struct World<'a> {
     pub(crate) universe: Universe,
     pub(crate) now: u64,
@@ -259,6 +264,8 @@ pub(crate) struct World<'a> {
     /// Until when devices may carry out orders that they accepted earlier.
     pub(crate) acts_until_ms: u64,
     pub(crate) asked: BTreeMap<ClientId, Asked>,
+    /// Whether the last request of a script was carried out.
+    pub(crate) is_granted: bool,
     /// The remaining steps of the administrator.
     pub(crate) steps: VecDeque<Step>,
     /// Whether the administrator has yet to list the repairs after the faults.
@@ -314,6 +321,7 @@ impl<'a> World<'a> {
             set_in_pause_s: BTreeMap::new(),
             acts_until_ms: 0,
             asked: BTreeMap::new(),
+            is_granted: false,
             steps: VecDeque::new(),
             repairs_due: false,
             given_up: 0,
@@ -413,6 +421,7 @@ impl<'a> World<'a> {
             let before = self.last_place.insert(resource.clone(), place.0.clone());
             self.statistics.failovers += u64::from(before.is_some_and(|b| b != place.0));
         }
+        self.statistics.shots += u64::from(matches!(event, ActualEvent::Shot(_)));
         for checker in &mut self.checkers {
             if let Err(saw) = checker.see(self.now, &event)
                 && self.violation.is_none()

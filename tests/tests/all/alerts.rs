@@ -180,7 +180,7 @@ fn every_node_is_told_what_concerns_it_and_once() {
         assert!(alerts.is_empty(), "{node} ran nothing: {alerts:?}");
     }
 
-    alerted.cluster.lab.must("kill", &[&home]);
+    alerted.cluster.lab.must("kill", &[&home, "--keep"]);
     for node in others {
         let alert = alerted.once(node, &[("kind", "fencing")]);
         assert_eq!(alert["node"], home);
@@ -201,6 +201,7 @@ fn every_node_is_told_what_concerns_it_and_once() {
         };
         others.iter().any(saw_start)
     });
+    alerted.cluster.lab.must("on", &[&home]);
     for node in others {
         let back = [
             ("kind", "node"),

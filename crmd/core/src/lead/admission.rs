@@ -23,7 +23,7 @@ use std::collections::{BTreeMap, BTreeSet};
 const SCORE: &str = "master-";
 
 /// The nodes that are back but do not serve yet.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Admissions {
     /// Machines that are back but not admitted yet, and since when.
     back: BTreeMap<NodeName, u64>,

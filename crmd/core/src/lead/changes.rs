@@ -24,13 +24,13 @@ const MOST: usize = 128;
 const ELEMENTS: usize = 20_000;
 
 /// Changes that wait, and those in the log that are not committed yet.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Changes {
     waiting: VecDeque<Change>,
     under_way: Vec<(Option<Origin>, RequestId)>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Change {
     origin: Option<Origin>,
     id: RequestId,

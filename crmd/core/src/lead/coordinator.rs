@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// The parts that exist only while this node coordinates. `Lead` connects them.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Coordinator {
     pub(super) proposals: Proposals,
     pub(super) queries: Queries,

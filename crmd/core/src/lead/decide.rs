@@ -19,7 +19,7 @@ use scheduler::{Decision, graph::Graph};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The lost members that nothing proves down, as far as that has been logged.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Unproven {
     /// Lost members that nothing can fence.
     unfenceable: BTreeSet<NodeName>,

@@ -21,7 +21,7 @@ pub(crate) type Doubts = BTreeMap<NodeName, BTreeSet<String>>;
 const ANYTHING: &str = "*";
 
 /// The doubts of one term.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct DoubtTracker {
     /// Resources that an order may have started on a node which has not reported them yet.
     doubts: Doubts,

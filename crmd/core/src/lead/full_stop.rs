@@ -6,7 +6,7 @@ use crate::{generation::FULL_STOP, ids::NodeName, member::Facts};
 const PATIENCE_MS: u64 = 30_000;
 
 /// Since when all nodes have been about to leave.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct FullStop(Option<u64>);
 
 impl FullStop {

@@ -29,7 +29,7 @@ pub(super) struct PauseRequest {
 }
 
 /// The fencing that waits for the end of a pause.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct HeldFencing {
     /// Nodes that are not fenced because of a fencing pause.
     held_back: BTreeSet<NodeName>,

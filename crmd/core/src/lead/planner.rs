@@ -10,7 +10,7 @@ use scheduler::{Decision, Stuck, graph::Action};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The decisions of one term.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Planner {
     /// Why the last decision is out of date, if it is.
     dirty: Option<String>,
@@ -31,7 +31,7 @@ pub(super) struct Planner {
     fenced: bool,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Run {
     id: RunId,
     stale: bool,

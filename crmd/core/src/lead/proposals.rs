@@ -4,7 +4,7 @@ use crate::{command::ProposalId, ids::NodeName, lead::Origin, request::Response}
 use std::collections::BTreeMap;
 
 /// The proposals of one term.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Proposals {
     /// What was proposed for each node, and when it may be proposed again.
     proposed: BTreeMap<(NodeName, &'static str), u64>,

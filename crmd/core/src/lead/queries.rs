@@ -10,7 +10,7 @@ use crate::{
 use std::collections::BTreeMap;
 
 /// The queries of one term.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Queries {
     /// Members that have answered in this term, with the identity they had then.
     answered: BTreeMap<NodeName, PeerIdentity>,

@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 const VOTERS: usize = 7;
 
 /// The choice of the voters in one term.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Voters {
     changing: Option<VoterChange>,
     /// Broken paths between two members, and since when.
@@ -27,7 +27,7 @@ pub(super) struct Voters {
 }
 
 /// A membership change requested from Raft.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct VoterChange {
     voters: BTreeSet<RaftId>,
     learners: BTreeSet<RaftId>,

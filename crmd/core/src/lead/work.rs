@@ -31,7 +31,7 @@ pub(crate) struct Origin {
 }
 
 /// The requests a coordinator is working on.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Work {
     /// Changes of the configuration.
     pub(crate) changes: Changes,
@@ -46,7 +46,7 @@ pub(crate) struct Work {
 }
 
 /// See [`Request::Cleanup`].
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Cleanup {
     origin: Origin,
     resource: Option<String>,
@@ -55,7 +55,7 @@ struct Cleanup {
 }
 
 /// A request that consists of several orders.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Piece {
     origin: Origin,
     remaining: usize,

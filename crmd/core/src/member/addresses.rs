@@ -23,7 +23,7 @@ use crate::{
 use std::collections::BTreeMap;
 
 /// What the other members have said about their addresses since this daemon started.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Greetings {
     /// The greetings that this node goes by instead of the log.
     followed: BTreeMap<NodeName, Greeting>,
@@ -35,7 +35,7 @@ pub(crate) struct Greetings {
     changes: u64,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Greeting {
     daemon: PeerIdentity,
     member: Member,

@@ -16,10 +16,10 @@ pub(super) const BOOT_MS: u64 = 10 * 60_000;
 const BOOT_MAX_MS: u64 = 60 * 60_000;
 
 /// The last accepted reset of each node.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Boots(BTreeMap<NodeName, Boot>);
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Boot {
     /// The machine and the life that the reset was meant for.
     ends: (RaftId, u64),

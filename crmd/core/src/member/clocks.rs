@@ -40,7 +40,7 @@ pub(crate) enum Dated {
 }
 
 /// How this node's wall clock relates to its past, and to those of the others.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Clocks {
     /// What the wall clock would have shown when the monotonic one showed zero.
     zero_s: i64,

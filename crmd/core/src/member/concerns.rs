@@ -90,7 +90,7 @@ impl Finding {
 }
 
 /// The concerns of this node, and what it watches to find them.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Concerns {
     next_look_ms: u64,
     /// Since when each has lasted, by its words.

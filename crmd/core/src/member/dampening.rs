@@ -5,7 +5,7 @@ use crate::{ids::NodeName, request::Request};
 use std::collections::BTreeMap;
 
 /// The latest value of each waiting attribute, and when it takes effect.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Dampened(BTreeMap<(NodeName, String), (Option<String>, u64)>);
 
 impl Dampened {

@@ -9,14 +9,14 @@ use cib::{
 use std::collections::BTreeMap;
 
 /// The fence devices in the configuration.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Devices {
     by_id: BTreeMap<String, Device>,
     /// Changes whenever a device or a level is added, removed or changed.
     pub(crate) setup: String,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Device {
     setup: String,
     kind: Kind,

@@ -57,7 +57,7 @@ const DEFAULT_LIMIT_MS: u64 = 20_000;
 const LONG_DELAY_MS: u64 = 5 * 60_000;
 
 /// The operations on this node.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Executor {
     me: NodeName,
     life: Life,
@@ -91,7 +91,7 @@ pub(crate) struct Executor {
 }
 
 /// The operations of one resource.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Slot {
     queue: VecDeque<Job>,
     /// Operations waiting for their `start-delay`.
@@ -115,7 +115,7 @@ struct Job {
     cut_off: Option<ExecId>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Current {
     exec: ExecId,
     /// Its number in the history. A recurring operation gets one only with a result that is recorded.
@@ -129,7 +129,7 @@ struct Current {
     undo_limits: Option<StopLimits>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Recurring {
     job: Job,
     /// When it runs next; `None` while it is queued or running.

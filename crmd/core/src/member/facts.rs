@@ -38,7 +38,7 @@ use scheduler::Options;
 use std::{borrow::Cow, collections::BTreeSet};
 
 /// The log, the members and their statuses, and everything else that decides whether this node has a quorum.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Facts {
     pub(crate) identity: Identity,
     /// The highest feature level that this node announces.

@@ -54,14 +54,14 @@ impl FenceTimes {
 }
 
 /// What this node measures.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Stopwatch {
     /// The last fencing of each node, until its result is committed.
     running: BTreeMap<NodeName, Lap>,
     measured: BTreeMap<NodeName, FenceTime>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Lap {
     life_number: u64,
     began_ms: u64,

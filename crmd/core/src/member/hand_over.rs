@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 const AGAIN_MS: u64 = 5_000;
 
 /// The node last asked to lead, and when.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct HandOver(Option<(u64, NodeName)>);
 
 impl HandOver {

@@ -13,12 +13,12 @@ use crate::{
 use std::collections::BTreeMap;
 
 /// What other members have said about each node.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Hearsay {
     nodes: BTreeMap<NodeName, Said>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Said {
     /// The last answer of each member.
     answers: BTreeMap<NodeName, Answer>,
@@ -29,7 +29,7 @@ struct Said {
     word_ms: u64,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Answer {
     at_ms: u64,
     life_number: u64,

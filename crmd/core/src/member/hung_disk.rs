@@ -11,7 +11,7 @@ use cib::fencing::Action;
 use std::collections::BTreeSet;
 
 /// Which voter is to be fenced for its disk, and since when.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct HungDisk(Option<(NodeName, u64)>);
 
 impl HungDisk {

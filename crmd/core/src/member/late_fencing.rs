@@ -9,7 +9,7 @@ use crate::{
 use std::collections::BTreeMap;
 
 /// What earlier terms have left, by intent.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct LateFencing {
     /// The results that are not in the log.
     outcomes: BTreeMap<String, FenceOutcome>,

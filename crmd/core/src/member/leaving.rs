@@ -13,7 +13,7 @@ use crate::{
 use cib::Element;
 
 /// The callers that have asked this node to leave.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct LeaveRequests {
     clients: Vec<ClientId>,
     /// After this time, the node counts as alone if it still hears no coordinator.

@@ -105,7 +105,7 @@ pub(crate) enum Event {
 }
 
 /// The peers of this node, and its heartbeats to them.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Membership {
     me: NodeName,
     settings: Settings,

@@ -20,7 +20,7 @@ use scheduler::{
 use std::collections::BTreeMap;
 
 /// The state of acting without a quorum.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Isolated {
     active: bool,
     /// What was coming up has been killed.

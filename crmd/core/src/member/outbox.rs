@@ -17,7 +17,7 @@ use std::{
 
 /// Keeps commands in the order in which they are given, and numbers proposals and scheduler runs. It dereferences to
 /// the commands of the current input.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Outbox {
     current: Vec<Command>,
     /// The commands of inputs that are completely handled.

@@ -9,7 +9,7 @@ use crate::command::Command;
 const AGAIN_MS: u64 = 1_000;
 
 /// The questions about this node, and their result.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct OwnAccess {
     /// When the open question was asked.
     open_ms: Option<u64>,

@@ -94,7 +94,7 @@ impl Pauses {
 }
 
 /// When each pause ends, by this machine's monotonic clock.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct PauseEnds(BTreeMap<String, u64>);
 
 impl PauseEnds {

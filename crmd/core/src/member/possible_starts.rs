@@ -14,10 +14,10 @@ use cib::Element;
 use std::collections::BTreeMap;
 
 /// The counts by node.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct PossibleStarts(BTreeMap<NodeName, Count>);
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Count {
     starts: u64,
     stamp: Option<Stamp>,

@@ -31,12 +31,12 @@ const FIRST_MS: u64 = 2_000;
 const GONE_AFTER: u32 = 3;
 
 /// What fence devices have reported about other nodes.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Power {
     nodes: BTreeMap<NodeName, Watched>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Watched {
     /// The life that the other fields refer to.
     life_number: u64,

@@ -21,7 +21,7 @@ const AGAIN_MS: u64 = 1_000;
 const PULL_COUNTS_MS: u64 = 3 * AGAIN_MS;
 
 /// The attempts of this node and of others to leave quarantine.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Quarantine {
     /// This node's quarantine has been logged.
     is_reported: bool,

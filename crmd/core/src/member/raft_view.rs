@@ -4,7 +4,7 @@ use crate::ids::{Index, NodeName, RaftId, Term};
 use std::collections::BTreeSet;
 
 /// The last state that Raft reported.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Raft {
     pub(crate) term: Term,
     pub(crate) leader: Option<NodeName>,

@@ -31,7 +31,7 @@ const LAZY_MS: u64 = 5_000;
 const MOST_UNSEEN_STOPS: u64 = 3;
 
 /// The scheduler run that finds out what this node would do without a quorum.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct NoQuorumForecast {
     due_ms: Option<u64>,
     run: Option<RunId>,
@@ -40,7 +40,7 @@ pub(crate) struct NoQuorumForecast {
 }
 
 /// All that a forecast depends on and that a change of the members or voters can alter.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 struct Premises {
     is_admitted: bool,
     is_cut_off: bool,

@@ -31,7 +31,7 @@ use scheduler::NoQuorum;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The parts.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Regroup {
     positions: Positions,
     pub(crate) ballot: Ballot,
@@ -42,7 +42,7 @@ pub(crate) struct Regroup {
 }
 
 /// A person's word that a node is down.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Word {
     who: String,
     at_ms: u64,

@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 const RESEND_MS: [u64; 2] = [200, 1_600];
 
 /// Requests from local callers of this node.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Requests {
     prefix: String,
     node: NodeName,
@@ -22,7 +22,7 @@ pub(crate) struct Requests {
     open: BTreeMap<u64, Open>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Open {
     client: Option<ClientId>,
     request: Request,

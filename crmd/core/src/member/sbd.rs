@@ -49,10 +49,10 @@ impl SbdDaemons {
 }
 
 /// The orders that may write a message, by intent.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Messages(BTreeMap<String, Sent>);
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Sent {
     wait_ms: u64,
     /// When a reset was ordered. Its agent writes it and then waits. An "off" succeeds at once if the agent finds one on the disk.

@@ -27,7 +27,7 @@ pub(crate) struct Appearance {
 }
 
 /// Whether a new document is needed, and when.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Showing {
     appearance: Appearance,
     /// Something has changed since the last document.

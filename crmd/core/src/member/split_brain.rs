@@ -16,7 +16,7 @@ use crate::{
 use std::collections::BTreeSet;
 
 /// What this node knows about a rival cluster of the same name.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct SplitBrain {
     /// This node gives way to the other cluster.
     gives_way: bool,

@@ -7,7 +7,7 @@ use crate::{
 };
 
 /// How far the start of this daemon has come.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Startup {
     /// When this run of the daemon saw its life being admitted.
     admitted_ms: Option<u64>,

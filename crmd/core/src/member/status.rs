@@ -88,7 +88,7 @@ impl HeldStatus {
 }
 
 /// This node's own status, the only one it may change.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Own {
     known: HeldStatus,
     published: Stamp,
@@ -246,7 +246,7 @@ pub(crate) enum StatusUpdate {
 }
 
 /// The statuses of the other members.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Others {
     known: BTreeMap<NodeName, HeldStatus>,
     /// The stamp in the last heartbeat, used to notice lost changes.

@@ -45,7 +45,7 @@ pub(crate) const LAST_NODE: &str = "no other node is available to switch it on a
      host, run reboot; after a failure, fix the cause, then run: crm_resource --cleanup";
 
 /// The state of a takeover: what is being done about the other voters.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Takeover {
     /// Since when the other half has been lost.
     since_ms: Option<u64>,

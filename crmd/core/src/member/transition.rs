@@ -21,7 +21,7 @@ const NEVER_LEFT_OUT: i32 = 1_000_000;
 const DEFAULT_TIMEOUT_MS: u64 = 20_000;
 
 /// A transition graph being executed.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Transition {
     /// Transition number in this coordinator's term.
     pub id: u64,

@@ -28,7 +28,7 @@ const COORDINATOR_PROBES_MS: u64 = 10_000;
 pub(crate) const BY_OPERATOR: &str = "operator";
 
 /// The wait for the coordinator's probes.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct ProbeTimer {
     /// Since when something may run here that no history shows.
     since_ms: Option<u64>,

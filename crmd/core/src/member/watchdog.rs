@@ -22,7 +22,7 @@ const FEEDING_MS: u64 = 250;
 const MARGIN_MS: u64 = 250;
 
 /// The state of this host's watchdog.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Watchdog {
     /// This run of the daemon has started it.
     runs: bool,

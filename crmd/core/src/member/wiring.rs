@@ -68,7 +68,7 @@ pub(crate) struct Claim {
 }
 
 /// The devices that this node has found not to control their node, until the log says so.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Wiring {
     blamed: Blamed,
     /// The devices whose last word on a node that was heard is "off", by node and level.
@@ -76,7 +76,7 @@ pub(crate) struct Wiring {
     pub(crate) messages: Messages,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Suspect {
     life_number: u64,
     /// The setup of all devices.

@@ -27,7 +27,7 @@ pub struct Declared {
 }
 
 /// Metadata of the agents that ran on this node.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Declarations(BTreeMap<AgentName, Declared>);
 
 impl Declarations {

@@ -4,14 +4,14 @@
 use super::{ActualEvent, Checker};
 use std::collections::BTreeMap;
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct AcknowledgedLost {
     writes: BTreeMap<u64, Write>,
     clock: u64,
     digest: Option<(String, String)>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Write {
     key: String,
     value: Option<String>,

@@ -6,7 +6,7 @@ use super::{ActualEvent, Checker};
 /// Time limit from the end of the last fault to rest, in simulated milliseconds.
 pub const BOUND_MS: u64 = 60_000;
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Convergence {
     healed_ms: Option<u64>,
     converged: bool,

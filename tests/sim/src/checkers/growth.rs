@@ -11,7 +11,7 @@ const MORE_BYTES: u64 = 150_000;
 /// Highest allowed number of journal records. A journal is rewritten after 5,000 records, or a few moments later.
 const MOST_RECORDS: usize = 6_000;
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Growth {
     before: BTreeMap<NodeName, u64>,
 }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 /// A coordinator repeats the shot of a predecessor that was hit itself, or lost the lead before its verdict.
 const MOST: u32 = 4;
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct LoopOfShots {
     in_vain: BTreeMap<Place, u32>,
 }

@@ -9,6 +9,8 @@ mod needless_fencing;
 mod never_active_twice;
 mod no_panic;
 mod one_coordinator;
+mod overwritten;
+mod revoked;
 mod stall_costs;
 mod start_before_down;
 mod stuck;
@@ -26,7 +28,7 @@ use crmd_core::broken::Breakage;
 use std::fmt;
 
 /// Checks one guarantee.
-pub trait Checker: fmt::Debug + Send {
+pub trait Checker: fmt::Debug + Send + Sync + Duplicate {
     /// Returns its name for the command line.
     fn name(&self) -> &'static str;
 
@@ -35,6 +37,24 @@ pub trait Checker: fmt::Debug + Send {
     /// # Errors
     /// Returns a description of the violation.
     fn see(&mut self, now_ms: u64, event: &ActualEvent) -> Result<(), String>;
+}
+
+/// Copies a checker of any kind, so that a run can go on in several ways.
+pub trait Duplicate {
+    /// Returns the copy.
+    fn duplicate(&self) -> Box<dyn Checker>;
+}
+
+impl<C: Checker + Clone + 'static> Duplicate for C {
+    fn duplicate(&self) -> Box<dyn Checker> {
+        Box::new(self.clone())
+    }
+}
+
+impl Clone for Box<dyn Checker> {
+    fn clone(&self) -> Self {
+        (**self).duplicate()
+    }
 }
 
 /// A violated guarantee.
@@ -65,6 +85,8 @@ pub(crate) fn all() -> Vec<Box<dyn Checker>> {
         Box::<unanswered::Unanswered>::default(),
         Box::<growth::Growth>::default(),
         Box::<data_lost::DataLost>::default(),
+        Box::<overwritten::Overwritten>::default(),
+        Box::<revoked::Revoked>::default(),
     ]
 }
 

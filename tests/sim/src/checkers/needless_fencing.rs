@@ -2,7 +2,7 @@
 
 use super::{ActualEvent, Checker};
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct NeedlessFencing {
     routine: bool,
 }
@@ -26,6 +26,9 @@ impl Checker for NeedlessFencing {
             }
             ActualEvent::FencedInPause(node) => {
                 return Err(format!("{node} is to be fenced while fencing is paused"));
+            }
+            ActualEvent::FencedInMaintenance(node) => {
+                return Err(format!("{node} is to be fenced in maintenance mode"));
             }
             ActualEvent::BlamedWrongly(node) => {
                 return Err(format!("the device of {node} is blamed although it works"));
@@ -54,6 +57,7 @@ mod tests {
         for other in [
             ActualEvent::FencedAgain("a".into()),
             ActualEvent::FencedInPause("a".into()),
+            ActualEvent::FencedInMaintenance("a".into()),
             ActualEvent::BlamedWrongly("a".into()),
         ] {
             assert!(judge(NeedlessFencing::default(), &[other]).is_err());

@@ -5,7 +5,7 @@ use super::{ActualEvent, Checker};
 use crate::actual_events::Place;
 use std::collections::{BTreeMap, BTreeSet};
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct NeverActiveTwice {
     active: BTreeMap<String, BTreeSet<(Place, String)>>,
 }

@@ -4,7 +4,7 @@ use super::{ActualEvent, Checker};
 use crmd_core::ids::{Life, NodeName, Term};
 use std::collections::BTreeMap;
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct OneCoordinator {
     of_term: BTreeMap<Term, NodeName>,
     highest: BTreeMap<(NodeName, Life), Term>,

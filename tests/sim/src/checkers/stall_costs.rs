@@ -2,7 +2,7 @@
 
 use super::{ActualEvent, Checker};
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct StallCosts {
     only_stalls: bool,
 }

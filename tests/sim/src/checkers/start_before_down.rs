@@ -5,7 +5,7 @@ use super::{ActualEvent, Checker};
 use crate::actual_events::Place;
 use std::collections::{BTreeMap, BTreeSet};
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct StartBeforeDown {
     /// The places where each resource may be active, as far as the cluster can know.
     open: BTreeMap<String, BTreeSet<Place>>,

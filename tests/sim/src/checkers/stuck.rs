@@ -3,7 +3,7 @@
 
 use super::{ActualEvent, Checker};
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Stuck;
 
 impl Checker for Stuck {

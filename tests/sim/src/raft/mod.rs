@@ -123,7 +123,7 @@ pub(crate) enum Output {
 }
 
 /// The role of a Raft node.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 enum Role {
     Follower,
     Candidate {
@@ -140,7 +140,7 @@ enum Role {
 }
 
 /// State that only a leader has.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Leading {
     next: BTreeMap<RaftId, Index>,
     matched: BTreeMap<RaftId, Index>,
@@ -153,7 +153,7 @@ struct Leading {
 }
 
 /// One node's Raft.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Raft {
     me: RaftId,
     store: Store,

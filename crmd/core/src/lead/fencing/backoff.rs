@@ -14,7 +14,7 @@ const BACKOFF_MS: u64 = 1_000;
 pub(super) const BACKOFF_MAX_MS: u64 = 30_000;
 
 /// The delays of one term.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Backoff {
     /// Failed attempts at fencing a node, and when to try again.
     backoff: BTreeMap<NodeName, (u32, u64)>,

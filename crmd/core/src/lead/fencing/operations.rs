@@ -26,7 +26,7 @@ use std::collections::BTreeMap;
 const MARGIN_MS: u64 = 5_000;
 
 /// The operations by intent, and what they have shown about the devices and the fencing daemon.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Operations {
     fencing: BTreeMap<String, Fencing>,
     last_intent: u64,
@@ -57,7 +57,7 @@ pub(super) struct Demand<'a> {
 }
 
 /// One fencing operation in this coordinator's term.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Fencing {
     pub(crate) target: NodeName,
     life_number: u64,
@@ -78,7 +78,7 @@ pub(crate) struct Fencing {
     pub(super) clients: Vec<Origin>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 enum Phase {
     /// The intent is proposed but not committed.
     Proposed,

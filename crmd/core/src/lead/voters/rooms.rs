@@ -15,7 +15,7 @@ pub(super) enum Room<'a> {
 }
 
 /// A member, as far as the exchange of votes is concerned.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Member<'a> {
     pub(super) id: RaftId,
     pub(super) room: Room<'a>,

@@ -15,7 +15,7 @@ use cib::Element;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What this daemon has already reported or seen.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Alerts {
     /// Number of events that were reported to at least one agent.
     sequence: u64,

@@ -14,7 +14,7 @@ use crate::{
 use std::collections::BTreeMap;
 
 /// The arrivals by resource.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Arrivals(BTreeMap<String, Arrival>);
 
 #[derive(Clone, Debug, PartialEq)]

@@ -9,7 +9,7 @@ use crate::{
 };
 
 /// Alert events not yet fetched, and totals of executions so far.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Reports {
     events: Vec<Event>,
     operations: Operations,

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(super) const NOT_RUNNING: i32 = 7;
 
 /// The resources that run here, or may, with the parameters they were started with.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Started {
     /// Agent and parameters by resource. The `operation` field is used as a state: [`RUNS`] or [`PROMOTED`] until a
     /// stop succeeds, then [`SOUGHT`] until the resource is forgotten.

@@ -19,7 +19,7 @@ const REMEMBERED_MS: u64 = 3_600_000;
 const MOST: usize = 8;
 
 /// The stalls that were ridden out.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Stalls {
     of: BTreeMap<NodeName, Vec<Stall>>,
     /// When this node itself last stood still. No peer is blamed for the silence before.

@@ -26,7 +26,7 @@ use cib::fencing::{Action, Purpose};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The fencing of the absent members.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct AbsentFencing {
     round: Option<Round>,
     /// The orders that the fencing daemon has not answered, by intent. There is at most one for each node.
@@ -40,7 +40,7 @@ pub(crate) struct AbsentFencing {
 }
 
 /// What is known since the group has been as it is.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Round {
     group: Group,
     nodes: BTreeMap<NodeName, Progress>,
@@ -48,7 +48,7 @@ struct Round {
     asked: Option<BTreeSet<NodeName>>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 enum Progress {
     Open,
     Fired,

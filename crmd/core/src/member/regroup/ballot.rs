@@ -21,7 +21,7 @@ const VOTING_MS: u64 = 5_000;
 const REPORTED_MS: u64 = 2_000;
 
 /// This node's part in founding a generation.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Ballot {
     /// With whom this node is ready to go on, and since when.
     ready: Option<(BTreeSet<NodeName>, u64)>,
@@ -31,7 +31,7 @@ pub(crate) struct Ballot {
 }
 
 /// A proposal that this node supports.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Vote {
     proposal: Proposal,
     /// This node has made it.

@@ -16,7 +16,7 @@ use crate::{
 use std::collections::BTreeSet;
 
 /// Whether this run of the daemon knows that its generation is the present one.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct BootGuard {
     is_lifted: bool,
 }

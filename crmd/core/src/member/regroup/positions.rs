@@ -14,7 +14,7 @@ const REPEATED_BEATS: u64 = 2;
 const FRESH_BEATS: u64 = 8;
 
 /// What was heard and said. In a cluster with a quorum and one generation, it is empty.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Positions {
     /// The latest position of each member, and when it arrived.
     heard: BTreeMap<NodeName, (Position, u64)>,

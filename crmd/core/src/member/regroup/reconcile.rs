@@ -15,7 +15,7 @@ use crate::{
 const AGAIN_MS: u64 = 2_000;
 
 /// This node's attempts to give way, and what earlier ones have left.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Reconciler {
     again_ms: u64,
     /// The files with changes that went out of force.

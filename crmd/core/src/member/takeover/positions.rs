@@ -11,7 +11,7 @@ use crate::{
 use std::collections::BTreeSet;
 
 /// What a member has said in a life that the log does not name yet. The rest of its status is not kept.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Rebooted {
     stamp: Stamp,
     applied: Option<u64>,

@@ -15,7 +15,7 @@ use cib::fencing::Action;
 use std::collections::BTreeMap;
 
 /// The last fencing attempt or report for each node.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Shots(BTreeMap<NodeName, Shot>);
 
 /// The attempt that an outcome belongs to.
@@ -28,7 +28,7 @@ pub(crate) struct Attempt {
 }
 
 /// The last fencing attempt by this node against another one, or a report that the other one is down.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Shot {
     /// Id for the fencing daemon; empty if the node was only reported down.
     intent: String,
@@ -42,7 +42,7 @@ pub(super) struct Shot {
     pub(super) phase: Phase,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) enum Phase {
     Fired {
         deadline_ms: u64,

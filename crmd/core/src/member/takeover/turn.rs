@@ -18,7 +18,7 @@ const ECHO_MS: u64 = 5_000;
 const ECHO_MAX_MS: u64 = 60_000;
 
 /// What each voter runs, with the stamps of the statuses that this was calculated from.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Weighing {
     stamps: Vec<(NodeName, Option<Stamp>)>,
     worth: BTreeMap<NodeName, Worth>,

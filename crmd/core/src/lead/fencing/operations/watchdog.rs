@@ -13,7 +13,7 @@ use crate::{
 const DEVICE: &str = "watchdog";
 
 /// The wait for a target's watchdog.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Wait {
     /// When the operation started. Earlier coordinators gave no lease after that.
     since_ms: u64,

@@ -1,0 +1,65 @@
+//! The options of `sim` that play scripts.
+
+use sim::{
+    Keep,
+    scripts::{self, Findings, Script, Search},
+};
+use std::{process::ExitCode, time::Instant};
+
+/// Plays one script, given as text or as the name of a file.
+pub(crate) fn one(text: &str, keep: Keep) -> ExitCode {
+    let text = std::fs::read_to_string(text).unwrap_or_else(|_| text.to_owned());
+    let script: Script = match text.parse() {
+        Ok(script) => script,
+        Err(error) => {
+            eprintln!("--script: {error}");
+            return ExitCode::from(64);
+        }
+    };
+    let played = scripts::play(&script, &scheduler::schedule, keep);
+    if let Some(violation) = &played.violation {
+        played.tail.iter().for_each(|line| println!("{line}"));
+        println!("{}: {}", violation.checker, violation.saw);
+    }
+    println!("{} interventions", played.interventions);
+    println!(
+        "{}",
+        crate::last_line(u64::from(played.violation.is_none()), 1)
+    );
+    ExitCode::from(u8::from(played.violation.is_some()))
+}
+
+/// Plays all scripts of a search, or one for each seed.
+pub(crate) fn many(search: &Search, seeds: Option<Vec<u64>>) -> ExitCode {
+    let (begun, mut shown) = (Instant::now(), 0);
+    let mut report = |depth: usize, found: &Findings| {
+        for (script, violation) in &found.failures[shown..] {
+            println!(
+                "{}: {}\n    sim --script '{script}'",
+                violation.checker, violation.saw
+            );
+        }
+        shown = found.failures.len();
+        println!(
+            "depth {depth}: {} steps and {} scripts in {} s; {} interventions after the repairs",
+            found.steps,
+            found.scripts,
+            begun.elapsed().as_secs(),
+            found.interventions
+        );
+    };
+    let found = match seeds {
+        None => scripts::enumerate(search, &scheduler::schedule, report),
+        Some(seeds) => {
+            let found = scripts::sample(search, &seeds, &scheduler::schedule);
+            report(search.depth, &found);
+            found
+        }
+    };
+    let failed = found.failures.len() as u64;
+    println!(
+        "{}",
+        crate::last_line(found.scripts - failed, found.scripts)
+    );
+    ExitCode::from(u8::from(failed > 0))
+}

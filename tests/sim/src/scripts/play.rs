@@ -1,0 +1,349 @@
+//! Carries out the steps of a script, and lets the cluster settle.
+
+use super::{
+    Played,
+    steps::{Size, Step},
+};
+use crate::{
+    actual_events::ActualEvent,
+    character::{Course, Device, Twist, Universe, Wish},
+    checkers::Violation,
+    clients::{Purpose, STEP_EVERY_MS},
+    configuration::{START, change},
+    days::option,
+    host::{Host, Lost, Power},
+    rng::Rng,
+    trace::{Keep, Trace},
+    wanted::{Keeping, Kind, Resource},
+    world::{Event, Schedule, World},
+};
+use crmd_core::{request::Request, view::NodeView};
+
+/// The ordinary service.
+const SERVICE: &str = "web";
+/// The service that needs the ticket.
+const TICKETED: &str = "shop";
+/// A cluster has settled when nothing has changed for longer than any of its timers.
+const QUIET_MS: u64 = 13_000;
+/// The same while a daemon has no quorum.
+const QUIET_WITHOUT_QUORUM_MS: u64 = 20_000;
+/// It must settle within this time.
+const SETTLES_MS: u64 = 180_000;
+/// The time after which a shutdown no longer waits for the daemon.
+const STOPS_MS: u64 = 60_000;
+
+/// A cluster in the middle of a script.
+#[derive(Clone)]
+pub(super) struct Play<'a> {
+    pub(super) world: World<'a>,
+    pub(super) interventions: u64,
+    /// The number of times that a person has given up data.
+    pub(super) lifts: u64,
+    /// What the administrator has done, and has to undo at the end.
+    pub(super) standby: Vec<usize>,
+    pub(super) is_maintained: bool,
+    pub(super) has_changed: bool,
+    pub(super) cut: Vec<usize>,
+}
+
+impl<'a> Play<'a> {
+    /// Returns a cluster that is configured and has settled.
+    pub(super) fn new(size: Size, seed: u64, schedule: Schedule<'a>, keep: Keep) -> Self {
+        let mut rng = Rng::new(seed);
+        let mut world = World::new(universe(size, &mut rng), rng, schedule, Trace::new(keep));
+        world.wanted = vec![
+            resource(SERVICE, None),
+            resource(TICKETED, None),
+            resource("compared", Some(Keeping::Compares)),
+            resource("recorded", Some(Keeping::Records)),
+        ];
+        let needs = format!(r#"<rsc_ticket id="needs" rsc="{TICKETED}" ticket="site"/>"#);
+        world.steps = world.configure();
+        let more = [ticket(true), change("modify", "constraints", needs)];
+        world.steps.extend(more.map(crate::admin::Step::Ask));
+        world.begin();
+        world.tell(ActualEvent::Disturbed);
+        let mut play = Self {
+            world,
+            interventions: 0,
+            lifts: 0,
+            standby: Vec::new(),
+            is_maintained: false,
+            has_changed: false,
+            cut: Vec::new(),
+        };
+        play.settle();
+        play
+    }
+
+    /// Takes a step, and lets this time pass or the cluster settle.
+    pub(super) fn take(&mut self, step: &Step, pause_ms: Option<u64>) {
+        self.world.note(None, format_args!("STEP {step}"));
+        self.world.write_everywhere();
+        match step {
+            Step::Shutdown(nodes) => nodes.iter().for_each(|node| {
+                self.stop(*node);
+                self.switch_off(*node);
+                self.pass(2_000);
+            }),
+            Step::Stop(node) => self.stop(*node),
+            Step::Crash(nodes) => nodes.iter().for_each(|node| self.switch_off(*node)),
+            Step::Boot(nodes) => nodes.iter().for_each(|node| self.boot(*node)),
+            Step::Cut(nodes) => self.set_cut(nodes.clone()),
+            Step::Heal => self.set_cut(Vec::new()),
+            Step::Standby(node, on) => self.set_standby(*node, *on),
+            Step::Maintain(on) => self.maintain(*on),
+            Step::Change => {
+                (self.has_changed, self.world.clients) = (true, true);
+                self.world.write(self.quorate());
+                self.world.clients = false;
+            }
+            Step::Revoke => self.revoke(),
+            Step::Confirm => self.confirm(),
+            Step::Lift => self.lift(),
+            Step::ExpectPrimary(_) | Step::ExpectService(_) | Step::ExpectShots(_) => {
+                return self.expect(step);
+            }
+        }
+        match pause_ms {
+            Some(ms) => self.pass(ms),
+            None => self.settle(),
+        }
+    }
+
+    /// Repairs everything, and checks that the cluster serves. A person may be needed only after two have given up data, because
+    /// there may then be two histories.
+    pub(super) fn finish(mut self) -> Played {
+        self.world.note(None, format_args!("STEP the repairs"));
+        self.set_cut(Vec::new());
+        (0..self.world.hosts.len()).for_each(|node| self.boot(node));
+        self.settle();
+        if self.is_maintained || !self.standby.is_empty() {
+            self.maintain(false);
+            for node in self.standby.clone() {
+                self.set_standby(node, false);
+            }
+            self.settle();
+        }
+        if self.lifts > 1 && self.world.lacking(true).is_some() {
+            self.lift();
+            self.settle();
+        }
+        match self.world.lacking(true) {
+            Some(what) => self.fail("convergence", format!("after all repairs: {what}")),
+            None => self.world.judge(),
+        }
+        Played {
+            violation: self.world.violation,
+            interventions: self.interventions,
+            tail: self.world.trace.into_tail(),
+        }
+    }
+
+    pub(super) fn is_revoked(&self) -> bool {
+        self.world.wanted.iter().any(|r| !r.present)
+    }
+
+    /// Returns what the status shows on each node whose daemon runs.
+    pub(super) fn views(&self) -> impl Iterator<Item = (usize, NodeView)> {
+        let hosts = self.world.hosts.iter().enumerate();
+        hosts.filter_map(|(n, h)| Some((n, h.daemon.as_ref()?.core.view(h.now(self.world.now)))))
+    }
+
+    /// Returns a node that takes changes.
+    pub(super) fn quorate(&self) -> Option<usize> {
+        self.views().find(|(_, view)| view.quorate).map(|(n, _)| n)
+    }
+
+    /// Sends a request, and waits for the answer. Returns whether it was carried out.
+    pub(super) fn ask(&mut self, node: Option<usize>, request: Request) -> bool {
+        let Some(node) = node else {
+            return false;
+        };
+        self.world.is_granted = false;
+        self.world.ask_at(node, request, Purpose::Script);
+        while self.world.is_asking(node, Purpose::Script) && self.tick() {}
+        self.world.is_granted
+    }
+
+    fn stop(&mut self, node: usize) {
+        self.world.hosts[node].away = true;
+        self.world.ask_to_leave(node);
+        let end_ms = self.world.now + STOPS_MS;
+        while self.world.hosts[node].daemon.is_some() && self.world.now < end_ms && self.tick() {}
+    }
+
+    fn switch_off(&mut self, node: usize) {
+        self.world.hosts[node].lost = Some(Lost::Dead);
+        self.world.power_off(node, "by the script");
+    }
+
+    fn boot(&mut self, node: usize) {
+        let host = &mut self.world.hosts[node];
+        (host.lost, host.away) = (None, false);
+        match host.power {
+            Power::On => self.world.start_soon(node, 500),
+            Power::Off => self.world.switch_on(node),
+        }
+    }
+
+    fn set_cut(&mut self, nodes: Vec<usize>) {
+        let before = std::mem::replace(&mut self.cut, nodes);
+        for (side, is_cut) in [(&before, false), (&self.cut, true)] {
+            for other in (0..self.world.hosts.len()).filter(|n| !side.contains(n)) {
+                for node in side {
+                    self.world.set_cut(*node, other, is_cut);
+                    self.world.set_cut(other, *node, is_cut);
+                }
+            }
+        }
+    }
+
+    // A change may be set aside later, so the end undoes whatever was ever done.
+    fn set_standby(&mut self, node: usize, on: bool) {
+        if on && !self.standby.contains(&node) {
+            self.standby.push(node);
+        }
+        if let Some(request) = self.world.attribute_of(node, "standby", on) {
+            self.ask(self.quorate(), request);
+        }
+    }
+
+    fn maintain(&mut self, on: bool) {
+        self.is_maintained |= on;
+        self.ask(self.quorate(), option("maintenance-mode", &on.to_string()));
+    }
+
+    fn revoke(&mut self) {
+        if self.ask(self.quorate(), ticket(false)) {
+            self.pass(1_000);
+            let wanted = self.world.wanted.iter_mut();
+            wanted
+                .filter(|r| r.id == TICKETED)
+                .for_each(|r| r.present = false);
+            self.world.tell(ActualEvent::Revoked(TICKETED.to_owned()));
+        }
+    }
+
+    fn expect(&mut self, step: &Step) {
+        let world = &self.world;
+        let is = |resource: &str, role| {
+            (0..world.hosts.len()).any(|n| world.role(n, resource) == Some(role))
+        };
+        let holds = match step {
+            Step::ExpectPrimary(has) => {
+                world.databases().iter().all(|(id, _)| is(id, true) == *has)
+            }
+            Step::ExpectService(runs) => is(SERVICE, false) == *runs,
+            Step::ExpectShots(count) => world.statistics.shots == *count,
+            _ => true,
+        };
+        if !holds {
+            self.fail("expectation", format!("'{step}' does not hold"));
+        }
+    }
+
+    fn fail(&mut self, checker: &'static str, saw: String) {
+        let at_ms = self.world.now;
+        let violation = Violation {
+            checker,
+            at_ms,
+            saw,
+        };
+        self.world.violation.get_or_insert(violation);
+    }
+
+    fn pass(&mut self, for_ms: u64) {
+        let end_ms = self.world.now + for_ms;
+        while self.world.now < end_ms && self.tick() {}
+    }
+
+    fn settle(&mut self) {
+        let began_ms = self.world.now;
+        let (mut last, mut since_ms) = (self.motion(), began_ms);
+        while self.tick() {
+            let (now_ms, motion) = (self.world.now, self.motion());
+            if motion != last || !self.world.shots.is_empty() {
+                (last, since_ms) = (motion, now_ms);
+            }
+            if now_ms > began_ms + SETTLES_MS {
+                self.fail("convergence", "the cluster does not settle".to_owned());
+            }
+            if now_ms >= since_ms + QUIET_WITHOUT_QUORUM_MS
+                || now_ms == since_ms + QUIET_MS && self.views().all(|(_, view)| view.quorate)
+            {
+                return;
+            }
+        }
+    }
+
+    /// Returns figures of which one changes whenever something happens.
+    fn motion(&self) -> Vec<[u64; 4]> {
+        let of = |h: &Host| {
+            let active = h.active.values().map(|a| 1 + u64::from(a.promoted));
+            [
+                h.boots,
+                h.epoch().unwrap_or(0),
+                h.log().last().1,
+                active.sum(),
+            ]
+        };
+        self.world.hosts.iter().map(of).collect()
+    }
+
+    /// Runs until the next regular look. Returns false after a violation.
+    fn tick(&mut self) -> bool {
+        while self.world.violation.is_none() {
+            match self.world.next_event() {
+                Some(Event::Look) | None => break,
+                Some(event) => self.world.happen(event),
+            }
+        }
+        self.world.after(STEP_EVERY_MS, Event::Look);
+        self.world.tend_copies();
+        self.world.violation.is_none()
+    }
+}
+
+/// Returns a universe without faults of its own.
+fn universe(size: Size, rng: &mut Rng) -> Universe {
+    let wish = Wish {
+        nodes: Some(size.machines()),
+        course: Some(Course::Storm),
+        twist: Some(Twist::Usual),
+        hours: None,
+    };
+    let mut universe = Universe {
+        witness: size.witness,
+        continues: true,
+        follows_tolerance: false,
+        start: START,
+        device: Device::Sure,
+        no_quorum_policy: "stop",
+        stickiness: 100,
+        ..Universe::new(0, &wish, rng)
+    };
+    (
+        universe.network.loss_permille,
+        universe.network.twice_permille,
+    ) = (0, 0);
+    universe
+}
+
+fn resource(id: &str, keeping: Option<Keeping>) -> Resource {
+    Resource {
+        id: id.to_owned(),
+        kind: keeping.map_or(Kind::Single, |_| Kind::Database),
+        keeping,
+        address: 1,
+        reloads: false,
+        present: true,
+        start: START,
+        most: None,
+    }
+}
+
+fn ticket(is_granted: bool) -> Request {
+    let xml = format!(r#"<tickets><ticket_state id="site" granted="{is_granted}"/></tickets>"#);
+    change("modify", "status", xml)
+}

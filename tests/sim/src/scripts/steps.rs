@@ -1,0 +1,206 @@
+//! The language of scripts. Steps are separated by line ends or semicolons, and `#` begins a comment.
+//!
+//! | step | meaning |
+//! |---|---|
+//! | `nodes 3`, `nodes 2 witness` | the first step: the size of the cluster. The machines are called n1, n2 and so on. |
+//! | `seed 7` | other delays than usual |
+//! | `shutdown n1 n2` | these stop the cluster and switch off, one after the other |
+//! | `stop n1` | it stops the cluster, and the machine stays up |
+//! | `crash n1 n2` | these lose their power at once. A machine stays off until `boot`, whatever a fence device is told. |
+//! | `boot n1 n2` | these boot, or start the cluster again |
+//! | `cut n1 n2`, `heal` | these reach only each other; all reach each other again |
+//! | `standby n1`, `online n1` | a node's standby begins or ends |
+//! | `maintain`, `resume` | maintenance mode begins or ends |
+//! | `change`, `revoke` | the configuration is changed; the ticket is revoked |
+//! | `confirm` | if the status asks for it, a person confirms those machines to be off that really are |
+//! | `lift` | if the status offers it, a person allows promotions that may lose data |
+//! | `expect primary`, `expect no primary` | both databases have one, or neither has |
+//! | `expect service`, `expect no service` | the ordinary service runs, or does not |
+//! | `expect shots 0` | so many running machines have been switched off by a fence device |
+//!
+//! A step that ends with `+1500` is followed by the next one after so many milliseconds, and not when the cluster has settled.
+
+use crate::character::node_name;
+use std::{fmt, str::FromStr};
+
+/// The machines of a cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Size {
+    /// The number of those that run resources.
+    pub nodes: usize,
+    /// Whether there is a witness after them.
+    pub witness: bool,
+}
+
+impl Size {
+    pub(super) fn machines(self) -> usize {
+        self.nodes + usize::from(self.witness)
+    }
+}
+
+/// A cluster and what happens to it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Script {
+    pub(super) size: Size,
+    pub(super) seed: u64,
+    /// Each with the time until the next one, if the cluster is not left to settle.
+    pub(super) steps: Vec<(Step, Option<u64>)>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Step {
+    Shutdown(Vec<usize>),
+    Stop(usize),
+    Crash(Vec<usize>),
+    Boot(Vec<usize>),
+    Cut(Vec<usize>),
+    Heal,
+    Standby(usize, bool),
+    Maintain(bool),
+    Change,
+    Revoke,
+    Confirm,
+    Lift,
+    ExpectPrimary(bool),
+    ExpectService(bool),
+    ExpectShots(u64),
+}
+
+impl Step {
+    /// Returns its first word.
+    pub(super) fn verb(&self) -> &'static str {
+        match self {
+            Self::Shutdown(_) => "shutdown",
+            Self::Stop(_) => "stop",
+            Self::Crash(_) => "crash",
+            Self::Boot(_) => "boot",
+            Self::Cut(_) => "cut",
+            Self::Heal => "heal",
+            Self::Standby(_, true) => "standby",
+            Self::Standby(_, false) => "online",
+            Self::Maintain(true) => "maintain",
+            Self::Maintain(false) => "resume",
+            Self::Change => "change",
+            Self::Revoke => "revoke",
+            Self::Confirm => "confirm",
+            Self::Lift => "lift",
+            Self::ExpectPrimary(_) | Self::ExpectService(_) | Self::ExpectShots(_) => "expect",
+        }
+    }
+
+    fn parse(words: &[&str], size: Size) -> Option<Self> {
+        let node = |name: &&str| (0..size.machines()).find(|n| node_name(*n) == *name);
+        let nodes = |names: &[&str]| names.iter().map(node).collect::<Option<Vec<_>>>();
+        Some(match words {
+            ["shutdown", names @ ..] => Self::Shutdown(nodes(names)?),
+            ["stop", name] => Self::Stop(node(name)?),
+            ["crash", names @ ..] => Self::Crash(nodes(names)?),
+            ["boot", names @ ..] => Self::Boot(nodes(names)?),
+            ["cut", names @ ..] => Self::Cut(nodes(names)?),
+            ["heal"] => Self::Heal,
+            ["standby", name] => Self::Standby(node(name)?, true),
+            ["online", name] => Self::Standby(node(name)?, false),
+            ["maintain"] => Self::Maintain(true),
+            ["resume"] => Self::Maintain(false),
+            ["change"] => Self::Change,
+            ["revoke"] => Self::Revoke,
+            ["confirm"] => Self::Confirm,
+            ["lift"] => Self::Lift,
+            ["expect", "primary"] => Self::ExpectPrimary(true),
+            ["expect", "no", "primary"] => Self::ExpectPrimary(false),
+            ["expect", "service"] => Self::ExpectService(true),
+            ["expect", "no", "service"] => Self::ExpectService(false),
+            ["expect", "shots", count] => Self::ExpectShots(count.parse().ok()?),
+            _ => return None,
+        })
+    }
+}
+
+impl fmt::Display for Step {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let no = |is: &bool| if *is { "" } else { " no" };
+        f.write_str(self.verb())?;
+        match self {
+            Self::Shutdown(nodes) | Self::Crash(nodes) | Self::Boot(nodes) | Self::Cut(nodes) => {
+                nodes
+                    .iter()
+                    .try_for_each(|n| write!(f, " {}", node_name(*n)))
+            }
+            Self::Stop(node) | Self::Standby(node, _) => write!(f, " {}", node_name(*node)),
+            Self::ExpectPrimary(is) => write!(f, "{} primary", no(is)),
+            Self::ExpectService(is) => write!(f, "{} service", no(is)),
+            Self::ExpectShots(count) => write!(f, " shots {count}"),
+            _ => Ok(()),
+        }
+    }
+}
+
+impl fmt::Display for Script {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let witness = if self.size.witness { " witness" } else { "" };
+        write!(f, "nodes {}{witness}", self.size.nodes)?;
+        if self.seed > 0 {
+            write!(f, "; seed {}", self.seed)?;
+        }
+        self.steps.iter().try_for_each(|(step, pause_ms)| {
+            write!(f, "; {step}")?;
+            pause_ms.map_or(Ok(()), |ms| write!(f, " +{ms}"))
+        })
+    }
+}
+
+impl FromStr for Script {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let lines = text.lines().filter_map(|line| line.split('#').next());
+        let lines = lines.flat_map(|line| line.split(';'));
+        let lines = lines.map(|line| Vec::from_iter(line.split_whitespace()));
+        let mut lines = lines.filter(|words| !words.is_empty());
+        let size = lines.next().and_then(|words| match words[..] {
+            ["nodes", count] => Some((count.parse().ok()?, false)),
+            ["nodes", count, "witness"] => Some((count.parse().ok()?, true)),
+            _ => None,
+        });
+        let (nodes, witness) = size
+            .filter(|(nodes, _)| (2..=7).contains(nodes))
+            .ok_or("a script begins with 'nodes' and a number from 2 to 7")?;
+        let mut script = Self {
+            size: Size { nodes, witness },
+            seed: 0,
+            steps: Vec::new(),
+        };
+        for mut words in lines {
+            let unknown = format!("'{}' is not a step", words.join(" "));
+            if let ["seed", seed] = words[..] {
+                script.seed = seed.parse().map_err(|_| unknown)?;
+                continue;
+            }
+            let pause_ms = words.last().and_then(|w| w.strip_prefix('+')?.parse().ok());
+            words.truncate(words.len() - usize::from(pause_ms.is_some()));
+            let step = Step::parse(&words, script.size).ok_or(unknown)?;
+            script.steps.push((step, pause_ms));
+        }
+        Ok(script)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_script_is_printed_as_it_is_read() {
+        let text =
+            "nodes 2 witness; seed 4; shutdown n2 n1; boot n3 +200; online n1; expect no primary";
+        assert_eq!(text.parse::<Script>().unwrap().to_string(), text);
+        let commented = "# why\nnodes 2\n\ncrash n1 # the first\n".parse::<Script>();
+        assert_eq!(commented.unwrap().to_string(), "nodes 2; crash n1");
+    }
+
+    #[test]
+    fn a_mistake_is_named() {
+        let error = "nodes 2; crash n3".parse::<Script>().unwrap_err();
+        assert_eq!(error, "'crash n3' is not a step");
+    }
+}
