@@ -340,13 +340,16 @@ impl Start<'_> {
     // Long: it connects all parts of the daemon, and the order in which they start matters.
     async fn run(
         self,
-        (node, journal): (Node, Journal),
+        (mut node, journal): (Node, Journal),
         queue: EventQueue,
         lock: Lock,
     ) -> Result<Daemon, StartError> {
         let log = self.config.paths.state_dir.join("raft.redb");
         let distrusted = distrust::is_distrusted(&log);
         let store = LogStore::open(&log, &self.machine.disk)?;
+        if let Some(carried) = crate::carried::read(&log) {
+            node.take_along(carried);
+        }
         let wire = self.wire()?;
         let links = self.links(wire.clone());
         let control = RaftControl::new(self.events.clone(), self.rhythm());

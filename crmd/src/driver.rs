@@ -176,7 +176,11 @@ impl Driver {
         }
         let setting = self.node.clock_setting();
         let address_changes = self.node.address_changes();
+        let carried = self.node.carries();
         self.node.handle(now, input);
+        if carried && !self.node.carries() {
+            self.discard_carried();
+        }
         self.effects
             .raft
             .generations()
@@ -194,6 +198,19 @@ impl Driver {
         {
             self.tell_members();
         }
+    }
+
+    fn discard_carried(&self) {
+        let log = self.effects.log.clone();
+        let removal = self
+            .effects
+            .work
+            .start(move || crate::carried::replace(&log, None));
+        tokio::spawn(async move {
+            if let Ok(Err(error)) = removal.await {
+                tracing::warn!("{error}");
+            }
+        });
     }
 
     fn take(&mut self, event: Event) {

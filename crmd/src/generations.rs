@@ -3,6 +3,7 @@
 //! Must never let a Raft message of another generation through, except the vote request of a founder that the core supports.
 
 use crate::{
+    carried,
     events::{Ending, Event, Events},
     log_store::{LogCopy, LogStore, distrust},
     raft_net::RaftNet,
@@ -79,11 +80,13 @@ impl Generations {
         let Some(copy) = self.shared().fetched.take() else {
             return Ok(());
         };
-        let own = store.copy()?.state()?;
-        if let Some(changes) = own.changes_missing_from(&copy.state()?) {
+        let (own, theirs) = (store.copy()?.state()?, copy.state()?);
+        if let Some(changes) = own.changes_missing_from(&theirs) {
             set_aside::save(&set_aside::beside(log), &own.cib, &changes)
                 .map_err(io::Error::other)?;
         }
+        let carried = own.carried_into(&theirs, carried::read(log).as_deref());
+        carried::replace(log, carried.as_deref()).map_err(io::Error::other)?;
         let number = generation::of(copy.term());
         store.replace(copy).await?;
         tracing::info!(

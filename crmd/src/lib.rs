@@ -8,6 +8,7 @@ mod agents;
 mod alerts;
 mod audit_trail;
 mod calls;
+mod carried;
 mod cib_file;
 mod corosync_conf;
 pub mod daemon;

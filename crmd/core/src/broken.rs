@@ -90,6 +90,12 @@ breakages! {
     MinorityServesAfterABoot,
     /// A message on a shared disk counts although its target does not run sbd.
     UnreadMessageIsProof,
+    /// A new generation holds neither promotions nor tickets.
+    NothingIsHeld,
+    /// A primary that serves while most members are away does not outdate their copies.
+    CopiesAreNotOutdated,
+    /// What a returning node knows about the copies is set aside with the rest of its configuration.
+    NotesAreSetAside,
 }
 
 #[cfg(any(test, feature = "breakages"))]

@@ -19,6 +19,7 @@ mod expired_tickets;
 mod feature_level;
 mod fencing;
 mod full_stop;
+mod holds;
 mod leaving;
 mod orders;
 mod pauses;
@@ -27,7 +28,6 @@ mod preference;
 mod proposals;
 mod queries;
 mod relay;
-mod stale_data;
 mod tolerance;
 mod voters;
 mod work;
@@ -69,9 +69,10 @@ impl<'a> Lead<'a> {
 impl Lead<'_> {
     /// Starts a new term: resumes what an earlier coordinator had begun, and queries every member.
     pub(crate) fn begin(&mut self) {
-        self.c.fencing.adopt_intents(self.local, &self.local.late);
-        for node in self.local.takeover.take_given_up() {
+        self.c.fencing.adopt_intents(self.local);
+        for (node, may_be_ahead) in std::mem::take(&mut self.local.given_up) {
             self.unlist(&node);
+            self.c.given_up.extend(may_be_ahead.then_some(node));
         }
         self.ask_due();
     }
@@ -99,7 +100,7 @@ impl Lead<'_> {
         self.record_addresses();
         self.tolerance_step();
         self.nodes_section();
-        self.hold_promotions();
+        self.holds_step();
         self.watchdogs();
         self.commit_sbd_daemons();
         self.pump_changes();
@@ -282,7 +283,7 @@ impl Lead<'_> {
                 self.c.proposals.committed(node, "watchdog");
             }
             Entry::Cib { .. } | Entry::PromotionsHeld => {
-                self.c.proposals.committed("", "stale data");
+                self.c.proposals.committed("", "holds");
                 self.c.dirty("the configuration changed");
             }
             Entry::MemberAdded(member) => {
@@ -309,9 +310,7 @@ impl Lead<'_> {
                 self.c.dirty("a member has left");
             }
             Entry::FenceIntent { intent, .. } => {
-                self.c
-                    .fencing
-                    .intent_committed(self.local, &self.local.late, &intent.clone())
+                self.c.fencing.intent_committed(self.local, &intent.clone())
             }
             Entry::FenceResult { .. } => self.result_committed(entry),
             Entry::FenceCalledOff {

@@ -12,6 +12,7 @@ pub(crate) mod dampening;
 mod devices;
 pub(crate) mod document;
 pub(crate) mod evaluate;
+mod evidence;
 pub(crate) mod executor;
 mod facts;
 mod feature_level;
@@ -21,17 +22,19 @@ mod fencing;
 pub(crate) mod hand_over;
 mod hearsay;
 pub(crate) mod history;
+pub(crate) mod holds;
 mod host;
 mod hung_disk;
-pub(crate) mod late_fencing;
 mod leaving;
 mod lineage;
 pub(crate) mod membership;
 pub mod metrics;
 mod migrations;
 pub(crate) mod no_quorum;
+mod open_orders;
 mod outbox;
 mod own_access;
+pub(crate) mod own_orders;
 pub mod pauses;
 mod positions;
 mod possible_starts;
@@ -47,6 +50,7 @@ pub(crate) mod renamed;
 pub(crate) mod requests;
 mod sbd;
 mod showing;
+mod spared;
 mod split_brain;
 mod starting;
 pub mod state;
@@ -56,6 +60,7 @@ pub(crate) mod takeover;
 mod tolerance;
 pub(crate) mod transition;
 pub(crate) mod unseen;
+mod view_change;
 mod watchdog;
 pub mod what_if;
 mod wiring;
@@ -82,11 +87,11 @@ use devices::Devices;
 use fence_times::Stopwatch;
 use hand_over::HandOver;
 use hung_disk::HungDisk;
-use late_fencing::LateFencing;
 use leaving::LeaveRequests;
 use membership::{Event, Reach};
 use metrics::Counters;
 use no_quorum::Isolated;
+use own_orders::OwnOrders;
 use power::Power;
 use quarantine::Quarantine;
 use recovery_without_fencing::NoQuorumForecast;
@@ -96,7 +101,7 @@ use scheduler::Options;
 use showing::Showing;
 use starting::Startup;
 use status::StatusUpdate;
-use std::ops::Deref;
+use std::{collections::BTreeMap, ops::Deref};
 use takeover::Takeover;
 use unseen::ProbeTimer;
 use watchdog::Watchdog;
@@ -137,6 +142,9 @@ pub(crate) struct Local {
     pub(crate) takeover: Takeover,
     pub(crate) regroup: Regroup,
     hung_disk: HungDisk,
+    /// The members that a person's takeover has removed, for the next coordinator, and whether each may have newer data.
+    pub(crate) given_up: BTreeMap<NodeName, bool>,
+    orders: OwnOrders,
     pub(crate) power: Power,
     pub(crate) boots: Boots,
     pub(crate) greetings: Greetings,
@@ -151,7 +159,6 @@ pub(crate) struct Local {
     pub(crate) startup: Startup,
     pub(crate) probes: ProbeTimer,
     pub(crate) wiring: Wiring,
-    pub(crate) late: LateFencing,
     pub(crate) quarantine: Quarantine,
     pub(crate) out: Outbox,
 }
@@ -176,6 +183,8 @@ impl Local {
             takeover: Takeover::default(),
             regroup: Regroup::default(),
             hung_disk: HungDisk::default(),
+            given_up: BTreeMap::new(),
+            orders: OwnOrders::default(),
             power: Power::default(),
             boots: Boots::default(),
             greetings: Greetings::default(),
@@ -190,7 +199,6 @@ impl Local {
             startup: Startup::default(),
             probes: ProbeTimer::default(),
             wiring: Wiring::default(),
-            late: LateFencing::default(),
             quarantine: Quarantine::default(),
             out: Outbox::default(),
             facts: Facts::new(identity, settings, now),
@@ -255,6 +263,8 @@ impl Local {
     pub(crate) fn configuration_changed(&mut self) {
         self.facts.options = Options::of(&self.state.cib, self.now.wall_s);
         self.facts.devices = Devices::of(&self.state.cib);
+        self.facts.holds = holds::Holds::of(&self.state.cib);
+        self.facts.unmanaged = spared::Unmanaged::of(&self.state.cib);
         self.facts.primitives = renamed::primitive_ids(&self.state.cib);
         self.alerts.log_mistakes(&self.facts, &mut self.out);
         self.power.ask_anew();
@@ -275,7 +285,7 @@ impl Local {
         for gone in self.facts.membership.set_peers(ms, members) {
             self.facts.others.forget(&gone);
             self.takeover.forget(&gone);
-            self.facts.shots.forget(&gone);
+            self.facts.evidence.forget(&gone);
             self.power.forget(&gone);
             self.facts.hearsay.forget(&gone);
         }
@@ -483,7 +493,6 @@ impl Local {
         self.regroup.ballot.check(self)?;
         self.power.check(self)?;
         self.isolated.check()?;
-        self.late.check()?;
         self.requests.check()?;
         self.greetings.check(self)?;
         self.watchdog.check(self)?;

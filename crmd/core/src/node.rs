@@ -4,7 +4,7 @@ mod quarantine;
 mod requests;
 
 use crate::{
-    attributes::SBD,
+    attributes::{CARRIED, SBD},
     broken::{self, Breakage},
     command::{Command, RunId, Severity},
     entry::{self, Entry, Member},
@@ -63,6 +63,18 @@ impl Node {
     pub fn recover(&mut self, records: Vec<JournalRecord>) {
         self.due_ms = None;
         self.local.recover(records);
+    }
+
+    /// Passes on what [`Replicated::carried_into`] has returned when this node last gave way. Call it after [`Node::recover`].
+    pub fn take_along(&mut self, carried: String) {
+        self.local.set_attribute(CARRIED, Some(carried));
+        self.local.flush();
+    }
+
+    /// Whether that is still needed. If not, the shell discards it.
+    #[must_use]
+    pub fn carries(&self) -> bool {
+        self.local.own.status().attributes.contains_key(CARRIED) || self.local.exiting
     }
 
     /// Restores the replicated state from a snapshot. `Applied` continues after it.
@@ -302,7 +314,7 @@ impl Node {
     }
 
     fn received(&mut self, from: &NodeName, message: Message) {
-        if !self.local.regroup.admits(&self.local.facts, from, &message) {
+        if !self.local.admits(from, &message) {
             return;
         }
         if !matches!(message, Message::Beat(_)) {
@@ -635,10 +647,7 @@ impl Node {
         self.local.keep_own_lease();
         self.local.facts.membership.expect_no_answers();
         self.local.out.leads_no_more();
-        if let (Some(c), Some(term)) = (self.coordinator.take(), self.local.facts.leads.take()) {
-            self.local
-                .late
-                .inherit(c.fencing.proven(), c.fencing.fired());
+        if let (Some(_), Some(term)) = (self.coordinator.take(), self.local.facts.leads.take()) {
             let text = format!(
                 "{} is no longer the coordinator (term {term})",
                 self.local.me()
@@ -687,8 +696,9 @@ impl Node {
     /// Waits longer for the outcome of a fencing, in whichever role this node has ordered it.
     fn fence_goes_on(&mut self, intent: &str, within_ms: u64) {
         let until_ms = self.local.ms().saturating_add(within_ms);
-        self.local.facts.shots.goes_on(intent, until_ms);
-        self.local.late.goes_on(intent, until_ms);
+        self.local.facts.evidence.goes_on(intent, until_ms);
+        self.local
+            .change_open_orders(|orders| orders.set_end(intent, until_ms));
         if let Some(c) = &mut self.coordinator {
             c.fencing.goes_on(intent, until_ms);
         }
@@ -701,13 +711,11 @@ impl Node {
         | FenceOutcome::Unreachable { reason: said }
         | FenceOutcome::Failed { reason: said }) = &mut outcome;
         *said = cib::text::one_line(said);
-        if self.local.absent_fenced(&intent, &outcome) || self.local.shot_done(&intent, &outcome) {
+        if self.local.shot_done(&intent, &outcome) {
             return;
         }
         if let Some(mut lead) = self.leading() {
             lead.fence_done(&intent, outcome);
-        } else {
-            self.local.late.keep(&intent, outcome);
         }
     }
 
@@ -745,6 +753,7 @@ impl Node {
         while let Some((intent, outcome)) = self.local.wiring.messages.take_due(ms) {
             self.fence_done(intent, outcome);
         }
+        self.local.change_open_orders(|_| {});
         self.local.regroup_step();
         self.local.watchdog_step();
         self.local.tell_clock();
@@ -776,8 +785,7 @@ impl Node {
             self.local.departures_step();
             let (facts, out) = (&self.local.facts, &mut self.local.out);
             self.local.power.step(facts, out);
-            self.local.takeover_step();
-            self.local.hung_disk_step();
+            self.local.view_change_step();
             self.local.isolated_step();
             self.local.forecast_no_quorum();
             self.local.tell_unheard();

@@ -77,8 +77,8 @@ const MISTAKES: &[Mistake] = &[
     slip(
         "an option that other cluster managers have",
         r#"name="cluster-recheck-interval" value="5min""#,
-        r#"name="dc-deadtime" value="2min""#,
-        ["options-recheck", "systole cluster init"],
+        r#"name="election-timeout" value="2min""#,
+        ["options-recheck", "raft_election_max_ms"],
     ),
     slip(
         "a meta-attribute with underscores",

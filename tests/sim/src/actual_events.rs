@@ -79,7 +79,7 @@ pub enum ActualEvent {
         resource: String,
         /// Number of the write.
         write: u64,
-        /// Whether the cluster can know that copies without it are old: the agent has recorded that, or most members were away.
+        /// Whether the cluster can know that copies without it are old: the agent has recorded that, or a minority had the quorum.
         is_guarded: bool,
     },
     /// An instance of such a database was promoted.

@@ -104,10 +104,15 @@ impl World<'_> {
         self.replicate(node, resource, &reached);
         let mut members = self.side_of(node);
         members.retain(|n| self.hosts[*n].daemon.is_some());
+        // A primary that has just been cut off serves for a moment under any cluster manager.
+        let voters = self.hosts[node].log().config().1;
+        let decides =
+            voters.is_quorum(|id| members.iter().any(|n| self.hosts[*n].member.raft_id == id));
         self.tell(ActualEvent::Stored {
             resource: resource.to_owned(),
             write,
-            is_guarded: keeping == Keeping::Records || 2 * members.len() < self.universe.nodes,
+            is_guarded: keeping == Keeping::Records
+                || decides && 2 * members.len() < self.universe.nodes,
         });
     }
 

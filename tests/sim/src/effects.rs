@@ -67,6 +67,10 @@ impl World<'_> {
             core.handle(now, input);
             assert_eq!(core.check_invariants(), Ok(()), "an invariant is broken");
         });
+        let host = &mut self.hosts[node];
+        if host.daemon.as_ref().is_some_and(|d| !d.core.carries()) {
+            host.carried = None;
+        }
     }
 
     /// Calls the core. A panic in it is a violation and does not end the simulator.

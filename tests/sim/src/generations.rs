@@ -152,7 +152,12 @@ impl World<'_> {
         self.set_aside(node, &copy);
         self.note(Some(node), format_args!("adopts the log of {from}"));
         self.end_daemon(node, true);
-        self.hosts[node].store = copy;
+        let host = &mut self.hosts[node];
+        host.carried = host
+            .store
+            .state()
+            .carried_into(&copy.state(), host.carried.as_deref());
+        host.store = copy;
     }
 
     /// Tells the checkers which of the clients' values a node reports when it gives way to this log.

@@ -95,6 +95,8 @@ pub(crate) struct Host {
     pub daemon: Option<Daemon>,
     /// Raft's disk while the daemon is not running.
     pub store: Store,
+    /// What it has taken along from another generation, on its disk.
+    pub carried: Option<String>,
     /// The journal in the run directory.
     pub journal: Vec<JournalRecord>,
     /// Running agents.
@@ -176,6 +178,7 @@ impl Host {
             backlog: Vec::new(),
             daemon: None,
             store,
+            carried: None,
             journal: Vec::new(),
             execs: BTreeMap::new(),
             active: BTreeMap::new(),
@@ -236,7 +239,7 @@ impl Host {
 
     /// Replaces the disk: both the log and the boot counter are lost.
     pub(crate) fn forget_everything(&mut self) {
-        self.store = Store::default();
+        (self.store, self.carried) = (Store::default(), None);
         self.life = Life::default();
         self.lost = None;
     }

@@ -137,6 +137,9 @@ impl World<'_> {
         self.tell(ActualEvent::Lives(place));
         self.shorten_pause(node);
         self.guarded(node, "recover", |core, _| core.recover(journal));
+        if let Some(carried) = self.hosts[node].carried.clone() {
+            self.guarded(node, "take along", |core, _| core.take_along(carried));
+        }
         self.declare(node);
         self.report_sbd(node);
         self.pump(node);

@@ -172,6 +172,7 @@ impl Lead<'_> {
         }
         if self.local.state.intent_against(name).is_some()
             || self.c.fencing.may_still_hit(self.local.ms(), name)
+            || self.local.is_under_order(name)
             || !self.is_ready(name)
             || self.local.is_leaving(name)
         {

@@ -14,7 +14,10 @@ use crate::{
     request::{CibChange, Refusal, RefusalKind, Response, User},
     state::MemberState,
 };
-use cib::Element;
+use cib::{
+    Element,
+    patch::{self, Style},
+};
 use std::collections::VecDeque;
 
 /// Maximum number of changes in one entry.
@@ -111,6 +114,10 @@ impl Changes {
         self.under_way.is_empty() && !self.waiting.is_empty()
     }
 
+    pub(super) fn is_in_flight(&self) -> bool {
+        !self.under_way.is_empty()
+    }
+
     pub(super) fn is_idle(&self) -> bool {
         self.waiting.is_empty() && self.under_way.is_empty()
     }
@@ -130,6 +137,29 @@ impl Lead<'_> {
             change,
             user,
         });
+        self.pump_changes();
+    }
+
+    /// Turns the configuration into this one on the coordinator's own account, before the changes that wait.
+    pub(super) fn change_first(&mut self, new: &Element) {
+        let (old, me) = (&self.local.state.cib, self.local.me());
+        let Some(patch) = patch::diff(old, new, Style::UNVERSIONED) else {
+            return;
+        };
+        let id = RequestId {
+            node: me.to_string(),
+            unique: format!("own-{}-{}", self.term, self.local.state.applied),
+        };
+        let change = CibChange {
+            action: "patch".to_owned(),
+            section: None,
+            xpath: None,
+            xml: patch.to_xml_compact(),
+            allow_create: false,
+            origin: format!("coordinator/{me}"),
+        };
+        self.c.work.changes.queue(id, change);
+        self.c.work.changes.waiting.rotate_right(1);
         self.pump_changes();
     }
 
@@ -285,6 +315,8 @@ impl Lead<'_> {
         for (origin, _) in std::mem::take(&mut self.c.work.changes.under_way) {
             self.reply_version(origin);
         }
+        // While changes keep coming, this is the only moment without one in flight.
+        self.holds_step();
         self.pump_changes();
     }
 

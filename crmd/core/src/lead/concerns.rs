@@ -38,7 +38,7 @@ impl Coordinator {
                 "see who is missing: systole status",
             ));
         }
-        found.extend(super::stale_data::concerns(local));
+        found.extend(self.held(local));
         found.extend(
             self.planner
                 .stuck()

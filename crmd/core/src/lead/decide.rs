@@ -167,7 +167,7 @@ impl Lead<'_> {
         if !self.c.planner.is_due(over) || self.life_is_open() {
             return false;
         }
-        if !self.local.state.lineage.ahead().is_empty() {
+        if self.lacks_holds() {
             return false;
         }
         if !self.listed_witnesses().is_empty() || !self.unlisted_members().is_empty() {

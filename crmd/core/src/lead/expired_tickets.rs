@@ -62,7 +62,7 @@ fn end_of_grant(ticket: &Element) -> Option<i64> {
 }
 
 /// Whether a resource is active in the role for which it needs the ticket.
-fn is_in_use(facts: &Facts, ticket: &str) -> bool {
+pub(super) fn is_in_use(facts: &Facts, ticket: &str) -> bool {
     let mut constraints = facts
         .state
         .cib

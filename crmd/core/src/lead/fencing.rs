@@ -114,7 +114,7 @@ impl Lead<'_> {
             return;
         };
         let is_decided = Cause::of(intent, &order.target, &order.origin) != Cause::Request;
-        let under_way = self.local.late.resume(&self.local.facts, intent);
+        let under_way = self.local.evidence.deadline_of(intent);
         let deadline_ms = self
             .c
             .fencing
@@ -125,7 +125,13 @@ impl Lead<'_> {
         // A voter with a hung disk may have been fenced for this intent before it could be committed.
         let may_be_done = is_decided || self.local.storage_fails(&order.target);
         let known = self.local.known_off(&order.target).filter(|_| may_be_done);
-        if let Some(outcome) = self.local.late.take_outcome(intent).or(known) {
+        if let Some(outcome) = self
+            .local
+            .evidence
+            .confirmation_of(intent)
+            .cloned()
+            .or(known)
+        {
             if self.local.was_found_off(&order.target) && order.action() == Action::Reboot {
                 let (intent, action) = (Purpose::EndOfReboot.id(intent), Action::On.to_string());
                 self.local.out.push(Command::Fence(FenceOrder {
@@ -154,8 +160,8 @@ impl Lead<'_> {
 
     pub(crate) fn fence_done(&mut self, intent: &str, outcome: FenceOutcome) {
         if !self.c.fencing.is_fired(intent) {
-            // Ordered in an earlier term of this node: used when this operation would start.
-            return self.local.late.keep(intent, outcome);
+            // Ordered in an earlier term of this node: the evidence has it for when this operation starts.
+            return;
         }
         let (operations, cx) = &mut self.operations();
         operations.take_outcome(cx, intent, outcome);

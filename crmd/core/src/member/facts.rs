@@ -8,8 +8,10 @@ use super::{
     devices::Devices,
     document::{self, Shown, Standing},
     evaluate,
+    evidence::Evidence,
     executor::Executor,
     hearsay::Hearsay,
+    holds::Holds,
     membership::{BeatContent, Membership, Reach},
     own_access::OwnAccess,
     pauses::PauseEnds,
@@ -17,10 +19,10 @@ use super::{
     raft_view::Raft,
     regroup::BootGuard,
     showing::Appearance,
+    spared::Unmanaged,
     split_brain::SplitBrain,
     state::Replicated,
     status::{Others, Own},
-    takeover::Shots,
 };
 use crate::{
     attributes::UNHEARD,
@@ -62,6 +64,10 @@ pub(crate) struct Facts {
     pub(crate) devices: Devices,
     /// The ids of the primitives, likewise.
     pub(crate) primitives: BTreeSet<String>,
+    /// The holds, likewise.
+    pub(crate) holds: Holds,
+    /// How many resources are unmanaged, likewise.
+    pub(crate) unmanaged: Unmanaged,
     pub(crate) hearsay: Hearsay,
     pub(crate) split_brain: SplitBrain,
     pub(crate) boot_guard: BootGuard,
@@ -70,7 +76,7 @@ pub(crate) struct Facts {
     pub(crate) exiting: bool,
     /// What is wrong with the disk that holds the log, if anything.
     pub(crate) storage_trouble: Option<String>,
-    pub(crate) shots: Shots,
+    pub(crate) evidence: Evidence,
     pub(crate) own_access: OwnAccess,
     pub(crate) pause_ends: PauseEnds,
     pub(crate) possible_starts: PossibleStarts,
@@ -82,7 +88,7 @@ impl Facts {
         self.membership.check()?;
         self.executor.check()?;
         self.own.status().resources.check()?;
-        self.shots.check()?;
+        self.evidence.check()?;
         self.split_brain.check(self)?;
         self.pause_ends.check(self)?;
         self.possible_starts.check(self)?;
@@ -104,6 +110,8 @@ impl Facts {
             executor: Executor::new(me.clone(), life, incarnation),
             devices: Devices::default(),
             primitives: BTreeSet::new(),
+            holds: Holds::default(),
+            unmanaged: Unmanaged::None,
             hearsay: Hearsay::default(),
             split_brain: SplitBrain::default(),
             boot_guard: BootGuard::default(),
@@ -121,7 +129,7 @@ impl Facts {
             leads: None,
             exiting: false,
             storage_trouble: None,
-            shots: Shots::default(),
+            evidence: Evidence::default(),
             pause_ends: PauseEnds::default(),
             possible_starts: PossibleStarts::default(),
         }

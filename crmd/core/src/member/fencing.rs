@@ -1,130 +1,25 @@
-//! Connects the parts that fence a node or find it down. Each part is asked in turn, and what it returns goes to the
-//! next one. Nothing is stored here.
+//! The fencing engine. Every order of this node goes through `fire_shot`, the coordinator's as well as those of a change of view,
+//! and every outcome through `shot_done` into the evidence. An order is on record before it is given: as an intent in the log, or
+//! among the open orders. Nothing is stored here.
 
 use crate::{
-    cause::THE_CLUSTER,
-    command::{Command, FenceOrder, Severity},
+    attributes::OPEN_ORDERS,
+    command::{FenceOrder, Severity},
     confirmation::Confirmation,
-    entry::{self, Entry, Grade},
-    ids::{NodeName, RaftId},
+    entry::{Entry, Grade},
+    ids::NodeName,
     input::{ClientId, DeviceSays, FenceOutcome},
     level::Level,
     member::{
         Local,
-        takeover::{AGAIN_MS, FenceRequest},
+        open_orders::OpenOrders,
+        own_orders::{AGAIN_MS, FenceRequest},
     },
     membership::Event,
     message::{Beat, Message, Proof},
-    view::Alone,
 };
 
 impl Local {
-    /// Proves the other half down, by fencing if necessary, and then takes over.
-    pub(crate) fn takeover_step(&mut self) {
-        let half = self.parted_half();
-        for (name, value) in self.takeover.attributes(&self.facts, half.as_ref()) {
-            self.set_attribute(name, value);
-        }
-        let Some(half) = half else {
-            if self.takeover.stand_down(&self.facts) {
-                self.facts.shots.forget_failures();
-            }
-            return;
-        };
-        let may_fire = self.takeover.count_down(&self.facts, &half, &mut self.out);
-        self.ask_about_own_access();
-        for rival in half.rivals.iter().filter(|_| may_fire) {
-            let due_ms = self
-                .takeover
-                .shot_due_ms(&self.facts, &self.power, &half, rival);
-            if due_ms.is_some_and(|due_ms| {
-                due_ms <= self.ms() && !self.may_have_lost_race(&half, due_ms)
-            }) {
-                let order = self.takeover.order_against(&self.facts, rival);
-                self.fire_alone(order);
-            }
-        }
-        if self.takeover.conclude(&self.facts, &half, &mut self.out) {
-            for rival in &half.rivals {
-                // The next coordinator need not wait to see whether it is still heard.
-                let life_number = self.life_to_end(rival);
-                self.facts.membership.end_life(rival, life_number);
-            }
-        }
-    }
-
-    fn ask_about_own_access(&mut self) {
-        if !self.has_access_to_lose() {
-            return;
-        }
-        let question = Command::AskPower {
-            target: self.me().clone(),
-            in_doubt: false,
-            timeout_ms: self.settings.power_timeout_ms,
-        };
-        let ms = self.ms();
-        if let Some(question) = self.facts.own_access.ask(ms, question) {
-            self.out.push(question);
-        }
-    }
-
-    fn own_access_said(&mut self, said: &[DeviceSays]) {
-        let is_at_stake = self.parted_half().is_some() && self.has_access_to_lose();
-        let denial = said.iter().find(|says| {
-            is_at_stake
-                && !says.is_on
-                && self.devices.has_cut_off(&says.device, Grade::VerifiedOff)
-                && !self
-                    .wiring
-                    .is_miswired(&self.facts, &says.device, self.me())
-        });
-        if let Some(DeviceSays { device, .. }) = denial {
-            let text = format!(
-                "{} has been fenced by {device}: stopping all its resources",
-                self.me()
-            );
-            self.out.log(Severity::Error, text);
-        }
-        let ms = self.ms();
-        self.facts.own_access.answered(ms, denial.is_some());
-    }
-
-    /// Makes this node lead alone on an operator's order, although nothing proves that the others are down or that no
-    /// other node has newer data. Members that are not heard are removed, so that they cannot come back with a diverged
-    /// log.
-    pub(crate) fn take_over_for(&mut self, who: &str) {
-        // Whoever follows a coordinator cannot judge from whom it hears itself.
-        if !self.is_stuck() {
-            return;
-        }
-        let gone: Vec<(NodeName, RaftId)> = self.missing().collect();
-        if self.split_brain.distrusts_log() {
-            self.facts.state.quarantined = None;
-            self.trust();
-        }
-        self.takeover
-            .remove_by_order(&self.facts, gone, who, &mut self.out);
-    }
-
-    /// Fences a voter whose disk blocks the log, if that is due.
-    pub(crate) fn hung_disk_step(&mut self) {
-        let Some((node, action)) = self.hung_disk.due(&self.facts) else {
-            return;
-        };
-        let origin = format!(
-            "{THE_CLUSTER}: recovery waits for the disk of {node}, which accepts no writes"
-        );
-        self.out.log(
-            Severity::Warning,
-            entry::intent_line(&node, action, &origin),
-        );
-        let timeout_ms = self.fencing_timeout_ms();
-        let order = self
-            .takeover
-            .order_alone(&self.facts, &node, action, timeout_ms, origin);
-        self.fire_alone(order);
-    }
-
     /// Whether this node itself carries out a request to fence a node, because no coordinator can.
     pub(crate) fn takes_fence_request(&self, target: &NodeName) -> bool {
         self.fences_alone() && self.state.members.contains_key(target)
@@ -132,25 +27,35 @@ impl Local {
     }
 
     /// Starts a fencing attempt for which no coordinator waits.
-    fn fire_alone(&mut self, order: FenceOrder) {
+    pub(super) fn fire_alone(&mut self, order: FenceOrder) {
         let deadline_ms = self.ms() + order.timeout_ms + AGAIN_MS;
+        if order.action().fences() {
+            self.change_open_orders(|orders| {
+                orders.open(&order.intent, &order.target, deadline_ms)
+            });
+        }
         self.fire_shot(order, deadline_ms, true);
+    }
+
+    /// Changes the orders that may still take effect, and forgets those that cannot.
+    pub(crate) fn change_open_orders(&mut self, change: impl FnOnce(&mut OpenOrders)) {
+        let mut orders = OpenOrders::of(&self.facts, self.me());
+        change(&mut orders);
+        self.set_attribute(OPEN_ORDERS, orders.into_attribute(self.ms()));
+    }
+
+    /// Whether this node or one that it hears has an open order against a node.
+    pub(crate) fn is_under_order(&self, node: &NodeName) -> bool {
+        self.under_order().contains(node) || self.regroup.tells_of_order(node)
     }
 
     /// Fences a node, or switches it on, on an operator's request without a quorum.
     pub(crate) fn fence_for(&mut self, client: ClientId, wish: FenceRequest) {
         if let Some(order) = self
-            .takeover
+            .orders
             .order_for(&self.facts, client, wish, &mut self.out)
         {
             self.fire_alone(order);
-        }
-    }
-
-    /// Handles the proof of another voter.
-    pub(crate) fn proof_received(&mut self, from: &NodeName, proof: Proof) {
-        if self.accepts_proof(from, &proof) {
-            self.facts.shots.accept(self.ms(), proof);
         }
     }
 
@@ -162,7 +67,7 @@ impl Local {
         alone: bool,
     ) -> Option<FenceOutcome> {
         self.facts
-            .shots
+            .evidence
             .note_shot(self.ms(), &order, deadline_ms, alone);
         let intent = order.intent.clone();
         let (facts, out) = (&self.facts, &mut self.out);
@@ -175,17 +80,23 @@ impl Local {
     /// Handles the outcome of a fencing attempt. Returns whether it is settled: no coordinator waits for it.
     pub(crate) fn shot_done(&mut self, intent: &str, outcome: &FenceOutcome) -> bool {
         let at_ms = self.ms();
-        let was_requested = self
-            .takeover
-            .answer_operator(intent, outcome, &mut self.out);
-        let Some(shot) = self.shots.attempt(intent) else {
+        let queued_ms = match outcome {
+            FenceOutcome::Confirmed {
+                grade: Grade::Acknowledged | Grade::AcknowledgedTrusted,
+                ..
+            } => self.settings.acknowledged_silence_ms,
+            _ => 0,
+        };
+        self.change_open_orders(|orders| orders.set_end(intent, at_ms + queued_ms));
+        let was_requested = self.orders.answer_operator(intent, outcome, &mut self.out);
+        let Some(shot) = self.evidence.attempt(intent) else {
             return was_requested;
         };
         let (target, alone, life_number) = (shot.target, shot.alone, shot.life_number);
         let text = match outcome {
             FenceOutcome::Confirmed { grade, device, .. } => {
                 let took_ms = at_ms.saturating_sub(shot.fired_ms);
-                self.facts.shots.confirm(&target, outcome, at_ms);
+                self.facts.evidence.confirm(&target, outcome, at_ms);
                 self.takeover
                     .note_success(&self.facts, &target, *grade, took_ms);
                 if *grade == Grade::VerifiedOff {
@@ -198,7 +109,9 @@ impl Local {
                     );
                 }
 
-                (!grade.frees_leadership()).then(|| {
+                let is_trusted =
+                    *grade == Grade::AcknowledgedTrusted && self.parted_half().is_none();
+                (!grade.frees_leadership() && !is_trusted).then(|| {
                     format!(
                         "{device} cannot prove that {target} is down ({}), so this node may not take over: \
                          make sure that {target} is off, then run: stonith_admin --confirm {target}",
@@ -207,8 +120,8 @@ impl Local {
                 })
             }
             FenceOutcome::Failed { reason } | FenceOutcome::Unreachable { reason } => {
-                let pause_ms = self.takeover.note_failure();
-                self.facts.shots.fail(&target, at_ms + pause_ms);
+                let pause_ms = self.orders.note_failure();
+                self.facts.evidence.fail(&target, at_ms + pause_ms);
                 Some(format!(
                     "fencing of {target} failed: {reason}; there is no quorum, so its resources are not recovered; \
                      retrying in {pause_ms} ms; if you are sure that it is off, run: stonith_admin --confirm {target}"
@@ -237,44 +150,8 @@ impl Local {
             device: says.to_owned(),
             by: self.me().clone(),
         };
-        self.facts.shots.accept(self.ms(), proof);
+        self.facts.evidence.accept(self.ms(), proof);
         self.takeover.share_soon();
-    }
-
-    /// Passes a person's word that a node is down to whatever waits for it. Returns whether no coordinator need hear it.
-    pub(crate) fn takes_word(&mut self, node: &NodeName, who: &str) -> bool {
-        let is_for_half = self.confirmed_by_person(node, who);
-        self.absence_confirmed(node, who) || is_for_half
-    }
-
-    /// Handles an operator's confirmation that a node is down. If that node blocks a takeover, it counts at once,
-    /// because nobody could commit it. Returns whether it counts, and the takeover still waits for another node.
-    pub(crate) fn confirmed_by_person(&mut self, node: &NodeName, who: &str) -> bool {
-        let rivals = self.parted_half().map(|h| h.rivals).unwrap_or_default();
-        let is_rival = rivals.contains(node);
-        let waits = is_rival && rivals.iter().any(|n| n != node && !self.is_proven_down(n));
-        let is_unproven = self.has_listened() && self.down_by_word_only().contains(&node);
-        if self.has_lease() {
-            return false;
-        }
-        if !is_unproven && (!is_rival || self.is_proven_down(node)) {
-            return waits;
-        }
-        let life_number = self.life_to_end(node);
-        let text = format!(
-            "{who} declared {node} (life {life_number}) to be down: accepted, NOT verified"
-        );
-        self.out.log(Severity::Error, text);
-        self.note_down(node, Grade::Human, who);
-        if let Some(proof) = self.proof(node).filter(|_| is_unproven) {
-            // Another voter may be the one that leads.
-            let mut others = self.voter_names();
-            others.remove(self.me());
-            for voter in &others {
-                self.out.send(voter, Message::Down(proof.clone()));
-            }
-        }
-        waits
     }
 
     /// Handles what the devices say about a node's power. Returns an event if they prove that the node is lost.
@@ -283,7 +160,7 @@ impl Local {
             self.own_access_said(said);
             return None;
         }
-        self.regroup.absent.power_said(node, said);
+        self.regroup.power_said(&self.facts, node, said);
         let (facts, out) = (&self.facts, &mut self.out);
         self.wiring.check_reports(facts, node, said, out);
         let off = self.power.take_answers(facts, &self.wiring, node, said);
@@ -326,7 +203,7 @@ impl Local {
             };
             // What this node reads after a suspension may have been sent long before.
             if word_ms > claim.at_ms.max(self.woke_ms) + self.settings.acknowledged_silence_ms {
-                self.facts.shots.close_claim(target);
+                self.facts.evidence.close_claim(target);
                 self.wiring.blame(&self.facts, &claim);
             }
         }
@@ -388,11 +265,6 @@ impl Local {
         if let Some(took_ms) = self.stopwatch.follow_log(&self.facts, entry) {
             self.takeover.note_slow_device(took_ms);
         }
-    }
-
-    /// What will happen to this node if it has no quorum and hears no other voter, or only its half.
-    pub(crate) fn alone_state(&self) -> Option<Alone> {
-        self.takeover.outlook(&self.facts, &self.power)
     }
 
     /// Whether this node must handle fencing requests itself: it is alone without a quorum, so nobody could commit

@@ -5,7 +5,7 @@
 use crate::{
     attributes::BLOCKED_FENCING,
     ids::{NodeName, RaftId},
-    member::{Facts, boots::BOOT_MS, takeover::AGAIN_MS},
+    member::{Facts, boots::BOOT_MS, own_orders::AGAIN_MS},
 };
 use cib::fencing::Action;
 use std::collections::BTreeSet;

@@ -6,6 +6,7 @@ use crate::{
     generation::Continuation,
     ids::{NodeName, RequestId},
     level::Level,
+    member::holds::{self, Hold, Holds, Kind, carried::Carried, tickets},
     state::Replicated,
 };
 use cib::{
@@ -65,8 +66,14 @@ impl Lineage {
         self.generation
     }
 
-    pub(crate) fn has_forked(&self) -> bool {
-        !self.forks.is_empty()
+    /// The generations that this log has been in, as far as it remembers, the latest first.
+    fn generations(&self) -> impl Iterator<Item = u64> {
+        let earlier = self.forks.iter().rev().map(|fork| fork.from);
+        std::iter::once(self.generation).chain(earlier)
+    }
+
+    pub(crate) fn left_out(&self) -> impl Iterator<Item = &NodeName> {
+        self.left_out.iter()
     }
 
     pub(crate) fn has_left_out(&self, node: &NodeName) -> bool {
@@ -156,22 +163,74 @@ impl Replicated {
     }
 
     /// Returns the changes of this configuration that another log has never had, as a patch without versions. If the two
-    /// no longer know where they parted, that is the whole difference between them.
+    /// no longer know where they parted, that is the whole difference between them. Holds are left out, and so is what
+    /// [`Self::carried_into`] keeps in force.
     #[must_use]
     pub fn changes_missing_from(&self, other: &Self) -> Option<Element> {
-        let earlier = self.lineage.forks.iter().rev().map(|fork| fork.from);
-        let mut generations = std::iter::once(self.lineage.generation).chain(earlier);
-        let ends = generations.find_map(|g| self.last_in(g, other).zip(other.last_in(g, self)));
-        let shared = match ends {
+        let (mut shared, holds) = (self.shared_with(other), Holds::of(&other.cib));
+        let (mut own, mut theirs) = (self.cib.clone(), other.cib.clone());
+        let mut held = BTreeSet::new();
+        if let Some(carried) = self.carried(other) {
+            let will_hold = !other.lineage.ahead.is_empty();
+            let awaiting = holds
+                .promotables
+                .iter()
+                .filter(|r| will_hold || holds.on(&r.id, Kind::Awaits).next().is_some());
+            for resource in awaiting {
+                for cib in [&mut shared, &mut own, &mut theirs] {
+                    carried.apply(&resource.id, cib);
+                }
+            }
+            let tickets = tickets::all(&other.cib)
+                .filter(|t| tickets::is_held(t) || will_hold && tickets::is_granted(t));
+            held.extend(tickets.filter_map(Element::id));
+        }
+        let [shared, own, theirs] = [shared, own, theirs].map(|cib| without_holds(&cib, &held));
+        patch::diff(&shared, &own, Style::UNVERSIONED).filter(|_| own != theirs)
+    }
+
+    /// Returns what this node takes along when it gives way to another log, for [`crate::Node::take_along`]. `earlier` is what
+    /// it still carries.
+    #[must_use]
+    pub fn carried_into(&self, other: &Self, earlier: Option<&str>) -> Option<String> {
+        let earlier = earlier.and_then(|text| serde_json::from_str(text).ok());
+        let mut all: VecDeque<Carried> = earlier.unwrap_or_default();
+        let new = self.carried(other)?;
+        all.retain(|old| (old.generation, old.version) != (new.generation, new.version));
+        if all.len() == FORKS {
+            all.pop_front();
+        }
+        all.push_back(new);
+        serde_json::to_string(&all).ok()
+    }
+
+    /// `None` if the last coordinator was of release 0.2.0, which did not note which copies are old.
+    fn carried(&self, other: &Self) -> Option<Carried> {
+        let mut options = holds::section(&self.cib, "crm_config").flat_map(Element::children);
+        let version = options.find(|pair| pair.attr("name") == Some("dc-version"));
+        if version
+            .and_then(|pair| pair.attr("value"))
+            .is_some_and(|text| text.contains("-systole-0.2."))
+        {
+            return None;
+        }
+        let is_shared = |generation| other.lineage.generations().any(|g| g == generation);
+        Some(Carried::of(
+            &self.cib,
+            &self.shared_with(other),
+            self.lineage.generation,
+            is_shared,
+        ))
+    }
+
+    /// The last configuration that both logs have had, or the other one's if they no longer know.
+    fn shared_with(&self, other: &Self) -> Element {
+        let mut generations = self.lineage.generations();
+        match generations.find_map(|g| self.last_in(g, other).zip(other.last_in(g, self))) {
             Some((own, theirs)) if evaluate::version(&own) < evaluate::version(&theirs) => own,
             Some((_, theirs)) => theirs,
             None => other.cib.clone(),
-        };
-        let bare = |cib: &Element| {
-            Some(Element::new("cib").with_child(cib.child("configuration")?.clone()))
-        };
-        let (own, theirs) = (bare(&self.cib)?, bare(&other.cib)?);
-        patch::diff(&bare(&shared)?, &own, Style::UNVERSIONED).filter(|_| own != theirs)
+        }
     }
 
     /// The last configuration that this log has of a generation, without changes that never reached the other log.
@@ -188,6 +247,28 @@ impl Replicated {
         let before = fork.committed_cib.as_ref().filter(|_| !is_shared);
         Element::parse(before.unwrap_or(&fork.cib)).ok()
     }
+}
+
+/// The configuration without its holds, and whether the tickets are granted, apart from these.
+fn without_holds(cib: &Element, held: &BTreeSet<&str>) -> Element {
+    let mut configuration = cib
+        .child("configuration")
+        .cloned()
+        .unwrap_or_else(|| Element::new("configuration"));
+    if let Some(constraints) = configuration.child_mut("constraints") {
+        constraints.retain_children(|constraint| Hold::read(constraint).is_none());
+    }
+    let states = tickets::all(cib).filter_map(|ticket| {
+        let id = ticket.id().filter(|id| !held.contains(id))?;
+        let state = Element::new("ticket_state").with_attr("id", id);
+        Some(state.with_attr("granted", tickets::is_granted(ticket).to_string()))
+    });
+    let states = states.fold(Element::new("tickets"), Element::with_child);
+    let status = (!states.is_empty()).then(|| Element::new("status").with_child(states));
+    status.into_iter().fold(
+        Element::new("cib").with_child(configuration),
+        Element::with_child,
+    )
 }
 
 #[cfg(test)]

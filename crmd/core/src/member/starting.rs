@@ -5,6 +5,10 @@ use crate::{
     member::Facts,
     membership::Reach,
 };
+use cib::options::cluster::DC_DEADTIME;
+
+/// How much longer than another a server may take to boot, unless `dc-deadtime` says so.
+const BOOTS_MS: u64 = 180_000;
 
 /// How far the start of this daemon has come.
 #[derive(Clone, Debug, Default)]
@@ -49,9 +53,27 @@ impl Facts {
         me.is_some_and(|m| m.is_active_in(&self.identity.life))
     }
 
+    /// How long a starting cluster waits for a member that it has not heard.
     pub(super) fn grace_ms(&self) -> u64 {
-        self.settings
+        let least_ms = self
+            .settings
             .startup_grace_ms
-            .max(self.membership.failure_timeout_ms())
+            .max(self.membership.failure_timeout_ms());
+        self.deadtime_ms().map_or(least_ms, |ms| ms.max(least_ms))
+    }
+
+    /// Until when a member whose power is on may be booting: one that was never heard, or that came back and was then reset.
+    pub(super) fn boots_until_ms(&self, node: &NodeName) -> u64 {
+        let since_ms = match self.identity_of(node) {
+            None => Some(self.woke_ms),
+            Some(_) => self.reset_after_return_ms(node),
+        };
+        since_ms.map_or(0, |ms| ms + self.deadtime_ms().unwrap_or(BOOTS_MS))
+    }
+
+    /// The option `dc-deadtime`, if it is set.
+    fn deadtime_ms(&self) -> Option<u64> {
+        let values = self.options.values();
+        DC_DEADTIME.text(values).map(|_| DC_DEADTIME.ms(values))
     }
 }

@@ -7,42 +7,29 @@
 //! prove this node to be down.
 
 mod half;
-mod orders;
 mod positions;
 mod short_turn;
-mod shots;
 mod turn;
 
-pub(crate) use orders::FenceRequest;
-pub(crate) use shots::Shots;
+pub(crate) use half::Half;
 
 use crate::{
     attributes::{APPLIED, HALF, NEXT_VOTERS, PATIENCE, PAUSED, PREFERENCE},
-    command::{self, Command, Severity},
-    entry::{Entry, Grade},
+    command::Severity,
+    entry::Grade,
     ids::{NodeName, RaftId},
-    input::ClientId,
     invariant::{Checked, ensure},
-    member::{Facts, Outbox, power::Power},
+    member::{Facts, Outbox, evidence::Phase, own_orders::AGAIN_MS, power::Power},
     membership::Reach,
+    message::{Message, Proof},
     view::{Alone, TakeoverView},
 };
-use half::Half;
 use positions::Rebooted;
-use shots::Phase;
 use std::collections::{BTreeMap, BTreeSet};
 use turn::Weighing;
 
-/// Delay between two attempts to take over, and after the first failed fencing attempt.
-pub(super) const AGAIN_MS: u64 = 1_000;
-/// Longest delay after a failed fencing attempt.
-pub(super) const AGAIN_MAX_MS: u64 = 30_000;
 /// After this time, a command that a device only accepted is no longer expected to take effect.
 const ECHO_FORGOTTEN_MS: u64 = 600_000;
-
-/// Why the last node is not fenced.
-pub(crate) const LAST_NODE: &str = "no other node is available to switch it on again or to take over: to restart this \
-     host, run reboot; after a failure, fix the cause, then run: crm_resource --cleanup";
 
 /// The state of a takeover: what is being done about the other voters.
 #[derive(Clone, Debug, Default)]
@@ -51,20 +38,12 @@ pub(crate) struct Takeover {
     since_ms: Option<u64>,
     /// When this node last belonged to a half with other voters. Once that ends, a coordinator needs a moment to reach it.
     in_half_ms: u64,
-    /// Number of fencing attempts so far, for unique ids.
-    count: u64,
-    /// Number of failed attempts during the current silence.
-    failures: u32,
     /// The longest that a device has taken from the command to its confirmation, in milliseconds.
     slowest_ms: u64,
     /// When to ask Raft (again) for the takeover; `None`: the other half is not proven down.
     next_ms: Option<u64>,
     /// When to tell the other voters of this half (again) what is proven.
     share_ms: u64,
-    /// Nodes that an operator has given up; they still have to be removed from the list of nodes.
-    given_up: Vec<NodeName>,
-    /// Callers that wait for fencing they requested without a quorum, by intent.
-    asked: BTreeMap<String, ClientId>,
     /// Attempts for which a device only accepted the command: how many in a row, and when the last one was.
     echoes: BTreeMap<NodeName, (u32, u64)>,
     weighing: Weighing,
@@ -85,9 +64,42 @@ impl Takeover {
         self.in_half_ms
     }
 
-    /// Hands over the nodes that still have to be removed from the list of nodes.
-    pub(crate) fn take_given_up(&mut self) -> Vec<NodeName> {
-        std::mem::take(&mut self.given_up)
+    /// Notes how long a device has taken to fence a node.
+    pub(crate) fn note_slow_device(&mut self, took_ms: u64) {
+        self.slowest_ms = self.slowest_ms.max(took_ms);
+    }
+
+    /// Notes that a device has reported success.
+    pub(crate) fn note_success(
+        &mut self,
+        facts: &Facts,
+        target: &NodeName,
+        grade: Grade,
+        took_ms: u64,
+    ) {
+        let at_ms = facts.ms();
+        self.share_soon();
+        self.note_slow_device(took_ms);
+        if !grade.frees_leadership() {
+            let (times, last_ms) = self.echoes.entry(target.clone()).or_default();
+            let goes_on = at_ms < *last_ms + ECHO_FORGOTTEN_MS;
+            *times = if goes_on { *times + 1 } else { 1 };
+            *last_ms = at_ms;
+        }
+    }
+
+    /// Tells the other voters of this half which nodes are known to be down: one of them may have the longer log.
+    fn share_proofs(&mut self, facts: &Facts, half: &Half, out: &mut Outbox) {
+        if half.with.is_empty() || facts.ms() < self.share_ms {
+            return;
+        }
+        self.share_ms = facts.ms() + AGAIN_MS;
+        let proofs: Vec<Proof> = half.rivals.iter().filter_map(|n| facts.proof(n)).collect();
+        for voter in &half.with {
+            for proof in &proofs {
+                out.send(voter, Message::Down(proof.clone()));
+            }
+        }
     }
 
     /// Notes that there is a new proof, which the other voters of this half get at once.
@@ -125,7 +137,7 @@ impl Takeover {
         let is_back = |half: Half| half.rivals.iter().any(|n| facts.may_return(n));
         let is_over = facts.has_lease() || facts.half().is_some_and(is_back);
         if is_over {
-            (self.since_ms, self.next_ms, self.failures) = (None, None, 0);
+            (self.since_ms, self.next_ms) = (None, None);
         } else if facts.raft.is_more_than_pair() && !facts.awaits_own_half() {
             // The next half may be another one, and the other side counts from then, too.
             self.since_ms = None;
@@ -154,7 +166,7 @@ impl Takeover {
         facts.rank_in(half) == 0 && !is_paused && self.is_agreed_on(facts, half)
     }
 
-    /// Asks Raft for the takeover if the other half is proven down and it is this node's turn. Returns whether it did.
+    /// Returns whether the other half is proven down, and it is this node's turn to ask Raft.
     pub(super) fn conclude(&mut self, facts: &Facts, half: &Half, out: &mut Outbox) -> bool {
         let (ms, rank, is_agreed) = (
             facts.ms(),
@@ -172,36 +184,8 @@ impl Takeover {
         let is_due = *self.next_ms.get_or_insert(first_ms) <= ms;
         if is_due {
             self.next_ms = Some(ms + AGAIN_MS);
-            self.take_over(facts, half, out);
         }
         is_due
-    }
-
-    fn take_over(&mut self, facts: &Facts, half: &Half, out: &mut Outbox) {
-        let (me, down) = (facts.me(), names(&half.rivals));
-        let text = match half.with.is_empty() {
-            true => format!("{down} is down: {me} now leads alone"),
-            false => format!("{down} are down: {me} continues with {}", names(&half.with)),
-        };
-        out.log(Severity::Warning, text);
-
-        let is_word = |node| {
-            facts
-                .proof(node)
-                .is_some_and(|proof| proof.grade == Grade::Human)
-        };
-        if facts.state.continues() && half.with.is_empty() && half.rivals.iter().any(is_word) {
-            // The person may be wrong, and only generations find together again by themselves.
-            let generation = facts.generation_after(facts.raft.term, me);
-            let founding = facts.founding(generation, &[me.clone()].into(), true);
-            return out.push(Command::FoundGeneration(founding));
-        }
-        out.push(Command::TakeOver(command::Takeover {
-            with: facts.raft_ids_of(&half.with),
-            down: facts.raft_ids_of(&half.rivals),
-            facts: Vec::new(),
-            by_person: false,
-        }));
     }
 
     /// Why an operator cannot make this node lead alone now.
@@ -228,43 +212,6 @@ impl Takeover {
                 Some(reason) => TakeoverView::Refused(reason),
                 None => TakeoverView::Removes(facts.missing().map(|(node, _)| node).collect()),
             })
-    }
-
-    /// Asks Raft to continue without these members, on an operator's word.
-    pub(super) fn remove_by_order(
-        &mut self,
-        facts: &Facts,
-        gone: Vec<(NodeName, RaftId)>,
-        who: &str,
-        out: &mut Outbox,
-    ) {
-        let mut entries = Vec::new();
-        for (node, raft_id) in &gone {
-            let life_number = facts.life_to_end(node);
-            let text = format!(
-                "{who} ordered {} to lead alone: {node} (life {life_number}) is declared down, NOT verified, and \
-                 removed from the cluster",
-                facts.me()
-            );
-            out.log(Severity::Error, text);
-            entries.push(Entry::FenceResult {
-                intent: format!("taken-over-{raft_id}-{life_number}"),
-                target: node.clone(),
-                life_number,
-                result: Ok(Grade::Human),
-                device: who.to_owned(),
-                by: None,
-                at_s: facts.now.wall_s,
-            });
-            entries.push(Entry::MemberRemoved { node: node.clone() });
-            self.given_up.push(node.clone());
-        }
-        out.push(Command::TakeOver(command::Takeover {
-            with: BTreeSet::new(),
-            down: gone.into_iter().map(|(_, raft_id)| raft_id).collect(),
-            facts: entries,
-            by_person: true,
-        }));
     }
 
     fn tell_of_takeover(&mut self, facts: &Facts, half: &Half, out: &mut Outbox) {
@@ -397,11 +344,6 @@ impl Facts {
         u64::try_from(self.options.fencing_timeout_ms).unwrap_or(0)
     }
 
-    /// Whether this node may fence without a quorum. In maintenance mode it fences nobody.
-    pub(crate) fn may_shoot(&self) -> bool {
-        self.options.fencing && !self.options.maintenance
-    }
-
     /// Whether this node's half lacks nothing but a daemon that is restarting. The other half counts on meanwhile.
     fn awaits_own_half(&self) -> bool {
         let is_incomplete = |half: Half| half.with.iter().any(|n| !self.is_present(n));
@@ -464,6 +406,6 @@ impl Facts {
     }
 }
 
-pub(super) fn names(nodes: &BTreeSet<NodeName>) -> String {
+pub(crate) fn names(nodes: &BTreeSet<NodeName>) -> String {
     Vec::from_iter(nodes.iter().map(|n| &**n)).join(" and ")
 }

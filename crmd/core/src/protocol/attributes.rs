@@ -66,6 +66,12 @@ pub(crate) const TOLERANCE: &str = "private:systole-tolerance";
 /// The action and the target of a fencing whose intent this coordinator cannot commit while the target's disk fails.
 pub(crate) const BLOCKED_FENCING: &str = "private:systole-blocked-fencing";
 
+/// The fencing orders that this node has given without a committed intent, and that may still take effect, in JSON.
+pub(crate) const OPEN_ORDERS: &str = "private:systole-open-orders";
+
+/// What this node has brought along from the generations that it has given up, in JSON.
+pub(crate) const CARRIED: &str = "private:systole-carried";
+
 /// This node's sbd daemon: a [`crate::entry::SbdDaemon`] in JSON.
 pub(crate) const SBD: &str = "private:systole-sbd";
 

@@ -16,7 +16,7 @@ pub use cib::term::{first_of as first_term, generation as of};
 
 /// The kind of a [`crate::view::Concern`] that ends when a person confirms that its node is down.
 pub const ABSENT: &str = "absent";
-/// The kind of a concern about a promotion that is held back.
+/// The kind of a concern about a promotion or a ticket that is held back.
 pub const STALE_DATA: &str = "stale-data";
 /// The attribute in which `cluster stop --all` announces that every node is about to leave. Its value is the time until
 /// which that holds, in seconds since the epoch.
@@ -58,6 +58,23 @@ pub struct Position {
     /// The nodes that a person has declared down there, and who that was.
     pub(crate) confirmed: BTreeMap<NodeName, String>,
     pub(crate) proposal: Option<Proposal>,
+    /// The members that its log spares; `None` from release 0.2.0.
+    #[serde(default)]
+    pub(crate) spares: Option<BTreeMap<NodeName, Spared>>,
+    /// The members against which it knows of an open fencing order.
+    #[serde(default)]
+    pub(crate) under_order: BTreeSet<NodeName>,
+}
+
+/// Why the cluster does not fence an absent member on its own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Spared {
+    Witness,
+    /// It is switched off or paused.
+    FencingIsDisabled,
+    Maintenance,
+    /// Unmanaged resources may be running there.
+    Unmanaged,
 }
 
 /// How a side that serves compares with another. The greater one prevails.
@@ -90,9 +107,9 @@ pub(crate) struct Proposal {
 #[non_exhaustive]
 pub struct Continuation {
     pub(crate) generation: u64,
-    /// The members without which it began.
+    /// The members without which it began, or that an earlier generation has left out and nobody has admitted since.
     pub(crate) absent: BTreeSet<NodeName>,
-    /// They were a majority of the voters.
+    /// They were a majority of the voters, or may have been in a generation of their own.
     pub(crate) had_quorum: bool,
     /// One of those that go on has been a member all the time, so the absent ones have not served without it.
     pub(crate) is_unbroken: bool,

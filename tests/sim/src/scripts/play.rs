@@ -23,6 +23,8 @@ use crmd_core::{request::Request, view::NodeView};
 const SERVICE: &str = "web";
 /// The service that needs the ticket.
 const TICKETED: &str = "shop";
+/// The database whose agent would promote any copy.
+const COMPARED: &str = "compared";
 /// A cluster has settled when nothing has changed for longer than any of its timers.
 const QUIET_MS: u64 = 13_000;
 /// The same while a daemon has no quorum.
@@ -54,7 +56,7 @@ impl<'a> Play<'a> {
         world.wanted = vec![
             resource(SERVICE, None),
             resource(TICKETED, None),
-            resource("compared", Some(Keeping::Compares)),
+            resource(COMPARED, Some(Keeping::Compares)),
             resource("recorded", Some(Keeping::Records)),
         ];
         let needs = format!(r#"<rsc_ticket id="needs" rsc="{TICKETED}" ticket="site"/>"#);
@@ -125,11 +127,11 @@ impl<'a> Play<'a> {
             }
             self.settle();
         }
-        if self.lifts > 1 && self.world.lacking(true).is_some() {
+        if self.lifts > 1 && self.lacking().is_some() {
             self.lift();
             self.settle();
         }
-        match self.world.lacking(true) {
+        match self.lacking() {
             Some(what) => self.fail("convergence", format!("after all repairs: {what}")),
             None => self.world.judge(),
         }
@@ -138,6 +140,13 @@ impl<'a> Play<'a> {
             interventions: self.interventions,
             tail: self.world.trace.into_tail(),
         }
+    }
+
+    /// Returns what is still wrong. A monitor may just be keeping the coordinator busy, so it looks for a few seconds.
+    fn lacking(&mut self) -> Option<String> {
+        let end_ms = self.world.now + 3_000;
+        while self.world.lacking(true).is_some() && self.world.now < end_ms && self.tick() {}
+        self.world.lacking(true)
     }
 
     pub(super) fn is_revoked(&self) -> bool {
@@ -231,9 +240,7 @@ impl<'a> Play<'a> {
             (0..world.hosts.len()).any(|n| world.role(n, resource) == Some(role))
         };
         let holds = match step {
-            Step::ExpectPrimary(has) => {
-                world.databases().iter().all(|(id, _)| is(id, true) == *has)
-            }
+            Step::ExpectPrimary(has) => is(COMPARED, true) == *has,
             Step::ExpectService(runs) => is(SERVICE, false) == *runs,
             Step::ExpectShots(count) => world.statistics.shots == *count,
             _ => true,

@@ -14,7 +14,7 @@
 //! | `change`, `revoke` | the configuration is changed; the ticket is revoked |
 //! | `confirm` | if the status asks for it, a person confirms those machines to be off that really are |
 //! | `lift` | if the status offers it, a person allows promotions that may lose data |
-//! | `expect primary`, `expect no primary` | both databases have one, or neither has |
+//! | `expect primary`, `expect no primary` | the database whose agent only compares the copies has one, or has not |
 //! | `expect service`, `expect no service` | the ordinary service runs, or does not |
 //! | `expect shots 0` | so many running machines have been switched off by a fence device |
 //!

@@ -15,7 +15,7 @@ use crate::{
         proposals::{Proposals, Purpose},
         queries::Queries,
     },
-    member::{Facts, Outbox, late_fencing::LateFencing, takeover::LAST_NODE},
+    member::{Facts, Outbox, own_orders::LAST_NODE},
     membership::Reach,
     state::Intent,
 };
@@ -121,28 +121,6 @@ impl Fencing {
         }
     }
 
-    /// A confirmed result that is not in the log yet.
-    fn proven(&self) -> Option<FenceOutcome> {
-        let (grade, device, by) = match &self.phase {
-            Phase::Claimed {
-                grade, device, by, ..
-            } => (grade, device, by),
-            Phase::Ended {
-                result: Ok(grade),
-                device,
-                by: Some(by),
-                ..
-            } => (grade, device, by),
-            _ => return None,
-        };
-        Some(FenceOutcome::Confirmed {
-            grade: *grade,
-            device: device.clone(),
-            by: by.clone(),
-            tried: self.tried.clone(),
-        })
-    }
-
     fn is_fired(&self) -> bool {
         matches!(self.phase, Phase::Fired { .. })
     }
@@ -170,7 +148,10 @@ impl Operations {
         let is_logged = |intent: &String| {
             state.intents.contains_key(intent) || state.fencing.iter().any(|r| r.intent == *intent)
         };
-        let holds = self.fired().all(|(intent, _)| is_logged(&intent));
+        let holds = self
+            .fencing
+            .iter()
+            .all(|(intent, f)| !f.is_fired() || is_logged(intent));
         ensure(holds, "an intent is committed before a device is fired")
     }
 
@@ -252,21 +233,9 @@ impl Operations {
         deadline_ms
     }
 
-    /// Fencing results that devices have confirmed but that are not in the log yet, by intent.
-    pub(crate) fn proven(&self) -> impl Iterator<Item = (String, FenceOutcome)> {
-        let all = self.fencing.iter();
-        all.filter_map(|(intent, f)| Some((intent.clone(), f.proven()?)))
-    }
-
-    /// Fencing operations in progress, by intent, with the deadline for their outcome.
-    pub(crate) fn fired(&self) -> impl Iterator<Item = (String, u64)> {
-        let fired = self.fencing.iter().filter(|(_, f)| f.is_fired());
-        fired.filter_map(|(intent, f)| Some((intent.clone(), f.deadline()?)))
-    }
-
     /// Resumes the operations of an earlier coordinator. Their outcome is unknown, never assumed successful, so they
     /// are done again.
-    pub(crate) fn adopt_intents(&mut self, facts: &Facts, late: &LateFencing) {
+    pub(crate) fn adopt_intents(&mut self, facts: &Facts) {
         let ms = facts.ms();
         let known: Vec<(String, Intent)> = facts
             .state
@@ -278,7 +247,7 @@ impl Operations {
             let deadline_s = facts.fencing_date_s(&intent, i.deadline_s);
             let left_s = (deadline_s - facts.now.wall_s).clamp(0, 3_600);
             // A confirmation that this node already has does not expire.
-            let phase = if left_s == 0 && !late.is_confirmed(&intent) {
+            let phase = if left_s == 0 && facts.evidence.confirmation_of(&intent).is_none() {
                 Phase::Ended {
                     result: Err(
                         "the coordinator that started it was lost, and it has timed out".to_owned(),
@@ -377,13 +346,13 @@ impl Operations {
         cx.proposals.remember(proposal, Purpose::Intent(intent));
     }
 
-    pub(crate) fn intent_committed(&mut self, facts: &Facts, late: &LateFencing, intent: &str) {
+    pub(crate) fn intent_committed(&mut self, facts: &Facts, intent: &str) {
         if let Some(f) = self.fencing.get_mut(intent)
             && matches!(f.phase, Phase::Proposed)
         {
             f.phase = Phase::Committed;
         }
-        self.adopt_intents(facts, late);
+        self.adopt_intents(facts);
     }
 
     /// Takes an operation as far as it goes without the fencing daemon. Returns whether it waits to be fired.

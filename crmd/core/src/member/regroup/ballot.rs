@@ -9,7 +9,8 @@ use crate::{
     invariant::{Checked, ensure},
     member::{
         Facts, Outbox,
-        takeover::{AGAIN_MS, names},
+        own_orders::{AGAIN_MS, origin_of_absent},
+        takeover::names,
     },
     message::Proof,
 };
@@ -60,6 +61,11 @@ impl Ballot {
 
     pub(super) fn is_voting(&self) -> bool {
         self.vote.is_some()
+    }
+
+    /// The generation that this node votes for.
+    pub(super) fn generation(&self) -> Option<u64> {
+        self.vote.as_ref().map(|vote| vote.proposal.generation)
     }
 
     pub(super) fn own_proposal(&self) -> Option<&Proposal> {
@@ -132,10 +138,27 @@ impl Ballot {
         let is_united = all
             .clone()
             .all(|(_, p)| !generation::is_foreign(p.term, founder.term));
-        let is_enough = facts.is_most_members(present) || facts.ignores_quorum();
+        let absent = facts
+            .state
+            .members
+            .keys()
+            .filter(|node| !present.contains(*node));
+        let absent: BTreeSet<NodeName> = absent.cloned().collect();
+        let is_unsure = facts.is_held_back()
+            && all
+                .clone()
+                .all(|(_, p)| !p.is_unbooted && p.service.is_none())
+            && facts.may_have_gone_on(&absent, positions);
+        let is_needed = !founder.can_elect || !is_united || is_unsure;
+        let is_confirmed = absent
+            .iter()
+            .all(|node| positions.confirmed_by(facts, node).is_some());
+        let is_enough = facts.state.continues() && facts.is_most_members(present)
+            || facts.ignores_quorum()
+            || founder.can_elect && is_unsure && is_confirmed;
         let has_settled =
             present.len() == 1 || since_ms + facts.settings.failure_timeout_ms <= facts.ms();
-        if fencer != facts.me() || founder.can_elect && is_united || !is_enough || !has_settled {
+        if fencer != facts.me() || !is_needed || !is_enough || !has_settled {
             return None;
         }
         let agreed = all.map(|(node, p)| {
@@ -259,7 +282,10 @@ impl Facts {
         // After a vote that has failed, the other half may only be in another generation.
         let takes_over =
             half.is_some_and(|half| half.rivals.iter().all(|node| positions.of(node).is_none()));
-        self.state.continues() && self.has_listened() && self.is_fit() && !takes_over
+        (self.state.continues() || self.is_held_back())
+            && self.has_listened()
+            && self.is_fit()
+            && !takes_over
     }
 
     /// Whether a member sends heartbeats, but neither serves nor hears this node, which has waited for long (safety.md, 4).
@@ -308,12 +334,12 @@ impl Facts {
             .members()
             .into_iter()
             .partition(|m| present.contains(&m.node));
-        let absent = absent.into_iter().map(|m| m.node).collect();
-        let had_quorum = self
-            .raft
-            .in_log
-            .iter()
-            .any(|set| self.is_majority_of(set, &absent));
+        let mut absent: BTreeSet<NodeName> = absent.into_iter().map(|m| m.node).collect();
+        let mut voters = self.raft.in_log.iter();
+        let had_quorum = voters.any(|set| self.is_majority_of(set, &absent))
+            || self.could_go_on(absent.iter())
+            || self.suspects().next().is_some();
+        absent.extend(self.suspects().cloned());
         let first = Continuation {
             generation,
             absent,
@@ -338,7 +364,7 @@ impl Facts {
             life_number: proof.life_number,
             action: action.to_owned(),
             deadline_s: self.now.wall_s,
-            origin: super::absent::origin(&proof.node),
+            origin: origin_of_absent(&proof.node),
         });
         let result = Entry::FenceResult {
             intent: proof.intent.clone(),

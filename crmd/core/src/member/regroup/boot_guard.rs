@@ -1,11 +1,12 @@
-//! Keeps a node that has booted from serving until it knows that no majority has gone on without it (safety.md, 34).
+//! Keeps a node that has booted from serving until it knows that nobody has gone on without it (safety.md, 34).
 //!
-//! Such a majority fences every other member first. So once this is known, it holds until the next boot.
+//! Whoever goes on proves every other member off first. So once this is known, it holds until the next boot. Where it cannot be
+//! known, the node waits until it has begun a generation itself.
 
 use super::{positions::Positions, reconcile};
 use crate::{
     broken::{self, Breakage},
-    generation::{ABSENT, Position, is_foreign},
+    generation::{self, ABSENT, Position, is_foreign},
     ids::NodeName,
     member::{
         Facts,
@@ -19,6 +20,8 @@ use std::collections::BTreeSet;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct BootGuard {
     is_lifted: bool,
+    /// The generation that this run has last voted for.
+    voted_for: Option<u64>,
 }
 
 impl BootGuard {
@@ -26,11 +29,20 @@ impl BootGuard {
         self.is_lifted = true;
     }
 
+    pub(super) fn note_vote(&mut self, generation: u64) {
+        self.voted_for = Some(generation);
+    }
+
     pub(super) fn may_lift(&self, facts: &Facts, positions: &Positions) -> bool {
         if self.is_lifted {
             return false;
         }
-        if facts.is_unbooted() || facts.has_lease() || facts.hears_serving_coordinator() {
+        let has_founded = self.voted_for == Some(generation::of(facts.raft.log_end.0));
+        if has_founded
+            || facts.is_unbooted()
+            || facts.has_lease()
+            || facts.hears_serving_coordinator()
+        {
             return true;
         }
         // Only a leader has applied its whole log, and so knows all members.
@@ -41,14 +53,11 @@ impl BootGuard {
             return false;
         }
         let unknown = unknown(facts, positions);
-        let are_too_few = !facts.could_go_on(unknown.iter()) || facts.ignores_quorum();
+        let are_too_few = !facts.may_have_gone_on(&unknown, positions);
         are_too_few && facts.has_listened()
             || positions
                 .all()
                 .any(|(_, p)| vouches(facts, p) && p.is_unbooted)
-            || unknown
-                .iter()
-                .all(|node| positions.confirmed_by(node).is_some())
     }
 
     /// Says for whom a leader waits.
@@ -57,15 +66,19 @@ impl BootGuard {
             return None;
         }
         let (me, unknown) = (facts.me(), unknown(facts, positions));
+        // A majority needs no person.
+        if facts.is_most_members(&positions.present(facts)) && facts.state.continues() {
+            return None;
+        }
         let node = unknown
             .iter()
-            .find(|node| facts.is_gone(node) && positions.confirmed_by(node).is_none())?;
+            .find(|node| facts.is_gone(node) && positions.confirmed_by(facts, node).is_none())?;
         let what = format!(
             "{me} has booted, and starts nothing because {} may have gone on without it",
             names(&unknown)
         );
         let next = format!(
-            "start those nodes or repair the network; if you have seen that all of them are off, run for each: stonith_admin --confirm {node}"
+            "start those nodes or repair the network; if you have seen that all of them are off, run for each, within a minute: stonith_admin --confirm {node}"
         );
         Some(finding(ABSENT, node, LASTING_MS, what, next).hidden())
     }
@@ -96,6 +109,29 @@ impl Facts {
         !self.boot_guard.is_lifted
             && self.state.lineage.may_continue()
             && !broken::is(Breakage::MinorityServesAfterABoot)
+    }
+
+    /// The members that this log has left out. Theirs may give them a quorum, so a person may have let them go on. One of two
+    /// members never has such a log.
+    pub(crate) fn suspects(&self) -> impl Iterator<Item = &NodeName> {
+        let left_out = self.state.lineage.left_out();
+        left_out.filter(|node| {
+            self.state.members.len() > 2 && !self.is_witness(node) && !self.ignores_quorum()
+        })
+    }
+
+    /// Whether there may have been a later generation while the nodes that are here were off: of these members, or of suspects.
+    /// Release 0.2.0 does not begin a generation for suspects, so nobody waits for that beside it.
+    pub(super) fn may_have_gone_on(
+        &self,
+        absent: &BTreeSet<NodeName>,
+        positions: &Positions,
+    ) -> bool {
+        let are_all_new = positions
+            .all()
+            .all(|(_, position)| position.spares.is_some());
+        self.could_go_on(absent.iter()) && !self.ignores_quorum()
+            || are_all_new && self.suspects().next().is_some()
     }
 
     fn hears_serving_coordinator(&self) -> bool {

@@ -20,8 +20,6 @@ pub(super) struct Positions {
     heard: BTreeMap<NodeName, (Position, u64)>,
     /// When each member last sent a term of another generation.
     foreign_ms: BTreeMap<NodeName, u64>,
-    /// The nodes that a person has declared down here, and who that was.
-    confirmed: BTreeMap<NodeName, String>,
     /// Since when this node has had no quorum that can commit.
     stuck_since_ms: Option<u64>,
     told: Position,
@@ -30,7 +28,6 @@ pub(super) struct Positions {
 impl Positions {
     /// Takes note of a message. Returns whether it is from this node's generation.
     pub(super) fn admits(&mut self, facts: &Facts, from: &NodeName, message: &Message) -> bool {
-        self.confirmed.remove(from);
         let term = match message {
             Message::Position(position) => {
                 let order = |p: &Position| (p.run, p.sent_ms);
@@ -73,7 +70,6 @@ impl Positions {
             self.stuck_since_ms.get_or_insert(facts.ms());
         } else {
             self.stuck_since_ms = None;
-            self.confirmed.clear();
         }
     }
 
@@ -101,20 +97,13 @@ impl Positions {
         self.foreign_ms.keys().any(|node| self.of(node).is_none())
     }
 
-    pub(super) fn confirm(&mut self, node: &NodeName, who: &str) {
-        self.confirmed.insert(node.clone(), who.to_owned());
-    }
-
-    pub(super) fn confirmed_here(&self) -> &BTreeMap<NodeName, String> {
-        &self.confirmed
-    }
-
-    /// The person who has declared a node down, here or on a node that is heard.
-    pub(super) fn confirmed_by(&self, node: &NodeName) -> Option<&String> {
-        let elsewhere = self.all().map(|(_, position)| &position.confirmed);
-        elsewhere
-            .chain([&self.confirmed])
-            .find_map(|confirmed| confirmed.get(node))
+    /// The person who has lately declared a node down, here or on a node that is heard.
+    pub(super) fn confirmed_by<'a>(&'a self, facts: &'a Facts, node: &NodeName) -> Option<&'a str> {
+        let mut elsewhere = self
+            .all()
+            .filter_map(|(_, position)| position.confirmed.get(node));
+        let here = facts.word_about(node).map(|(who, _)| who);
+        here.or_else(|| elsewhere.next().map(String::as_str))
     }
 
     /// The members that need this node's position. An ordinary election is over before anybody does.

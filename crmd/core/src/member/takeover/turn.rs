@@ -1,11 +1,11 @@
 //! The race: which half fences first, and how long the other one waits (safety.md, 19).
 
-use super::{AGAIN_MS, ECHO_FORGOTTEN_MS, Half, Takeover, shots::Phase};
+use super::{ECHO_FORGOTTEN_MS, Half, Takeover};
 use crate::{
     attributes::{IMPORTANCE, PATIENCE, PAUSED, PREFERENCE},
     entry::{Entry, Worth},
     ids::{NodeName, Stamp},
-    member::{Facts, power::Power},
+    member::{Facts, evidence::Phase, own_orders::AGAIN_MS, power::Power},
     membership::Peer,
 };
 use cib::fencing::Action;

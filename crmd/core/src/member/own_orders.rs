@@ -1,17 +1,48 @@
-//! Fencing without a quorum: the orders, who waits for them, and what their outcomes mean for the next attempt.
+//! The fencing orders that this node gives without a committed intent, who waits for them, and the pause after a failure.
 
-use super::{AGAIN_MAX_MS, AGAIN_MS, ECHO_FORGOTTEN_MS, Half, LAST_NODE, Takeover};
 use crate::{
     cause::THE_CLUSTER,
     command::{FenceOrder, Severity},
-    entry::Grade,
     ids::NodeName,
     input::{ClientId, FenceOutcome},
     member::{Facts, Outbox},
-    message::{Message, Proof},
     request::{RefusalKind, Response, refused},
 };
-use cib::fencing::Action;
+use cib::fencing::{Action, Purpose};
+use std::collections::BTreeMap;
+
+/// Delay after the first failed fencing attempt, and between two attempts to go on.
+pub(crate) const AGAIN_MS: u64 = 1_000;
+/// Longest delay after a failed fencing attempt.
+const AGAIN_MAX_MS: u64 = 30_000;
+
+/// Why the last node is not fenced.
+pub(crate) const LAST_NODE: &str = "no other node is available to switch it on again or to take over: to restart this \
+     host, run reboot; after a failure, fix the cause, then run: crm_resource --cleanup";
+
+/// The orders so far.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct OwnOrders {
+    /// Their number, for unique ids.
+    count: u64,
+    /// The number of failed attempts since this node last had a quorum.
+    failures: u32,
+    /// Callers that wait for fencing they requested, by intent.
+    asked: BTreeMap<String, ClientId>,
+}
+
+/// Why an order is given.
+pub(crate) enum Why {
+    /// Its target is outside a group that goes on.
+    Absent,
+    /// For this origin.
+    Other(String),
+}
+
+/// Why a member outside a group is fenced, for people.
+pub(crate) fn origin_of_absent(node: &NodeName) -> String {
+    format!("{THE_CLUSTER}: {node} is lost, and a majority of the members goes on without it")
+}
 
 /// An operator's fencing request.
 #[derive(Debug)]
@@ -41,42 +72,39 @@ fn response_to(outcome: &FenceOutcome) -> Response {
     }
 }
 
-impl Takeover {
-    /// Notes how long a device has taken to fence a node.
-    pub(crate) fn note_slow_device(&mut self, took_ms: u64) {
-        self.slowest_ms = self.slowest_ms.max(took_ms);
-    }
-
-    /// The order against a lost voter of the other half.
-    pub(crate) fn order_against(&mut self, facts: &Facts, rival: &NodeName) -> FenceOrder {
-        let timeout_ms = facts.fencing_timeout_ms();
-        let action = Action::of(facts.options.fencing_action);
-        let origin = format!("{THE_CLUSTER}: {rival} is lost and there is no quorum");
-        self.order_alone(facts, rival, action, timeout_ms, origin)
-    }
-
-    pub(crate) fn order_alone(
+impl OwnOrders {
+    /// Returns a new order.
+    pub(crate) fn order(
         &mut self,
         facts: &Facts,
         target: &NodeName,
         action: Action,
-        timeout_ms: u64,
-        origin: String,
+        why: Why,
     ) -> FenceOrder {
         self.count += 1;
-        // A voter that has booted votes in its new life, although without a quorum the log still names the old one.
-        let heard = facts.identity_of(target).map_or(0, |i| i.life.number);
         let me = &facts.identity;
-        let intent = format!(
-            "{}-{}-{}-alone-{}",
-            me.node, me.life, me.incarnation, self.count
-        );
+        let unique = |kind| {
+            format!(
+                "{}-{}-{}-{kind}-{}",
+                me.node, me.life, me.incarnation, self.count
+            )
+        };
+        let purpose = if action.fences() {
+            Purpose::Loss
+        } else {
+            Purpose::EndOfReboot
+        };
+        let (intent, origin) = match why {
+            Why::Absent => (purpose.id(&unique("absent")), origin_of_absent(target)),
+            Why::Other(origin) => (unique("alone"), origin),
+        };
         FenceOrder {
             intent,
             target: target.clone(),
-            life_number: facts.life_to_end(target).max(heard),
+            // A voter that has booted votes in its new life, although without a quorum the log still names the old one.
+            life_number: facts.last_life(target),
             action: action.to_string(),
-            timeout_ms,
+            timeout_ms: facts.fencing_timeout_ms(),
             delay_ms: 0,
             at_once: true,
             term: facts.executor.term(),
@@ -114,13 +142,10 @@ impl Takeover {
             out.reply(client, response);
             return None;
         }
-        let order = self.order_alone(
-            facts,
-            &wish.target,
-            wish.action,
-            wish.timeout_ms,
-            wish.origin,
-        );
+        let order = FenceOrder {
+            timeout_ms: wish.timeout_ms,
+            ..self.order(facts, &wish.target, wish.action, Why::Other(wish.origin))
+        };
         let text = format!(
             "fencing {} ({}) without a quorum, requested by {}",
             order.target, order.action, order.origin
@@ -128,20 +153,6 @@ impl Takeover {
         out.log(Severity::Warning, text);
         self.asked.insert(order.intent.clone(), client);
         Some(order)
-    }
-
-    /// Tells the other voters of this half which nodes are known to be down: one of them may have the longer log.
-    pub(super) fn share_proofs(&mut self, facts: &Facts, half: &Half, out: &mut Outbox) {
-        if half.with.is_empty() || facts.ms() < self.share_ms {
-            return;
-        }
-        self.share_ms = facts.ms() + AGAIN_MS;
-        let proofs: Vec<Proof> = half.rivals.iter().filter_map(|n| facts.proof(n)).collect();
-        for voter in &half.with {
-            for proof in &proofs {
-                out.send(voter, Message::Down(proof.clone()));
-            }
-        }
     }
 
     /// Answers the operator who waits for this outcome. Returns whether there is one.
@@ -158,23 +169,8 @@ impl Takeover {
         client.is_some()
     }
 
-    /// Notes that a device has reported success.
-    pub(crate) fn note_success(
-        &mut self,
-        facts: &Facts,
-        target: &NodeName,
-        grade: Grade,
-        took_ms: u64,
-    ) {
-        let at_ms = facts.ms();
-        self.share_soon();
-        self.note_slow_device(took_ms);
-        if !grade.frees_leadership() {
-            let (times, last_ms) = self.echoes.entry(target.clone()).or_default();
-            let goes_on = at_ms < *last_ms + ECHO_FORGOTTEN_MS;
-            *times = if goes_on { *times + 1 } else { 1 };
-            *last_ms = at_ms;
-        }
+    pub(crate) fn forget_failures(&mut self) {
+        self.failures = 0;
     }
 
     /// Counts a failed attempt. Returns the delay before the next one.

@@ -1,6 +1,8 @@
-//! What is known to be down before the log can say so.
+//! The evidence that a node is down, until the log can say so: who said it, about which life, and when.
+//!
+//! That a life has ended stays true, unless the node is heard again (`known_off`). That a machine is off holds only until it could
+//! have booted (`last_shot`, `word_about`).
 
-use super::Half;
 use crate::{
     broken::{self, Breakage},
     command::FenceOrder,
@@ -8,15 +10,18 @@ use crate::{
     ids::NodeName,
     input::FenceOutcome,
     invariant::{Checked, ensure},
-    member::{Facts, wiring::Claim},
+    member::{Facts, boots::BOOT_MS, takeover::Half, wiring::Claim},
     message::Proof,
 };
 use cib::fencing::Action;
 use std::collections::BTreeMap;
 
+/// How long a person's word says that a machine is off.
+const WORD_MS: u64 = 60_000;
+
 /// The last fencing attempt or report for each node.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Shots(BTreeMap<NodeName, Shot>);
+pub(crate) struct Evidence(BTreeMap<NodeName, Shot>);
 
 /// The attempt that an outcome belongs to.
 pub(crate) struct Attempt {
@@ -57,7 +62,63 @@ pub(super) enum Phase {
     },
 }
 
-impl Shots {
+/// An attempt to fence a node, and what it says about the machine.
+#[derive(Clone, Debug)]
+pub(crate) struct LastShot {
+    pub(crate) fired_ms: u64,
+    pub(crate) verdict: Verdict,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) enum Verdict {
+    /// The fencing daemon has not answered yet.
+    Open,
+    /// It was switched off. The proof counts from this time.
+    Off { proof: Proof, from_ms: u64 },
+    /// Nothing is proven, and the next attempt waits until then.
+    Unproven { again_ms: u64 },
+}
+
+impl Shot {
+    /// The report that its node is down, if there is one.
+    fn proof(&self, node: &NodeName) -> Option<Proof> {
+        let Phase::Down {
+            outcome: FenceOutcome::Confirmed {
+                grade, device, by, ..
+            },
+            ..
+        } = &self.phase
+        else {
+            return None;
+        };
+        Some(Proof {
+            node: node.clone(),
+            life_number: self.life_number,
+            intent: self.intent.clone(),
+            grade: *grade,
+            device: device.clone(),
+            by: by.clone(),
+        })
+    }
+
+    /// The person who has said that the node is down, if that is what this is.
+    fn word(&self) -> Option<&str> {
+        match &self.phase {
+            Phase::Down {
+                outcome:
+                    FenceOutcome::Confirmed {
+                        grade: Grade::Human,
+                        device,
+                        ..
+                    },
+                ..
+            } => Some(device),
+            _ => None,
+        }
+    }
+}
+
+impl Evidence {
     /// What always holds.
     pub(crate) fn check(&self) -> Checked {
         let mut reports = self.0.values().filter(|s| s.intent.is_empty());
@@ -122,6 +183,13 @@ impl Shots {
         self.0.insert(proof.node, shot);
     }
 
+    /// Forgets a person's word about a node that has been heard since.
+    pub(crate) fn forget_word(&mut self, node: &NodeName) {
+        if self.0.get(node).is_some_and(|shot| shot.word().is_some()) {
+            self.0.remove(node);
+        }
+    }
+
     /// Notes that the last report about a node is refuted.
     pub(crate) fn close_claim(&mut self, node: &NodeName) {
         if let Some(shot) = self.0.get_mut(node) {
@@ -137,6 +205,24 @@ impl Shots {
             life_number: shot.life_number,
             fired_ms: shot.fired_ms,
             alone: shot.alone,
+        })
+    }
+
+    /// The deadline of the order for an intent, if it has no outcome yet. It may be from an earlier term of this node.
+    pub(crate) fn deadline_of(&self, intent: &str) -> Option<u64> {
+        self.0.values().find_map(|shot| match shot.phase {
+            Phase::Fired { deadline_ms } if shot.intent == intent => Some(deadline_ms),
+            _ => None,
+        })
+    }
+
+    /// What a device has confirmed for an intent, likewise.
+    pub(crate) fn confirmation_of(&self, intent: &str) -> Option<&FenceOutcome> {
+        self.0.values().find_map(|shot| match &shot.phase {
+            Phase::Down { outcome, .. } if shot.intent == intent && !shot.is_refuted => {
+                Some(outcome)
+            }
+            _ => None,
         })
     }
 
@@ -171,7 +257,7 @@ impl Facts {
     /// The last attempt against a node, unless it was meant for an earlier life.
     pub(super) fn shot_at(&self, node: &NodeName) -> Option<&Shot> {
         let life_number = self.life_to_end(node);
-        let shot = self.shots.0.get(node);
+        let shot = self.evidence.0.get(node);
         shot.filter(|s| s.life_number >= life_number)
     }
 
@@ -213,7 +299,7 @@ impl Facts {
 
     /// The reports of devices that were fired, which would free resources and are not refuted.
     pub(crate) fn open_claims(&self) -> Vec<Claim> {
-        let shots = self.shots.0.iter();
+        let shots = self.evidence.0.iter();
         let fired = shots.filter(|(_, shot)| !shot.intent.is_empty() && !shot.is_refuted);
         let claims = fired.filter_map(|(target, shot)| match &shot.phase {
             Phase::Down {
@@ -301,21 +387,93 @@ impl Facts {
     }
 
     pub(crate) fn proof(&self, node: &NodeName) -> Option<Proof> {
-        let FenceOutcome::Confirmed {
-            grade, device, by, ..
-        } = self.known_off(node)?
-        else {
-            return None;
-        };
-        let shot = self.shot_at(node)?;
-        Some(Proof {
+        self.known_off(node)?;
+        self.shot_at(node)?.proof(node)
+    }
+
+    /// The last life of a node that this one has heard of.
+    pub(crate) fn last_life(&self, node: &NodeName) -> u64 {
+        let admitted = self
+            .state
+            .members
+            .get(node)
+            .and_then(|m| m.admitted.as_ref());
+        let heard = self.identity_of(node).map(|i| i.life.number);
+        admitted.map(|life| life.number).max(heard).unwrap_or(0)
+    }
+
+    /// The person who has lately said here that a node is down, and when.
+    pub(crate) fn word_about(&self, node: &NodeName) -> Option<(&str, u64)> {
+        let shot = self.shot_at(node).filter(|shot| {
+            self.ms() < shot.fired_ms + WORD_MS && !self.spoke_since(node, shot.fired_ms)
+        })?;
+        Some((shot.word()?, shot.fired_ms))
+    }
+
+    /// A person's word as a proof.
+    pub(crate) fn proof_by_word(&self, node: &NodeName, who: &str) -> Proof {
+        let me = &self.identity;
+        Proof {
             node: node.clone(),
-            life_number: shot.life_number,
-            intent: shot.intent.clone(),
-            grade,
-            device,
-            by,
+            life_number: self.last_life(node),
+            intent: format!(
+                "{}-{}-{}-word-{node}-{}",
+                me.node,
+                me.life,
+                me.incarnation,
+                self.ms()
+            ),
+            grade: Grade::Human,
+            device: who.to_owned(),
+            by: me.node.clone(),
+        }
+    }
+
+    /// This node's last attempt without a committed intent.
+    fn own_shot(&self, node: &NodeName) -> Option<&Shot> {
+        self.evidence
+            .0
+            .get(node)
+            .filter(|shot| shot.alone && !shot.intent.is_empty())
+    }
+
+    /// What that attempt says about the machine.
+    pub(crate) fn last_shot(&self, node: &NodeName) -> Option<LastShot> {
+        let shot = self.own_shot(node)?;
+        let verdict = match &shot.phase {
+            Phase::Fired { deadline_ms } if self.ms() < *deadline_ms => Verdict::Open,
+            Phase::Fired { deadline_ms: ms } | Phase::Failed { again_ms: ms } => {
+                Verdict::Unproven { again_ms: *ms }
+            }
+            Phase::Down { at_ms, .. } => match shot.proof(node).filter(|_| !shot.is_refuted) {
+                Some(proof) if proof.grade == Grade::VerifiedOff => Verdict::Off {
+                    proof,
+                    from_ms: *at_ms,
+                },
+                Some(proof) if proof.grade == Grade::AcknowledgedTrusted => Verdict::Off {
+                    proof,
+                    from_ms: at_ms + self.settings.acknowledged_silence_ms,
+                },
+                // The node may be booting, and another reset would begin that anew.
+                Some(_) if !self.spoke_since(node, *at_ms) => Verdict::Unproven {
+                    again_ms: at_ms + BOOT_MS,
+                },
+                _ => Verdict::Unproven { again_ms: *at_ms },
+            },
+        };
+        Some(LastShot {
+            fired_ms: shot.fired_ms,
+            verdict,
         })
+    }
+
+    /// When an order of this node took effect, if its target had come back meanwhile.
+    pub(crate) fn reset_after_return_ms(&self, node: &NodeName) -> Option<u64> {
+        let shot = self.own_shot(node)?;
+        match shot.phase {
+            Phase::Down { at_ms, .. } => (self.word_ms(node) > shot.fired_ms).then_some(at_ms),
+            _ => None,
+        }
     }
 
     /// Whether the proof of another voter of this half counts: not if this node has heard a later life of that node.

@@ -1,0 +1,144 @@
+//! Begins and ends [holds](crate::member::holds) (safety.md, 36). This file gathers what `upkeep` and `advice` need to know.
+
+mod advice;
+mod upkeep;
+
+use super::{Coordinator, Lead};
+use crate::{
+    attributes::CARRIED,
+    command::Severity,
+    entry::Entry,
+    history,
+    ids::NodeName,
+    member::{
+        Facts,
+        concerns::Finding,
+        holds::{Promotable, tickets},
+    },
+};
+use cib::Element;
+use upkeep::{Cluster, Member, Role};
+
+impl Lead<'_> {
+    /// Brings the holds up to date. The change is evaluated before any other, so it undoes nothing that a person has just done.
+    pub(super) fn holds_step(&mut self) {
+        let facts = &self.local.facts;
+        let ahead = facts.state.lineage.ahead() | &self.c.given_up;
+        let cluster = self.c.cluster_to_hold(facts, !ahead.is_empty());
+        let Some(cluster) = cluster.filter(|_| !self.c.work.changes.is_in_flight()) else {
+            return;
+        };
+        let draft = match ahead.is_empty() {
+            true => cluster.followed(),
+            false => cluster.awaiting(&ahead, |ticket| {
+                super::expired_tickets::is_in_use(facts, ticket)
+            }),
+        };
+        let Some(cib) = draft.changed else {
+            if !std::mem::take(&mut self.c.given_up).is_empty() {
+                self.c.dirty("nothing more is to be held");
+            }
+            if self.lacks_holds() && self.once("", "holds") {
+                self.propose(Entry::PromotionsHeld);
+            }
+            return;
+        };
+        if self.once("", "holds") {
+            draft
+                .news
+                .into_iter()
+                .for_each(|text| self.log(Severity::Warning, text));
+            self.change_first(&cib);
+        }
+    }
+
+    /// Whether holds are missing without which nothing may be decided.
+    pub(super) fn lacks_holds(&self) -> bool {
+        !self.local.state.lineage.ahead().is_empty() || !self.c.given_up.is_empty()
+    }
+}
+
+impl Coordinator {
+    /// The promotions and tickets that are held.
+    pub(super) fn held(&self, facts: &Facts) -> Vec<Finding> {
+        let cluster = self.cluster_to_hold(facts, false);
+        cluster.map_or_else(Vec::new, |cluster| cluster.concerns(facts.me()))
+    }
+
+    /// Describes the cluster, unless nothing is held or has to be.
+    fn cluster_to_hold<'a>(&self, facts: &'a Facts, is_needed: bool) -> Option<Cluster<'a>> {
+        let (cib, holds) = (&facts.state.cib, &facts.holds);
+        let is_exposed = !holds.promotables.is_empty() && may_be_left_out(facts);
+        if !is_needed
+            && !is_exposed
+            && holds.all.is_empty()
+            && !tickets::all(cib).any(tickets::is_held)
+        {
+            return None;
+        }
+        let members = facts
+            .state
+            .members
+            .iter()
+            .filter(|(node, _)| !facts.is_witness(node));
+        let members = members.map(|(node, state)| {
+            let is_admitted = facts
+                .identity_of(node)
+                .is_some_and(|heard| state.is_active_in(&heard.life));
+            let roles = holds.promotables.iter().filter(|_| is_admitted);
+            let member = Member {
+                is_present: facts.is_present(node),
+                is_back: is_admitted && self.queries.is_ready(facts, node),
+                carried: facts
+                    .status_of(node)
+                    .and_then(|status| status.attributes.get(CARRIED))
+                    .map(String::as_str),
+                roles: roles
+                    .filter_map(|resource| Some((&*resource.id, role(facts, resource, node)?)))
+                    .collect(),
+            };
+            (node.clone(), member)
+        });
+        Some(Cluster {
+            cib,
+            holds,
+            generation: facts.state.lineage.generation(),
+            members: members.collect(),
+            is_exposed,
+            rests: self.queries.is_settled() && self.planner.rests(),
+        })
+    }
+}
+
+/// Whether the members that serve could be left out of a later generation, or have left others out of theirs.
+fn may_be_left_out(facts: &Facts) -> bool {
+    let members = facts.state.members.iter();
+    let idle = members.filter(|(node, m)| !m.is_active() || facts.is_witness(node));
+    facts.state.lineage.may_continue()
+        && (facts.could_go_on(idle.map(|(node, _)| node)) || facts.suspects().next().is_some())
+}
+
+/// The role of a resource on a member, if it runs there. A promotion counts only when it has succeeded.
+fn role(facts: &Facts, resource: &Promotable, node: &NodeName) -> Option<Role> {
+    let status = facts.status_of(node)?;
+    let histories = resource.primitives.iter().flat_map(|id| {
+        let numbered =
+            (0..).map_while(move |number| status.resources.get(&format!("{id}:{number}")));
+        status.resources.get(id).into_iter().chain(numbered)
+    });
+    let running = histories.filter(|history| scheduler::history::is_running(history));
+    let role_of = |history: &Element| {
+        let mut failures = history
+            .children()
+            .filter(|e| scheduler::history::tells_of_failure(e));
+        let is_primary = scheduler::history::is_promoted(history)
+            && !history::pending(history).any(|e| e.attr("operation") != Some("monitor"))
+            && !failures.any(|e| e.attr("operation") == Some("promote"));
+        if is_primary {
+            Role::Primary
+        } else {
+            Role::Replica
+        }
+    };
+    running.map(role_of).max()
+}

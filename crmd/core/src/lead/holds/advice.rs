@@ -1,0 +1,165 @@
+//! Tells people why something is held, and what ends that.
+
+use super::upkeep::{Cluster, Member, Role};
+use crate::{
+    generation::STALE_DATA,
+    ids::NodeName,
+    member::{
+        concerns::{CERTAIN_MS, Finding, LASTING_MS, SLOW_MS, finding},
+        holds::{Kind, Promotable, tickets},
+        takeover::names,
+    },
+};
+use cib::Element;
+use std::collections::BTreeSet;
+
+/// What a hold is waiting for.
+struct Wait {
+    nodes: BTreeSet<NodeName>,
+    /// What a person can do without giving anything up.
+    remedy: String,
+    /// After how long that is said.
+    after_ms: u64,
+}
+
+impl Cluster<'_> {
+    /// The promotions and tickets that are held.
+    pub(super) fn concerns(&self, me: &NodeName) -> Vec<Finding> {
+        let promotions = self
+            .holds
+            .promotables
+            .iter()
+            .filter_map(|resource| self.of_promotion(resource, me));
+        let tickets = tickets::all(self.cib).filter_map(|ticket| self.of_ticket(ticket));
+        promotions.chain(tickets).map(Finding::hidden).collect()
+    }
+
+    fn of_promotion(&self, resource: &Promotable, me: &NodeName) -> Option<Finding> {
+        let id = &resource.id;
+        let holds = Vec::from_iter(self.holds.all.iter().filter(|hold| hold.resource == *id));
+        let highest = self
+            .members
+            .keys()
+            .filter_map(|node| self.role(id, node))
+            .max();
+        let wait = match highest {
+            _ if holds.is_empty() => return None,
+            Some(Role::Primary) => return None,
+            _ if holds.iter().any(|hold| hold.kind == Kind::Awaits) => {
+                self.for_return(&self.holds.named(id, Kind::Awaits))
+            }
+            Some(Role::Replica) => self.for_newest(resource),
+            None => return None,
+        };
+        let why = match wait.nodes.is_empty() {
+            true => "the cluster cannot tell which node has the newest data".to_owned(),
+            false => format!(
+                "{} may have run alone and have newer data",
+                names(&wait.nodes)
+            ),
+        };
+        let commands = holds.iter().map(|hold| {
+            format!(
+                "cibadmin --delete --xml-text '<rsc_location id=\"{}\"/>'",
+                hold.id
+            )
+        });
+        let commands = Vec::from_iter(commands).join(" && ");
+        let next = format!(
+            "{}; to allow a promotion anywhere, which may lose that data: {commands}",
+            wait.remedy
+        );
+        let what = format!("{id} is not promoted, because {why}");
+        Some(finding(
+            STALE_DATA,
+            wait.nodes.first().unwrap_or(me),
+            wait.after_ms,
+            what,
+            next,
+        ))
+    }
+
+    fn of_ticket(&self, ticket: &Element) -> Option<Finding> {
+        let id = ticket.id().filter(|_| tickets::is_held(ticket))?;
+        let Wait {
+            nodes,
+            remedy,
+            after_ms,
+        } = self.for_return(&tickets::awaited(ticket));
+        let what = format!(
+            "Ticket {id} does not count, because {} may have run alone and revoked it",
+            names(&nodes)
+        );
+        let next = format!(
+            "{remedy}; or make sure that no other site has it, then run: crm_ticket --ticket {id} --grant --force"
+        );
+        Some(finding(STALE_DATA, nodes.first()?, after_ms, what, next))
+    }
+
+    fn for_return(&self, awaited: &BTreeSet<NodeName>) -> Wait {
+        let those = |is: fn(Option<&Member<'_>>) -> bool| {
+            let nodes = awaited.iter().filter(|node| is(self.members.get(*node)));
+            Some(BTreeSet::from_iter(nodes.cloned())).filter(|nodes| !nodes.is_empty())
+        };
+        let (remedy, nodes, after_ms) = if let Some(removed) = those(|m| m.is_none()) {
+            (
+                format!(
+                    "the cluster can no longer ask {}, so look there yourself",
+                    names(&removed)
+                ),
+                removed,
+                CERTAIN_MS,
+            )
+        } else if let Some(away) = those(|m| m.is_some_and(|m| !m.is_present)) {
+            (format!("start {}", names(&away)), away, CERTAIN_MS)
+        } else if let Some(silent) = those(|m| m.is_some_and(|m| m.is_back && m.brings().is_none()))
+        {
+            let names = names(&silent);
+            (
+                format!(
+                    "{names} cannot say what happened there, after a new installation or with an earlier version, so look there yourself"
+                ),
+                silent,
+                LASTING_MS,
+            )
+        } else if awaited.is_empty() {
+            let remedy = "start the other nodes, and make sure that the one with the newest data has the highest promotion score";
+            (remedy.to_owned(), BTreeSet::new(), CERTAIN_MS)
+        } else {
+            (
+                "see what the cluster is still doing: crm_resource --wait".to_owned(),
+                awaited.clone(),
+                SLOW_MS,
+            )
+        };
+        Wait {
+            nodes,
+            remedy,
+            after_ms,
+        }
+    }
+
+    fn for_newest(&self, resource: &Promotable) -> Wait {
+        let id = &resource.id;
+        let (old, allowed) = (
+            self.holds.named(id, Kind::Outdates),
+            self.holds.named(id, Kind::Allows),
+        );
+        let newest = self.members.iter().filter(|(node, _)| {
+            !old.contains(*node)
+                && !resource.banned.contains(*node)
+                && (allowed.is_empty() || allowed.contains(*node))
+        });
+        let nodes: BTreeSet<NodeName> = newest.clone().map(|(node, _)| node.clone()).collect();
+        let remedy = match newest.map(|(_, member)| member.is_present).max() {
+            None => "compare the copies, and delete only the constraints that name the node whose data you want".to_owned(),
+            Some(false) => format!("start {}", names(&nodes)),
+            Some(true) => format!("see what keeps it from being promoted there: systole explain {id}"),
+        };
+        Wait {
+            nodes,
+            remedy,
+            after_ms: LASTING_MS,
+        }
+    }
+}

@@ -1,0 +1,272 @@
+//! Holds: what keeps a copy that may be old from being promoted, and a ticket that may be revoked from counting (safety.md, 36).
+//!
+//! A hold only forbids. Those of promotions are ordinary constraints, as with DRBD's own fencing, so every tool shows them and a
+//! person can delete them. This file reads and writes them; `lead/holds.rs` decides when.
+
+pub(crate) mod carried;
+pub(crate) mod tickets;
+
+use crate::ids::NodeName;
+use cib::{Element, options::clone, schema::SchemaVersion};
+use std::collections::BTreeSet;
+
+/// What a hold of promotions says about the nodes that it names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Kind {
+    /// They may have newer data, so nothing is promoted until they are back.
+    Awaits,
+    /// A primary has served without them while most members were away, so they are not promoted.
+    Outdates,
+    /// Only this node is promoted. Release 0.2.0 wrote these, and they end when that has happened.
+    Allows,
+}
+
+impl Kind {
+    /// How the ids of its constraints begin.
+    fn prefix(self) -> &'static str {
+        match self {
+            Self::Awaits | Self::Allows => "systole-stale-data-",
+            Self::Outdates => "systole-old-copies-",
+        }
+    }
+}
+
+/// A hold of the promotions of one resource.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Hold {
+    pub(crate) kind: Kind,
+    pub(crate) id: String,
+    pub(crate) resource: String,
+    /// The generation in which it began.
+    pub(crate) generation: u64,
+    pub(crate) nodes: BTreeSet<NodeName>,
+}
+
+impl Hold {
+    /// Reads a constraint, if it is a hold.
+    pub(crate) fn read(constraint: &Element) -> Option<Self> {
+        let id = constraint.id()?;
+        let mut kinds = [Kind::Awaits, Kind::Outdates].into_iter();
+        let kind = kinds.find(|kind| id.starts_with(kind.prefix()))?;
+        let expressions = constraint.child("rule")?.children();
+        let expressions: Vec<&Element> = expressions.collect();
+        let allows = expressions
+            .iter()
+            .any(|e| e.attr("operation") == Some("ne"));
+        let names = expressions.iter().filter_map(|e| e.attr("value"));
+        Some(Self {
+            kind: if allows { Kind::Allows } else { kind },
+            id: id.to_owned(),
+            resource: constraint.attr("rsc")?.to_owned(),
+            generation: id.rsplit('-').next()?.parse().unwrap_or(0),
+            nodes: names.map(NodeName::from).collect(),
+        })
+    }
+
+    /// The constraint. One that awaits nodes applies to all, and names those only for the record.
+    fn constraint(&self, role: &str) -> Element {
+        let id = &self.id;
+        let expression = |suffix: &str, operation: &str| {
+            Element::new("expression")
+                .with_attr("id", format!("{id}-{suffix}"))
+                .with_attr("attribute", "#uname")
+                .with_attr("operation", operation)
+        };
+        let all = (self.kind == Kind::Awaits).then(|| expression("nodes", "defined"));
+        let named = self.nodes.iter().enumerate();
+        let named =
+            named.map(|(at, node)| expression(&format!("node{at}"), "eq").with_attr("value", node));
+        let rule = Element::new("rule")
+            .with_attr("id", format!("{id}-rule"))
+            .with_attr("role", role)
+            .with_attr("score", "-INFINITY")
+            .with_attr("boolean-op", "or");
+        Element::new("rsc_location")
+            .with_attr("id", id)
+            .with_attr("rsc", &self.resource)
+            .with_child(all.into_iter().chain(named).fold(rule, Element::with_child))
+    }
+}
+
+/// A resource that can be promoted.
+#[derive(Clone, Debug)]
+pub(crate) struct Promotable {
+    pub(crate) id: String,
+    /// The ids of its primitives.
+    pub(crate) primitives: Vec<String>,
+    /// The nodes from which it is banned for good, such as one that only votes. The bans of `crm_resource` come and go.
+    pub(crate) banned: BTreeSet<NodeName>,
+}
+
+/// The holds in a configuration, and the resources that can have them.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Holds {
+    pub(crate) all: Vec<Hold>,
+    pub(crate) promotables: Vec<Promotable>,
+}
+
+impl Holds {
+    pub(crate) fn of(cib: &Element) -> Self {
+        let resources = section(cib, "resources").filter(|resource| is_promotable(cib, resource));
+        let promotables = resources.filter_map(|resource| {
+            let id = resource.id()?;
+            let primitives = resource.descendants().filter(|e| e.name() == "primitive");
+            let bans = section(cib, "constraints").filter(|ban| {
+                ["rsc", "score", "role"].map(|name| ban.attr(name))
+                    == [Some(id), Some("-INFINITY"), None]
+                    && ban.id().is_some_and(|id| !id.starts_with("cli-"))
+            });
+            Some(Promotable {
+                id: id.to_owned(),
+                primitives: primitives
+                    .filter_map(|e| Some(e.id()?.to_owned()))
+                    .collect(),
+                banned: bans
+                    .filter_map(|ban| Some(ban.attr("node")?.into()))
+                    .collect(),
+            })
+        });
+        Self {
+            all: section(cib, "constraints").filter_map(Hold::read).collect(),
+            promotables: promotables.collect(),
+        }
+    }
+
+    /// The holds of a resource that are of this kind.
+    pub(crate) fn on<'a>(
+        &'a self,
+        resource: &'a str,
+        kind: Kind,
+    ) -> impl Iterator<Item = &'a Hold> + Clone {
+        self.all
+            .iter()
+            .filter(move |hold| hold.resource == resource && hold.kind == kind)
+    }
+
+    /// The nodes that they name.
+    pub(crate) fn named(&self, resource: &str, kind: Kind) -> BTreeSet<NodeName> {
+        self.on(resource, kind)
+            .flat_map(|hold| hold.nodes.iter().cloned())
+            .collect()
+    }
+
+    /// The hold of a generation, with these nodes added; `None` if it names them all.
+    pub(crate) fn widened<'a>(
+        &self,
+        resource: &Promotable,
+        kind: Kind,
+        generation: u64,
+        nodes: impl Iterator<Item = &'a NodeName>,
+    ) -> Option<Hold> {
+        let id = format!("{}{}-{generation}", kind.prefix(), resource.id);
+        let mut hold = self
+            .all
+            .iter()
+            .find(|hold| hold.id == id)
+            .cloned()
+            .unwrap_or(Hold {
+                kind,
+                id,
+                resource: resource.id.clone(),
+                generation,
+                nodes: BTreeSet::new(),
+            });
+        let before = hold.nodes.len();
+        hold.nodes.extend(
+            nodes
+                .filter(|node| !resource.banned.contains(*node))
+                .cloned(),
+        );
+        (hold.nodes.len() > before).then_some(Hold { kind, ..hold })
+    }
+}
+
+/// Writes a hold into a configuration. One that names nobody is removed.
+pub(crate) fn write(cib: &mut Element, hold: &Hold) {
+    let version = cib.attr("validate-with").and_then(SchemaVersion::from_name);
+    let is_old = version.is_some_and(|version| version < SchemaVersion(3, 7));
+    let constraints = cib
+        .child_or_insert("configuration")
+        .child_or_insert("constraints");
+    constraints.retain_children(|constraint| constraint.id() != Some(&hold.id));
+    if !hold.nodes.is_empty() {
+        constraints.push(hold.constraint(if is_old { "Master" } else { "Promoted" }));
+    }
+}
+
+/// The children of a section of the configuration.
+pub(crate) fn section<'a>(
+    cib: &'a Element,
+    name: &str,
+) -> impl Iterator<Item = &'a Element> + use<'a> {
+    let section = cib.child("configuration").and_then(|c| c.child(name));
+    section.into_iter().flat_map(Element::children)
+}
+
+/// Errs on the side of a hold: any set that may apply counts, whatever its rule.
+fn is_promotable(cib: &Element, resource: &Element) -> bool {
+    fn resolved<'a>(cib: &'a Element, e: &'a Element) -> &'a Element {
+        e.attr("id-ref").and_then(|id| cib.find_id(id)).unwrap_or(e)
+    }
+    let says_so = |pair: &Element| {
+        pair.attr("name") == Some("promotable")
+            && pair.attr("value").and_then(cib::value::boolean) == Some(true)
+    };
+    match resource.name() {
+        "master" => true,
+        "clone" => {
+            let sets = resource
+                .children_named("meta_attributes")
+                .chain(section(cib, "rsc_defaults"));
+            let mut pairs = sets.flat_map(|set| resolved(cib, set).children());
+            pairs.any(|pair| says_so(resolved(cib, pair)))
+        }
+        "bundle" => {
+            let mut most = resource
+                .children()
+                .filter_map(|c| c.attr(clone::PROMOTED_MAX.name).or(c.attr("masters")));
+            most.any(|number| number != "0")
+        }
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use super::*;
+
+    /// A configuration with the promotable resource `db-clone` and these properties and constraints.
+    pub(crate) fn configuration(properties: &str, constraints: &str) -> Element {
+        Element::parse(&format!(
+            r#"<cib epoch="1"><configuration><crm_config><cluster_property_set id="set">{properties}</cluster_property_set></crm_config>
+            <nodes><node id="1" uname="a"/></nodes><resources><clone id="db-clone"><meta_attributes id="m">
+            <nvpair id="p" name="promotable" value="true"/></meta_attributes><primitive id="db"/></clone></resources>
+            <constraints>{constraints}</constraints></configuration></cib>"#
+        ))
+        .unwrap()
+    }
+
+    #[test]
+    fn a_hold_is_read_as_it_was_written_and_leaves_out_banned_nodes() {
+        let ban = r#"<rsc_location id="never" rsc="db-clone" node="c" score="-INFINITY"/>"#;
+        for kind in [Kind::Awaits, Kind::Outdates] {
+            let mut cib = configuration("", ban);
+            let nodes = ["a", "b", "c"].map(NodeName::from);
+            let widened =
+                |holds: &Holds| holds.widened(&holds.promotables[0], kind, 7, nodes.iter());
+            let hold = widened(&Holds::of(&cib)).unwrap();
+            assert_eq!(hold.nodes, ["a".into(), "b".into()].into());
+            write(&mut cib, &hold);
+            assert_eq!(Holds::of(&cib).all, [hold]);
+            assert_eq!(widened(&Holds::of(&cib)), None);
+        }
+    }
+
+    #[test]
+    fn a_hold_of_the_last_release_is_recognised() {
+        let old = r##"<rsc_location id="systole-stale-data-db-clone-3" rsc="db-clone"><rule id="r" role="Promoted" score="-INFINITY">
+            <expression id="e" attribute="#uname" operation="ne" value="c"/></rule></rsc_location>"##;
+        let holds = Holds::of(&configuration("", old));
+        assert_eq!(holds.named("db-clone", Kind::Allows), ["c".into()].into());
+    }
+}

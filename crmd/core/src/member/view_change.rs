@@ -1,0 +1,307 @@
+//! The change of view: how members go on without others that Raft would need (safety.md, 33).
+//!
+//! It has the same steps on every [`Ground`]: gather who is here, get a proof for everybody else, and let Raft go on with the
+//! newest log among those here. The grounds differ in who may ask for it, and in what a proof must show. Fencing, evidence, the
+//! members that are spared and the holds that follow are the same for all.
+
+use crate::{
+    cause::THE_CLUSTER,
+    command::{self, Command, Severity},
+    entry::{self, Entry, Grade},
+    generation::Group,
+    ids::{NodeName, RaftId},
+    input::DeviceSays,
+    member::{
+        Local,
+        own_orders::Why,
+        takeover::{Half, names},
+    },
+    message::{Message, Proof},
+    view::Alone,
+};
+use cib::fencing::Action;
+use std::collections::BTreeSet;
+
+/// Why these members may go on.
+enum Ground {
+    /// They are half of the voters and have been members all the time. The lives of the other half must have ended.
+    Half(Half),
+    /// They are most of the members, or a person has confirmed all others. The log may be old, so those must be off now.
+    Group(Group),
+    /// Nothing can be committed without this voter, whose disk hangs. Once it is fenced, the others are a half or have a quorum.
+    HungDisk(NodeName, Action),
+    /// This person gives up the members that are missing.
+    Order(String),
+}
+
+/// What a ground needs next.
+#[derive(Default)]
+pub(super) struct Progress {
+    /// The members to fence, and how.
+    pub(super) shots: Vec<(NodeName, Action)>,
+    /// Everybody else is proven down. These are the proofs that the log does not get from the next coordinator.
+    pub(super) proofs: Option<Vec<Proof>>,
+}
+
+impl Local {
+    /// Takes the next steps, if this node has a ground.
+    pub(crate) fn view_change_step(&mut self) {
+        let Some(ground) = self.gather() else {
+            return;
+        };
+        let progress = match &ground {
+            Ground::Half(half) => self.prove_half(half),
+            Ground::Group(group) => self.prove_outsiders(group),
+            Ground::HungDisk(node, action) => Progress {
+                shots: vec![(node.clone(), *action)],
+                proofs: None,
+            },
+            Ground::Order(_) => Progress::default(),
+        };
+        for (node, action) in progress.shots {
+            self.fence_on(&ground, &node, action);
+        }
+        if let Some(proofs) = progress.proofs {
+            self.go_on(ground, proofs);
+        }
+    }
+
+    /// Makes this node lead alone on a person's order, although nothing proves that the others are down. Members that are not
+    /// heard are removed, so that they cannot come back with a diverged log.
+    pub(crate) fn take_over_for(&mut self, who: &str) {
+        // Whoever follows a coordinator cannot judge from whom it hears itself.
+        if self.is_stuck() {
+            self.go_on(Ground::Order(who.to_owned()), Vec::new());
+        }
+    }
+
+    /// Finds out who is here, and lets the grounds that do not hold stand down.
+    fn gather(&mut self) -> Option<Ground> {
+        let half = self.parted_half();
+        for (name, value) in self.takeover.attributes(&self.facts, half.as_ref()) {
+            self.set_attribute(name, value);
+        }
+        if half.is_none() && self.takeover.stand_down(&self.facts) {
+            self.orders.forget_failures();
+            self.facts.evidence.forget_failures();
+        }
+        let group = self.regroup.group_to_fence_for(&self.facts);
+        if group.is_none() {
+            for node in self.regroup.stand_down(&self.facts) {
+                let order = self
+                    .orders
+                    .order(&self.facts, &node, Action::On, Why::Absent);
+                self.fire_alone(order);
+            }
+        }
+        let hung = self.hung_disk.due(&self.facts);
+        let hung = hung.map(|(node, action)| Ground::HungDisk(node, action));
+        group.map(Ground::Group).or(half.map(Ground::Half)).or(hung)
+    }
+
+    fn prove_half(&mut self, half: &Half) -> Progress {
+        let may_fire = self.takeover.count_down(&self.facts, half, &mut self.out);
+        self.ask_about_own_access();
+        let due = half.rivals.iter().filter(|rival| {
+            let due_ms = self
+                .takeover
+                .shot_due_ms(&self.facts, &self.power, half, rival);
+            may_fire
+                && due_ms.is_some_and(|ms| ms <= self.ms() && !self.may_have_lost_race(half, ms))
+        });
+        let action = Action::of(self.options.fencing_action);
+        Progress {
+            shots: due.map(|rival| (rival.clone(), action)).collect(),
+            proofs: self
+                .takeover
+                .conclude(&self.facts, half, &mut self.out)
+                .then(Vec::new),
+        }
+    }
+
+    fn prove_outsiders(&mut self, group: &Group) -> Progress {
+        self.regroup.prove(&self.facts, group, &mut self.out)
+    }
+
+    fn fence_on(&mut self, ground: &Ground, node: &NodeName, action: Action) {
+        let why = match ground {
+            Ground::Group(_) => Why::Absent,
+            Ground::HungDisk(..) => Why::Other(format!(
+                "{THE_CLUSTER}: recovery waits for the disk of {node}, which accepts no writes"
+            )),
+            Ground::Half(_) | Ground::Order(_) => Why::Other(format!(
+                "{THE_CLUSTER}: {node} is lost and there is no quorum"
+            )),
+        };
+        let order = self.orders.order(&self.facts, node, action, why);
+        self.out.log(
+            Severity::Warning,
+            entry::intent_line(node, action, &order.origin),
+        );
+        self.fire_alone(order);
+    }
+
+    /// Asks Raft to go on. Only the newest log among those here gets their votes. A new generation begins where the others may have
+    /// a log that contradicts it, and may come back.
+    fn go_on(&mut self, ground: Ground, proofs: Vec<Proof>) {
+        match ground {
+            Ground::Half(half) => self.go_on_as_half(&half),
+            Ground::Group(group) => self.regroup.propose(&self.facts, group, proofs),
+            Ground::Order(who) => self.go_on_by_order(&who),
+            Ground::HungDisk(..) => {}
+        }
+    }
+
+    fn go_on_as_half(&mut self, half: &Half) {
+        let (facts, me, down) = (&self.facts, self.facts.me(), names(&half.rivals));
+        let text = match half.with.is_empty() {
+            true => format!("{down} is down: {me} now leads alone"),
+            false => format!("{down} are down: {me} continues with {}", names(&half.with)),
+        };
+        self.out.log(Severity::Warning, text);
+        let is_word = |node| {
+            facts
+                .proof(node)
+                .is_some_and(|proof| proof.grade == Grade::Human)
+        };
+        self.out.push(
+            if facts.state.continues() && half.with.is_empty() && half.rivals.iter().any(is_word) {
+                // The person may be wrong, and only generations find together again by themselves.
+                let generation = facts.generation_after(facts.raft.term, me);
+                Command::FoundGeneration(facts.founding(generation, &[me.clone()].into(), true))
+            } else {
+                Command::TakeOver(command::Takeover {
+                    with: facts.raft_ids_of(&half.with),
+                    down: facts.raft_ids_of(&half.rivals),
+                    facts: Vec::new(),
+                    by_person: false,
+                })
+            },
+        );
+        for rival in &half.rivals {
+            // The next coordinator need not wait to see whether it is still heard.
+            let life_number = self.life_to_end(rival);
+            self.facts.membership.end_life(rival, life_number);
+        }
+    }
+
+    fn go_on_by_order(&mut self, who: &str) {
+        let gone: Vec<(NodeName, RaftId)> = self.missing().collect();
+        if self.split_brain.distrusts_log() {
+            self.facts.state.quarantined = None;
+            self.trust();
+        }
+        let mut entries = Vec::new();
+        for (node, raft_id) in &gone {
+            let life_number = self.life_to_end(node);
+            let text = format!(
+                "{who} ordered {} to lead alone: {node} (life {life_number}) is declared down, NOT verified, and \
+                 removed from the cluster",
+                self.me()
+            );
+            self.out.log(Severity::Error, text);
+            entries.push(Entry::FenceResult {
+                intent: format!("taken-over-{raft_id}-{life_number}"),
+                target: node.clone(),
+                life_number,
+                result: Ok(Grade::Human),
+                device: who.to_owned(),
+                by: None,
+                at_s: self.now.wall_s,
+            });
+            entries.push(Entry::MemberRemoved { node: node.clone() });
+            // Nobody serves without a member that has been one all the time.
+            let may_be_ahead = !self.is_admitted() && !self.is_witness(node);
+            self.given_up.insert(node.clone(), may_be_ahead);
+        }
+        self.out.push(Command::TakeOver(command::Takeover {
+            with: BTreeSet::new(),
+            down: gone.into_iter().map(|(_, raft_id)| raft_id).collect(),
+            facts: entries,
+            by_person: true,
+        }));
+    }
+}
+
+// What others tell a node that has no quorum.
+impl Local {
+    /// Takes a person's word that a node is down, if a change of view waits for that, because nobody could commit it. Returns
+    /// whether no coordinator need hear it.
+    pub(crate) fn takes_word(&mut self, node: &NodeName, who: &str) -> bool {
+        let rivals = self
+            .parted_half()
+            .map(|half| half.rivals)
+            .unwrap_or_default();
+        let is_rival = rivals.contains(node) && !self.has_lease();
+        let is_unproven = self.has_listened() && self.down_by_word_only().contains(&node);
+        let is_outsider = self.regroup.awaits_word(&self.facts, node);
+        if is_outsider || is_unproven || is_rival && !self.is_proven_down(node) {
+            let life_number = self.life_to_end(node);
+            let text = format!(
+                "{who} declared {node} (life {life_number}) to be down: accepted, NOT verified"
+            );
+            self.out.log(Severity::Error, text);
+            self.note_down(node, Grade::Human, who);
+        }
+        if let Some(proof) = self.proof(node).filter(|_| is_unproven) {
+            // Another voter may be the one that leads.
+            for voter in self
+                .facts
+                .voter_names()
+                .iter()
+                .filter(|voter| *voter != self.facts.me())
+            {
+                self.out.send(voter, Message::Down(proof.clone()));
+            }
+        }
+        is_outsider || is_rival && rivals.iter().any(|n| n != node && !self.is_proven_down(n))
+    }
+
+    /// Handles the proof of another voter.
+    pub(crate) fn proof_received(&mut self, from: &NodeName, proof: Proof) {
+        if self.accepts_proof(from, &proof) {
+            self.facts.evidence.accept(self.ms(), proof);
+        }
+    }
+
+    fn ask_about_own_access(&mut self) {
+        if !self.has_access_to_lose() {
+            return;
+        }
+        let question = Command::AskPower {
+            target: self.me().clone(),
+            in_doubt: false,
+            timeout_ms: self.settings.power_timeout_ms,
+        };
+        let ms = self.ms();
+        if let Some(question) = self.facts.own_access.ask(ms, question) {
+            self.out.push(question);
+        }
+    }
+
+    pub(super) fn own_access_said(&mut self, said: &[DeviceSays]) {
+        let is_at_stake = self.parted_half().is_some() && self.has_access_to_lose();
+        let denial = said.iter().find(|says| {
+            is_at_stake
+                && !says.is_on
+                && self.devices.has_cut_off(&says.device, Grade::VerifiedOff)
+                && !self
+                    .wiring
+                    .is_miswired(&self.facts, &says.device, self.me())
+        });
+        if let Some(DeviceSays { device, .. }) = denial {
+            let text = format!(
+                "{} has been fenced by {device}: stopping all its resources",
+                self.me()
+            );
+            self.out.log(Severity::Error, text);
+        }
+        let ms = self.ms();
+        self.facts.own_access.answered(ms, denial.is_some());
+    }
+
+    /// What will happen to this node if it has no quorum and hears no other voter, or only its half.
+    pub(crate) fn alone_state(&self) -> Option<Alone> {
+        self.takeover.outlook(&self.facts, &self.power)
+    }
+}
