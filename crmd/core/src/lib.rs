@@ -18,9 +18,14 @@ mod node;
 mod protocol;
 
 pub use member::{
-    Identity, alerts, metrics, pauses, state,
-    transition::{UNCOUNTED, agent_action, fail_offset},
-    what_if,
+    Identity,
+    cycle::{
+        transition::{UNCOUNTED, agent_action, fail_offset},
+        what_if,
+    },
+    fencing::pauses,
+    log::state,
+    reports::{alerts, metrics},
 };
 pub use node::Node;
 pub use protocol::{
@@ -31,6 +36,8 @@ use protocol::{attributes, cause};
 
 // Short paths: every module is reached as `crate::NAME`, whichever layer it is in.
 use member::{
-    document, evaluate, executor, history, membership, promotions, recent,
-    recovery_without_fencing, status, transition,
+    cycle::{document, executor, history, promotions, status, transition},
+    isolation::recovery_without_fencing,
+    log::{evaluate, recent},
+    peers::membership,
 };

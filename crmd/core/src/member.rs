@@ -1,70 +1,17 @@
 //! What every member does, whether it coordinates or not: monitor the other members, obey the coordinator, run agents,
 //! and act on its own when it has no quorum.
 
-mod access;
-mod addresses;
-pub mod alerts;
-pub(crate) mod boots;
-mod clocks;
 mod compat;
-pub(crate) mod concerns;
-pub(crate) mod dampening;
-mod devices;
-pub(crate) mod document;
-pub(crate) mod evaluate;
-mod evidence;
-pub(crate) mod executor;
+pub(crate) mod cycle;
 mod facts;
-mod feature_level;
-mod fence_loop;
-mod fence_times;
-mod fencing;
-pub(crate) mod hand_over;
-mod hearsay;
-pub(crate) mod history;
-pub(crate) mod holds;
-mod host;
-mod hung_disk;
-mod leaving;
-mod lineage;
-pub(crate) mod membership;
-pub mod metrics;
-mod migrations;
-pub(crate) mod no_quorum;
-mod open_orders;
+pub(crate) mod fencing;
+pub(crate) mod isolation;
+pub(crate) mod log;
 mod outbox;
-mod own_access;
-pub(crate) mod own_orders;
-pub mod pauses;
-mod positions;
-mod possible_starts;
-pub(crate) mod power;
-pub(crate) mod promotions;
-pub(crate) mod quarantine;
-pub(crate) mod raft_view;
-pub(crate) mod recent;
-pub(crate) mod records;
-pub(crate) mod recovery_without_fencing;
-mod regroup;
-pub(crate) mod renamed;
-pub(crate) mod requests;
-mod sbd;
-mod showing;
-mod spared;
-mod split_brain;
-mod starting;
-pub mod state;
-pub(crate) mod status;
+pub(crate) mod peers;
+pub(crate) mod reports;
 mod steps;
-pub(crate) mod takeover;
-mod tolerance;
-pub(crate) mod transition;
-pub(crate) mod unseen;
-mod view_change;
-mod watchdog;
-pub mod what_if;
-mod wiring;
-mod witness;
+pub(crate) mod view_change;
 
 use crate::{
     attributes::UNHEARD,
@@ -77,35 +24,25 @@ use crate::{
     settings::Settings,
     view::MemberView,
 };
-use addresses::Greetings;
-use alerts::Alerts;
-use boots::Boots;
 use cib::Element;
-use concerns::Concerns;
-use dampening::Dampened;
-use devices::Devices;
-use fence_times::Stopwatch;
-use hand_over::HandOver;
-use hung_disk::HungDisk;
-use leaving::LeaveRequests;
-use membership::{Event, Reach};
-use metrics::Counters;
-use no_quorum::Isolated;
-use own_orders::OwnOrders;
-use power::Power;
-use quarantine::Quarantine;
-use recovery_without_fencing::NoQuorumForecast;
-use regroup::Regroup;
-use requests::Requests;
+use cycle::{showing::Showing, status::StatusUpdate, unseen::ProbeTimer};
+use fencing::{
+    boots::Boots, devices::Devices, fence_times::Stopwatch, own_orders::OwnOrders, power::Power,
+    watchdog::Watchdog, wiring::Wiring,
+};
+use isolation::{no_quorum::Isolated, recovery_without_fencing::NoQuorumForecast};
+use log::{dampening::Dampened, quarantine::Quarantine, requests::Requests};
+use peers::{
+    addresses::Greetings,
+    hand_over::HandOver,
+    leaving::LeaveRequests,
+    membership::{Event, Reach},
+    starting::Startup,
+};
+use reports::{alerts::Alerts, concerns::Concerns, metrics::Counters};
 use scheduler::Options;
-use showing::Showing;
-use starting::Startup;
-use status::StatusUpdate;
 use std::{collections::BTreeMap, ops::Deref};
-use takeover::Takeover;
-use unseen::ProbeTimer;
-use watchdog::Watchdog;
-use wiring::Wiring;
+use view_change::{hung_disk::HungDisk, regroup::Regroup, takeover::Takeover};
 
 pub(crate) use facts::Facts;
 pub(crate) use outbox::Outbox;
@@ -263,9 +200,9 @@ impl Local {
     pub(crate) fn configuration_changed(&mut self) {
         self.facts.options = Options::of(&self.state.cib, self.now.wall_s);
         self.facts.devices = Devices::of(&self.state.cib);
-        self.facts.holds = holds::Holds::of(&self.state.cib);
-        self.facts.unmanaged = spared::Unmanaged::of(&self.state.cib);
-        self.facts.primitives = renamed::primitive_ids(&self.state.cib);
+        self.facts.holds = view_change::holds::Holds::of(&self.state.cib);
+        self.facts.unmanaged = view_change::spared::Unmanaged::of(&self.state.cib);
+        self.facts.primitives = cycle::renamed::primitive_ids(&self.state.cib);
         self.alerts.log_mistakes(&self.facts, &mut self.out);
         self.power.ask_anew();
         self.rehearse_soon();
@@ -416,7 +353,9 @@ impl Local {
     /// Passes an order to the executor. Returns whether it was accepted.
     pub(crate) fn order(&mut self, from: &NodeName, term: Term, life: &Life, order: Order) -> bool {
         let erased = match &order.kind {
-            OrderKind::Forget { resource } if order.transition_key == unseen::BY_OPERATOR => {
+            OrderKind::Forget { resource }
+                if order.transition_key == cycle::unseen::BY_OPERATOR =>
+            {
                 Some(resource.clone())
             }
             _ => None,

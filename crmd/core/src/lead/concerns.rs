@@ -5,8 +5,8 @@ use crate::{
     ids::NodeName,
     member::{
         Local,
-        concerns::{CERTAIN_MS, Finding, LASTING_MS, SLOW_MS, finding, pause_ends},
-        document::Standing,
+        cycle::document::Standing,
+        reports::concerns::{CERTAIN_MS, Finding, LASTING_MS, SLOW_MS, finding, pause_ends},
     },
     view::Waits,
 };

@@ -17,7 +17,7 @@ use super::{
 use crate::{
     ids::NodeName,
     invariant::{Checked, ensure},
-    member::{Facts, Local, transition::Transition},
+    member::{Facts, Local, cycle::transition::Transition},
 };
 use std::collections::BTreeSet;
 

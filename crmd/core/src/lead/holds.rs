@@ -1,4 +1,4 @@
-//! Begins and ends [holds](crate::member::holds) (safety.md, 36). This file gathers what `upkeep` and `advice` need to know.
+//! Begins and ends [holds](crate::member::view_change::holds) (safety.md, 36). This file gathers what `upkeep` and `advice` need to know.
 
 mod advice;
 mod upkeep;
@@ -12,8 +12,8 @@ use crate::{
     ids::NodeName,
     member::{
         Facts,
-        concerns::Finding,
-        holds::{Promotable, tickets},
+        reports::concerns::Finding,
+        view_change::holds::{Promotable, tickets},
     },
 };
 use cib::Element;

@@ -6,7 +6,7 @@ use crate::{
     entry::Entry,
     history,
     ids::NodeName,
-    member::renamed,
+    member::cycle::renamed,
 };
 
 impl Lead<'_> {

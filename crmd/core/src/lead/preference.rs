@@ -1,5 +1,5 @@
 //! With an even number of voters, the half that runs the more important resources should survive if they lose each other. That is
-//! committed in advance, because by then they can no longer agree ([`crate::member::takeover`]).
+//! committed in advance, because by then they can no longer agree ([`crate::member::view_change::takeover`]).
 
 use super::Lead;
 

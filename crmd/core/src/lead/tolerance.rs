@@ -10,7 +10,7 @@ use crate::{
     level::Level,
     member::{
         Local,
-        concerns::{Finding, LASTING_MS, finding},
+        reports::concerns::{Finding, LASTING_MS, finding},
     },
     tolerance::Tolerance,
 };

@@ -7,7 +7,7 @@ use crate::{
     ids::{NodeName, RaftId},
     invariant::{Checked, ensure},
     lead::RETRY_MS,
-    member::{Facts, Outbox, power::Power},
+    member::{Facts, Outbox, fencing::power::Power},
 };
 use cib::fencing::Action;
 use rooms::Room;

@@ -8,7 +8,7 @@ use crate::{
     entry::{Entry, Grade, Keys, Member},
     ids::{NodeName, RaftId, RequestId},
     input::ProposeError,
-    member::unseen::BY_OPERATOR,
+    member::cycle::unseen::BY_OPERATOR,
     message::{Message, OrderKind},
     recent::Recent,
     record::Record,

@@ -1,6 +1,6 @@
 //! Converts released types, which cannot grow, into their successors.
 
-use super::devices::Devices;
+use super::fencing::devices::Devices;
 use crate::{confirmation::Confirmation, entry::Grade};
 use cib::{Element, fencing::Action};
 use serde::{

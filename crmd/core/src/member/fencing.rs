@@ -2,6 +2,21 @@
 //! and every outcome through `shot_done` into the evidence. An order is on record before it is given: as an intent in the log, or
 //! among the open orders. Nothing is stored here.
 
+pub(super) mod access;
+pub(crate) mod boots;
+pub(super) mod devices;
+pub(super) mod evidence;
+pub(super) mod fence_loop;
+pub(super) mod fence_times;
+pub(super) mod open_orders;
+pub(super) mod own_access;
+pub(crate) mod own_orders;
+pub mod pauses;
+pub(crate) mod power;
+pub(super) mod sbd;
+pub(super) mod watchdog;
+pub(super) mod wiring;
+
 use crate::{
     attributes::OPEN_ORDERS,
     command::{FenceOrder, Severity},
@@ -12,8 +27,10 @@ use crate::{
     level::Level,
     member::{
         Local,
-        open_orders::OpenOrders,
-        own_orders::{AGAIN_MS, FenceRequest},
+        fencing::{
+            open_orders::OpenOrders,
+            own_orders::{AGAIN_MS, FenceRequest},
+        },
     },
     membership::Event,
     message::{Beat, Message, Proof},

@@ -6,7 +6,7 @@ use crate::{
     entry::Entry,
     ids::{Life, NodeName},
     input::ClientId,
-    member::{Local, concerns::Finding, split_brain::Rival},
+    member::{Local, reports::concerns::Finding, view_change::split_brain::Rival},
     membership::Membership,
     message::Beat,
     pauses::PauseEnds,
@@ -42,7 +42,7 @@ impl Local {
     /// Distrusts this node's log because it has diverged from the cluster's.
     pub(crate) fn distrust(&mut self) {
         self.facts.split_brain.set_distrust(true);
-        self.facts.state.quarantined = Some(super::state::DIVERGED.to_owned());
+        self.facts.state.quarantined = Some(crate::state::DIVERGED.to_owned());
     }
 
     /// Trusts the log again: the complete state of the other cluster has arrived, or an operator chose to keep this

@@ -4,6 +4,14 @@
 //! newest log among those here. The grounds differ in who may ask for it, and in what a proof must show. Fencing, evidence, the
 //! members that are spared and the holds that follow are the same for all.
 
+pub(crate) mod holds;
+pub(super) mod hung_disk;
+pub(super) mod lineage;
+pub(super) mod regroup;
+pub(super) mod spared;
+pub(super) mod split_brain;
+pub(crate) mod takeover;
+
 use crate::{
     cause::THE_CLUSTER,
     command::{self, Command, Severity},
@@ -13,8 +21,8 @@ use crate::{
     input::DeviceSays,
     member::{
         Local,
-        own_orders::Why,
-        takeover::{Half, names},
+        fencing::own_orders::Why,
+        view_change::takeover::{Half, names},
     },
     message::{Message, Proof},
     view::Alone,
@@ -36,7 +44,7 @@ enum Ground {
 
 /// What a ground needs next.
 #[derive(Default)]
-pub(super) struct Progress {
+pub(crate) struct Progress {
     /// The members to fence, and how.
     pub(super) shots: Vec<(NodeName, Action)>,
     /// Everybody else is proven down. These are the proofs that the log does not get from the next coordinator.

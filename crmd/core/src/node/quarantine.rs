@@ -1,9 +1,9 @@
-//! Carries out the way out of quarantine ([`crate::member::quarantine`]).
+//! Carries out the way out of quarantine ([`crate::member::log::quarantine`]).
 
 use super::Node;
 use crate::{
-    command::Severity, entry::Entry, ids::NodeName, member::hand_over::HandOver, message::Message,
-    state::Replicated,
+    command::Severity, entry::Entry, ids::NodeName, member::peers::hand_over::HandOver,
+    message::Message, state::Replicated,
 };
 
 /// Number of blank entries to append for each state request.

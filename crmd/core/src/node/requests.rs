@@ -8,7 +8,7 @@ use crate::{
     input::ClientId,
     lead::Origin,
     level::Level,
-    member::{Local, own_orders::FenceRequest},
+    member::{Local, fencing::own_orders::FenceRequest},
     message::Message,
     request::{RefusalKind, Request, Response, refused},
 };

@@ -3,7 +3,7 @@
 use crate::{
     command::Severity,
     ids::NodeName,
-    member::{Facts, Outbox, boots::Boots},
+    member::{Facts, Outbox, fencing::boots::Boots},
     membership::Reach,
 };
 use std::collections::BTreeMap;

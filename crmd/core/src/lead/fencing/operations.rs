@@ -15,7 +15,7 @@ use crate::{
         proposals::{Proposals, Purpose},
         queries::Queries,
     },
-    member::{Facts, Outbox, own_orders::LAST_NODE},
+    member::{Facts, Outbox, fencing::own_orders::LAST_NODE},
     membership::Reach,
     state::Intent,
 };

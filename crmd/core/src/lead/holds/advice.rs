@@ -5,9 +5,11 @@ use crate::{
     generation::STALE_DATA,
     ids::NodeName,
     member::{
-        concerns::{CERTAIN_MS, Finding, LASTING_MS, SLOW_MS, finding},
-        holds::{Kind, Promotable, tickets},
-        takeover::names,
+        reports::concerns::{CERTAIN_MS, Finding, LASTING_MS, SLOW_MS, finding},
+        view_change::{
+            holds::{Kind, Promotable, tickets},
+            takeover::names,
+        },
     },
 };
 use cib::Element;

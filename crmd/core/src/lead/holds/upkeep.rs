@@ -6,7 +6,7 @@
 use crate::{
     broken::{self, Breakage},
     ids::NodeName,
-    member::holds::{self, Hold, Holds, Kind, Promotable, carried::Carried, tickets},
+    member::view_change::holds::{self, Hold, Holds, Kind, Promotable, carried::Carried, tickets},
 };
 use cib::Element;
 use std::collections::{BTreeMap, BTreeSet};
@@ -237,7 +237,7 @@ impl Cluster<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::member::holds::tests::configuration;
+    use crate::member::view_change::holds::tests::configuration;
 
     const DB: &str = "db-clone";
 

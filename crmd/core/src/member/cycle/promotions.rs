@@ -1,0 +1,44 @@
+//! Remembers what was promoted in lives that have ended, because the next coordinator must know it (safety.md, 8).
+
+use crate::{attributes::LOST_PROMOTIONS, history, ids::NodeName, member::Local};
+use cib::Element;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The resources that a node recorded as promoted on machines whose lives have ended, read from its attributes. They
+/// may have been promoted elsewhere since.
+pub(crate) fn lost_promotions(attributes: &BTreeMap<String, String>) -> impl Iterator<Item = &str> {
+    let lost = attributes.get(LOST_PROMOTIONS);
+    lost.into_iter().flat_map(|names| names.split(' '))
+}
+
+impl Local {
+    /// Records what was promoted in a life that has ended, for the next coordinator.
+    pub(crate) fn note_lost_promotions(&mut self, node: &NodeName, ended: u64) {
+        let known = self.others.get(node);
+        let known = known.filter(|k| k.stamp.life.number <= ended);
+        let histories = known.into_iter().flat_map(|k| k.resources.values());
+        self.note_promotions(&histories.cloned().collect::<Vec<_>>());
+    }
+
+    /// Records what a leaving node left promoted: if it is lost before it comes back, its own histories no longer show
+    /// that.
+    pub(crate) fn note_left_promoted(&mut self, detached: &[String]) {
+        let histories = detached.iter().map(|xml| history::read(None, xml));
+        self.note_promotions(&histories.collect::<Vec<_>>());
+    }
+
+    fn note_promotions(&mut self, histories: &[Element]) {
+        let is_promoted = |history: &&Element| {
+            let before = history::before_its_end(history);
+            scheduler::history::is_promoted(before.as_ref().unwrap_or(history))
+        };
+        let promoted = histories.iter().filter(is_promoted);
+        let mut lost: BTreeSet<&str> = promoted.filter_map(|h| h.id()).collect();
+        if lost.is_empty() {
+            return;
+        }
+        lost.extend(lost_promotions(&self.own.status().attributes));
+        let lost = lost.into_iter().collect::<Vec<_>>().join(" ");
+        self.set_attribute(LOST_PROMOTIONS, Some(lost));
+    }
+}

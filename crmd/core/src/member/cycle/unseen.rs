@@ -1,0 +1,146 @@
+//! Resources that may run here although this node's histories do not show them: an operator has erased the history
+//! (refresh), or the resource was deleted while the node was away.
+//!
+//! As long as they are unsettled, every other node is told: nobody may take the missing history for a stopped resource
+//! (safety.md, 8).
+
+use crate::{
+    attributes::UNSEEN,
+    broken::{self, Breakage},
+    command::AgentAction,
+    evaluate,
+    ids::NodeName,
+    member::Facts,
+    recovery_without_fencing::without_instance,
+};
+use cib::{
+    Element,
+    options::{Setting, node, resource},
+    value,
+};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// How long the coordinator has to probe for a resource before the node does it by itself. The coordinator does not
+/// while a node is being fenced, or where `resource-discovery` forbids it.
+const COORDINATOR_PROBES_MS: u64 = 10_000;
+
+/// Stands in place of a transition key in the orders of an operator's clean-up.
+pub(crate) const BY_OPERATOR: &str = "operator";
+
+/// The wait for the coordinator's probes.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ProbeTimer {
+    /// Since when something may run here that no history shows.
+    since_ms: Option<u64>,
+}
+
+impl ProbeTimer {
+    /// Returns what may run here without a history, for the others. What is being migrated here is known to them.
+    pub(crate) fn update(&mut self, facts: &Facts, has_seen_all: bool) -> Option<String> {
+        let names: BTreeSet<String> = match has_seen_all {
+            true => BTreeSet::new(),
+            false => {
+                let unseen = facts
+                    .unseen()
+                    .into_iter()
+                    .filter(|by| by.operation != "stop");
+                unseen
+                    .map(|by| without_instance(&by.resource).to_owned())
+                    .collect()
+            }
+        };
+        let since_ms = (!names.is_empty()).then_some(facts.ms());
+        self.since_ms = self.since_ms.or(since_ms).filter(|_| !names.is_empty());
+        let names = names.into_iter().collect::<Vec<_>>().join(" ");
+        Some(names).filter(|names| !names.is_empty())
+    }
+
+    /// The probes that no coordinator orders.
+    pub(crate) fn due(&self, facts: &Facts) -> Vec<AgentAction> {
+        let forgets = broken::is(Breakage::DeletedIsForgotten);
+        let Some(since_ms) = self.since_ms.filter(|_| !facts.exiting && !forgets) else {
+            return Vec::new();
+        };
+        let nobody_else = !facts.options.probes
+            || facts.is_leaving(facts.me())
+            || facts.ms() >= since_ms + COORDINATOR_PROBES_MS;
+        facts.unseen_probes(|resource| nobody_else || !facts.is_configured(resource))
+    }
+
+    /// When the coordinator has had enough time to probe.
+    pub(crate) fn deadline(&self, facts: &Facts) -> Option<u64> {
+        let due_ms = self.since_ms? + COORDINATOR_PROBES_MS;
+        (due_ms > facts.ms()).then_some(due_ms)
+    }
+}
+
+impl Facts {
+    /// The actions that settle whether anything runs here that the histories do not show. A node that has left erased
+    /// its histories: what still runs there does so with everybody's knowledge.
+    pub(crate) fn unseen(&self) -> Vec<AgentAction> {
+        let me = self.state.members.get(self.me());
+        match me.is_some_and(|m| m.left) {
+            true => Vec::new(),
+            false => self.executor.unseen(&self.own),
+        }
+    }
+
+    /// Whether the cluster is told not to stop deleted resources on this node.
+    pub(crate) fn leaves_deleted_alone(&self) -> bool {
+        let cib = &self.state.cib;
+        let values = |parent: Option<&Element>, kind: &str| {
+            let read = |parent| scheduler::named_values(cib, parent, kind, self.now.wall_s);
+            parent.map(read).unwrap_or_default()
+        };
+        let says = |values: &BTreeMap<String, String>, option: &Setting| {
+            values
+                .get(option.name)
+                .and_then(|text| value::boolean(text))
+        };
+        let of_node = values(evaluate::listed(cib, self.me()), "instance_attributes");
+        let defaults = cib
+            .child("configuration")
+            .and_then(|c| c.child("rsc_defaults"));
+        let defaults = values(defaults, "meta_attributes");
+        let transient = says(&self.own.status().attributes, &node::MAINTENANCE);
+        !self.options.stop_removed
+            || self.options.maintenance
+            || transient.or(says(&of_node, &node::MAINTENANCE)) == Some(true)
+            || says(&defaults, &resource::MAINTENANCE) == Some(true)
+            || says(&defaults, &resource::IS_MANAGED) == Some(false)
+    }
+
+    /// Whether a node has reported that this resource may run there, although no history shows that.
+    pub(crate) fn may_run_unseen(&self, node: &NodeName, resource: &str) -> bool {
+        self.unseen_on(node).any(|name| name == resource) || self.may_have_arrived(node, resource)
+    }
+
+    /// What may run on a node without a history.
+    pub(crate) fn unseen_on(&self, node: &NodeName) -> impl Iterator<Item = &str> {
+        self.named_by(node, UNSEEN)
+    }
+
+    /// The words in an attribute of a node.
+    pub(crate) fn named_by(
+        &self,
+        node: &NodeName,
+        attribute: &'static str,
+    ) -> impl Iterator<Item = &str> {
+        let names = self
+            .status_of(node)
+            .and_then(|k| k.attributes.get(attribute));
+        names.into_iter().flat_map(|names| names.split(' '))
+    }
+
+    /// The probes for resources that may be running here unseen and that `concerns` names. Those being migrated here
+    /// are already in the scheduler's input.
+    pub(crate) fn unseen_probes(&self, concerns: impl Fn(&str) -> bool) -> Vec<AgentAction> {
+        let mut unseen = self.unseen();
+        unseen.retain(|by| {
+            by.operation != "stop"
+                && !self.executor.is_busy_with(&by.resource)
+                && concerns(&by.resource)
+        });
+        unseen
+    }
+}

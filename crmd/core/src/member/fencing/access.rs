@@ -1,0 +1,206 @@
+//! Nodes that a device has cut off from their storage or their network, and has left running (safety.md, 39).
+
+use super::devices::Devices;
+use crate::{
+    attributes::UNFENCED,
+    entry::FenceRecord,
+    ids::NodeName,
+    member::{
+        Facts,
+        cycle::document,
+        reports::concerns::{CERTAIN_MS, Finding, finding},
+    },
+};
+use cib::{
+    Element,
+    fencing::{Action, Kind},
+};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+
+/// How long after a failed unfencing the next one begins. It is not below the longest delay between attempts, which would hold up starts.
+const UNFENCE_AGAIN_S: u64 = 30;
+
+/// Each node and device where the access was taken away, and not given back.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct CutOff(BTreeSet<(NodeName, String)>);
+
+impl CutOff {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(crate) fn forget(&mut self, node: &NodeName) {
+        self.0.retain(|(cut, _)| cut != node);
+    }
+
+    /// Follows the result of a fencing or an unfencing.
+    pub(crate) fn note(&mut self, cib: &Element, record: &FenceRecord) {
+        if !matches!(record.result, Some(Ok(_))) || record.device.is_empty() {
+            return;
+        }
+        for device in Devices::of(cib).among(&record.device, Kind::Access) {
+            let pair = (record.target.clone(), device.to_owned());
+            match record.action().fences() {
+                true => self.0.insert(pair),
+                false => self.0.remove(&pair),
+            };
+        }
+    }
+}
+
+impl Facts {
+    /// A configured device that has cut a node off.
+    fn cut_off_by(&self, node: &NodeName) -> Option<&str> {
+        let mut all = self.state.cut_off.0.iter();
+        let (_, device) =
+            all.find(|(cut, device)| cut == node && self.devices.kind_of(device) == Kind::Access)?;
+        Some(device)
+    }
+
+    /// The device from which only a person gets a node's access back. The node stays in standby until then.
+    pub(super) fn awaits_unfencing(&self, node: &NodeName) -> Option<&str> {
+        self.cut_off_by(node)
+            .filter(|_| !self.devices.provide_unfencing())
+    }
+
+    /// Whether these devices may rightly report a running node as off.
+    pub(super) fn may_lack_access(&self, node: &NodeName, devices: &str) -> bool {
+        let is_being_fenced = self
+            .state
+            .intents
+            .values()
+            .any(|intent| intent.target == *node)
+            || self.is_shot_at(node);
+        self.devices.among(devices, Kind::Access).next().is_some()
+            && (is_being_fenced
+                || self.cut_off_by(node).is_some()
+                || self.is_yet_to_be_unfenced(node))
+    }
+
+    /// Whether the life that was cut off is still heard.
+    pub(crate) fn runs_on_cut_off(&self, node: &NodeName) -> bool {
+        if node == self.me() && self.own_access.is_lost() {
+            return true;
+        }
+        let ended = self.state.members.get(node).map_or(0, |m| m.ended);
+        self.cut_off_by(node).is_some()
+            && self
+                .identity_of(node)
+                .is_some_and(|i| i.life.number <= ended)
+            && (node == self.me()
+                || self.ms() < self.word_ms(node) + self.settings.acknowledged_silence_ms)
+    }
+
+    /// Reads the action that a person has asked for.
+    ///
+    /// # Errors
+    /// It is unknown, or would let a node write again whose resources have been started elsewhere.
+    pub(crate) fn requested_action(&self, node: &NodeName, word: &str) -> Result<Action, String> {
+        let action = Action::parse(word)
+            .ok_or_else(|| format!("unknown fencing action '{word}': use reboot, off or on"))?;
+        match action == Action::On && self.runs_on_cut_off(node) {
+            true => Err(format!(
+                "{node} has not stopped its resources since it was fenced, and would write beside their new node: reboot it first"
+            )),
+            false => Ok(action),
+        }
+    }
+
+    /// The nodes that wait for a person to reboot them, or to give them their access.
+    pub(crate) fn lack_of_access(&self) -> impl Iterator<Item = Finding> {
+        let members = self.state.members.iter().filter(|_| self.leads.is_some());
+        let found = members.filter_map(|(node, member)| match member.is_active() {
+            true => self.needs_unfencing(node),
+            false => self.needs_reboot(node).filter(|_| !member.left),
+        });
+        found.map(Finding::hidden)
+    }
+
+    fn needs_unfencing(&self, node: &NodeName) -> Option<Finding> {
+        let why = match self.failed_unfencing(node) {
+            Some((_, reason)) => format!("its unfencing has failed ({reason})"),
+            None => format!(
+                "fence device {} has taken its access away",
+                self.awaits_unfencing(node)?
+            ),
+        };
+        let what = format!("{node} stays in standby, because {why}");
+        Some(finding(
+            "unfence",
+            node,
+            CERTAIN_MS,
+            what,
+            format!("stonith_admin --unfence {node}"),
+        ))
+    }
+
+    fn needs_reboot(&self, node: &NodeName) -> Option<Finding> {
+        let device = self.cut_off_by(node)?;
+        let what = format!(
+            "Fence device {device} has taken the access of {node} away, and {node} cannot join until it has rebooted"
+        );
+        Some(finding("reboot", node, CERTAIN_MS, what, format!("reboot {node}")).perhaps_slow())
+    }
+
+    /// The last attempt to give an idle node its access, with the reason, if it has failed.
+    pub(crate) fn failed_unfencing(&self, node: &NodeName) -> Option<(&FenceRecord, &str)> {
+        if !self.is_yet_to_be_unfenced(node) || !self.is_present(node) {
+            return None;
+        }
+        let last = self
+            .state
+            .fencing_to_tell()
+            .find(|r| r.target == *node && r.result.is_some())?;
+        let reason = last.result.as_ref()?.as_ref().err()?;
+        let is_busy = self
+            .status_of(node)?
+            .resources
+            .values()
+            .any(|h| h.attr("class") != Some("stonith") && scheduler::history::is_running(h));
+        (last.action() == Action::On && !is_busy).then_some((last, reason))
+    }
+
+    /// Whether a node is left in standby until it is unfenced. Otherwise each attempt would stop the resources that prefer it.
+    pub(super) fn is_passed_over(&self, node: &NodeName) -> bool {
+        let serves = |other| self.is_present(other) && !self.is_yet_to_be_unfenced(other);
+        self.failed_unfencing(node).is_some() && self.state.members.keys().any(serves)
+    }
+
+    /// Whether such a node is not even probed for now. Its probes wait for its unfencing, and every start waits for the probes.
+    pub(crate) fn rests_from_unfencing(&self, node: &NodeName) -> bool {
+        self.is_passed_over(node)
+            && self
+                .failed_unfencing(node)
+                .is_some_and(|(record, _)| self.fencing_age_s(record) < UNFENCE_AGAIN_S)
+    }
+
+    fn is_yet_to_be_unfenced(&self, node: &NodeName) -> bool {
+        self.devices.provide_unfencing()
+            && self
+                .status_of(node)
+                .is_none_or(|status| !status.attributes.contains_key(UNFENCED))
+    }
+
+    /// Whether a device could take this node's access away.
+    pub(crate) fn has_access_to_lose(&self) -> bool {
+        self.options.fencing
+            && self.devices.any_is(Kind::Access)
+            && self.cut_off_by(self.me()).is_none()
+            && !self.is_yet_to_be_unfenced(self.me())
+    }
+}
+
+/// The document by which a node that is cut off stops its resources. Nothing will switch it off, and they already run elsewhere. So a
+/// stop that has failed, as it may without the storage, must not hold up the others, such as that of an address.
+pub(crate) fn past_failed_stops(mut cib: Element) -> Element {
+    fn excuse(element: &mut Element) {
+        if element.attr("operation") == Some("stop") && element.attr("op-status") != Some("-1") {
+            element.set_attr("rc-code", "0");
+            element.set_attr("op-status", "0");
+        }
+        element.children_mut().for_each(excuse);
+    }
+    cib.child_mut("status").into_iter().for_each(excuse);
+    document::without_fencing(cib)
+}

@@ -1,0 +1,180 @@
+//! What the core needs to know of the configured fence devices. Which one serves which node is stonithd's business.
+
+use crate::entry::Grade;
+use cib::{
+    Element, dates,
+    fencing::Kind,
+    options::{OUT_OF_SERVICE_UNTIL, fencing::HOST_LIST},
+};
+use std::collections::BTreeMap;
+
+/// The fence devices in the configuration.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Devices {
+    by_id: BTreeMap<String, Device>,
+    /// Changes whenever a device or a level is added, removed or changed.
+    pub(crate) setup: String,
+}
+
+#[derive(Clone, Debug)]
+struct Device {
+    setup: String,
+    kind: Kind,
+    parameters: BTreeMap<String, String>,
+    provides_unfencing: bool,
+    out_until_s: Option<i64>,
+}
+
+impl Devices {
+    pub(crate) fn of(cib: &Element) -> Self {
+        let resources = cib.child("configuration");
+        let resources = resources.and_then(|c| c.child("resources"));
+        let all = || resources.into_iter().flat_map(Element::descendants);
+        let is_stonith = |e: &Element| e.attr("class") == Some("stonith");
+        let templates = all().filter(|e| e.name() == "template" && is_stonith(e));
+        let templates: BTreeMap<_, _> = templates.filter_map(|t| Some((t.id()?, t))).collect();
+        let devices = all().filter(|e| e.name() == "primitive").filter_map(|own| {
+            let template = own.attr("template").and_then(|id| templates.get(id));
+            let parts: Vec<&Element> = template.copied().into_iter().chain([own]).collect();
+            let id = own.id().filter(|_| parts.iter().any(|e| is_stonith(e)))?;
+            Some((id.to_owned(), Device::of(&parts)))
+        });
+        let by_id: BTreeMap<String, Device> = devices.collect();
+        let levels = cib.child("configuration");
+        let levels = levels.and_then(|c| c.child("fencing-topology"));
+        let levels = levels.into_iter().flat_map(Element::children);
+        let devices = by_id.iter().map(|(id, d)| (&**id, &*d.setup));
+        let setup = digest(devices.chain(levels.flat_map(Element::attrs)));
+        Self { by_id, setup }
+    }
+
+    pub(crate) fn ids(&self) -> impl Iterator<Item = &str> {
+        self.by_id.keys().map(String::as_str)
+    }
+
+    /// Changes whenever the type or the parameters of this device change. Empty if it is not configured.
+    pub(crate) fn setup_of(&self, id: &str) -> &str {
+        self.by_id.get(id).map_or("", |d| &d.setup)
+    }
+
+    /// What a device does. One that was registered by hand is taken to switch power.
+    pub(crate) fn kind_of(&self, id: &str) -> Kind {
+        self.by_id.get(id).map_or(Kind::Power, |d| d.kind)
+    }
+
+    /// Whether a device has no host list, or one that names a node.
+    pub(super) fn may_serve(&self, id: &str, node: &str) -> bool {
+        let list = self
+            .by_id
+            .get(id)
+            .and_then(|d| HOST_LIST.text(&d.parameters));
+        list.is_none_or(|list| {
+            list.split([' ', ',', ';'])
+                .any(|name| name.eq_ignore_ascii_case(node))
+        })
+    }
+
+    /// Whether there are devices, but none of a kind that is asked about a node.
+    pub(super) fn are_never_asked(&self) -> bool {
+        !self.by_id.is_empty() && !self.any_is(Kind::Power) && !self.any_is(Kind::Access)
+    }
+
+    pub(crate) fn any_is(&self, kind: Kind) -> bool {
+        self.of_kind(kind).next().is_some()
+    }
+
+    /// The ids and parameters of the devices of a kind.
+    pub(super) fn of_kind(
+        &self,
+        kind: Kind,
+    ) -> impl Iterator<Item = (&str, &BTreeMap<String, String>)> {
+        let all = self.by_id.iter().filter(move |(_, d)| d.kind == kind);
+        all.map(|(id, d)| (id.as_str(), &d.parameters))
+    }
+
+    /// The devices of a kind in a level that has acted or answered.
+    pub(crate) fn among<'a>(&self, level: &'a str, kind: Kind) -> impl Iterator<Item = &'a str> {
+        ids_in(level).filter(move |id| self.kind_of(id) == kind)
+    }
+
+    /// Whether a level has verified that a node has lost its access, and has left it running.
+    pub(crate) fn has_cut_off(&self, level: &str, grade: Grade) -> bool {
+        grade == Grade::VerifiedOff && self.guard_only_access(level)
+    }
+
+    /// Whether a level acts on a node's access, and leaves the machine alone.
+    pub(crate) fn guard_only_access(&self, level: &str) -> bool {
+        let has = |kind| self.among(level, kind).next().is_some();
+        has(Kind::Access) && !has(Kind::Power) && !has(Kind::Message)
+    }
+
+    /// Whether a device of this level is told to reboot a machine in one step.
+    pub(super) fn cycle(&self, level: &str) -> bool {
+        let mut devices = ids_in(level).filter_map(|id| self.by_id.get(id));
+        devices.any(|d| {
+            d.parameters
+                .get("method")
+                .is_some_and(|method| method.eq_ignore_ascii_case("cycle"))
+        })
+    }
+
+    /// Whether the scheduler has every node unfenced before it starts anything there.
+    pub(super) fn provide_unfencing(&self) -> bool {
+        self.by_id.values().any(|d| d.provides_unfencing)
+    }
+
+    /// The devices that are out of service, with the seconds until they are used again.
+    pub(crate) fn resting(&self, now_s: i64) -> impl Iterator<Item = (&str, u64)> {
+        self.by_id.iter().filter_map(move |(id, device)| {
+            let left_s = u64::try_from(device.out_until_s?.saturating_sub(now_s)).ok()?;
+            (left_s > 0).then_some((&**id, left_s))
+        })
+    }
+}
+
+impl Device {
+    /// `parts`: its template, if it has one, and its primitive.
+    fn of(parts: &[&Element]) -> Self {
+        let pairs = |set: &'static str| {
+            let sets = parts.iter().flat_map(move |e| e.children_named(set));
+            let pairs = sets.flat_map(Element::children);
+            pairs.filter_map(|pair| {
+                Some((
+                    pair.attr("name")?.to_owned(),
+                    pair.attr("value")?.to_owned(),
+                ))
+            })
+        };
+        let meta: BTreeMap<String, String> = pairs("meta_attributes").collect();
+        let kind = parts.iter().find_map(|e| e.attr("type"));
+        let kind = kind.unwrap_or_default();
+        let parameters: BTreeMap<String, String> = pairs("instance_attributes").collect();
+        let until = meta.get(OUT_OF_SERVICE_UNTIL);
+        Self {
+            setup: digest(
+                parameters
+                    .iter()
+                    .map(|(name, value)| (&**name, &**value))
+                    .chain([("", kind)]),
+            ),
+            kind: Kind::of(kind, &parameters, &meta),
+            provides_unfencing: meta.get("provides").is_some_and(|what| what == "unfencing"),
+            parameters,
+            out_until_s: until.and_then(|until| dates::parse_moment(until, 0)),
+        }
+    }
+}
+
+/// The ids in the name of a level that has acted or answered, such as `pdu1 and pdu2`.
+pub(crate) fn ids_in(level: &str) -> impl Iterator<Item = &str> {
+    let words = level.split([' ', ',', '+']);
+    words.filter(|word| !word.is_empty() && *word != "and")
+}
+
+fn digest<'a>(pairs: impl Iterator<Item = (&'a str, &'a str)>) -> String {
+    let all = pairs.fold(Element::new("setup"), |all, (name, value)| {
+        let pair = Element::new("pair").with_attr("name", name);
+        all.with_child(pair.with_attr("value", value))
+    });
+    cib::digest::sha256(&all)
+}

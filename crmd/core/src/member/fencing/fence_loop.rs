@@ -1,0 +1,112 @@
+//! Notices a node that the cluster fences again and again. If that is because resources fail there, it boots, gets them
+//! back and is fenced again, without end. So it stays in standby for longer each time. It is admitted all the same:
+//! it may be needed to take over.
+//!
+//! Standby does not help if a probe fails after every boot, and then the stop. So a node that is fenced once more is not probed
+//! while it waits either. If that is so on every node, none could take over, and a failed stop blocks only its resource meanwhile.
+
+use crate::{
+    cause::Cause,
+    entry::FenceRecord,
+    ids::NodeName,
+    member::{Facts, cycle::document::Standing},
+    status::HeldStatus,
+    view::FenceLoop,
+};
+use std::borrow::Cow;
+
+/// From this many fencings within [`WITHIN_S`], it is a loop.
+const TIMES: usize = 3;
+const WITHIN_S: u64 = 3_600;
+/// How often the delay is doubled at most.
+const DOUBLINGS: usize = 4;
+
+impl Facts {
+    /// Whether a node has to wait before it gets resources again.
+    pub(crate) fn waits_out_loop(&self, node: &NodeName) -> bool {
+        self.fence_loop(node).is_some_and(|l| l.waits_ms > 0)
+    }
+
+    /// Whether fencing would only keep all nodes rebooting. A lost node always needs it.
+    pub(crate) fn all_loop(&self, standings: &[(NodeName, Standing)]) -> bool {
+        let mut up = standings
+            .iter()
+            .filter(|(node, standing)| {
+                !self.is_witness(node) && !matches!(standing, Standing::Offline | Standing::Joining)
+            })
+            .peekable();
+        up.peek().is_some()
+            && up.all(|(node, standing)| {
+                *standing == Standing::Online && self.loops_despite_standby(node)
+            })
+    }
+
+    fn loops_despite_standby(&self, node: &NodeName) -> bool {
+        self.waits_out_loop(node) && for_failures(&self.recent_fencing(node)) > TIMES
+    }
+
+    /// The status of an online node as the document shows it: in standby while it waits, if another node can serve, and
+    /// while it lacks its access.
+    pub(crate) fn status_of_online(
+        &self,
+        node: &NodeName,
+        standings: &[(NodeName, Standing)],
+    ) -> Option<Cow<'_, HeldStatus>> {
+        let mut status = Cow::Borrowed(self.status_of(node)?);
+        let serves = |(other, standing): &(NodeName, Standing)| {
+            *standing == Standing::Online && !self.is_witness(other) && !self.waits_out_loop(other)
+        };
+        let loops = self.waits_out_loop(node) && standings.iter().any(serves);
+        let rests = self.rests_from_unfencing(node);
+        let mut set = |name: &str, value: &str| {
+            status
+                .to_mut()
+                .attributes
+                .insert(name.to_owned(), value.to_owned())
+        };
+        if loops || self.is_passed_over(node) || self.awaits_unfencing(node).is_some() {
+            set("standby", "on");
+        }
+        if loops && self.loops_despite_standby(node) || rests {
+            set(scheduler::PROBES_WAIT, "true");
+        }
+        Some(status)
+    }
+
+    /// Whether the cluster keeps fencing a node.
+    pub(crate) fn fence_loop(&self, node: &NodeName) -> Option<FenceLoop> {
+        let fenced = self.recent_fencing(node);
+        let last = fenced.first().filter(|_| fenced.len() >= TIMES)?;
+        let delay_ms = for_failures(&fenced).checked_sub(TIMES).map_or(0, |more| {
+            self.settings.fence_loop_delay_ms << more.min(DOUBLINGS)
+        });
+        Some(FenceLoop {
+            times: fenced.len(),
+            waits_ms: delay_ms.saturating_sub(self.fencing_age_s(last) * 1_000),
+        })
+    }
+
+    /// The cluster's recent fencings of a node, newest first. Those that an operator has acknowledged do not count.
+    fn recent_fencing(&self, node: &NodeName) -> Vec<&FenceRecord> {
+        let counts = |r: &&FenceRecord| {
+            r.target == *node
+                && r.action().fences()
+                && r.cause() != Cause::Request
+                && matches!(r.result, Some(Ok(grade)) if grade.frees_resources())
+                && self.fencing_age_s(r) < WITHIN_S
+        };
+        self.state.fencing_to_tell().filter(counts).collect()
+    }
+
+    pub(super) fn fencing_age_s(&self, record: &FenceRecord) -> u64 {
+        let date_s = self.fencing_date_s(&record.intent, record.at_s);
+        self.now.wall_s.abs_diff(date_s)
+    }
+}
+
+/// How many of the last fencings in a row were for failed resources. A node that crashes has no need to be kept from its
+/// resources: it is away by itself.
+fn for_failures(fenced: &[&FenceRecord]) -> usize {
+    let causes = fenced.iter().map(|record| record.cause());
+    causes.take_while(|c| *c == Cause::Resources).count()
+}

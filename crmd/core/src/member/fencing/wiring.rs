@@ -1,0 +1,288 @@
+//! Fence devices that do not control the node they are configured for (safety.md, 24).
+//!
+//! A device is blamed if its target lives on after it has reported success, or if it keeps reporting a running node as off.
+//! It is then neither fired at that node nor
+//! believed about it, until its parameters change or a person acknowledges the node's fencing history. The node that has
+//! found it out acts on it at once, with or without a quorum; the log tells all later coordinators.
+
+use super::{devices::ids_in, sbd::Messages};
+use crate::{
+    broken::{self, Breakage},
+    command::{Command, FenceOrder, Severity},
+    entry::{Entry, Grade, Miswiring},
+    ids::NodeName,
+    input::DeviceSays,
+    member::{
+        Facts, Outbox,
+        reports::concerns::{Finding, finding},
+    },
+    view::WIRING,
+};
+use cib::fencing::Kind;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// The devices that are blamed: one entry at most for a device and a node.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Blamed(Vec<Miswiring>);
+
+impl Blamed {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(crate) fn add(&mut self, new: &Miswiring) {
+        self.remove(new);
+        self.0.push(new.clone());
+    }
+
+    fn remove(&mut self, like: &Miswiring) {
+        self.0
+            .retain(|old| old.target != like.target || old.device != like.device);
+    }
+
+    /// Forgets what an entry makes obsolete.
+    pub(crate) fn forgive(&mut self, entry: &Entry) {
+        match entry {
+            Entry::Miswired(logged) => self.remove(logged),
+            Entry::FencingSeen { target: None, .. } => self.0.clear(),
+            Entry::FencingSeen {
+                target: Some(node), ..
+            }
+            | Entry::MemberRemoved { node } => self.0.retain(|m| m.target != *node),
+            _ => {}
+        }
+    }
+}
+
+/// A device's report that it has ended a life.
+#[derive(Debug)]
+pub(crate) struct Claim {
+    pub(crate) target: NodeName,
+    pub(crate) life_number: u64,
+    /// The device, or those of a level.
+    pub(crate) devices: String,
+    pub(crate) grade: Grade,
+    pub(crate) at_ms: u64,
+}
+
+/// The devices that this node has found not to control their node, until the log says so.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Wiring {
+    blamed: Blamed,
+    /// The devices whose last word on a node that was heard is "off", by node and level.
+    suspects: BTreeMap<(NodeName, String), Suspect>,
+    pub(crate) messages: Messages,
+}
+
+#[derive(Clone, Debug)]
+struct Suspect {
+    life_number: u64,
+    /// The setup of all devices.
+    setup: String,
+    since_ms: u64,
+}
+
+impl Suspect {
+    fn is_current(&self, facts: &Facts, node: &NodeName) -> bool {
+        self.life_number == facts.life_to_end(node) && self.setup == facts.devices.setup
+    }
+
+    /// Whether this node has itself heard that life, so long after the report that the heartbeat cannot have been under way.
+    /// What others say may be older than it seems after a suspension.
+    fn is_refuted(&self, facts: &Facts, node: &NodeName) -> bool {
+        self.is_current(facts, node)
+            && facts
+                .identity_of(node)
+                .is_some_and(|i| i.life.number == self.life_number)
+            && facts.membership.heartbeat_ms(node)
+                > self.since_ms.max(facts.woke_ms) + facts.settings.acknowledged_silence_ms
+    }
+}
+
+impl Wiring {
+    /// Forgets what an entry makes obsolete.
+    pub(crate) fn forgive(&mut self, entry: &Entry) {
+        self.blamed.forgive(entry);
+    }
+
+    /// Blames the devices that should have ended a life which goes on.
+    pub(super) fn blame(&mut self, facts: &Facts, claim: &Claim) {
+        // A device that only accepts commands may yet act.
+        let in_life = Some(claim.life_number).filter(|_| claim.grade != Grade::VerifiedOff);
+        for device in ids_in(&claim.devices)
+            .filter(|id| !matches!(facts.devices.kind_of(id), Kind::Access | Kind::Heuristic))
+        {
+            self.blamed
+                .add(&facts.miswiring(&claim.target, device, in_life));
+        }
+    }
+
+    /// Checks what devices say about a node. One that has called it off while it was heard is not used until it says "on", and is blamed
+    /// if it repeats that.
+    pub(super) fn check_reports(
+        &mut self,
+        facts: &Facts,
+        node: &NodeName,
+        said: &[DeviceSays],
+        out: &mut Outbox,
+    ) {
+        self.suspects
+            .retain(|(node, _), suspect| suspect.is_current(facts, node));
+        for DeviceSays { device, is_on, .. } in said {
+            let key = (node.clone(), device.clone());
+            if *is_on
+                || facts.may_lack_access(node, device)
+                || self.is_miswired(facts, device, node)
+            {
+                self.suspects.remove(&key);
+            } else if self
+                .suspects
+                .get(&key)
+                .is_some_and(|suspect| suspect.is_refuted(facts, node))
+            {
+                let text = format!(
+                    "{device} reports {node} as off, but {node} is up: check which outlet the device controls; it may switch off another machine"
+                );
+                out.log(Severity::Error, text);
+                self.suspects.remove(&key);
+                ids_in(device).for_each(|id| self.blamed.add(&facts.miswiring(node, id, None)));
+            } else if facts.is_doubtful(node) == Some(false)
+                && facts.membership.heartbeat_ms(node) > facts.woke_ms
+            {
+                let (life_number, setup) = (facts.life_to_end(node), facts.devices.setup.clone());
+                self.suspects.entry(key).or_insert(Suspect {
+                    life_number,
+                    setup,
+                    since_ms: facts.ms(),
+                });
+            }
+        }
+    }
+
+    /// What this node has found out, and the log does not say.
+    pub(crate) fn unlogged_miswirings(&self, facts: &Facts) -> impl Iterator<Item = &Miswiring> {
+        let own = self.blamed.0.iter();
+        own.filter(|m| facts.holds(m) && !facts.state.blamed.0.contains(m))
+    }
+
+    fn miswirings<'a>(&'a self, facts: &'a Facts) -> impl Iterator<Item = &'a Miswiring> {
+        let logged = facts.state.blamed.0.iter().filter(|m| facts.holds(m));
+        logged.chain(self.unlogged_miswirings(facts))
+    }
+
+    /// Whether a device, or one of those of a level, is blamed for this node.
+    pub(crate) fn is_miswired(&self, facts: &Facts, devices: &str, node: &NodeName) -> bool {
+        let mut all = self.miswirings(facts);
+        all.any(|m| m.target == *node && ids_in(devices).any(|id| id == m.device))
+    }
+
+    /// Gives an order to the fencing daemon, which is to leave out the devices whose success would prove nothing.
+    ///
+    /// # Errors
+    /// There is no other device; no order was given.
+    pub(crate) fn order_fencing(
+        &mut self,
+        facts: &Facts,
+        order: FenceOrder,
+        out: &mut Outbox,
+    ) -> Result<(), String> {
+        let mut left_out = BTreeMap::new();
+        let target = &order.target;
+        if order.action().fences() {
+            let unheeded = self.messages.send(facts, &order).into_iter();
+            left_out.extend(unheeded.map(|(id, why)| (id, format!("is not used, because {why}"))));
+            let why = format!(
+                "is not fired again: it has reported {target} as off while {target} kept running; {}",
+                remedy(target)
+            );
+            left_out.extend(
+                self.barred(facts, target)
+                    .map(|id| (id.to_owned(), why.clone())),
+            );
+        }
+        if left_out.is_empty() {
+            out.push(Command::Fence(order));
+        } else if facts.devices.ids().any(|id| !left_out.contains_key(id)) {
+            out.push(Command::FenceWithout {
+                order,
+                devices: left_out.into_keys().collect(),
+            });
+        } else {
+            self.messages.forget(&order.intent);
+            return Err(
+                Vec::from_iter(left_out.iter().map(|(id, why)| format!("{id} {why}"))).join("; "),
+            );
+        }
+        Ok(())
+    }
+
+    fn barred<'a>(
+        &'a self,
+        facts: &'a Facts,
+        target: &'a NodeName,
+    ) -> impl Iterator<Item = &'a str> {
+        let blamed = self
+            .miswirings(facts)
+            .filter(|m| m.target == *target && facts.bars(m));
+        let suspects = self
+            .suspects
+            .iter()
+            .filter(|((node, _), suspect)| *node == *target && suspect.is_refuted(facts, node));
+        blamed
+            .map(|m| m.device.as_str())
+            .chain(suspects.flat_map(|((_, level), _)| ids_in(level)))
+    }
+
+    /// The devices that are blamed.
+    pub(crate) fn concerns(&self, facts: &Facts) -> Vec<Finding> {
+        let known: Vec<&Miswiring> = match facts.leads.is_some() || !facts.has_lease() {
+            true => self.miswirings(facts).collect(),
+            false => self.unlogged_miswirings(facts).collect(),
+        };
+        let blamed = known.into_iter().map(|Miswiring { target, device, .. }| {
+            let what = format!(
+                "Fence device {device} has reported {target} as off, but {target} kept running: it may control another \
+                 machine, and is not fired at {target} again"
+            );
+            finding(WIRING, target, 0, what, remedy(target)).barring(device)
+        });
+        blamed.map(Finding::hidden).collect()
+    }
+}
+
+impl Facts {
+    fn miswiring(&self, target: &NodeName, device: &str, in_life: Option<u64>) -> Miswiring {
+        Miswiring {
+            target: target.clone(),
+            device: device.to_owned(),
+            setup: self.devices.setup_of(device).to_owned(),
+            in_life,
+        }
+    }
+
+    fn holds(&self, miswiring: &Miswiring) -> bool {
+        let is_current = |life| life >= self.life_to_end(&miswiring.target);
+        self.devices.setup_of(&miswiring.device) == miswiring.setup
+            && miswiring.in_life.is_none_or(is_current)
+            && !broken::is(Breakage::MiswiredIsFiredAgain)
+    }
+
+    /// Whether the device must not be fired now. One that only accepts commands may have been late, or have lost one: it is
+    /// trusted again once the node is silent.
+    fn bars(&self, miswiring: &Miswiring) -> bool {
+        let (node, silence_ms) = (&miswiring.target, self.settings.acknowledged_silence_ms);
+        miswiring.in_life.is_none_or(|life_number| {
+            node == self.me()
+                || self.ms() < self.word_ms(node) + silence_ms
+                || self.is_heard_elsewhere(node, life_number)
+        })
+    }
+}
+
+fn remedy(target: &NodeName) -> String {
+    format!(
+        "check which outlet the device controls; correct its parameters, or the cabling and then run: stonith_admin \
+         --cleanup --history {target}"
+    )
+}

@@ -1,0 +1,5 @@
+//! What happens to resources without a quorum, or without fencing.
+
+pub(crate) mod no_quorum;
+pub(super) mod possible_starts;
+pub(crate) mod recovery_without_fencing;

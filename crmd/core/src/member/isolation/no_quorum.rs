@@ -1,0 +1,271 @@
+//! Handles the loss of the quorum: the node follows `no-quorum-policy` on its own, within a limited time.
+//!
+//! It runs the scheduler on its own view (only this node, no quorum) and executes only its own stops and demotes. It
+//! never starts anything.
+
+use crate::{
+    command::{AgentAction, Command, RunId, Severity},
+    document::{self, Standing},
+    history,
+    ids::NodeName,
+    invariant::{Checked, ensure},
+    member::{Facts, Outbox, fencing::access, view_change::takeover::Takeover},
+    transition::{self, Transition, agent_action},
+};
+use cib::Element;
+use scheduler::{
+    Decision, NoQuorum,
+    graph::{Action, ActionKind},
+};
+use std::collections::BTreeMap;
+
+/// The state of acting without a quorum.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Isolated {
+    active: bool,
+    /// What was coming up has been killed.
+    has_killed: bool,
+    /// The shell was told to restart the daemon in a life with another number.
+    is_renumbered: bool,
+    dirty: bool,
+    run: Option<RunId>,
+    transition: Option<Transition>,
+    /// Ids of the started actions, by transition key.
+    begun: BTreeMap<String, u32>,
+    count: u64,
+}
+
+/// A stop or demote that this node has decided on by itself.
+pub(crate) struct Stop {
+    pub(crate) name: String,
+    pub(crate) agent: AgentAction,
+    pub(crate) transition_key: String,
+}
+
+fn brings_up(action: &Action) -> bool {
+    let up = transition::brings_up(&action.operation) || action.operation == "monitor";
+    action.kind == ActionKind::Resource && up
+}
+
+impl Isolated {
+    /// What always holds.
+    pub(crate) fn check(&self) -> Checked {
+        let is_busy = self.run.is_some() || self.transition.is_some();
+        let action = |id: &u32| self.transition.as_ref()?.action(*id);
+        let holds = !is_busy || self.active && self.has_killed;
+        ensure(holds, "starts are ended before a node decides alone")?;
+        let holds = !self.begun.values().filter_map(action).any(brings_up);
+        ensure(holds, "nothing starts without a quorum")
+    }
+
+    pub(crate) fn deadline(&self, facts: &Facts, takeover: &Takeover) -> Option<u64> {
+        let from_ms = facts.isolated_from_ms(takeover);
+        (!self.active && from_ms > facts.ms()).then_some(from_ms)
+    }
+
+    pub(crate) fn renumber_life(&mut self, facts: &Facts, number: u64, out: &mut Outbox) {
+        if std::mem::replace(&mut self.is_renumbered, true) {
+            return;
+        }
+        let text = format!(
+            "{} has booted from an old copy of its disk, or was wrongly declared down, in life {}: restarting in life {number}",
+            facts.me(),
+            facts.identity.life
+        );
+        out.log(Severity::Warning, text);
+        out.push(Command::RenumberLife { number });
+    }
+
+    /// Forgets everything, because the node has a quorum.
+    pub(crate) fn end(&mut self, facts: &Facts, out: &mut Outbox) {
+        if std::mem::take(self).active {
+            let text = format!("{} has a quorum again", facts.me());
+            out.log(Severity::Info, text);
+        }
+    }
+
+    /// Begins to act without a quorum. Returns false if it has begun before.
+    pub(crate) fn activate(&mut self, facts: &Facts, out: &mut Outbox) -> bool {
+        if self.active {
+            return false;
+        }
+        self.active = true;
+        self.dirty = true;
+        let policy = facts.options.no_quorum;
+        let text = format!(
+            "{} has no quorum: following no-quorum-policy={policy}",
+            facts.me()
+        );
+        out.log(Severity::Error, text);
+        true
+    }
+
+    /// Returns true the first time: what is coming up must be killed then.
+    pub(crate) fn begin_stopping(&mut self) -> bool {
+        !std::mem::replace(&mut self.has_killed, true)
+    }
+
+    /// Whether the scheduler has to run now.
+    pub(crate) fn needs_decision(&self, facts: &Facts) -> bool {
+        // Actions that have not started never will, because they would start a resource.
+        let transition = self.transition.as_ref();
+        let over = transition.is_none_or(|t| t.under_way().next().is_none());
+        self.dirty && self.run.is_none() && over && !facts.executor.is_changing()
+    }
+
+    /// Notes that the scheduler runs.
+    pub(crate) fn awaits(&mut self, run: RunId) {
+        (self.dirty, self.run) = (false, Some(run));
+    }
+
+    /// Takes over a scheduler decision. Returns false if the run belongs to someone else.
+    pub(crate) fn scheduled(&mut self, run: RunId, decision: &Decision) -> bool {
+        if self.run.take_if(|r| *r == run).is_none() {
+            return false;
+        }
+        self.count += 1;
+        let id = self.count;
+        self.transition = Some(Transition::new(id, decision.graph.clone()));
+        self.begun.clear();
+        true
+    }
+
+    /// Returns the stops and demotes that can begin now.
+    pub(crate) fn dispatch(&mut self, facts: &Facts) -> Vec<Stop> {
+        let mut stops = Vec::new();
+        while let Some(transition) = &mut self.transition {
+            let (begun, id) = (
+                transition.begin(&|action| !brings_up(action)),
+                transition.id,
+            );
+            if begun.is_empty() {
+                break;
+            }
+            stops.extend(begun.iter().filter_map(|a| self.begin(facts, id, a)));
+        }
+        stops
+    }
+
+    /// Starts an action if it is this node's own stop or demote. Actions of other nodes are skipped: no other node can
+    /// be asked.
+    fn begin(&mut self, facts: &Facts, transition: u64, action: &Action) -> Option<Stop> {
+        let mine = action.kind == ActionKind::Resource
+            && action.node.as_deref() == Some(&**facts.me())
+            && ["stop", "demote"].contains(&action.operation.as_str());
+        let agent = agent_action(action).filter(|_| mine);
+        let Some(agent) = agent else {
+            if let Some(t) = &mut self.transition {
+                t.complete(action.id);
+            }
+            return None;
+        };
+        let key = format!(
+            "{}:{transition}:0:isolated-{}-{}",
+            action.id, facts.identity.incarnation, facts.woke_ms
+        );
+        self.begun.insert(key.clone(), action.id);
+        Some(Stop {
+            name: action.key.clone(),
+            agent,
+            transition_key: key,
+        })
+    }
+
+    /// Finds the results of started actions in this node's own history.
+    pub(crate) fn take_results(&mut self, facts: &Facts) {
+        let Some(transition) = &mut self.transition else {
+            return;
+        };
+        let histories = facts.own.status().resources.values();
+        for entry in histories.flat_map(|h| h.children_named("lrm_rsc_op")) {
+            let key = entry.attr("transition-key").unwrap_or_default();
+            let (Some(id), Some(status)) = (self.begun.get(key), entry.attr("op-status")) else {
+                continue;
+            };
+            match (status, entry.attr("rc-code")) {
+                ("-1", _) => {}
+                ("0", Some("0")) => {
+                    transition.complete(*id);
+                }
+                _ => {
+                    transition.fail(*id);
+                }
+            }
+        }
+    }
+
+    pub(crate) fn moved(&mut self, facts: &Facts, node: &NodeName) {
+        if *node == facts.identity.node {
+            self.dirty = true;
+        }
+    }
+}
+
+impl Facts {
+    /// When a node without a lease starts to act on its own.
+    pub(crate) fn isolated_from_ms(&self, takeover: &Takeover) -> u64 {
+        if self.own_life_ended() {
+            return 0;
+        }
+        let end_ms = self.lease_until().unwrap_or(0);
+        // Whether it is in a half shows only once the others count as lost.
+        let lost_ms = match self.may_be_in_half() {
+            true => {
+                (self.settings.failure_timeout_max_ms).max(self.membership.failure_timeout_ms())
+            }
+            false => 0,
+        };
+        // The others count the stall tolerance once, from the last lease. A later stall of this node does not renew it.
+        let anew_ms = self.woke_ms.max(takeover.in_half_ms());
+        let after_lease_ms = end_ms + self.quorum_grace_ms().max(lost_ms);
+        after_lease_ms.max(anew_ms + self.settings.quorum_grace_ms.max(lost_ms))
+    }
+
+    /// Whether any resource may be running here: according to the histories, because an operation is in progress, or
+    /// because it was started or is being migrated here, and is not known to have stopped.
+    pub(crate) fn may_run_here(&self) -> bool {
+        !self.running().is_empty()
+            || self.executor.is_changing()
+            || !self.unseen().is_empty()
+            || self.executor.may_arrive_late()
+    }
+
+    /// The number that this life should have, if the log knows another boot under its number or a later one: the state
+    /// directory was restored from a backup. What has ended is that other boot (safety.md, 17). A node that a generation
+    /// has left out on a mistaken word also goes on under a new number, once it has stopped everything (35).
+    pub(crate) fn next_life_number(&self) -> Option<u64> {
+        let (member, own) = (self.state.members.get(self.me())?, &self.identity.life);
+        let admitted = member.admitted.as_ref()?;
+        let is_other = admitted.id != own.id && admitted.number >= own.number;
+        let was_mistaken = member.ended_by_word && self.state.lineage.has_left_out(self.me());
+        ((is_other || was_mistaken) && !member.is_active() && !self.gives_way())
+            .then(|| member.ended.max(admitted.number) + 1)
+    }
+
+    /// Whether the policy lets the resources run on without a quorum.
+    pub(crate) fn runs_on_by_policy(&self) -> bool {
+        // A host that is shutting down stops its services in any case.
+        let goes_on = matches!(self.options.no_quorum, NoQuorum::Freeze | NoQuorum::Ignore);
+        goes_on && !self.is_leaving(self.me()) && !self.own_life_ended()
+    }
+
+    /// The cluster as a node without a quorum sees it: only this node. Resources being migrated here count as running
+    /// here.
+    pub(crate) fn alone(&self) -> Element {
+        let standing = |name: &NodeName| match name == self.me() {
+            true => Standing::Online,
+            false => Standing::Offline,
+        };
+        let members = self.state.members.keys();
+        let standings: Vec<_> = members.map(|n| (n.clone(), standing(n))).collect();
+        let mut cib = self.assembled(&standings, None, false);
+        let unseen = self.unseen().into_iter();
+        let arrives = unseen.filter(|by| by.operation == "stop");
+        let found = arrives.map(|by| history::found(&by, self.me(), self.now.wall_s));
+        document::tell_of(&mut cib, self.me(), found.collect());
+        match self.runs_on_cut_off(self.me()) {
+            true => access::past_failed_stops(cib),
+            false => cib,
+        }
+    }
+}

@@ -1,0 +1,312 @@
+//! Recovery with fencing disabled: nothing proves that a lost node is down, but its resources must eventually run
+//! elsewhere (safety.md, 27).
+//!
+//! Every member publishes in advance what it would do without a quorum. It runs the scheduler on the view it would then
+//! have ([`super::no_quorum`]) and publishes the result with its status. So a later coordinator need not guess which
+//! configuration the member had when it was cut off.
+
+use crate::{
+    attributes::WITHOUT_QUORUM,
+    broken::{self, Breakage},
+    command::RunId,
+    ids::NodeName,
+    member::Facts,
+    membership::Reach,
+    view::Waits,
+};
+use scheduler::{
+    Decision, NoQuorum,
+    graph::{Action, ActionKind},
+};
+use std::collections::BTreeSet;
+
+/// Published if some resources would keep running. Otherwise the published value is the time that the stops may take,
+/// in milliseconds.
+pub(crate) const RUNS_ON: &str = "runs-on";
+/// Delay while fencing is enabled: the answer is needed only if fencing is disabled later, so several changes can be
+/// combined.
+const LAZY_MS: u64 = 5_000;
+/// A lost node gets one more stop budget for each resource that it may have started unseen, but at most this many: it
+/// had only one lease to start them, and a configuration may have hundreds that are switched off.
+const MOST_UNSEEN_STOPS: u64 = 3;
+
+/// The scheduler run that finds out what this node would do without a quorum.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct NoQuorumForecast {
+    due_ms: Option<u64>,
+    run: Option<RunId>,
+    /// Those of the latest run.
+    premises: Option<Premises>,
+}
+
+/// All that a forecast depends on and that a change of the members or voters can alter.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Premises {
+    is_admitted: bool,
+    is_cut_off: bool,
+    /// The sum of the priorities must be current before the voters can be parted into halves.
+    is_even: bool,
+    keeps_running: bool,
+    unseen_ms: u64,
+}
+
+impl Premises {
+    fn of(facts: &Facts) -> Self {
+        Self {
+            is_admitted: facts.is_admitted(),
+            is_cut_off: facts.runs_on_cut_off(facts.me()),
+            is_even: facts.raft.is_even(),
+            keeps_running: facts.may_be_in_half() || facts.runs_on_as_last(),
+            unseen_ms: facts.executor.unseen_ms(&facts.own),
+        }
+    }
+}
+
+/// What happens to the resources of a lost node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Fate {
+    /// They are started elsewhere at once: the configuration explicitly says so.
+    NotWaitedFor,
+    /// The node has stopped them by this time, provided that nothing on its host answers. While the host is up without
+    /// its daemons, nobody stops anything there.
+    StopsBy(u64),
+    /// The node keeps them running. An operator must say what happened to them.
+    RunsOn,
+}
+
+fn is_stop(action: &Action, node: &str) -> bool {
+    action.kind == ActionKind::Resource
+        && action.operation == "stop"
+        && action.node.as_deref() == Some(node)
+}
+
+/// How long an action may take on a node without a quorum: it executes only its own stops and demotes.
+fn stop_ms(action: &Action, node: &str) -> u64 {
+    let demote = action.operation == "demote" && action.node.as_deref() == Some(node);
+    if !is_stop(action, node) && !demote {
+        return 0;
+    }
+    let timeout = action.attributes.get("CRM_meta_timeout");
+    timeout.and_then(|t| t.parse().ok()).unwrap_or(0)
+}
+
+/// A resource's name without its instance number.
+pub(crate) fn without_instance(resource: &str) -> &str {
+    resource.split(':').next().unwrap_or(resource)
+}
+
+/// Whether a node that is alone would leave any of the `running` resources running. `decision`: what the scheduler
+/// decided for that case.
+pub(crate) fn leaves_running(
+    policy: NoQuorum,
+    decision: &Decision,
+    node: &str,
+    running: &BTreeSet<&str>,
+) -> bool {
+    let actions = decision.graph.synapses.iter().flat_map(|s| &s.actions);
+    let stops = actions.filter(|a| is_stop(a, node));
+    let stopped = stops.filter_map(|a| Some(without_instance(&a.resource.as_ref()?.id)));
+    let left_alone = decision.left_alone.iter().any(|(at, _)| at == node);
+    match policy {
+        NoQuorum::Freeze | NoQuorum::Ignore => true,
+        // Unpromoted instances may keep running.
+        NoQuorum::Demote => left_alone,
+        NoQuorum::Stop | NoQuorum::Fence => left_alone || !running.is_subset(&stopped.collect()),
+    }
+}
+
+impl NoQuorumForecast {
+    /// Schedules a new calculation, because the configuration or the resources running here have changed.
+    /// Returns whether what this node has published must be withdrawn until then.
+    pub(crate) fn outdated(&mut self, facts: &Facts) -> bool {
+        // With two halves, a change may affect which one is preferred; the last node must keep its resources running.
+        let is_urgent = facts.raft.is_even() || facts.is_last();
+        let wait_ms = if facts.options.fencing && !is_urgent {
+            LAZY_MS
+        } else {
+            0
+        };
+        let has_said = facts.own.status().attributes.contains_key(WITHOUT_QUORUM);
+
+        let due_ms = facts.ms() + wait_ms;
+        let earlier = self.due_ms.unwrap_or(due_ms);
+        self.due_ms = Some(earlier.min(due_ms));
+        // If this node is lost before it has recalculated, nobody may rely on what it published earlier, nor on its
+        // having published nothing.
+        wait_ms > 0 && (has_said || facts.executor.has_started_any())
+    }
+
+    pub(crate) fn deadline(&self, facts: &Facts) -> Option<u64> {
+        let is_free = |_: &u64| self.run.is_none() && facts.has_lease();
+        self.due_ms.filter(is_free)
+    }
+
+    /// Returns true once when a calculation is due.
+    pub(crate) fn take_due(&mut self, facts: &Facts) -> bool {
+        let is_due = self.deadline(facts).is_some_and(|at| at <= facts.ms());
+        if is_due {
+            (self.due_ms, self.premises) = (None, Some(Premises::of(facts)));
+        }
+        is_due
+    }
+
+    /// Whether the latest forecast holds for the present members and voters.
+    pub(crate) fn still_applies(&self, facts: &Facts) -> bool {
+        self.premises == Some(Premises::of(facts))
+    }
+
+    /// Notes that the scheduler runs.
+    pub(crate) fn awaits(&mut self, run: RunId) {
+        self.run = Some(run);
+    }
+
+    /// Ends the wait for a run of the scheduler. Returns false if the run belongs to someone else.
+    pub(crate) fn take_run(&mut self, run: RunId) -> bool {
+        self.run.take_if(|r| *r == run).is_some()
+    }
+}
+
+impl Facts {
+    pub(super) fn may_be_in_half(&self) -> bool {
+        self.options.fencing && self.raft.is_even() && self.raft.is_more_than_pair()
+    }
+
+    /// Whether this node has published that it would keep its resources running.
+    pub(crate) fn has_said_that_it_runs_on(&self) -> bool {
+        let said = self.own.status().attributes.get(WITHOUT_QUORUM);
+        said.is_some_and(|said| said == RUNS_ON)
+    }
+
+    /// How long each configured resource may take to stop here.
+    pub(crate) fn stop_limits_ms(&self, decision: &Decision) -> Vec<(String, u64)> {
+        let actions = decision.graph.synapses.iter().flat_map(|s| &s.actions);
+        let stops = actions.filter(|a| is_stop(a, self.me()));
+        let limit = |a: &Action| Some((a.resource.as_ref()?.id.clone(), stop_ms(a, self.me())));
+        let limits = stops.filter_map(limit);
+        limits.filter(|(id, _)| self.is_configured(id)).collect()
+    }
+
+    /// What this node publishes, given what the scheduler would decide without a quorum.
+    pub(crate) fn promise_without_quorum(&self, decision: &Decision) -> String {
+        let policy = self.options.no_quorum;
+        let runs_on = self.may_be_in_half()
+            || self.runs_on_as_last()
+            || leaves_running(policy, decision, self.me(), &self.running());
+        if runs_on {
+            RUNS_ON.to_owned()
+        } else {
+            let graph = &decision.graph;
+            let stops_ms = graph.longest(|action| stop_ms(action, self.me()));
+            let unseen_ms = self.executor.unseen_ms(&self.own);
+            (stops_ms + unseen_ms + self.executor.longest_ms()).to_string()
+        }
+    }
+
+    /// Whether a lost node must have stopped by now, but its host may still answer.
+    pub(crate) fn is_host_in_doubt(&self, node: &NodeName) -> bool {
+        matches!(self.fate(node), Fate::StopsBy(at_ms) if at_ms <= self.ms())
+            && !self.is_taken_for_stopped(node)
+    }
+
+    /// The resources running here, without instance numbers.
+    pub(crate) fn running(&self) -> BTreeSet<&str> {
+        let running = self.own.status().resources.running();
+        running.map(without_instance).collect()
+    }
+
+    /// Whether a node's status shows a resource that may be running.
+    pub(crate) fn runs_any(&self, node: &NodeName) -> bool {
+        self.status_of(node)
+            .is_some_and(|k| k.resources.running().next().is_some())
+    }
+
+    fn fate(&self, node: &NodeName) -> Fate {
+        let known = self.status_of(node);
+        let said = known.and_then(|k| k.attributes.get(WITHOUT_QUORUM));
+        match self.options.no_quorum {
+            NoQuorum::Ignore => return Fate::NotWaitedFor,
+            NoQuorum::Freeze => return Fate::RunsOn,
+            _ => {}
+        }
+        // Whatever is not a time promises nothing.
+        let Ok(stops_ms) = said.map_or(Ok(0), |said| said.parse()) else {
+            return Fate::RunsOn;
+        };
+        let heard_ms = self.membership.peer(node).map_or(0, |p| p.heard_ms);
+        let s = &self.settings;
+        let unseen = self.possible_starts.on(self, node);
+        let unseen_ms = s.stop_budget_ms * unseen.min(MOST_UNSEEN_STOPS);
+        let budget_ms = s.stop_budget_ms.max(stops_ms) + unseen_ms;
+        let grace_ms = s.quorum_grace_ms + self.others_tolerance_ms();
+        Fate::StopsBy(heard_ms + s.lease_ms + grace_ms + budget_ms)
+    }
+
+    /// How long the resources of a lost node still have to wait before they start elsewhere.
+    pub(crate) fn waits(&self, node: &NodeName) -> Option<Waits> {
+        if self.options.fencing || !self.is_lost(node) || self.is_taken_for_stopped(node) {
+            return None;
+        }
+        match self.fate(node) {
+            Fate::StopsBy(at_ms) if at_ms > self.ms() => Some(Waits::ForMs(at_ms - self.ms())),
+            _ => Some(Waits::ForPerson),
+        }
+    }
+
+    /// Whether resources of a lost node will start elsewhere merely because time passes.
+    pub(crate) fn takes_over_soon(&self) -> bool {
+        self.unfenced()
+            .iter()
+            .any(|node| self.runs_any(node) && matches!(self.waits(node), Some(Waits::ForMs(_))))
+    }
+
+    /// Whether the resources of a lost node count as stopped.
+    pub(crate) fn is_taken_for_stopped(&self, node: &NodeName) -> bool {
+        match self.fate(node) {
+            Fate::NotWaitedFor => true,
+            Fate::StopsBy(at_ms) => {
+                at_ms <= self.ms()
+                    && (self.membership.is_host_silent(node, at_ms)
+                        || broken::is(Breakage::LivingHostIsForgotten))
+            }
+            Fate::RunsOn => false,
+        }
+    }
+
+    /// Whether nothing has to wait for a lost node any more: it must have stopped by now, or its known resources are
+    /// left to it.
+    pub(crate) fn is_written_off(&self, node: &NodeName) -> bool {
+        if self.options.fencing || !self.is_lost(node) {
+            return false;
+        }
+        let late = |fate| !matches!(fate, Fate::StopsBy(at_ms) if at_ms > self.ms());
+        self.is_taken_for_stopped(node) || self.status_of(node).is_some() && late(self.fate(node))
+    }
+
+    /// Whether a node that may be running resources is lost.
+    pub(crate) fn is_lost(&self, node: &NodeName) -> bool {
+        let reach = self.membership.peer(node).map(|p| p.reach);
+        matches!(reach, Some(Reach::Lost { .. }))
+            && self.state.members.get(node).is_some_and(|m| m.is_active())
+    }
+
+    pub(crate) fn unfenced(&self) -> Vec<NodeName> {
+        if self.options.fencing {
+            return Vec::new();
+        }
+        let members = self.state.members.keys();
+        members.filter(|n| self.is_lost(n)).cloned().collect()
+    }
+
+    /// When the next step for a lost node is due.
+    pub(crate) fn unfenced_deadline(&self) -> Option<u64> {
+        let ms = self.ms();
+        let times = self.unfenced().into_iter().filter_map(|name| {
+            let Fate::StopsBy(at_ms) = self.fate(&name) else {
+                return None;
+            };
+            let again_ms = ms + self.settings.failure_timeout_ms;
+            (!self.is_taken_for_stopped(&name)).then_some(if at_ms > ms { at_ms } else { again_ms })
+        });
+        times.min()
+    }
+}

@@ -1,0 +1,170 @@
+//! Quarantine: a member whose copy of the configuration differs from everybody else's (safety.md, 11). It decides and
+//! proposes nothing, keeps its resources running, and replaces its state with the coordinator's. If all members are quarantined,
+//! there is no coordinator: then the leader commits a whole document that root gives it.
+
+use crate::{
+    broken::{self, Breakage},
+    command::Severity,
+    entry::Entry,
+    evaluate,
+    ids::{NodeName, RequestId, Term},
+    member::{Facts, Outbox},
+    record::{Record, RecordKind},
+    request::{CibChange, Request},
+};
+use cib::{Element, Version};
+use std::collections::BTreeMap;
+
+/// Time between two attempts to leave quarantine.
+const AGAIN_MS: u64 = 1_000;
+/// For how long a request for the state shows that its sender is quarantined.
+const PULL_COUNTS_MS: u64 = 3 * AGAIN_MS;
+
+/// The attempts of this node and of others to leave quarantine.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Quarantine {
+    /// This node's quarantine has been logged.
+    is_reported: bool,
+    /// When this node next tries to recover.
+    again_ms: u64,
+    /// When each quarantined member last asked for this node's state.
+    pulls_ms: BTreeMap<NodeName, u64>,
+    /// The last term in which this node would have coordinated, had it not been quarantined.
+    declined: Term,
+}
+
+impl Quarantine {
+    /// Notes that the state was replaced: another quarantine would be news.
+    pub(crate) fn end(&mut self) {
+        self.is_reported = false;
+    }
+
+    /// Returns true once when the next attempt to recover is due.
+    pub(crate) fn take_due(&mut self, now_ms: u64) -> bool {
+        let is_due = self.again_ms <= now_ms;
+        if is_due {
+            self.again_ms = now_ms + AGAIN_MS;
+        }
+        is_due
+    }
+
+    /// Notes that a member has asked for this node's state.
+    pub(crate) fn pulled(&mut self, by: &NodeName, now_ms: u64) {
+        self.pulls_ms.insert(by.clone(), now_ms);
+    }
+
+    /// Notes that this node leads in a term but does not coordinate.
+    pub(crate) fn decline(&mut self, term: Term) {
+        self.declined = term;
+    }
+
+    pub(crate) fn has_declined(&self, term: Term) -> bool {
+        self.declined == term
+    }
+
+    /// When it tries again to leave quarantine.
+    pub(crate) fn deadline(&self, facts: &Facts) -> Option<u64> {
+        facts.is_untrusted().then_some(self.again_ms)
+    }
+
+    /// Whether this node leads members that are all quarantined, as far as they are up, and trusts the rest of its state.
+    pub(crate) fn may_repair(&self, facts: &Facts) -> bool {
+        let has_pulled = |node: &NodeName| {
+            let pulled_ms = self.pulls_ms.get(node);
+            pulled_ms.is_some_and(|ms| facts.ms() < ms + PULL_COUNTS_MS)
+        };
+        let mut others = facts.state.members.keys().filter(|n| *n != facts.me());
+        facts.is_untrusted()
+            && !facts.state.has_diverged()
+            && facts.raft.leader.as_ref() == Some(facts.me())
+            && others.all(|node| !facts.membership.is_up(node) || has_pulled(node))
+    }
+
+    /// Proposes the whole document of a request, if all members need that. Nobody is answered here: the request is sent again,
+    /// and the next coordinator finds it done.
+    pub(crate) fn repair(
+        &mut self,
+        facts: &Facts,
+        id: RequestId,
+        request: &Request,
+        out: &mut Outbox,
+    ) {
+        let Request::Cib(change) = request else {
+            return;
+        };
+        if !self.may_repair(facts) {
+            return;
+        }
+        let Some(document) = facts.replaced(change, &id.node) else {
+            return;
+        };
+        let (patch, digest) = (document.to_xml_compact(), evaluate::digest(&document));
+        if evaluate::rehearse(&facts.state.cib, &patch, &digest).is_err() {
+            return;
+        }
+        let what = ["all of it, because every member was quarantined".to_owned()];
+        let (at_s, origin, node) = (
+            facts.now.wall_s,
+            change.origin.clone(),
+            id.node.as_str().into(),
+        );
+        out.propose(Entry::Cib {
+            requests: vec![id],
+            patch,
+            digest,
+            records: vec![Record::new(
+                at_s,
+                &origin,
+                &node,
+                RecordKind::Configured,
+                &what,
+            )],
+            origin,
+        });
+    }
+
+    /// Logs that this node is quarantined, if that is news. Returns whether it is.
+    pub(crate) fn report(&mut self, facts: &Facts, out: &mut Outbox) -> bool {
+        let reason = facts.state.quarantined.as_ref();
+        let Some(reason) = reason.filter(|_| !self.is_reported) else {
+            return false;
+        };
+        self.is_reported = true;
+        let text = format!(
+            "quarantined: {reason}; this node no longer trusts its copy of the configuration: its resources keep \
+             running, but it decides nothing until it has the coordinator's copy"
+        );
+        out.log(Severity::Error, text);
+        true
+    }
+}
+
+impl Facts {
+    /// Whether this node must not decide because it does not trust its state.
+    pub(crate) fn is_untrusted(&self) -> bool {
+        self.state.quarantined.is_some() && !broken::is(Breakage::QuarantinedLeads)
+    }
+
+    /// The document after a change that replaces all of it. The members' versions may differ, so none is too old.
+    fn replaced(&self, change: &CibChange, asked_at: &str) -> Option<Element> {
+        let given = Element::parse(&change.xml).ok()?;
+        let is_whole = given.name() == "cib" && change.section.is_none() && change.xpath.is_none();
+        if change.action != "replace" || !is_whole {
+            return None;
+        }
+        let mut old = self.state.cib.clone();
+        let mut version = Version::of(&old).max(Version::of(&given));
+        Version::of(&given).write_to(&mut old);
+        let mut new = evaluate::changed(&old, change, None).ok()?;
+        let members = self
+            .state
+            .members
+            .iter()
+            .filter(|(n, _)| !self.is_witness(n));
+        evaluate::keep_members_listed(&old, &mut new, members.map(|(n, m)| (n, m.member.raft_id)));
+        version.epoch = version.epoch.saturating_add(1);
+        version.write_to(&mut new);
+        evaluate::sign(&mut new, &change.origin, asked_at, self.now.wall_s);
+        Some(new)
+    }
+}

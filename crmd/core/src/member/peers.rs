@@ -1,0 +1,14 @@
+//! Who is heard, lost, votes or leads, and the addresses, clocks and versions of the members.
+
+pub(super) mod addresses;
+pub(super) mod clocks;
+pub(super) mod feature_level;
+pub(crate) mod hand_over;
+pub(super) mod hearsay;
+pub(super) mod leaving;
+pub(crate) mod membership;
+pub(super) mod positions;
+pub(crate) mod raft_view;
+pub(super) mod starting;
+pub(super) mod tolerance;
+pub(super) mod witness;

@@ -1,0 +1,79 @@
+//! Nodes that this daemon has never heard. After a power failure they may just be slower to boot (safety.md, 21).
+
+use crate::{
+    ids::{Life, NodeName},
+    member::Facts,
+    membership::Reach,
+};
+use cib::options::cluster::DC_DEADTIME;
+
+/// How much longer than another a server may take to boot, unless `dc-deadtime` says so.
+const BOOTS_MS: u64 = 180_000;
+
+/// How far the start of this daemon has come.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Startup {
+    /// When this run of the daemon saw its life being admitted.
+    admitted_ms: Option<u64>,
+}
+
+impl Startup {
+    /// How long a node that was never heard may stay silent. Without a quorum an admitted node is never more patient
+    /// than usual, because the other half counts on that.
+    pub(crate) fn patience_ms(&self, facts: &Facts) -> u64 {
+        match !facts.is_admitted() || self.was_just_admitted(facts) && facts.may_coordinate() {
+            true => facts.grace_ms(),
+            false => facts.membership.failure_timeout_ms(),
+        }
+    }
+
+    pub(crate) fn was_just_admitted(&self, facts: &Facts) -> bool {
+        self.admitted_ms
+            .is_some_and(|at| facts.ms() < at + facts.grace_ms())
+    }
+
+    /// Notes when this node is admitted, unless the entry is only replayed.
+    pub(crate) fn note_admission(&mut self, facts: &Facts, node: &NodeName, life: &Life) {
+        if node == facts.me() && *life == facts.identity.life && facts.raft.has_started() {
+            self.admitted_ms = Some(facts.ms());
+        }
+    }
+}
+
+impl Facts {
+    /// Whether a node was never heard by this daemon and its time has not run out yet.
+    pub(crate) fn may_be_booting(&self, node: &NodeName) -> bool {
+        let peer = self.membership.peer(node);
+        peer.is_some_and(|p| p.identity.is_none() && p.reach == Reach::Unknown)
+            && self.known_off(node).is_none()
+    }
+
+    pub(crate) fn is_admitted(&self) -> bool {
+        let me = self.state.members.get(self.me());
+        me.is_some_and(|m| m.is_active_in(&self.identity.life))
+    }
+
+    /// How long a starting cluster waits for a member that it has not heard.
+    pub(crate) fn grace_ms(&self) -> u64 {
+        let least_ms = self
+            .settings
+            .startup_grace_ms
+            .max(self.membership.failure_timeout_ms());
+        self.deadtime_ms().map_or(least_ms, |ms| ms.max(least_ms))
+    }
+
+    /// Until when a member whose power is on may be booting: one that was never heard, or that came back and was then reset.
+    pub(crate) fn boots_until_ms(&self, node: &NodeName) -> u64 {
+        let since_ms = match self.identity_of(node) {
+            None => Some(self.woke_ms),
+            Some(_) => self.reset_after_return_ms(node),
+        };
+        since_ms.map_or(0, |ms| ms + self.deadtime_ms().unwrap_or(BOOTS_MS))
+    }
+
+    /// The option `dc-deadtime`, if it is set.
+    fn deadtime_ms(&self) -> Option<u64> {
+        let values = self.options.values();
+        DC_DEADTIME.text(values).map(|_| DC_DEADTIME.ms(values))
+    }
+}

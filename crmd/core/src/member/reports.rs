@@ -1,0 +1,6 @@
+//! What people and their programs are told.
+
+pub mod alerts;
+pub(crate) mod concerns;
+pub(super) mod host;
+pub mod metrics;

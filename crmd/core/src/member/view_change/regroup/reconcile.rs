@@ -1,0 +1,93 @@
+//! Decides which of two generations gives way, and reports the changes that this node has set aside for it (safety.md, 35).
+
+use super::positions::Positions;
+use crate::{
+    command::{Command, Severity},
+    generation::{self, Position, Service},
+    ids::NodeName,
+    member::{
+        Facts, Outbox,
+        reports::concerns::{CERTAIN_MS, Finding, LASTING_MS, finding},
+    },
+};
+
+/// Pause between two attempts to copy a log.
+const AGAIN_MS: u64 = 2_000;
+
+/// This node's attempts to give way, and what earlier ones have left.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Reconciler {
+    again_ms: u64,
+    /// The files with changes that went out of force.
+    patches: Vec<String>,
+}
+
+impl Reconciler {
+    /// Has this node's log replaced if another generation prevails.
+    pub(super) fn step(
+        &mut self,
+        facts: &Facts,
+        positions: &Positions,
+        own: &Position,
+        out: &mut Outbox,
+    ) {
+        let Some((from, other)) = prevailing(facts, positions, own.service) else {
+            return;
+        };
+        // This node's own side may only be electing a coordinator.
+        let may_serve_soon = positions
+            .stuck_since_ms()
+            .is_some_and(|since_ms| facts.ms() < since_ms + LASTING_MS)
+            && !(facts.is_held_back() && other.service.is_some());
+        // Of a side that serves, only the coordinator is certain to have every committed entry.
+        let is_follower = other.service.is_some() && !other.coordinates;
+        if may_serve_soon
+            || is_follower
+            || facts.ms() < self.again_ms
+            || facts.is_leaving(facts.me())
+        {
+            return;
+        }
+        self.again_ms = facts.ms() + AGAIN_MS;
+        let (me, number) = (facts.me(), generation::of(other.term));
+        out.log(Severity::Warning, format!("{from} is in generation {number}, without {me}: {me} gives way and copies the log of {from}"));
+        out.push(Command::AdoptLog {
+            from: from.clone(),
+            term: other.term,
+        });
+    }
+
+    pub(crate) fn set_patches(&mut self, patches: Vec<String>) {
+        self.patches = patches;
+    }
+
+    pub(crate) fn concerns(&self, facts: &Facts) -> impl Iterator<Item = Finding> {
+        let me = facts.me();
+        self.patches.iter().map(move |file| {
+            let what = format!("Changes of the configuration were made on {me} apart from the other nodes, and are not in force; they are kept there in {file}");
+            let next = format!("on {me}, read that file; to put the changes in force, run: cibadmin --patch --xml-file {file}; in either case, delete it afterwards");
+            finding("set-aside", me, CERTAIN_MS, what, next).hidden()
+        })
+    }
+}
+
+/// The member of another generation whose log this node should have.
+pub(super) fn prevailing<'a>(
+    facts: &Facts,
+    positions: &'a Positions,
+    service: Option<Service>,
+) -> Option<(&'a NodeName, &'a Position)> {
+    let rank = |p: &Position| (p.service, generation::of(p.log_end.0));
+    // The other side may have booted alone with an old configuration, and this node is about to serve as well.
+    let is_starting = facts.ignores_quorum() && facts.votes_alone() && facts.is_fit();
+    let own = (
+        service.or_else(|| is_starting.then(|| facts.service())),
+        generation::of(facts.raft.log_end.0),
+    );
+    let foreign = positions
+        .all()
+        .filter(|(_, p)| generation::is_foreign(facts.raft.term, p.term));
+    foreign
+        .filter(|(_, p)| rank(p) > own)
+        .max_by_key(|(_, p)| (rank(p), p.coordinates))
+}

@@ -1,0 +1,171 @@
+//! Split brain: two nodes under one cluster name each lead alone, because each has the other recorded as down although
+//! it is up (safety.md, 18). An operator or a device was wrong, or a machine that had been given up was switched on
+//! again. Their logs have diverged, and their resources run twice.
+//!
+//! If both serve, the one that led in the lower term gives way: it stops everything, and takes over the other's state
+//! when it comes back. A node that the others no longer accept as a member starts nothing.
+
+use crate::{
+    command::{Command, Severity},
+    ids::NodeName,
+    invariant::{Checked, ensure},
+    member::{Facts, Outbox},
+    message::Beat,
+    state::MemberState,
+};
+use std::collections::BTreeSet;
+
+/// What this node knows about a rival cluster of the same name.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct SplitBrain {
+    /// This node gives way to the other cluster.
+    gives_way: bool,
+    /// This node gave way, and does not have the other cluster's state yet.
+    distrusts_log: bool,
+    /// A member that no longer accepts this node as one.
+    disowned_by: Option<NodeName>,
+    warned_of: BTreeSet<NodeName>,
+}
+
+/// Which of two clusters of one name goes on.
+pub(crate) enum Rival {
+    /// The other one, for this reason.
+    Prevails(String),
+    /// That of this node.
+    Yields,
+}
+
+impl SplitBrain {
+    /// What always holds.
+    pub(crate) fn check(&self, facts: &Facts) -> Checked {
+        let holds = !self.distrusts_log || facts.state.quarantined.is_some();
+        ensure(holds, "a node that distrusts its log is quarantined")
+    }
+
+    pub(crate) fn distrusts_log(&self) -> bool {
+        self.distrusts_log
+    }
+
+    /// Logs once that another cluster has to give way.
+    pub(crate) fn warn_of(&mut self, me: &NodeName, from: &NodeName, out: &mut Outbox) {
+        if self.warned_of.insert(from.clone()) {
+            let text = format!(
+                "{from} was declared down but is up: it leads a separate cluster, and the resources running here may \
+                 also be running there until it gives way to {me}"
+            );
+            out.log(Severity::Error, text);
+        }
+    }
+
+    /// Gives way: this node's log has diverged from the cluster's, so it stops everything and starts over.
+    pub(crate) fn give_way(&mut self, me: &NodeName, why: &str, out: &mut Outbox) {
+        if self.gives_way || self.distrusts_log {
+            return;
+        }
+        let text = format!(
+            "{why}; {me} gives way: it stops all resources, and configuration changes made only here will be lost"
+        );
+        out.log(Severity::Error, text);
+        self.gives_way = true;
+        out.push(Command::DistrustLog);
+    }
+
+    /// Returns whether the log was distrusted before.
+    pub(crate) fn set_distrust(&mut self, distrusts_log: bool) -> bool {
+        std::mem::replace(&mut self.distrusts_log, distrusts_log)
+    }
+
+    /// Notes that a member refuses this node. Returns whether that is news.
+    pub(crate) fn refused_by(&mut self, by: &NodeName) -> bool {
+        self.disowned_by.replace(by.clone()).as_ref() != Some(by)
+    }
+
+    /// A member that sends heartbeats no longer refuses this node.
+    pub(crate) fn accepted_by(&mut self, from: &NodeName) {
+        self.disowned_by.take_if(|by| by == from);
+    }
+}
+
+impl Facts {
+    /// Checks a heartbeat for signs of a rival cluster: within one cluster, no node leads in a life that has ended, nor
+    /// while another node is the only voter.
+    pub(crate) fn rival(&self, from: &NodeName, beat: &Beat, ended_life: u64) -> Option<Rival> {
+        let leads = beat.coordinator.as_ref() == Some(from) && beat.lease_ms > 0;
+        if leads && self.down_by_word_only().contains(&from) {
+            // This node has started nothing since it booted, and the other one is serving.
+            return Some(Rival::Prevails(format!(
+                "{from} was declared down, but it is alive and leads the cluster"
+            )));
+        }
+        let in_log = &self.raft.in_log;
+        let own = self.identity.member.raft_id;
+        let votes_alone = self.votes_alone() && in_log.iter().all(|set| set.iter().eq([&own]));
+        let is_other = beat.stamp.life.number <= ended_life || votes_alone;
+        if !leads || !is_other || self.gives_way() {
+            return None;
+        }
+        let me = self.me();
+        // A late heartbeat of a former leader has an older term.
+        if beat.term > self.executor.term() {
+            let text = format!(
+                "{from} was declared down but is up: it leads a separate cluster, in a later term than {me}, and the \
+                 resources running here may also be running there"
+            );
+            return Some(Rival::Prevails(text));
+        }
+        self.may_coordinate().then_some(Rival::Yields)
+    }
+
+    /// Whether this node is giving way to another cluster.
+    pub(crate) fn gives_way(&self) -> bool {
+        self.split_brain.gives_way
+    }
+
+    /// Whether a known member has a cluster that excludes this node.
+    pub(crate) fn is_refused(&self) -> bool {
+        let by = self.split_brain.disowned_by.as_ref();
+        by.is_some_and(|by| self.state.members.contains_key(by))
+    }
+
+    /// The same, for a node that would form a cluster alone.
+    pub(crate) fn is_disowned(&self) -> bool {
+        self.is_refused() && self.votes_alone()
+    }
+
+    /// Whether this node is the only voter but another node may be leading a cluster of its own: that node refuses this
+    /// one, this daemon has just started so that none can have refused it yet, or only an operator's word says that the
+    /// other node is down. The last also holds for a half. Any voter that has booted may also have been left out of a generation.
+    pub(crate) fn another_may_lead(&self) -> bool {
+        let has_others = self.state.members.len() > 1;
+        has_others && self.votes_alone() && (self.is_refused() || !self.has_listened())
+            || !self.down_by_word_only().is_empty()
+            || self.is_held_back()
+    }
+
+    /// The other half, if only an operator's word says that it is down, and every voter has booted since. If the operator
+    /// was wrong, that half may have fenced this one and may be leading.
+    pub(crate) fn down_by_word_only(&self) -> Vec<&NodeName> {
+        let members = &self.state.members;
+        if !members.values().any(|m| m.ended_by_word) {
+            return Vec::new();
+        }
+        let has_booted = |node: &NodeName| {
+            let admitted = members.get(node).and_then(|m| m.admitted.as_ref());
+            let lives = admitted.zip(self.identity_of(node));
+            lives.is_some_and(|(admitted, now)| *admitted != now.life)
+        };
+        let voters = self.voter_names();
+        if !voters.contains(self.me()) || !voters.iter().all(has_booted) {
+            return Vec::new();
+        }
+        let is_unproven = |(name, m): &(&NodeName, &MemberState)| {
+            let is_absent = !voters.contains(*name) && !m.is_active() && !m.left;
+            is_absent && m.ended_by_word && !self.is_present(name) && self.known_off(name).is_none()
+        };
+        let unproven: Vec<_> = members.iter().filter(is_unproven).map(|(n, _)| n).collect();
+        match unproven.len() >= voters.len() {
+            true => unproven,
+            false => Vec::new(),
+        }
+    }
+}
