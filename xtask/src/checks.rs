@@ -111,6 +111,15 @@ fn simulated(mut tally: Tally) -> Tally {
         };
         tally = simulate::sim_shell(&shells, Simulators::Tested, tally);
     }
+    for (enumerate, sample) in [(Some(2), None), (None, Some(10))] {
+        let scripts = SimArgs {
+            enumerate,
+            sample,
+            runs: Some(8),
+            ..SimArgs::default()
+        };
+        tally = simulate::sim(&scripts, Simulators::Tested, tally);
+    }
     let cores = SimArgs {
         runs: Some(200),
         ..SimArgs::default()

@@ -26,6 +26,12 @@ pub struct SimArgs {
     /// Simulated hours of each run [default: a minute or two].
     #[arg(long)]
     pub hours: Option<u64>,
+    /// Play every script of up to so many steps instead, for two nodes, two with a witness, and three.
+    #[arg(long, value_name = "DEPTH")]
+    pub enumerate: Option<u64>,
+    /// Play random scripts of so many steps instead: `--runs` of them for each of these sizes, and for four and five nodes.
+    #[arg(long, value_name = "DEPTH", conflicts_with = "enumerate")]
+    pub sample: Option<u64>,
     /// Disable one rule of the core after another, and expect that the rule's checker detects it.
     #[arg(long)]
     pub mutations: bool,
@@ -48,6 +54,9 @@ pub fn sim(args: &SimArgs, built: Simulators, mut tally: Tally) -> Tally {
         };
         return sim_shell(&shells, built, tally);
     }
+    if args.enumerate.or(args.sample).is_some() {
+        return scripts(args, built, tally);
+    }
     let mut command = built.command("sim");
     for (option, value) in [
         ("--runs", args.runs),
@@ -64,6 +73,33 @@ pub fn sim(args: &SimArgs, built: Simulators, mut tally: Tally) -> Tally {
     }
     let outcome = run::run(&mut command, Show::Everything, 4 * BUILD);
     tally.check("simulated clusters pass every check", outcome.ok);
+    tally
+}
+
+/// Plays scripts on clusters of several sizes.
+fn scripts(args: &SimArgs, built: Simulators, mut tally: Tally) -> Tally {
+    let sizes = ["2", "2 --witness", "3", "4", "5"];
+    for size in &sizes[..if args.sample.is_some() { 5 } else { 3 }] {
+        let mut command = built.command("sim");
+        command.arg("--nodes").args(size.split(' '));
+        for (option, value) in [
+            ("--enumerate", args.enumerate),
+            ("--sample", args.sample),
+            ("--runs", args.runs),
+            ("--seed", args.seed),
+        ] {
+            command.args(
+                value
+                    .into_iter()
+                    .flat_map(|value| [option.to_owned(), value.to_string()]),
+            );
+        }
+        let outcome = run::run(&mut command, Show::Everything, 4 * BUILD);
+        tally.check(
+            &format!("scripts with --nodes {size} pass every check"),
+            outcome.ok,
+        );
+    }
     tally
 }
 

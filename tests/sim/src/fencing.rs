@@ -77,6 +77,8 @@ impl World<'_> {
         let took_ms = if self.universe.twist == Twist::SlowFencing && !self.healed {
             self.plan_meddling(target);
             self.rng.range(10_000, 30_000)
+        } else if self.is_device_slow {
+            25_000
         } else if self.are_devices_dead() {
             order.timeout_ms + 1
         } else if self.universe.twist == Twist::SlowMachines && !self.healed {
@@ -181,7 +183,7 @@ impl World<'_> {
             return;
         };
         let life = self.life_known_to(shot.by, &shot.order.target);
-        if life > shot.order.life_number && shot.order.action != "on" {
+        if life > shot.order.life_number && shot.order.action != "on" && !self.is_device_slow {
             let reason = format!("{} is in life {life} already", shot.order.target);
             self.fence_failed(&shot, reason);
             return;

@@ -226,6 +226,10 @@ fn mutations(mut options: Options) -> ExitCode {
     let (mut missed, wished) = (0, options.wish.course);
     for breakage in Breakage::ALL {
         options.broken = Some(*breakage);
+        if let Some(found) = scripted::noticing(*breakage) {
+            println!("{breakage:?}: noticed: {found}");
+            continue;
+        }
         options.wish.course = wished.or_else(|| checkers::provoking(*breakage));
         options.wish.nodes = checkers::node_count_for(*breakage);
         options.wish.twist = checkers::twist_for(*breakage);

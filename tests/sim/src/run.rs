@@ -425,55 +425,12 @@ mod tests {
         run(seed, &scheduler::schedule, &manner)
     }
 
-    /// Runs seeds as the command line does.
-    fn assert_pass(seeds: &[u64]) {
-        let manner = Manner {
-            wish: Wish::default(),
-            keep: Keep::Nothing,
-            broken: None,
-        };
-        for seed in seeds {
-            let outcome = run(*seed, &scheduler::schedule, &manner);
-            assert_eq!(outcome.violation, None, "seed {seed}");
-        }
-    }
-
     #[test]
     fn a_seed_is_one_run_to_the_last_line_of_its_trace() {
         let (first, second) = (tried(3, Course::Storm), tried(3, Course::Storm));
         assert_eq!(first.hash, second.hash);
         assert_eq!(first.statistics, second.statistics);
         assert_ne!(first.hash, tried(5, Course::Storm).hash);
-    }
-
-    #[test]
-    fn a_confirmation_outlasts_the_return_of_the_quorum() {
-        assert_pass(&[304_986, 306_949, 307_266, 308_069, 308_120]);
-    }
-
-    #[test]
-    fn a_voter_that_has_booted_asks_for_its_own_confirmation() {
-        assert_pass(&[305_722]);
-    }
-
-    #[test]
-    fn a_monitor_does_not_replace_the_probe_after_a_refresh() {
-        assert_pass(&[200_641]);
-    }
-
-    #[test]
-    fn a_dead_node_with_detached_resources_is_confirmed() {
-        assert_pass(&[309_430]);
-    }
-
-    #[test]
-    fn the_others_go_on_once_a_deaf_sole_voter_is_off() {
-        assert_pass(&[309_522]);
-    }
-
-    #[test]
-    fn a_restart_after_a_clock_step_may_end_a_pause() {
-        assert_pass(&[308_843]);
     }
 
     #[test]

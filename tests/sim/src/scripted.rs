@@ -1,5 +1,6 @@
 //! The options of `sim` that play scripts.
 
+use crmd_core::broken::Breakage;
 use sim::{
     Keep,
     scripts::{self, Findings, Script, Search},
@@ -27,6 +28,23 @@ pub(crate) fn one(text: &str, keep: Keep) -> ExitCode {
         crate::last_line(u64::from(played.violation.is_none()), 1)
     );
     ExitCode::from(u8::from(played.violation.is_some()))
+}
+
+/// Returns what the first script of the collection says that fails without a rule of the core.
+pub(crate) fn noticing(breakage: Breakage) -> Option<String> {
+    // The other rules have their own checkers, which random runs must prove.
+    if sim::checkers::watching(breakage).is_some() {
+        return None;
+    }
+    #[cfg(feature = "breakages")]
+    crmd_core::broken::choose(Some(breakage));
+    let mut played = scripts::play_collection(&scheduler::schedule)
+        .ok()?
+        .into_iter();
+    played.find_map(|(file, violation)| {
+        let (name, violation) = (file.file_name()?.display(), violation?);
+        Some(format!("{name}: {}: {}", violation.checker, violation.saw))
+    })
 }
 
 /// Plays all scripts of a search, or one for each seed.

@@ -14,6 +14,11 @@ pub use steps::{Script, Size};
 
 use crate::{checkers::Violation, trace::Keep, world::Schedule};
 use play::Play;
+use std::{
+    collections::BTreeSet,
+    fs,
+    path::{Path, PathBuf},
+};
 
 /// The result of a script.
 #[derive(Debug)]
@@ -35,24 +40,56 @@ pub fn play(script: &Script, schedule: Schedule<'_>, keep: Keep) -> Played {
     play.finish()
 }
 
+/// Plays the scripts in the folder `scripts`, each of which once went wrong. Returns the violations, each with its file.
+///
+/// # Errors
+/// A file cannot be read, or is no script.
+pub fn play_collection(
+    schedule: Schedule<'_>,
+) -> Result<Vec<(PathBuf, Option<Violation>)>, String> {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts");
+    let files = fs::read_dir(&folder).map_err(|e| format!("{}: {e}", folder.display()))?;
+    let files = BTreeSet::from_iter(files.flatten().map(|file| file.path()));
+    let played = files.into_iter().map(|file| {
+        let text = fs::read_to_string(&file).map_err(|e| e.to_string());
+        let script = text
+            .and_then(|text| text.parse())
+            .map_err(|e| format!("{}: {e}", file.display()))?;
+        Ok((file, play(&script, schedule, Keep::Nothing).violation))
+    });
+    played.collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::{fs, path::Path};
+
+    fn violation(text: &str) -> Option<Violation> {
+        play(&text.parse().unwrap(), &scheduler::schedule, Keep::Nothing).violation
+    }
 
     #[test]
     fn every_script_of_the_collection_passes() {
-        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts");
-        let files: Vec<_> = fs::read_dir(folder)
-            .unwrap()
-            .map(|f| f.unwrap().path())
-            .collect();
-        assert!(!files.is_empty());
-        let failures = files.iter().filter_map(|file| {
-            let script: Script = fs::read_to_string(file).unwrap().parse().unwrap();
-            let violation = play(&script, &scheduler::schedule, Keep::Nothing).violation?;
-            Some(format!("{}: {}", file.display(), violation.saw))
-        });
-        assert_eq!(failures.collect::<Vec<_>>(), [""; 0]);
+        let mut played = play_collection(&scheduler::schedule).unwrap();
+        assert!(!played.is_empty());
+        played.retain(|(_, violation)| violation.is_some());
+        assert_eq!(played, []);
+    }
+
+    #[test]
+    fn dc_deadtime_is_the_wait_for_a_node_on_every_path() {
+        for outage in ["shutdown", "crash"] {
+            let script = |deadtime| {
+                format!(
+                    "nodes 3; set dc-deadtime {deadtime}; {outage} n1 n2 n3; cut n3; boot n1 n2 n3 +40000; expect shots 0"
+                )
+            };
+            assert_eq!(violation(&script("60s")), None, "{outage}");
+            assert_eq!(
+                violation(&script("10s")).unwrap().checker,
+                "expectation",
+                "{outage}"
+            );
+        }
     }
 }

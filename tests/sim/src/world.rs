@@ -226,6 +226,8 @@ pub struct Statistics {
     pub fencings: u64,
     /// Number of running machines that a device has switched off.
     pub shots: u64,
+    /// Number of those that were running something.
+    pub casualties: u64,
     /// Number of holds that the administrator has lifted.
     pub interventions: u64,
     /// Number of starts of a resource on another node than the last time.
@@ -264,6 +266,8 @@ pub(crate) struct World<'a> {
     /// Until when devices may carry out orders that they accepted earlier.
     pub(crate) acts_until_ms: u64,
     pub(crate) asked: BTreeMap<ClientId, Asked>,
+    /// Whether fence devices take long, and then hit whatever is running.
+    pub(crate) is_device_slow: bool,
     /// Whether the last request of a script was carried out.
     pub(crate) is_granted: bool,
     /// The remaining steps of the administrator.
@@ -321,6 +325,7 @@ impl<'a> World<'a> {
             set_in_pause_s: BTreeMap::new(),
             acts_until_ms: 0,
             asked: BTreeMap::new(),
+            is_device_slow: false,
             is_granted: false,
             steps: VecDeque::new(),
             repairs_due: false,
@@ -421,7 +426,13 @@ impl<'a> World<'a> {
             let before = self.last_place.insert(resource.clone(), place.0.clone());
             self.statistics.failovers += u64::from(before.is_some_and(|b| b != place.0));
         }
-        self.statistics.shots += u64::from(matches!(event, ActualEvent::Shot(_)));
+        if let ActualEvent::Shot((name, _)) = &event {
+            let works = self
+                .index(name)
+                .is_some_and(|node| !self.hosts[node].active.is_empty());
+            self.statistics.shots += 1;
+            self.statistics.casualties += u64::from(works);
+        }
         for checker in &mut self.checkers {
             if let Err(saw) = checker.see(self.now, &event)
                 && self.violation.is_none()

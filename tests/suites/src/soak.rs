@@ -145,6 +145,15 @@ fn simulated(share: impl Fn(u64) -> u64, mut tally: Tally) -> Tally {
     for args in shells {
         tally = sim_shell(&args, Simulators::Optimised, tally);
     }
+    for (enumerate, sample) in [(Some(4), None), (None, Some(14))] {
+        let scripts = SimArgs {
+            enumerate,
+            sample,
+            runs: Some(500),
+            ..SimArgs::default()
+        };
+        tally = sim(&scripts, Simulators::Optimised, tally);
+    }
     let mutations = SimArgs {
         mutations: true,
         ..SimArgs::default()

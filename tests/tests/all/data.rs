@@ -135,6 +135,41 @@ impl Redis {
     }
 }
 
+/// Only the configuration of the last node names it as the primary, and that configuration gives way.
+#[test]
+#[ignore = "needs a lab"]
+fn redis_keeps_the_writes_of_a_last_node_that_boots_late() {
+    let Some(redis) = Redis::up("Redis on the last node", EVERY_WRITE_ON_DISK, "") else {
+        return;
+    };
+    let (site, first) = (&redis.0, redis.0.primary());
+    let (second, last) = (
+        other(first),
+        NODES.into_iter().rfind(|n| *n != first).unwrap(),
+    );
+    redis.write(1..=100, 2);
+    for node in [second, first] {
+        site.cluster.on(node, "systole cluster stop");
+        site.cluster.lab.must("off", &[node]);
+    }
+    assert_eq!(redis.count(), 100);
+    redis.write(101..=200, 0);
+    site.cluster.on(last, "crm_resource --wait");
+    site.cluster.lab.must("off", &[last, "--keep"]);
+    site.switch_on(&[first, second]);
+    let held = format!("is not promoted, because {last} may have run alone");
+    WAIT.until("the status names the last node", || {
+        site.status(first).contains(&held)
+    });
+    site.switch_on(&[last]);
+    assert_eq!(redis.count(), 200);
+    redis.wait_for_replicas(2);
+    WAIT.until("nothing is left to do", || {
+        site.status(first).contains("Nothing is wrong")
+    });
+    assert_eq!(redis.count(), 200);
+}
+
 #[test]
 #[ignore = "needs a lab"]
 fn redis_keeps_confirmed_writes_when_one_primary_after_the_other_is_killed() {

@@ -2,7 +2,9 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // nothing here but tests
 
+use std::{fs, path::PathBuf};
 use tests::{
+    CommandLab,
     cluster::{Cluster, NODES, eventually},
     executable,
 };
@@ -323,4 +325,120 @@ fn a_device_that_has_gone_silent_does_not_prove_its_node_still_off() {
         "crm_resource --locate -r web",
         "running on",
     );
+}
+
+#[test]
+#[ignore = "needs a lab"]
+fn a_ticket_waits_for_the_last_node_and_stays_revoked_if_it_was_there() {
+    let Some(cluster) = three() else { return };
+    for ticket in ["kept", "revoked"] {
+        cluster.run(&format!("crm_ticket --ticket {ticket} --grant --force"));
+    }
+    leave(&cluster, &PAIR, &[]);
+    cluster.on("gamma", "crm_ticket --ticket revoked --revoke --force");
+    leave(&cluster, &["gamma"], &[]);
+    for node in PAIR {
+        cluster.lab.must("on", &[node]);
+    }
+    shows(
+        &cluster,
+        "alpha",
+        "systole status",
+        "Ticket kept does not count, because gamma",
+    );
+    assert!(!cluster.run("crm_ticket --info").contains("granted"));
+    cluster.lab.must("on", &["gamma"]);
+    let state = |ticket| format!("crm_ticket --ticket {ticket} --get-attr granted");
+    shows(&cluster, "alpha", &state("kept"), "true");
+    assert_eq!(cluster.run(&state("revoked")).trim(), "false");
+    let file = cluster
+        .lab
+        .dir()
+        .join("nodes/gamma/root/var/lib/systole/carried.json");
+    eventually("gamma has discarded what it brought along", || {
+        !file.exists()
+    });
+}
+
+#[test]
+#[ignore = "needs a lab"]
+fn a_takeover_by_a_node_that_was_away_holds_promotions_until_a_person_allows_them() {
+    let Some(cluster) = three() else { return };
+    leave(&cluster, &NODES, &[]);
+    cluster.lab.must("on", &["alpha"]);
+    eventually("the takeover is accepted", || {
+        cluster
+            .lab
+            .sh("alpha", "systole cluster takeover --yes")
+            .code
+            == Some(0)
+    });
+    let status = shows(
+        &cluster,
+        "alpha",
+        "systole status",
+        "db-clone is not promoted, because beta and gamma",
+    );
+    let advice = status.split("which may lose that data: ").nth(1).unwrap();
+    cluster.run(advice.lines().next().unwrap());
+    shows(&cluster, "alpha", "crm_mon -1", "Promoted: [ alpha ]");
+}
+
+#[test]
+#[ignore = "soak: needs a build of the last release"]
+fn a_hold_of_the_last_release_outlasts_an_upgrade_and_a_failover() {
+    let Some(old) = std::env::var_os("SYSTOLE_OLD_BIN").map(PathBuf::from) else {
+        return println!(
+            "skipped: upgrade with a hold: SYSTOLE_OLD_BIN does not name the last release"
+        );
+    };
+    let Some(new) = executable("upgrade with a hold") else {
+        return;
+    };
+    let cluster = Cluster {
+        lab: CommandLab::up(&old, &[]),
+    };
+    fs::copy(new, cluster.lab.dir().join("shared/new")).unwrap();
+    let upgrade = |node| {
+        cluster.on(
+            node,
+            "mount --bind /run/lab/new /run/lab/bin/systole && systole cluster restart",
+        )
+    };
+    let is_held = |node| {
+        shows(
+            &cluster,
+            node,
+            "systole status",
+            "db-clone is not promoted, because gamma",
+        )
+    };
+    cluster.add(DATABASE);
+    cluster.rest();
+    leave(&cluster, &NODES, &[]);
+    for node in PAIR {
+        cluster.lab.must("on", &[node]);
+    }
+    is_held("alpha");
+    cluster.rest();
+    let home = cluster.place("web");
+    let survivor = PAIR.into_iter().find(|node| *node != home).unwrap();
+    upgrade(survivor);
+    is_held(survivor);
+    cluster.rest();
+    cluster.fail_over("web");
+    shows(&cluster, survivor, "crm_mon -1", "Online: [ alpha beta ]");
+    upgrade(&home);
+    is_held(survivor);
+    assert!(!cluster.run("crm_mon -1").contains("Promoted: ["));
+    cluster.lab.must("on", &["gamma"]);
+    shows(&cluster, "alpha", "crm_mon -1", "Promoted: [ gamma ]");
+    shows(
+        &cluster,
+        "alpha",
+        "cibadmin -Q -o constraints",
+        "<constraints/>",
+    );
+    upgrade("gamma");
+    shows(&cluster, "gamma", "crm_mon -1", "Promoted: [ gamma ]");
 }

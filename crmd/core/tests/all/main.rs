@@ -2,6 +2,7 @@
 
 mod alerting;
 mod cold_start;
+mod confirmations;
 mod coordinator;
 mod device_kinds;
 mod fencing;

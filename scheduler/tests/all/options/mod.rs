@@ -54,8 +54,13 @@ const ELSEWHERE: &[(Setting, &str, &str)] = &[
         "a_node_is_ordered_only_so_much_at_once",
     ),
     (
+        cluster::DC_DEADTIME,
+        "tests/sim/src/scripts.rs",
+        "dc_deadtime_is_the_wait_for_a_node_on_every_path",
+    ),
+    (
         cluster::LOST_VOTER_POLICY,
-        "crmd/core/src/member/lineage.rs",
+        "crmd/core/src/member/view_change/lineage.rs",
         "an_upgraded_cluster_waits_until_it_is_told_otherwise",
     ),
     (

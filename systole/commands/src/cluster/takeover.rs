@@ -131,6 +131,8 @@ fn situation(view: &NodeView, gone: &[NodeName]) -> String {
     format!(
         "{} has no quorum. A takeover removes these members from the cluster and continues without them:\n{gone}\
          Configuration changes that only they have are lost; the last one known here is entry {} of the log.\n\
+         They may also have newer data. If they can have run without this node, nothing is promoted until you allow it, as \
+         systole status will show.\n\
          Their fence devices power them off if possible. Make sure yourself that each of them is OFF: otherwise its \
          resources would run twice.",
         view.node, view.applied

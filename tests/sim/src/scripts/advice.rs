@@ -1,8 +1,8 @@
 //! The administrator of a script, who reads the status and does nothing that it does not ask for.
 
 use super::play::Play;
-use crate::{admin::offered_lifts, configuration::change, host::Power};
-use crmd_core::request::Request;
+use crate::{actual_events::ActualEvent, admin::offered_lifts, configuration::change, host::Power};
+use crmd_core::{request::Request, view::Alone};
 
 impl Play<'_> {
     /// Returns the machines that are off and that the status asks to confirm, each with the node that shows this.
@@ -10,18 +10,19 @@ impl Play<'_> {
         let hosts = &self.world.hosts;
         let mut asked: Vec<(usize, usize)> = Vec::new();
         for (node, view) in self.views() {
-            for concern in view
+            let advice = view
                 .concerns
                 .iter()
-                .filter(|c| c.next.contains("stonith_admin --confirm"))
-            {
-                let text = format!("{} {}", concern.what, concern.next);
-                let words = Vec::from_iter(text.split(|c: char| !c.is_alphanumeric()));
-                let named = (0..hosts.len()).filter(|n| words.contains(&&*hosts[*n].name));
-                for off in named.filter(|n| hosts[*n].power == Power::Off) {
-                    if asked.iter().all(|(_, known)| *known != off) {
-                        asked.push((node, off));
-                    }
+                .filter(|c| c.next.contains("stonith_admin --confirm"));
+            let text = String::from_iter(advice.map(|c| format!("{} {} ", c.what, c.next)));
+            let words = Vec::from_iter(text.split(|c: char| !c.is_alphanumeric()));
+            // The status of a node that waits alone for a person names all others.
+            let is_named = |n: &usize| {
+                view.alone == Some(Alone::ForPerson) || words.contains(&&*hosts[*n].name)
+            };
+            for off in (0..hosts.len()).filter(is_named) {
+                if hosts[off].power == Power::Off && asked.iter().all(|(_, known)| *known != off) {
+                    asked.push((node, off));
                 }
             }
         }
@@ -34,8 +35,7 @@ impl Play<'_> {
         for (node, off) in asked {
             let place = self.world.hosts[off].place();
             let target = place.0.clone();
-            self.world
-                .tell(crate::actual_events::ActualEvent::ProvenDown(place));
+            self.world.tell(ActualEvent::ProvenDown(place));
             let origin = "root/sim".to_owned();
             self.ask(Some(node), Request::ConfirmDown { target, origin });
         }

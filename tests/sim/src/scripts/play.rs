@@ -45,6 +45,7 @@ pub(super) struct Play<'a> {
     pub(super) standby: Vec<usize>,
     pub(super) is_maintained: bool,
     pub(super) has_changed: bool,
+    has_set: bool,
     pub(super) cut: Vec<usize>,
 }
 
@@ -72,6 +73,7 @@ impl<'a> Play<'a> {
             standby: Vec::new(),
             is_maintained: false,
             has_changed: false,
+            has_set: false,
             cut: Vec::new(),
         };
         play.settle();
@@ -101,9 +103,16 @@ impl<'a> Play<'a> {
                 self.world.clients = false;
             }
             Step::Revoke => self.revoke(),
+            Step::Set(name, value) => self.set(name, value.as_deref()),
+            Step::Slow => self.world.is_device_slow = true,
+            Step::Wait => {}
+            Step::AwaitOrder => return self.await_order(),
             Step::Confirm => self.confirm(),
             Step::Lift => self.lift(),
-            Step::ExpectPrimary(_) | Step::ExpectService(_) | Step::ExpectShots(_) => {
+            Step::ExpectPrimary(_)
+            | Step::ExpectService(_)
+            | Step::ExpectShots(_)
+            | Step::ExpectCasualties(_) => {
                 return self.expect(step);
             }
         }
@@ -120,7 +129,11 @@ impl<'a> Play<'a> {
         self.set_cut(Vec::new());
         (0..self.world.hosts.len()).for_each(|node| self.boot(node));
         self.settle();
-        if self.is_maintained || !self.standby.is_empty() {
+        if self.is_maintained || self.has_set || !self.standby.is_empty() {
+            if self.has_set {
+                self.set("stonith-enabled", Some("true"));
+                self.set("is-managed", Some("true"));
+            }
             self.maintain(false);
             for node in self.standby.clone() {
                 self.set_standby(node, false);
@@ -223,6 +236,34 @@ impl<'a> Play<'a> {
         self.ask(self.quorate(), option("maintenance-mode", &on.to_string()));
     }
 
+    fn set(&mut self, name: &str, value: Option<&str>) {
+        self.has_set = true;
+        let request = match (name, value) {
+            (_, None) => change(
+                "delete",
+                "crm_config",
+                format!(r#"<nvpair id="opt-{name}"/>"#),
+            ),
+            ("is-managed", Some(value)) => {
+                let pair = format!(r#"<nvpair id="{name}" name="{name}" value="{value}"/>"#);
+                change(
+                    "modify",
+                    "rsc_defaults",
+                    format!(r#"<meta_attributes id="rsc-options">{pair}</meta_attributes>"#),
+                )
+            }
+            (_, Some(value)) => option(name, value),
+        };
+        if !self.ask(self.quorate(), request) {
+            self.fail("expectation", format!("{name} cannot be set"));
+        }
+    }
+
+    fn await_order(&mut self) {
+        let end_ms = self.world.now + SETTLES_MS;
+        while self.world.shots.is_empty() && self.world.now < end_ms && self.tick() {}
+    }
+
     fn revoke(&mut self) {
         if self.ask(self.quorate(), ticket(false)) {
             self.pass(1_000);
@@ -243,6 +284,7 @@ impl<'a> Play<'a> {
             Step::ExpectPrimary(has) => is(COMPARED, true) == *has,
             Step::ExpectService(runs) => is(SERVICE, false) == *runs,
             Step::ExpectShots(count) => world.statistics.shots == *count,
+            Step::ExpectCasualties(count) => world.statistics.casualties == *count,
             _ => true,
         };
         if !holds {

@@ -12,11 +12,15 @@
 //! | `standby n1`, `online n1` | a node's standby begins or ends |
 //! | `maintain`, `resume` | maintenance mode begins or ends |
 //! | `change`, `revoke` | the configuration is changed; the ticket is revoked |
+//! | `set NAME VALUE`, `unset NAME` | a cluster option is changed, or the default of `is-managed` |
+//! | `slow` | from now on, a fence device takes 25 s, and then hits whatever is running |
+//! | `wait`, `await order` | nothing is done; the script goes on when a device has got an order |
 //! | `confirm` | if the status asks for it, a person confirms those machines to be off that really are |
 //! | `lift` | if the status offers it, a person allows promotions that may lose data |
 //! | `expect primary`, `expect no primary` | the database whose agent only compares the copies has one, or has not |
 //! | `expect service`, `expect no service` | the ordinary service runs, or does not |
 //! | `expect shots 0` | so many running machines have been switched off by a fence device |
+//! | `expect casualties 0` | so many of them were running something |
 //!
 //! A step that ends with `+1500` is followed by the next one after so many milliseconds, and not when the cluster has settled.
 
@@ -59,11 +63,16 @@ pub(super) enum Step {
     Maintain(bool),
     Change,
     Revoke,
+    Set(String, Option<String>),
+    Slow,
+    Wait,
+    AwaitOrder,
     Confirm,
     Lift,
     ExpectPrimary(bool),
     ExpectService(bool),
     ExpectShots(u64),
+    ExpectCasualties(u64),
 }
 
 impl Step {
@@ -82,9 +91,17 @@ impl Step {
             Self::Maintain(false) => "resume",
             Self::Change => "change",
             Self::Revoke => "revoke",
+            Self::Set(_, Some(_)) => "set",
+            Self::Set(_, None) => "unset",
+            Self::Slow => "slow",
+            Self::Wait => "wait",
+            Self::AwaitOrder => "await",
             Self::Confirm => "confirm",
             Self::Lift => "lift",
-            Self::ExpectPrimary(_) | Self::ExpectService(_) | Self::ExpectShots(_) => "expect",
+            Self::ExpectPrimary(_)
+            | Self::ExpectService(_)
+            | Self::ExpectShots(_)
+            | Self::ExpectCasualties(_) => "expect",
         }
     }
 
@@ -104,6 +121,12 @@ impl Step {
             ["resume"] => Self::Maintain(false),
             ["change"] => Self::Change,
             ["revoke"] => Self::Revoke,
+            ["set", name, value] => Self::Set((*name).to_owned(), Some((*value).to_owned())),
+            ["unset", name] => Self::Set((*name).to_owned(), None),
+            ["slow"] => Self::Slow,
+            ["wait"] => Self::Wait,
+            ["await", "order"] => Self::AwaitOrder,
+            ["expect", "casualties", count] => Self::ExpectCasualties(count.parse().ok()?),
             ["confirm"] => Self::Confirm,
             ["lift"] => Self::Lift,
             ["expect", "primary"] => Self::ExpectPrimary(true),
@@ -130,6 +153,12 @@ impl fmt::Display for Step {
             Self::ExpectPrimary(is) => write!(f, "{} primary", no(is)),
             Self::ExpectService(is) => write!(f, "{} service", no(is)),
             Self::ExpectShots(count) => write!(f, " shots {count}"),
+            Self::ExpectCasualties(count) => write!(f, " casualties {count}"),
+            Self::Set(name, value) => [name]
+                .into_iter()
+                .chain(value)
+                .try_for_each(|word| write!(f, " {word}")),
+            Self::AwaitOrder => f.write_str(" order"),
             _ => Ok(()),
         }
     }

@@ -268,3 +268,23 @@ fn a_clean_up_leaves_out_no_member_that_is_up() {
     let forgets = |m: &Message| matches!(m, Message::Order { order, .. } if matches!(order.kind, OrderKind::Forget { .. }));
     assert!(stage.said.iter().any(|(to, m)| &**to == "b" && forgets(m)));
 }
+
+/// b has not yet erased the history of r when r gets a monitor, whose result would then be all that the history holds.
+#[test]
+fn a_monitor_does_not_replace_the_probe_after_a_refresh() {
+    for refreshes in [false, true] {
+        let mut stage = serving_on_b();
+        if refreshes {
+            stage.ask(Request::Cleanup {
+                resource: Some("r".to_owned()),
+                node: Some("b".into()),
+                failed_only: false,
+            });
+        }
+        let since = stage.said.len();
+        let monitor = r#"<primitive id="r"><operations><op id="often" name="monitor" interval="3s"/></operations></primitive>"#;
+        stage.ask(change("modify", "resources", monitor));
+        stage.pass(500);
+        assert_eq!(stage.was_ordered(since, "b", "monitor"), !refreshes);
+    }
+}
