@@ -77,7 +77,7 @@ const MISTAKES: &[Mistake] = &[
     slip(
         "an option that other cluster managers have",
         r#"name="cluster-recheck-interval" value="5min""#,
-        r#"name="election-timeout" value="2min""#,
+        r#"name="election-timeout" value="5min""#,
         ["options-recheck", "raft_election_max_ms"],
     ),
     slip(

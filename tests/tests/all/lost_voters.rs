@@ -298,6 +298,8 @@ fn a_device_that_has_gone_silent_does_not_prove_its_node_still_off() {
         return;
     };
     let cluster = Cluster::with(&program, &["--nodes", "5"], WEB, "");
+    // delta has power, and would get minutes to boot.
+    cluster.run("crm_attribute -n dc-deadtime -v 10s");
     leave(&cluster, &NODES, &["delta", "epsilon"]);
     cluster.lab.must("off", &["epsilon", "--keep"]);
     cluster.lab.must("break-device", &["epsilon"]);
@@ -426,7 +428,11 @@ fn a_hold_of_the_last_release_outlasts_an_upgrade_and_a_failover() {
     upgrade(survivor);
     is_held(survivor);
     cluster.rest();
-    cluster.fail_over("web");
+    cluster.lab.must("off", &[&home, "--keep"]);
+    eventually("web fails over", || {
+        cluster.places().get("web").is_some_and(|n| n == survivor)
+    });
+    cluster.lab.must("on", &[&home]);
     shows(&cluster, survivor, "crm_mon -1", "Online: [ alpha beta ]");
     upgrade(&home);
     is_held(survivor);

@@ -1,4 +1,4 @@
-//! What the coordinator knows to wait for a person. `member/concerns` publishes and alerts it.
+//! What the coordinator knows to wait for a person. `member/reports/concerns.rs` publishes and alerts it.
 
 use super::Coordinator;
 use crate::{

@@ -6,6 +6,7 @@ use crate::{
     membership::Reach,
 };
 use cib::options::cluster::DC_DEADTIME;
+use std::collections::BTreeMap;
 
 /// How much longer than another a server may take to boot, unless `dc-deadtime` says so.
 const BOOTS_MS: u64 = 180_000;
@@ -71,9 +72,9 @@ impl Facts {
         since_ms.map_or(0, |ms| ms + self.deadtime_ms().unwrap_or(BOOTS_MS))
     }
 
-    /// The option `dc-deadtime`, if it is set.
+    /// The option `dc-deadtime`, unless it has its default: writing that out changes nothing.
     fn deadtime_ms(&self) -> Option<u64> {
-        let values = self.options.values();
-        DC_DEADTIME.text(values).map(|_| DC_DEADTIME.ms(values))
+        Some(DC_DEADTIME.ms(self.options.values()))
+            .filter(|ms| *ms != DC_DEADTIME.ms(&BTreeMap::new()))
     }
 }
