@@ -72,7 +72,10 @@ impl Lead<'_> {
         self.c.fencing.adopt_intents(self.local);
         for (node, may_be_ahead) in std::mem::take(&mut self.local.given_up) {
             self.unlist(&node);
-            self.c.given_up.extend(may_be_ahead.then_some(node));
+            // It stays until the holds are there, because this term may end first.
+            if may_be_ahead && !self.local.state.members.contains_key(&node) {
+                self.local.given_up.insert(node, true);
+            }
         }
         self.ask_due();
     }

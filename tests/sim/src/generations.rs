@@ -213,10 +213,11 @@ impl World<'_> {
         let leader = self.hosts.iter().filter(|h| h.serves() && h.coordinates());
         let views = leader.filter_map(|h| Some(h.daemon.as_ref()?.core.view(h.now(self.now))));
         let mut concerns: Vec<Concern> = views.flat_map(|view| view.concerns).collect();
-        concerns.retain(|c| {
-            self.index(&c.node)
+        let is_lost = |node: &str| {
+            self.index(node)
                 .is_some_and(|n| self.hosts[n].lost.is_some())
-        });
+        };
+        concerns.retain(|c| is_lost(&c.node) || c.next.contains("is no longer a member"));
         for id in offered_lifts(&concerns) {
             self.statistics.interventions += 1;
             let request = change(

@@ -347,8 +347,7 @@ impl<'a> World<'a> {
             rng,
         };
         if !world.universe.is_fencing() {
-            // Without fencing nothing can prove that a silent node is down, so the cluster has to assume it (safety.md, 27).
-            world.checkers.retain(|c| c.name() != "start-before-down");
+            world.allow_unproven_starts();
         }
         if world.universe.twist == Twist::Ignored {
             // Every side runs everything, as configured. In the end each resource must run once again.
@@ -361,6 +360,11 @@ impl<'a> World<'a> {
         }
         world.steps = world.configure();
         world
+    }
+
+    /// Without fencing nothing can prove that a silent node is down, so the cluster has to assume it (safety.md, 27).
+    pub(crate) fn allow_unproven_starts(&mut self) {
+        self.checkers.retain(|c| c.name() != "start-before-down");
     }
 
     /// Removes all other checkers.

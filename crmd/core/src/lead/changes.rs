@@ -10,6 +10,7 @@ use crate::{
     entry::Entry,
     evaluate,
     ids::{NodeName, RequestId},
+    member::view_change::holds::Hold,
     record::{self, Record, RecordKind},
     request::{CibChange, Refusal, RefusalKind, Response, User},
     state::MemberState,
@@ -217,6 +218,20 @@ impl Lead<'_> {
 
     fn evaluated(&self, cib: &Element, next: &Change) -> Result<Element, Refusal> {
         let mut new = evaluate::changed(cib, &next.change, next.user.as_ref())?;
+        let is_restored = evaluate::version(&new).0 != evaluate::version(cib).0;
+        let dropped = self.local.holds.dropped_by(&new);
+        if let Some(Hold { id, resource, .. }) =
+            dropped.filter(|hold| !is_restored && cib.find_id(&hold.id).is_some())
+        {
+            let text = format!(
+                "{resource} waits for a node that may have newer data, and that would be forgotten if it were deleted or renamed: \
+                 bring that node back first; or give its data up: cibadmin --delete --xml-text '<rsc_location id=\"{id}\"/>'"
+            );
+            return Err(Refusal {
+                kind: RefusalKind::Invalid,
+                text,
+            });
+        }
         let listed = self.listable_members();
         evaluate::keep_members_listed(
             cib,

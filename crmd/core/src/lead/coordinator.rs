@@ -15,11 +15,9 @@ use super::{
     work::Work,
 };
 use crate::{
-    ids::NodeName,
     invariant::{Checked, ensure},
     member::{Facts, Local, cycle::transition::Transition},
 };
-use std::collections::BTreeSet;
 
 /// The parts that exist only while this node coordinates. `Lead` connects them.
 #[derive(Clone, Debug)]
@@ -37,8 +35,6 @@ pub(crate) struct Coordinator {
     pub(super) backoff: Backoff,
     pub(crate) fencing: Operations,
     pub(super) work: Work,
-    /// The members that a person's takeover has removed and that may have newer data, until holds await them.
-    pub(super) given_up: BTreeSet<NodeName>,
     /// When it became the coordinator.
     began_ms: u64,
 }
@@ -74,7 +70,6 @@ impl Coordinator {
             backoff: Backoff::default(),
             fencing: Operations::default(),
             work: Work::default(),
-            given_up: BTreeSet::new(),
             began_ms,
         }
     }

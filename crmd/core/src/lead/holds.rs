@@ -17,13 +17,14 @@ use crate::{
     },
 };
 use cib::Element;
+use std::collections::BTreeSet;
 use upkeep::{Cluster, Member, Role};
 
 impl Lead<'_> {
     /// Brings the holds up to date. The change is evaluated before any other, so it undoes nothing that a person has just done.
     pub(super) fn holds_step(&mut self) {
         let facts = &self.local.facts;
-        let ahead = facts.state.lineage.ahead() | &self.c.given_up;
+        let ahead = self.ahead();
         let cluster = self.c.cluster_to_hold(facts, !ahead.is_empty());
         let Some(cluster) = cluster.filter(|_| !self.c.work.changes.is_in_flight()) else {
             return;
@@ -35,7 +36,11 @@ impl Lead<'_> {
             }),
         };
         let Some(cib) = draft.changed else {
-            if !std::mem::take(&mut self.c.given_up).is_empty() {
+            if ahead
+                .iter()
+                .any(|node| self.local.given_up.contains_key(node))
+            {
+                self.local.given_up.clear();
                 self.c.dirty("nothing more is to be held");
             }
             if self.lacks_holds() && self.once("", "holds") {
@@ -54,7 +59,20 @@ impl Lead<'_> {
 
     /// Whether holds are missing without which nothing may be decided.
     pub(super) fn lacks_holds(&self) -> bool {
-        !self.local.state.lineage.ahead().is_empty() || !self.c.given_up.is_empty()
+        !self.ahead().is_empty()
+    }
+
+    /// The nodes that may have newer data, and that no hold awaits yet.
+    fn ahead(&self) -> BTreeSet<NodeName> {
+        let state = &self.local.state;
+        let given_up = self.local.given_up.iter();
+        let removed =
+            given_up.filter(|(node, is_ahead)| **is_ahead && !state.members.contains_key(*node));
+        removed
+            .map(|(node, _)| node)
+            .chain(state.lineage.ahead())
+            .cloned()
+            .collect()
     }
 }
 
@@ -63,6 +81,19 @@ impl Coordinator {
     pub(super) fn held(&self, facts: &Facts) -> Vec<Finding> {
         let cluster = self.cluster_to_hold(facts, false);
         cluster.map_or_else(Vec::new, |cluster| cluster.concerns(facts.me()))
+    }
+
+    /// The resources for which nothing is to be decided or done.
+    fn at_rest<'a>(&self, resources: &'a [Promotable]) -> BTreeSet<&'a str> {
+        let is_decided = self.queries.is_settled() && !self.planner.is_to_decide();
+        let Some(transition) = self.planner.transition().filter(|_| is_decided) else {
+            return BTreeSet::new();
+        };
+        let (busy, rests) = (transition.unfinished_resources(), self.planner.rests());
+        let idle = resources
+            .iter()
+            .filter(|r| rests || r.primitives.iter().all(|id| !busy.contains(&**id)));
+        idle.map(|resource| &*resource.id).collect()
     }
 
     /// Describes the cluster, unless nothing is held or has to be.
@@ -88,6 +119,7 @@ impl Coordinator {
             let roles = holds.promotables.iter().filter(|_| is_admitted);
             let member = Member {
                 is_present: facts.is_present(node),
+                is_new: state.admitted.is_none(),
                 is_back: is_admitted && self.queries.is_ready(facts, node),
                 carried: facts
                     .status_of(node)
@@ -105,7 +137,7 @@ impl Coordinator {
             generation: facts.state.lineage.generation(),
             members: members.collect(),
             is_exposed,
-            rests: self.queries.is_settled() && self.planner.rests(),
+            at_rest: self.at_rest(&holds.promotables),
         })
     }
 }

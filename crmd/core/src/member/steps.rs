@@ -278,6 +278,8 @@ impl Local {
                 .or_else(|| self.lack_of_quorum(alone)),
         );
         found.extend(self.regroup.reconciler.concerns(self));
+        let coordinator = self.coordinator().filter(|node| *node != self.me());
+        found.extend(coordinator.and_then(|node| self.holds.stuck_under(&self.state.cib, node)));
         found.extend(self.pending_in_half(alone));
         found.extend(
             self.concerns

@@ -218,8 +218,8 @@ impl Local {
                 at_s: self.now.wall_s,
             });
             entries.push(Entry::MemberRemoved { node: node.clone() });
-            // Nobody serves without a member that has been one all the time.
-            let may_be_ahead = !self.is_admitted() && !self.is_witness(node);
+            let is_unbroken = self.is_admitted() && self.cannot_be_left_running();
+            let may_be_ahead = !is_unbroken && !self.is_witness(node);
             self.given_up.insert(node.clone(), may_be_ahead);
         }
         self.out.push(Command::TakeOver(command::Takeover {

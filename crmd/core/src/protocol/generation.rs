@@ -22,6 +22,17 @@ pub const STALE_DATA: &str = "stale-data";
 /// which that holds, in seconds since the epoch.
 pub const FULL_STOP: &str = "private:systole-full-stop";
 
+/// How the ids of the constraints begin that hold promotions back until nodes have returned.
+pub(crate) const AWAITING: &str = "systole-stale-data-";
+/// The same for those that keep old copies from being promoted.
+pub(crate) const OUTDATING: &str = "systole-old-copies-";
+
+/// Whether the cluster has written the constraint with this id to protect data.
+#[must_use]
+pub fn is_hold(id: &str) -> bool {
+    id.starts_with(AWAITING) || id.starts_with(OUTDATING)
+}
+
 /// Whether a message with the term `sent` comes from another generation. A node without a term belongs to none yet.
 #[must_use]
 pub fn is_foreign(own: Term, sent: Term) -> bool {

@@ -20,6 +20,7 @@ use crate::{
     },
 };
 use client::nodes;
+use crmd_core::generation::is_hold;
 
 /// The most proposals that are tried; each runs the scheduler.
 const MAX_TRIES: usize = 40;
@@ -330,7 +331,12 @@ fn of_reason(
     // The primitive in question, as constraints and fail counts name it.
     let part = row.map_or(explanation.member.as_deref(), |r| Some(r.instance.as_str()));
     let part = base_name(part.unwrap_or(&explanation.resource)).to_owned();
-    let deletion = || Some(vec![Edit::Without(to_delete(cib, reason)?)]);
+    // Deleting a hold would also work, but may destroy data. The status offers that, with a warning.
+    let deletion = || {
+        Some(vec![Edit::Without(
+            to_delete(cib, reason).filter(|id| !is_hold(id))?,
+        )])
+    };
     let one = |edit: Edit| vec![vec![edit]];
     match reason.why {
         Why::Location | Why::Discovery => deletion().into_iter().collect(),
@@ -631,7 +637,11 @@ mod tests {
         </cib>"#;
 
     fn search(time: Duration) -> Search {
-        let cib = Element::parse(STOPPED).unwrap();
+        search_in(STOPPED, time)
+    }
+
+    fn search_in(xml: &str, time: Duration) -> Search {
+        let cib = Element::parse(xml).unwrap();
         let case = Case {
             cib: &cib,
             now_s: 1_000,
@@ -640,6 +650,24 @@ mod tests {
         };
         let explanation = explain::explain(&cib, 1_000, "web").unwrap();
         find(&case, &explanation, &Goal::Run)
+    }
+
+    #[test]
+    fn deleting_a_hold_is_not_proposed() {
+        for (id, is_proposed) in [("ban", true), ("systole-old-copies-web-0", false)] {
+            let ban = format!(
+                r#"<constraints><rsc_location id="{id}" rsc="web" node="n1" score="-INFINITY"/></constraints>"#
+            );
+            let xml = STOPPED
+                .replace("Stopped", "Started")
+                .replace("<constraints/>", &ban);
+            let remedies = search_in(&xml, Duration::from_secs(600)).remedies;
+            let mut edits = remedies.iter().flat_map(|remedy| &remedy.edits);
+            assert_eq!(
+                edits.any(|edit| *edit == Edit::Without(id.to_owned())),
+                is_proposed
+            );
+        }
     }
 
     #[test]

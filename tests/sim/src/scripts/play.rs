@@ -238,6 +238,9 @@ impl<'a> Play<'a> {
 
     fn set(&mut self, name: &str, value: Option<&str>) {
         self.has_set = true;
+        if (name, value) == ("stonith-enabled", Some("false")) {
+            self.world.allow_unproven_starts();
+        }
         let request = match (name, value) {
             (_, None) => change(
                 "delete",

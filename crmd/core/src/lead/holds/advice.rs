@@ -48,13 +48,13 @@ impl Cluster<'_> {
             _ if holds.is_empty() => return None,
             Some(Role::Primary) => return None,
             _ if holds.iter().any(|hold| hold.kind == Kind::Awaits) => {
-                self.for_return(&self.holds.named(id, Kind::Awaits))
+                self.for_return(Some(id), &self.holds.named(id, Kind::Awaits))
             }
             Some(Role::Replica) => self.for_newest(resource),
             None => return None,
         };
         let why = match wait.nodes.is_empty() {
-            true => "the cluster cannot tell which node has the newest data".to_owned(),
+            true => "no node is known to have the newest data".to_owned(),
             false => format!(
                 "{} may have run alone and have newer data",
                 names(&wait.nodes)
@@ -87,7 +87,7 @@ impl Cluster<'_> {
             nodes,
             remedy,
             after_ms,
-        } = self.for_return(&tickets::awaited(ticket));
+        } = self.for_return(None, &tickets::awaited(ticket));
         let what = format!(
             "Ticket {id} does not count, because {} may have run alone and revoked it",
             names(&nodes)
@@ -98,12 +98,12 @@ impl Cluster<'_> {
         Some(finding(STALE_DATA, nodes.first()?, after_ms, what, next))
     }
 
-    fn for_return(&self, awaited: &BTreeSet<NodeName>) -> Wait {
-        let those = |is: fn(Option<&Member<'_>>) -> bool| {
+    fn for_return(&self, resource: Option<&str>, awaited: &BTreeSet<NodeName>) -> Wait {
+        let those = |is: &dyn Fn(Option<&Member<'_>>) -> bool| {
             let nodes = awaited.iter().filter(|node| is(self.members.get(*node)));
             Some(BTreeSet::from_iter(nodes.cloned())).filter(|nodes| !nodes.is_empty())
         };
-        let (remedy, nodes, after_ms) = if let Some(removed) = those(|m| m.is_none()) {
+        let (remedy, nodes, after_ms) = if let Some(removed) = those(&|m| m.is_none()) {
             (
                 format!(
                     "the cluster can no longer ask {}, so look there yourself",
@@ -112,14 +112,15 @@ impl Cluster<'_> {
                 removed,
                 CERTAIN_MS,
             )
-        } else if let Some(away) = those(|m| m.is_some_and(|m| !m.is_present)) {
+        } else if let Some(away) = those(&|m| m.is_some_and(|m| !m.is_present)) {
             (format!("start {}", names(&away)), away, CERTAIN_MS)
-        } else if let Some(silent) = those(|m| m.is_some_and(|m| m.is_back && m.brings().is_none()))
+        } else if let Some(silent) =
+            those(&|m| m.is_some_and(|m| m.is_back && m.brings(resource).is_none()))
         {
             let names = names(&silent);
             (
                 format!(
-                    "{names} cannot say what happened there, after a new installation or with an earlier version, so look there yourself"
+                    "{names} cannot say what happened there, after a new installation, with an earlier version or under another name of the resource, so look there yourself"
                 ),
                 silent,
                 LASTING_MS,
@@ -154,6 +155,7 @@ impl Cluster<'_> {
         });
         let nodes: BTreeSet<NodeName> = newest.clone().map(|(node, _)| node.clone()).collect();
         let remedy = match newest.map(|(_, member)| member.is_present).max() {
+            None if self.holds.on(id, Kind::Outdates).count() < 2 => "the node that had it is no longer a member, so look there yourself".to_owned(),
             None => "compare the copies, and delete only the constraints that name the node whose data you want".to_owned(),
             Some(false) => format!("start {}", names(&nodes)),
             Some(true) => format!("see what keeps it from being promoted there: systole explain {id}"),

@@ -20,8 +20,8 @@ pub(super) struct Cluster<'a> {
     pub(super) members: BTreeMap<NodeName, Member<'a>>,
     /// Those that serve could be left out of a later generation, or have left others out.
     pub(super) is_exposed: bool,
-    /// Everything that was decided is done, so every instance has been started and monitored.
-    pub(super) rests: bool,
+    /// The resources for which everything that was decided is done, so every instance has been started and monitored.
+    pub(super) at_rest: BTreeSet<&'a str>,
 }
 
 #[derive(Clone, Default)]
@@ -29,6 +29,8 @@ pub(super) struct Member<'a> {
     pub(super) is_present: bool,
     /// It is admitted, and has told its status.
     pub(super) is_back: bool,
+    /// It has never been admitted, so it has no data.
+    pub(super) is_new: bool,
     /// What it has brought along from other generations, in JSON.
     pub(super) carried: Option<&'a str>,
     /// Its running instances, by resource.
@@ -51,9 +53,11 @@ pub(super) struct Draft {
 }
 
 impl Member<'_> {
-    /// `None`: it has not said.
-    pub(super) fn brings(&self) -> Option<Vec<Carried>> {
-        serde_json::from_str(self.carried?).ok()
+    /// `None`: it has not said, or did not know the resource in question under this name.
+    pub(super) fn brings(&self, resource: Option<&str>) -> Option<Vec<Carried>> {
+        let all: Vec<Carried> = serde_json::from_str(self.carried?).ok()?;
+        let knows = |carried: &Carried| resource.is_none_or(|id| carried.notes.contains_key(id));
+        all.iter().all(knows).then_some(all)
     }
 }
 
@@ -93,6 +97,10 @@ impl Cluster<'_> {
     pub(super) fn followed(&self) -> Draft {
         let mut draft = Draft::default();
         for resource in &self.holds.promotables {
+            if let Some(hold) = self.outdating_new_members(resource) {
+                holds::write(self.edit(&mut draft), &hold);
+                continue;
+            }
             match self.holds.on(&resource.id, Kind::Awaits).next() {
                 Some(_) => self.end_waits(&resource.id, &mut draft),
                 None => self.follow_primary(resource, &mut draft),
@@ -104,6 +112,21 @@ impl Cluster<'_> {
 
     pub(super) fn role(&self, resource: &str, node: &NodeName) -> Option<Role> {
         self.members.get(node)?.roles.get(resource).copied()
+    }
+
+    /// While other copies are forbidden, an empty one could be the only one that is not.
+    fn outdating_new_members(&self, resource: &Promotable) -> Option<Hold> {
+        self.holds
+            .all
+            .iter()
+            .find(|hold| hold.resource == resource.id)?;
+        let new = self.members.iter().filter(|(_, member)| member.is_new);
+        self.holds.widened(
+            resource,
+            Kind::Outdates,
+            self.generation,
+            new.map(|(node, _)| node),
+        )
     }
 
     fn edit<'d>(&self, draft: &'d mut Draft) -> &'d mut Element {
@@ -122,7 +145,11 @@ impl Cluster<'_> {
     }
 
     /// What these members have brought along, once they are all back.
-    fn brought_by(&self, nodes: BTreeSet<NodeName>) -> Option<Vec<(NodeName, Carried)>> {
+    fn brought_by(
+        &self,
+        resource: Option<&str>,
+        nodes: BTreeSet<NodeName>,
+    ) -> Option<Vec<(NodeName, Carried)>> {
         let members = nodes
             .iter()
             .map(|node| self.members.get(node).filter(|m| m.is_back));
@@ -133,7 +160,7 @@ impl Cluster<'_> {
         for (node, member) in nodes.iter().zip(members) {
             all.extend(
                 member
-                    .brings()?
+                    .brings(resource)?
                     .into_iter()
                     .map(|carried| (node.clone(), carried)),
             );
@@ -145,7 +172,9 @@ impl Cluster<'_> {
     /// compare them.
     fn end_waits(&self, resource: &str, draft: &mut Draft) {
         let holds = self.holds;
-        let Some(mut brought) = self.brought_by(holds.named(resource, Kind::Awaits)) else {
+        let Some(mut brought) =
+            self.brought_by(Some(resource), holds.named(resource, Kind::Awaits))
+        else {
             return;
         };
         // A person has given that data up, and a primary has served here since.
@@ -167,7 +196,9 @@ impl Cluster<'_> {
                 .for_each(|carried| carried.apply(resource, &mut cib));
         }
         let outdated = |holds: &Holds| holds.named(resource, Kind::Outdates);
-        if self.rests || !outdated(&Holds::of(&cib)).is_subset(&outdated(holds)) {
+        if self.at_rest.contains(resource)
+            || !outdated(&Holds::of(&cib)).is_subset(&outdated(holds))
+        {
             draft.changed = Some(cib);
             holds
                 .on(resource, Kind::Awaits)
@@ -193,7 +224,7 @@ impl Cluster<'_> {
         }
         for hold in holds
             .on(id, Kind::Outdates)
-            .filter(|hold| self.rests && !hold.nodes.iter().all(is_stopped))
+            .filter(|hold| self.at_rest.contains(&**id) && !hold.nodes.iter().all(is_stopped))
         {
             let nodes = hold
                 .nodes
@@ -218,7 +249,9 @@ impl Cluster<'_> {
     /// Grants a held ticket again when the awaited nodes are back, unless one of them has revoked it.
     fn release_tickets(&self, draft: &mut Draft) {
         for ticket in tickets::all(self.cib) {
-            let Some((id, brought)) = ticket.id().zip(self.brought_by(tickets::awaited(ticket)))
+            let Some((id, brought)) = ticket
+                .id()
+                .zip(self.brought_by(None, tickets::awaited(ticket)))
             else {
                 continue;
             };
@@ -227,7 +260,7 @@ impl Cluster<'_> {
                 .find(|(_, carried)| carried.revoked.contains(id));
             tickets::release(self.edit(draft), id, revoker.is_none());
             let told = revoker.map(|(node, _)| {
-                format!("ticket {id} was revoked on {node} while it was away, and stays revoked")
+                format!("ticket {id} was revoked or put in standby on {node} while that was away, so it is revoked")
             });
             draft.news.extend(told);
         }
@@ -256,6 +289,7 @@ mod tests {
                 Member {
                     is_present: true,
                     is_back: true,
+                    is_new: false,
                     carried,
                     roles,
                 },
@@ -268,7 +302,7 @@ mod tests {
             generation,
             members,
             is_exposed,
-            rests,
+            at_rest: rests.then_some(DB).into_iter().collect(),
         };
         step(&cluster).changed.unwrap_or_else(|| cib.clone())
     }
@@ -338,6 +372,39 @@ mod tests {
             after(&held, (3, false, true), [None; 3], None, |c| c.followed()),
             held
         );
+    }
+
+    #[test]
+    fn a_node_that_knew_the_resource_by_another_name_stays_awaited() {
+        let held = awaiting_c(&configuration("", ""), 3);
+        let renamed =
+            Element::parse(&served_alone(0).to_xml_compact().replace(DB, "other")).unwrap();
+        assert_eq!(reunited(&held, &renamed, 0, true), held);
+    }
+
+    #[test]
+    fn a_new_member_is_outdated_while_others_are() {
+        for (cib, expected) in [(served_alone(0), "abd"), (configuration("", ""), "")] {
+            let new = Member {
+                is_new: true,
+                ..Member::default()
+            };
+            let cluster = Cluster {
+                cib: &cib,
+                holds: &Holds::of(&cib),
+                generation: 0,
+                members: [("d".into(), new)].into(),
+                is_exposed: false,
+                at_rest: BTreeSet::new(),
+            };
+            assert_eq!(
+                named(
+                    cluster.followed().changed.as_ref().unwrap_or(&cib),
+                    Kind::Outdates
+                ),
+                expected
+            );
+        }
     }
 
     #[test]

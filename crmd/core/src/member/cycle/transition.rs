@@ -450,6 +450,14 @@ impl Transition {
         open.filter_map(|a| Some(&*a.resource.as_ref()?.id))
     }
 
+    /// Resources with an action that has not succeeded, without the numbers of instances.
+    pub(crate) fn unfinished_resources(&self) -> BTreeSet<&str> {
+        let actions = self.graph.synapses.iter().flat_map(|s| &s.actions);
+        let open = actions.filter(|a| !self.is_done(a.id));
+        open.filter_map(|a| a.resource.as_ref()?.id.split(':').next())
+            .collect()
+    }
+
     /// Nodes with an action that has not succeeded.
     pub(crate) fn unfinished_nodes(&self) -> BTreeSet<&str> {
         let actions = self.graph.synapses.iter().flat_map(|s| &s.actions);

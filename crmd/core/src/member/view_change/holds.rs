@@ -6,7 +6,11 @@
 pub(crate) mod carried;
 pub(crate) mod tickets;
 
-use crate::ids::NodeName;
+use crate::{
+    generation::{AWAITING, OUTDATING, STALE_DATA},
+    ids::NodeName,
+    member::reports::concerns::{Finding, LASTING_MS, finding},
+};
 use cib::{Element, options::clone, schema::SchemaVersion};
 use std::collections::BTreeSet;
 
@@ -25,8 +29,8 @@ impl Kind {
     /// How the ids of its constraints begin.
     fn prefix(self) -> &'static str {
         match self {
-            Self::Awaits | Self::Allows => "systole-stale-data-",
-            Self::Outdates => "systole-old-copies-",
+            Self::Awaits | Self::Allows => AWAITING,
+            Self::Outdates => OUTDATING,
         }
     }
 }
@@ -143,6 +147,24 @@ impl Holds {
             .filter(move |hold| hold.resource == resource && hold.kind == kind)
     }
 
+    /// A hold that waits for a node, and that a change would delete together with its resource. If that were added again, an old
+    /// copy could be promoted.
+    pub(crate) fn dropped_by(&self, new: &Element) -> Option<&Hold> {
+        let mut waiting = self.all.iter().filter(|hold| hold.kind != Kind::Outdates);
+        waiting.find(|hold| new.find_id(&hold.resource).is_none())
+    }
+
+    /// Says that a hold does not end, if the coordinator is too old for that.
+    pub(crate) fn stuck_under(&self, cib: &Element, coordinator: &NodeName) -> Option<Finding> {
+        let is_new = |hold: &Hold| hold.kind != Kind::Allows && !hold.nodes.is_empty();
+        let is_held = self.all.iter().any(is_new) || tickets::all(cib).any(tickets::is_held);
+        (is_held && is_led_by_earlier_release(cib)).then(|| {
+            let what = format!("A promotion or a ticket is held, and the coordinator {coordinator} runs a version that cannot end such a hold");
+            let next = format!("upgrade {coordinator}, and do not delete the hold: it then ends by itself");
+            finding(STALE_DATA, coordinator, LASTING_MS, what, next).hidden()
+        })
+    }
+
     /// The nodes that they name.
     pub(crate) fn named(&self, resource: &str, kind: Kind) -> BTreeSet<NodeName> {
         self.on(resource, kind)
@@ -203,11 +225,22 @@ pub(crate) fn section<'a>(
     section.into_iter().flat_map(Element::children)
 }
 
+/// The element that one with an `id-ref` stands for.
+pub(crate) fn resolved<'a>(cib: &'a Element, e: &'a Element) -> &'a Element {
+    e.attr("id-ref").and_then(|id| cib.find_id(id)).unwrap_or(e)
+}
+
+/// Whether the last coordinator was of release 0.2.0, which neither writes nor ends the holds of later ones.
+pub(crate) fn is_led_by_earlier_release(cib: &Element) -> bool {
+    let mut options = section(cib, "crm_config").flat_map(Element::children);
+    let version = options.find(|pair| pair.attr("name") == Some("dc-version"));
+    version
+        .and_then(|pair| pair.attr("value"))
+        .is_some_and(|text| text.contains("-systole-0.2."))
+}
+
 /// Errs on the side of a hold: any set that may apply counts, whatever its rule.
 fn is_promotable(cib: &Element, resource: &Element) -> bool {
-    fn resolved<'a>(cib: &'a Element, e: &'a Element) -> &'a Element {
-        e.attr("id-ref").and_then(|id| cib.find_id(id)).unwrap_or(e)
-    }
     let says_so = |pair: &Element| {
         pair.attr("name") == Some("promotable")
             && pair.attr("value").and_then(cib::value::boolean) == Some(true)
@@ -260,6 +293,22 @@ pub(crate) mod tests {
             assert_eq!(Holds::of(&cib).all, [hold]);
             assert_eq!(widened(&Holds::of(&cib)), None);
         }
+    }
+
+    #[test]
+    fn a_waiting_hold_goes_neither_with_its_resource_nor_under_an_old_coordinator() {
+        let mut cib = configuration(
+            r#"<nvpair id="v" name="dc-version" value="3.0.2-systole-0.2.0"/>"#,
+            "",
+        );
+        let (holds, node) = (Holds::of(&cib), NodeName::from("c"));
+        assert!(holds.stuck_under(&cib, &node).is_none());
+        let hold = holds.widened(&holds.promotables[0], Kind::Awaits, 3, [&node].into_iter());
+        write(&mut cib, &hold.unwrap());
+        let holds = Holds::of(&cib);
+        assert!(holds.stuck_under(&cib, &node).is_some());
+        assert!(holds.dropped_by(&configuration("", "")).is_none());
+        assert!(holds.dropped_by(&Element::new("cib")).is_some());
     }
 
     #[test]

@@ -206,12 +206,7 @@ impl Replicated {
 
     /// `None` if the last coordinator was of release 0.2.0, which did not note which copies are old.
     fn carried(&self, other: &Self) -> Option<Carried> {
-        let mut options = holds::section(&self.cib, "crm_config").flat_map(Element::children);
-        let version = options.find(|pair| pair.attr("name") == Some("dc-version"));
-        if version
-            .and_then(|pair| pair.attr("value"))
-            .is_some_and(|text| text.contains("-systole-0.2."))
-        {
+        if holds::is_led_by_earlier_release(&self.cib) {
             return None;
         }
         let is_shared = |generation| other.lineage.generations().any(|g| g == generation);

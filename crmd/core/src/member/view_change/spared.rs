@@ -1,6 +1,6 @@
 //! Whom the cluster does not fence on its own, on whichever ground it goes on (safety.md, 33).
 
-use super::holds::section;
+use super::holds::{resolved, section};
 use crate::{
     generation::Spared,
     ids::NodeName,
@@ -20,49 +20,64 @@ pub(crate) enum Unmanaged {
 }
 
 impl Unmanaged {
-    /// Any set that may apply counts, whatever its rule.
+    /// Rules are not evaluated, because all members must read the same whatever their clocks show. So a set with a rule can make
+    /// it [`Self::Some`], and never [`Self::All`].
     pub(crate) fn of(cib: &Element) -> Self {
-        let by_default = is_left_alone(section(cib, "rsc_defaults"));
+        let by_default = said(cib, section(cib, "rsc_defaults"), Self::None);
         let mut answers = Vec::new();
         for resource in section(cib, "resources") {
-            each(resource, by_default == Some(true), &mut answers);
+            each(cib, resource, by_default, &mut answers);
         }
-        match (answers.contains(&true), answers.contains(&false)) {
-            (false, _) => Self::None,
-            (true, true) => Self::Some,
-            (true, false) => Self::All,
-        }
+        answers
+            .into_iter()
+            .reduce(Self::or_else)
+            .unwrap_or_default()
+    }
+
+    /// What holds if it is not known which of the two applies.
+    fn or_else(self, other: Self) -> Self {
+        if self == other { self } else { Self::Some }
     }
 }
 
 /// Notes for a resource and those in it whether they are unmanaged.
-fn each(resource: &Element, inherited: bool, answers: &mut Vec<bool>) {
+fn each(cib: &Element, resource: &Element, inherited: Unmanaged, answers: &mut Vec<Unmanaged>) {
     if matches!(
         resource.name(),
         "primitive" | "group" | "clone" | "master" | "bundle"
     ) {
-        let is_unmanaged =
-            is_left_alone(resource.children_named("meta_attributes")).unwrap_or(inherited);
-        answers.push(is_unmanaged);
+        let own = said(cib, resource.children_named("meta_attributes"), inherited);
+        answers.push(own);
         resource
             .children()
-            .for_each(|child| each(child, is_unmanaged, answers));
+            .for_each(|child| each(cib, child, own, answers));
     }
 }
 
-/// What these sets of attributes say about that, if anything.
-fn is_left_alone<'a>(sets: impl Iterator<Item = &'a Element>) -> Option<bool> {
-    let said = sets.flat_map(Element::children).filter_map(|pair| {
-        match (
-            pair.attr("name")?,
-            cib::value::boolean(pair.attr("value")?)?,
-        ) {
-            ("is-managed", is_managed) => Some(!is_managed),
-            ("maintenance", true) => Some(true),
-            _ => None,
-        }
+/// What these sets of attributes say about that, or what is inherited.
+fn said<'a>(
+    cib: &'a Element,
+    sets: impl Iterator<Item = &'a Element>,
+    inherited: Unmanaged,
+) -> Unmanaged {
+    let answers = sets.map(|set| resolved(cib, set)).flat_map(|set| {
+        set.children().filter_map(move |pair| {
+            let pair = resolved(cib, pair);
+            let answer = match (
+                pair.attr("name")?,
+                cib::value::boolean(pair.attr("value")?)?,
+            ) {
+                ("is-managed", true) => Unmanaged::None,
+                ("is-managed", false) | ("maintenance", true) => Unmanaged::All,
+                _ => return None,
+            };
+            Some(
+                set.child("rule")
+                    .map_or(answer, |_| answer.or_else(inherited)),
+            )
+        })
     });
-    said.max()
+    answers.reduce(Unmanaged::or_else).unwrap_or(inherited)
 }
 
 impl Spared {
@@ -97,8 +112,9 @@ impl Facts {
                 Some(Spared::Maintenance)
             } else {
                 let entry = evaluate::listed(&self.state.cib, node);
-                let is_maintained =
-                    entry.is_some_and(|entry| is_left_alone(entry.children()) == Some(true));
+                let is_maintained = entry.is_some_and(|entry| {
+                    said(&self.state.cib, entry.children(), Unmanaged::None) != Unmanaged::None
+                });
                 (self.unmanaged == Unmanaged::Some || is_maintained).then_some(Spared::Unmanaged)
             }
         };
@@ -137,5 +153,15 @@ mod tests {
         assert_eq!(of("", "maintenance=on"), Unmanaged::Some);
         assert_eq!(of("is-managed=false", "is-managed=true"), Unmanaged::Some);
         assert_eq!(of("is-managed=false", "maintenance=off"), Unmanaged::All);
+    }
+
+    #[test]
+    fn a_set_with_a_rule_may_not_apply() {
+        let xml = r#"<cib><configuration><resources><primitive/></resources><rsc_defaults><meta_attributes><rule/>
+            <nvpair name="is-managed" value="false"/></meta_attributes></rsc_defaults></configuration></cib>"#;
+        assert_eq!(
+            Unmanaged::of(&Element::parse(xml).unwrap()),
+            Unmanaged::Some
+        );
     }
 }

@@ -19,11 +19,11 @@ pub(crate) struct Carried {
     pub(crate) generation: u64,
     /// The version of its configuration.
     pub(crate) version: (u32, u32, u32),
-    /// For each promotable resource, the notes about it that have changed.
+    /// For each promotable resource, the notes about it that have changed. Nothing is known about one that is missing.
     pub(crate) notes: BTreeMap<String, Vec<Note>>,
     /// The resources that had a primary in a generation which the other side has never been in.
     pub(crate) rivals: BTreeSet<String>,
-    /// The tickets that were revoked.
+    /// The tickets that were revoked or put in standby.
     pub(crate) revoked: BTreeSet<String>,
 }
 
@@ -62,16 +62,12 @@ impl Carried {
             .all
             .iter()
             .filter(|hold| hold.kind == Kind::Outdates && !is_shared(hold.generation));
-        let granted = |cib| {
-            let granted = tickets::all(cib).filter(|ticket| tickets::is_granted(ticket));
-            BTreeSet::from_iter(granted.filter_map(|ticket| Some(ticket.id()?.to_owned())))
-        };
         Self {
             generation,
             version: evaluate::version(own),
             notes: holds.promotables.iter().map(changed).collect(),
             rivals: own_holds.map(|hold| hold.resource.clone()).collect(),
-            revoked: &granted(shared) - &granted(own),
+            revoked: tickets::withdrawn(shared, own),
         }
     }
 

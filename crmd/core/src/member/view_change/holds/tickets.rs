@@ -21,10 +21,25 @@ pub(crate) fn is_held(ticket: &Element) -> bool {
     ticket.attr("granted") == Some(HELD)
 }
 
-/// Whether a ticket lets resources run, or would without a hold.
+/// Whether a ticket is granted, or would be without a hold.
 pub(crate) fn is_granted(ticket: &Element) -> bool {
-    let is = |name| ticket.attr(name).and_then(cib::value::boolean) == Some(true);
-    (is("granted") || is_held(ticket)) && !is("standby")
+    is_on(ticket, "granted") || is_held(ticket)
+}
+
+/// The tickets that were revoked or put in standby between two configurations.
+pub(crate) fn withdrawn(before: &Element, after: &Element) -> BTreeSet<String> {
+    let is_kept = |old: &Element| {
+        let mut same = all(after).filter(|new| new.id() == old.id());
+        same.any(|new| is_granted(new) && is_on(new, "standby") <= is_on(old, "standby"))
+    };
+    let withdrawn = all(before).filter(|old| is_granted(old) && !is_kept(old));
+    withdrawn
+        .filter_map(|ticket| Some(ticket.id()?.to_owned()))
+        .collect()
+}
+
+fn is_on(ticket: &Element, name: &str) -> bool {
+    ticket.attr(name).and_then(cib::value::boolean) == Some(true)
 }
 
 /// The nodes that a ticket is held for.
@@ -59,4 +74,26 @@ fn state_mut<'a>(cib: &'a mut Element, id: &str) -> Option<&'a mut Element> {
         .child_mut("tickets")?
         .children_mut();
     tickets.find(|ticket| ticket.id() == Some(id))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_revocation_counts_in_standby_too_and_so_does_a_new_standby() {
+        let cib = |(granted, standby)| {
+            let ticket =
+                format!(r#"<ticket_state id="t" granted="{granted}" standby="{standby}"/>"#);
+            Element::parse(&format!(
+                "<cib><status><tickets>{ticket}</tickets></status></cib>"
+            ))
+            .unwrap()
+        };
+        let is_withdrawn = |before, after| !withdrawn(&cib(before), &cib(after)).is_empty();
+        assert!(is_withdrawn(("true", true), ("false", true)));
+        assert!(is_withdrawn(("true", false), ("true", true)));
+        assert!(!is_withdrawn(("true", true), ("held", true)));
+        assert!(!is_withdrawn(("false", false), ("false", true)));
+    }
 }

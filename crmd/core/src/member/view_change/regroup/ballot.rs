@@ -14,6 +14,7 @@ use crate::{
     },
     message::Proof,
 };
+use cib::fencing::Kind;
 use std::{cmp::Reverse, collections::BTreeSet};
 
 /// How long a node supports a proposal.
@@ -227,8 +228,7 @@ impl Ballot {
         }
         *again_ms = facts.ms() + AGAIN_MS;
         let present = proposal.group.keys().cloned().collect();
-        let is_unbroken = facts.is_admitted() && !facts.is_witness(facts.me())
-            || facts.is_unbroken(positions.all());
+        let is_unbroken = facts.is_unbroken(positions.all());
         let mut founding = facts.founding(proposal.generation, &present, is_unbroken);
         let proofs = proposal.proofs.iter();
         founding
@@ -308,8 +308,29 @@ impl Facts {
             && (self.identity_of(node).is_some() || self.woke_ms + self.grace_ms() <= self.ms())
     }
 
-    fn is_unbroken<'a>(&self, mut all: impl Iterator<Item = (&'a NodeName, &'a Position)>) -> bool {
-        all.any(|(node, position)| position.is_admitted && !self.is_witness(node))
+    /// Whether a member of the group has been admitted all the time. Its own log may not know that it was not, so the founder's
+    /// must agree.
+    fn is_unbroken<'a>(
+        &self,
+        mut others: impl Iterator<Item = (&'a NodeName, &'a Position)>,
+    ) -> bool {
+        let is_admitted = |(node, position): (&NodeName, &Position)| {
+            let member = self.state.members.get(node).filter(|m| m.is_active());
+            let life = member.and_then(|m| m.admitted.as_ref());
+            position.is_admitted
+                && life.is_some_and(|life| life.number == position.run.0)
+                && !self.is_witness(node)
+        };
+        let is_own = self.is_admitted() && !self.is_witness(self.me());
+        (is_own || others.any(is_admitted)) && self.cannot_be_left_running()
+    }
+
+    /// Whether the others cannot have served without a member that is still running. They can without fencing, and if a device only
+    /// takes its access away. One of two members notices that. Sides that ignore the quorum are meant to serve whatever the other does.
+    pub(crate) fn cannot_be_left_running(&self) -> bool {
+        self.options.fencing && !self.devices.any_is(Kind::Access)
+            || self.state.members.len() <= 2
+            || self.ignores_quorum()
     }
 
     /// The next generation that only this founder would choose, so that two sides never share one.
@@ -358,10 +379,12 @@ impl Facts {
     /// The entries that put a proof into the fencing history.
     fn entries_of(&self, proof: &Proof, action: &str) -> Vec<Entry> {
         let is_device = proof.grade != Grade::Human;
+        // The machine is off now. This log may know of a later life than the node that has found that out.
+        let life_number = proof.life_number.max(self.last_life(&proof.node));
         let intent = is_device.then(|| Entry::FenceIntent {
             intent: proof.intent.clone(),
             target: proof.node.clone(),
-            life_number: proof.life_number,
+            life_number,
             action: action.to_owned(),
             deadline_s: self.now.wall_s,
             origin: origin_of_absent(&proof.node),
@@ -369,7 +392,7 @@ impl Facts {
         let result = Entry::FenceResult {
             intent: proof.intent.clone(),
             target: proof.node.clone(),
-            life_number: proof.life_number,
+            life_number,
             result: Ok(proof.grade),
             device: proof.device.clone(),
             by: is_device.then(|| proof.by.clone()),
