@@ -20,8 +20,8 @@ pub const BMC: &str = "bmc";
 /// Names of the outlets. A machine needs one of them.
 pub const OUTLETS: [&str; 2] = ["pdu-a", "pdu-b"];
 
-/// Their agent type in the configuration.
-pub const KIND: &str = "fence_sim";
+/// Their type in the configuration. It is not that of a fence agent, so they count as built in.
+pub const KIND: &str = "sim";
 
 /// The ids and agents of the devices that switch no power. No machine runs sbd, so the message is never read.
 pub(crate) const OTHER_KINDS: [(&str, &str); 4] = [

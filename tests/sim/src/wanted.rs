@@ -161,7 +161,7 @@ pub(crate) fn section(nodes: &[String], kind: Device, resources: &[Resource]) ->
         Device::Storage => behind_heuristic("fence_scsi"),
         Device::Message => behind_heuristic("fence_sbd"),
         Device::Evidence => behind_heuristic("fence_kdump"),
-        _ => device("fencing", "fence_sim", nodes),
+        _ => device("fencing", "sim", nodes),
     };
     let present = || resources.iter().filter(|r| r.present);
     for resource in present().filter(|r| r.kind != Kind::Member) {
