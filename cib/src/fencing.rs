@@ -92,7 +92,7 @@ impl Kind {
             "fence_sbd" | "external/sbd" => Self::Message,
             "fence_kdump" | "fence_crosslink" | "external/kdumpcheck" => Self::Evidence,
             "fence_scsi" | "fence_mpath" | "fence_brocade" | "fence_cisco_mds"
-            | "fence_sanbox2" | "fence_ifmib" => Self::Access,
+            | "fence_sanbox2" | "fence_ifmib" | "fence_aws_vpc_net" => Self::Access,
             "fence_azure_arm" if blocks_network => Self::Access,
             _ if meta.get("provides").is_some_and(|what| what == "unfencing") => Self::Access,
             _ => Self::Power,
@@ -108,6 +108,81 @@ impl Kind {
             Self::Message => "message",
             Self::Evidence => "evidence",
             Self::Heuristic => "heuristic",
+        }
+    }
+}
+
+/// Device types that log in over ssh. All of them are built in.
+pub const SSH_TYPES: &[&str] = &["ssh", "external/ssh", "fence_ssh"];
+
+/// Meta attribute of a device with an outside agent: `true` for [`Mode::Verified`], `false` for [`Mode::Delegated`].
+pub const VERIFY: &str = "verify";
+
+/// The outside agents that are verified unless the configuration says otherwise. The source of each (fence-agents 4.16) shows that
+/// its `status` says "off" only if the device has said so, that its target cannot move to another device, and that its `reboot`,
+/// if it has one, is nothing but its `off` and its `on`.
+const SOUND_AGENTS: &[&str] = &[
+    // One program under seven names. It passes on the BMC's "Chassis Power is off", and fails on any other answer but "on".
+    "fence_ipmilan",
+    "fence_ipmilanplus",
+    "fence_idrac",
+    "fence_ilo3",
+    "fence_ilo4",
+    "fence_ilo5",
+    "fence_imm",
+    // Only the `PowerState` "Off" of the BMC's own system is off. A request that fails is an error.
+    "fence_redfish",
+    // Off means that no disk has the node's key. A disk that cannot be read is an error.
+    "fence_scsi",
+    "fence_mpath",
+];
+
+/// Who decides that a device has done its work (safety.md, 39).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Mode {
+    /// The cluster does, by the rules of the device's [`Kind`]. A reboot is "off", "status" and "on", and a silent node that the
+    /// status calls off is down.
+    Verified,
+    /// The agent does. It gets one order, and its success is the proof. Its status proves nothing.
+    Delegated,
+}
+
+impl Mode {
+    /// The mode of a configured device.
+    #[must_use]
+    pub fn of(
+        agent: &str,
+        parameters: &BTreeMap<String, String>,
+        meta: &BTreeMap<String, String>,
+    ) -> Self {
+        let is_outside = (agent.starts_with("fence_") || agent.starts_with("external/"))
+            && !SSH_TYPES.contains(&agent);
+        let switches = matches!(
+            Kind::of(agent, parameters, meta),
+            Kind::Power | Kind::Access
+        );
+        // What an agent does under another name, its source was not read for.
+        let is_renamed = |action: &str| {
+            let name = parameters.get(&format!("pcmk_{action}_action"));
+            let name = name.map_or("", |name| name.trim());
+            !["", action].contains(&name) && (action, name) != ("reboot", "off")
+        };
+        let is_sound = SOUND_AGENTS.contains(&agent)
+            && !["reboot", "off", "status"].into_iter().any(is_renamed);
+        let is_wanted = meta.get(VERIFY).and_then(|text| value::boolean(text));
+        match is_outside && switches && !is_wanted.unwrap_or(is_sound) {
+            true => Self::Delegated,
+            false => Self::Verified,
+        }
+    }
+
+    /// The word for it.
+    #[must_use]
+    pub fn word(self) -> &'static str {
+        match self {
+            Self::Verified => "verified",
+            Self::Delegated => "delegated",
         }
     }
 }
@@ -185,6 +260,28 @@ mod tests {
             );
         }
         assert_eq!(Purpose::of("a-2-1"), None);
+    }
+
+    #[test]
+    fn only_a_sound_agent_is_verified_unasked() {
+        use Mode::{Delegated, Verified};
+        for (agent, name, value, expected) in [
+            ("fence_xvm", "", "", Delegated),
+            ("external/libvirt", "", "", Delegated),
+            ("fence_aws_vpc_net", "", "", Delegated),
+            ("fence_xvm", "verify", "true", Verified),
+            ("fence_redfish", "", "", Verified),
+            ("fence_redfish", "verify", "false", Delegated),
+            ("fence_ipmilan", "pcmk_reboot_action", "reboot", Verified),
+            ("fence_ipmilan", "pcmk_reboot_action", "off", Verified),
+            ("fence_ipmilan", "pcmk_off_action", "reboot", Delegated),
+            ("ipmi", "verify", "false", Verified),
+            ("external/ssh", "verify", "false", Verified),
+            ("fence_sbd", "verify", "false", Verified),
+        ] {
+            let pairs = [(name.to_owned(), value.to_owned())].into();
+            assert_eq!(Mode::of(agent, &pairs, &pairs), expected, "{agent} {name}");
+        }
     }
 
     #[test]

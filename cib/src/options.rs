@@ -414,7 +414,7 @@ options! {
     HOST_CHECK = "pcmk_host_check", OneOf(&["dynamic-list", "static-list", "status", "none"]), "": "How the nodes that it can fence are determined: dynamic-list, static-list, status or none";
     DELAY_MAX = "pcmk_delay_max", Duration, "0": "Maximum random delay before fencing";
     DELAY_BASE = "pcmk_delay_base", Text, "0": "Delay before fencing, for all nodes or for each: node1:1s;node2:5s";
-    ACTION_LIMIT = "pcmk_action_limit", Integer, "1": "How many actions the device may carry out at once; -1: any";
+    ACTION_LIMIT = "pcmk_action_limit", Integer, "": "How many calls the device may get at once; -1: any. Without it, the device gets one order at a time, and monitors and queries besides";
     REBOOT_ACTION = "pcmk_reboot_action", Text, "reboot", advanced: "The agent's action for reboot";
     REBOOT_TIMEOUT = "pcmk_reboot_timeout", Duration, "60s", advanced: "How long a reboot may take, instead of fencing-timeout";
     REBOOT_RETRIES = "pcmk_reboot_retries", Integer, "2", advanced: "How often a failed reboot is retried within its time";
@@ -425,7 +425,7 @@ options! {
     ON_TIMEOUT = "pcmk_on_timeout", Duration, "60s", advanced: "How long switching on may take";
     ON_RETRIES = "pcmk_on_retries", Integer, "2", advanced: "How often a failed on is retried within its time";
     LIST_TIMEOUT = "pcmk_list_timeout", Duration, "10s", advanced: "How long listing nodes may take";
-    MONITOR_TIMEOUT = "pcmk_monitor_timeout", Duration, "60s", advanced: "How long a check of the device may take";
+    MONITOR_TIMEOUT = "pcmk_monitor_timeout", Duration, "", advanced: "How long a check of the device may take, instead of the time-outs of its start and monitor operations";
     STATUS_TIMEOUT = "pcmk_status_timeout", Duration, "60s", advanced: "How long checking a node's power may take";
 }
 

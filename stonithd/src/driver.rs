@@ -1,6 +1,7 @@
 //! Drives the core: feeds it events with the current time and carries out its commands. It makes no decisions.
 
 use crate::{
+    check::Ways,
     machine::{Clock, Machine, Plugin},
     peers::Peers,
     pending_power_on::PendingPowerOn,
@@ -14,8 +15,8 @@ use std::{
     time::Duration,
 };
 use stonithd_core::{
-    Call, CallResult, ClientId, Command, Fencer, FencingPath, HistoryState, Input, PowerSource,
-    Registration, Reply, Request, Severity, Verb,
+    Call, CallResult, ClientId, Command, Fencer, HistoryState, Input, PowerSource, Registration,
+    Reply, Request, Severity, Verb,
 };
 use tokio::{
     sync::{mpsc, oneshot},
@@ -74,11 +75,21 @@ pub(crate) enum Event {
         timeout_ms: u64,
         reply: oneshot::Sender<Vec<PowerSource>>,
     },
+    /// Asks for the calls that bring the lists of targets up to date.
+    ListCalls {
+        timeout_ms: u64,
+        reply: oneshot::Sender<Vec<Call>>,
+    },
+    /// The answer to one of those calls.
+    Listed {
+        device: String,
+        targets: Vec<String>,
+    },
     /// Asks for the ways in which this node could fence others.
     Ways {
         targets: Vec<String>,
         timeout_ms: u64,
-        reply: oneshot::Sender<Vec<FencingPath>>,
+        reply: oneshot::Sender<Ways>,
     },
 }
 
@@ -247,15 +258,16 @@ impl Driver {
                 self.fencer.handle(self.clock.now(), Input::RefreshTargets);
                 let _ = reply.send(self.fencer.power_sources(&target, timeout_ms));
             }
+            Event::ListCalls { timeout_ms, reply } => {
+                let _ = reply.send(self.fencer.list_calls(timeout_ms));
+            }
+            Event::Listed { device, targets } => self.fencer.take_list(&device, targets),
             Event::Ways {
                 targets,
                 timeout_ms,
                 reply,
             } => {
-                let ways = targets
-                    .iter()
-                    .flat_map(|target| self.fencer.fencing_paths(target, timeout_ms));
-                let _ = reply.send(ways.collect());
+                let _ = reply.send(Ways::of(&self.fencer, &targets, timeout_ms));
             }
         }
     }
@@ -321,8 +333,10 @@ impl Driver {
         tokio::spawn(async move {
             let before = clock.now().mono_ms;
             let result = plugin.call(&call).await;
-            if call.verb == Verb::Off && !matches!(result, CallResult::Failed(_)) {
-                // What follows an "off" depends on it.
+            if matches!(call.verb, Verb::Off | Verb::Reboot)
+                && !matches!(result, CallResult::Failed(_))
+            {
+                // What follows such an order depends on it.
                 metadata.await;
             }
             tracing::debug!(

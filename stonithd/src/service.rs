@@ -14,6 +14,7 @@ use crmd_core::{
     record::RecordKind,
     request::{RefusalKind, Request as CoreRequest, Response as CoreResponse},
 };
+use futures::future::join_all;
 use proto::{
     fencing::{
         AskRequest, CanRequest, CheckReply, CheckRequest, DevicesReply, DevicesRequest, FenceReply,
@@ -26,7 +27,7 @@ use proto::{
     local::{CallRequest, local_client::LocalClient},
 };
 use std::{net::IpAddr, path::Path, sync::Arc, time::Duration};
-use stonithd_core::{Call, Input, Registration, Reply, Request as CoreFenceRequest};
+use stonithd_core::{Call, CallResult, Input, Registration, Reply, Request as CoreFenceRequest};
 use stonithd_plugins::{Route, fault::Fault, routing};
 use tokio::sync::oneshot;
 use tonic::{Extensions, Request, Response, Status, transport::Channel};
@@ -174,6 +175,19 @@ impl Service {
         let ending = || Status::unavailable("stonithd is stopping");
         self.events.send(make(reply)).map_err(|_| ending())?;
         answer.await.map_err(|_| ending())
+    }
+
+    /// Asks the devices whose targets may have changed for them. The check of a device reports its failure.
+    async fn refresh_lists(&self, timeout_ms: u64) -> Result<(), Status> {
+        let calls = self.get(|reply| Event::ListCalls { timeout_ms, reply });
+        let listed = calls.await?.into_iter().map(|call| async move {
+            if let CallResult::Targets(targets) = self.plugin.call(&call).await {
+                let device = call.device;
+                let _ = self.events.send(Event::Listed { device, targets });
+            }
+        });
+        join_all(listed.collect::<Vec<_>>()).await;
+        Ok(())
     }
 
     /// Returns the call that monitors a device, and how often it may be tried.
@@ -564,20 +578,21 @@ impl Fencing for Service {
         }
         let everywhere = std::mem::take(&mut asked.everywhere) && self.callers == Callers::Local;
         let (targets, timeout_ms) = (asked.targets.clone(), asked.timeout_ms);
-        let ways = self
-            .get(|reply| Event::Ways {
-                targets,
-                timeout_ms,
-                reply,
-            })
-            .await?;
         let here = async {
-            Lookout {
+            self.refresh_lists(timeout_ms).await?;
+            let ways = self
+                .get(|reply| Event::Ways {
+                    targets,
+                    timeout_ms,
+                    reply,
+                })
+                .await?;
+            Ok::<_, Status>(Lookout {
                 node: self.node.clone(),
                 problem: String::new(),
                 ways: check::look(&*self.plugin, &self.node, ways).await,
                 machine: self.machine.clone(),
-            }
+            })
         };
         let others = async {
             match everywhere {
@@ -586,7 +601,7 @@ impl Fencing for Service {
             }
         };
         let (here, others) = tokio::join!(here, others);
-        let nodes = std::iter::once(here).chain(others).collect();
+        let nodes = std::iter::once(here?).chain(others).collect();
         Ok(Response::new(CheckReply { nodes }))
     }
 

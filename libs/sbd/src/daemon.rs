@@ -30,6 +30,12 @@ impl Daemon {
         self.pid
     }
 
+    /// The disks that it reads now.
+    #[must_use]
+    pub fn disks(&self) -> Vec<String> {
+        self.slots.iter().map(|(disk, _)| disk.clone()).collect()
+    }
+
     /// Tells this run of the daemon from every other.
     pub(crate) fn run(&self) -> (i32, u64) {
         (self.pid, self.start_time)

@@ -1,6 +1,6 @@
 //! The settings of sbd: lines of `NAME=VALUE`, which systemd passes to it as its environment.
 
-use std::{collections::BTreeMap, path::Path};
+use std::{collections::BTreeMap, fs, path::Path};
 
 /// Where distributions keep the settings, below the root directory. If both exist, the second overrides the first.
 pub const FILES: [&str; 2] = ["etc/default/sbd", "etc/sysconfig/sbd"];
@@ -33,6 +33,16 @@ impl Settings {
             .iter()
             .filter_map(|line| assignment(line))
             .collect()
+    }
+
+    /// Reads the [`FILES`] below a root directory. One that cannot be read is skipped.
+    #[must_use]
+    pub fn installed(root: &Path) -> Self {
+        let files = FILES
+            .iter()
+            .filter_map(|file| fs::read(root.join(file)).ok());
+        let settings = files.map(|bytes| Self::parse(&String::from_utf8_lossy(&bytes)));
+        settings.flat_map(|settings| settings.0).collect()
     }
 
     /// The disks. Those in `SBD_OPTS` replace those in `SBD_DEVICE`.

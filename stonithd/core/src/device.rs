@@ -8,14 +8,11 @@ use crate::{
 };
 use cib::{
     ByNode, dates,
-    fencing::Kind,
+    fencing::{Kind, Mode, SSH_TYPES, VERIFY},
     options::{Setting, fencing, resource},
     value,
 };
 use std::{collections::BTreeMap, fmt};
-
-/// Device types that log in over ssh.
-const SSH_KINDS: &[&str] = &["ssh", "external/ssh", "fence_ssh"];
 
 /// Device types that can only reset most machines: there is no "off" to verify.
 const RESETTING_KINDS: &[&str] = &["hetzner-robot"];
@@ -24,8 +21,11 @@ const RESETTING_KINDS: &[&str] = &["hetzner-robot"];
 const UNFENCING_KINDS: &[&str] = &["fence_scsi", "fence_mpath"];
 
 /// The parameter of fence agents that says how they reboot, and its value for doing that in one step.
-const METHOD: &str = "method";
+pub(crate) const METHOD: &str = "method";
 const CYCLE: &str = "cycle";
+
+/// The parameter of fence agents that says how long a machine may take to go off.
+pub(crate) const POWER_TIMEOUT: &str = "power_timeout";
 
 /// Actions that end with the node switched on.
 const RESETS: &[&str] = &["reboot", "reset", "cycle"];
@@ -38,7 +38,7 @@ const HEARTBEAT: &str = "external/";
 
 /// Whether devices of this type use one of Heartbeat's plugins.
 pub fn is_heartbeats(kind: &str) -> bool {
-    kind.starts_with(HEARTBEAT) && !SSH_KINDS.contains(&kind)
+    kind.starts_with(HEARTBEAT) && !SSH_TYPES.contains(&kind)
 }
 
 /// Parameters of ssh devices that name the hypervisor, the usual one first.
@@ -142,6 +142,8 @@ pub struct Device {
     pub banned_on: ByNode<()>,
     /// What it does to a node.
     effect: Kind,
+    /// Who decides that it has done its work.
+    mode: Mode,
     /// It is in the configuration, so crmd checks that a node would obey its message.
     pub(crate) is_configured: bool,
     /// Set once the metadata of its type has been read.
@@ -205,10 +207,14 @@ impl Device {
             out: out_of_service(meta, &mut problems),
             banned_on: ByNode::default(),
             effect,
+            mode: Mode::of(kind, &parameters, meta),
             is_configured: false,
             abilities: None,
             parameters,
         };
+        if let Some(text) = meta.get(VERIFY).filter(|t| value::boolean(t).is_none()) {
+            problems.push(format!("{VERIFY}: '{text}' is neither true nor false"));
+        }
         if device.asks_the_node() {
             problems.push(
                 "asks the node itself to shut down (ssh), which proves nothing: its resources wait until it is seen to have rebooted or a person confirms that it is down, and a node that hangs cannot be asked; add another device, or set 'hypervisor'"
@@ -231,7 +237,7 @@ impl Device {
 
     /// Whether all it can do is ask the node itself to shut down: ssh without a hypervisor.
     pub fn asks_the_node(&self) -> bool {
-        SSH_KINDS.contains(&self.kind.as_str()) && hypervisor(&self.parameters).is_none()
+        SSH_TYPES.contains(&self.kind.as_str()) && hypervisor(&self.parameters).is_none()
     }
 
     /// The best proof it can give once it has done its work.
@@ -240,6 +246,28 @@ impl Device {
             true => self.unverified_grade(),
             false => Grade::VerifiedOff,
         }
+    }
+
+    /// Returns why a node cannot go on without a majority after its success, as the rest of a sentence that begins with its id.
+    #[must_use]
+    pub fn weakness(&self) -> Option<String> {
+        let renamed = [Verb::Reboot, Verb::Off, Verb::Status].into_iter();
+        let mut renamed = renamed.filter(|verb| self.action(*verb) != verb.word());
+        let renamed = renamed.find(|verb| (*verb, self.action(*verb)) != (Verb::Reboot, "off"));
+        Some(match (self.effect, renamed) {
+            _ if self.proves() == Grade::VerifiedOff => return None,
+            _ if self.asks_the_node() => {
+                "only asks the node, because it has no 'hypervisor'".to_owned()
+            }
+            (Kind::Evidence, _) => "only looks for a crash".to_owned(),
+            (Kind::Heuristic, _) => "only checks a condition".to_owned(),
+            (_, Some(verb)) => format!(
+                "cannot be verified with pcmk_{}_action={}",
+                verb.word(),
+                self.action(verb)
+            ),
+            _ => format!("({}) only accepts orders", self.kind),
+        })
     }
 
     /// What it proves for a target whose power it reports. Such a target is switched off instead of being reset.
@@ -254,17 +282,18 @@ impl Device {
     pub(crate) fn unverified_grade(&self) -> Grade {
         match self.effect {
             _ if self.asks_the_node() => Grade::Asked,
+            _ if self.is_delegated() => Grade::VerifiedOff,
             Kind::Message if self.is_configured => Grade::VerifiedOff,
             Kind::Power | Kind::Access if self.trusted => Grade::AcknowledgedTrusted,
             _ => Grade::Acknowledged,
         }
     }
 
-    /// Whether "reboot" is the device's own action (`pcmk_reboot_action` is set and is not "off"), which proves less than
-    /// off, verify, on. A node that is asked over ssh has to reboot by itself, because nobody could switch it on again.
+    /// Whether "reboot" is the device's own action instead of off, verify, on: it is delegated, or `pcmk_reboot_action` names
+    /// another action than "off". A node that is asked over ssh has to reboot by itself, because nobody could switch it on again.
     /// A hypervisor always gets off, status and on.
     pub(crate) fn own_reboot(&self) -> bool {
-        if SSH_KINDS.contains(&self.kind.as_str()) {
+        if SSH_TYPES.contains(&self.kind.as_str()) {
             return self.asks_the_node() && !self.reboot_means_off();
         }
         if RESETTING_KINDS.contains(&self.kind.as_str())
@@ -273,7 +302,9 @@ impl Device {
         {
             return !self.reboot_means_off();
         }
-        let is_asked_for = self.setting(&[Verb::Reboot], "action").is_some();
+        // The reboot of an agent whose "on" gives access back might do that, too.
+        let is_asked_for = self.is_delegated() && !self.gives_access()
+            || self.action(Verb::Reboot) != Verb::Reboot.word();
         (is_asked_for || self.only_resets()) && !self.reboot_means_off()
     }
 
@@ -310,7 +341,25 @@ impl Device {
     pub(crate) fn verifies(&self) -> bool {
         let tells =
             self.has(Verb::Status) && !ABOUT_THE_DEVICE.contains(&self.action(Verb::Status));
-        tells && self.has_true_status() && !RESETS.contains(&self.action(Verb::Off))
+        tells
+            && self.has_true_status()
+            && !self.is_delegated()
+            && !RESETS.contains(&self.action(Verb::Off))
+    }
+
+    /// Who decides that it has done its work.
+    #[must_use]
+    pub fn mode(&self) -> Mode {
+        self.mode
+    }
+
+    pub(crate) fn is_delegated(&self) -> bool {
+        self.mode == Mode::Delegated
+    }
+
+    /// Whether its list of targets may be out of date at any time: the guests of a hypervisor come and go.
+    pub(crate) fn has_changing_list(&self) -> bool {
+        self.is_delegated() && self.host_check == HostCheck::DynamicList
     }
 
     /// What it does to a node.
@@ -331,19 +380,20 @@ impl Device {
         matches!(self.effect, Kind::Power | Kind::Access)
     }
 
-    /// Whether it is told to reboot a machine in one step (`method=cycle`).
+    /// Whether it could be verified, but is told to reboot a machine in one step (`method=cycle`, also as its agent's default).
     pub(crate) fn cycles(&self) -> bool {
-        let is_asked_for = self
-            .parameters
-            .get(METHOD)
-            .is_some_and(|method| method.eq_ignore_ascii_case(CYCLE));
-        is_asked_for && self.effect == Kind::Power && !self.reboot_means_off()
+        let method = self.parameter(METHOD);
+        method.is_some_and(|method| method.eq_ignore_ascii_case(CYCLE))
+            && self.effect == Kind::Power
+            && !self.is_delegated()
+            && !self.reboot_means_off()
     }
 
     /// What the success of an order proves, without a status check afterwards.
     pub(crate) fn grade_of(&self, order: Verb) -> Grade {
         match (self.effect, order) {
             (Kind::Evidence, Verb::Off | Verb::Reboot) => Grade::VerifiedOff,
+            (_, Verb::On) if self.is_delegated() => Grade::Acknowledged,
             (_, Verb::Reboot) if self.cycles() && !self.asks_the_node() => {
                 Grade::AcknowledgedTrusted
             }
@@ -366,10 +416,19 @@ impl Device {
         self.host_check == HostCheck::StaticList && !self.static_targets.contains(target)
     }
 
-    /// Whether it is used only for nodes whose status it can report (`pcmk_host_check=status`).
-    pub(crate) fn asks_status_first(&self) -> bool {
+    /// What it is asked before an order, to find out whether it has the target now. An agent may report success for a machine
+    /// that it does not have.
+    pub(crate) fn probe(&self) -> Option<Verb> {
         let check = fencing::HOST_CHECK.text(&self.parameters);
-        check.is_some_and(|check| check.eq_ignore_ascii_case("status"))
+        if check.is_some_and(|check| check.eq_ignore_ascii_case("status")) {
+            return Some(Verb::Status);
+        }
+        // A list says nothing about an outlet that the configuration names itself.
+        let argument = fencing::HOST_ARGUMENT.text(&self.parameters);
+        let mut outlets = ["plug", "port"].into_iter().chain(argument);
+        let is_fixed = argument == Some("none")
+            || outlets.any(|name| self.parameters.get(name).is_some_and(|v| v != "dynamic"));
+        (self.has_changing_list() && !is_fixed).then_some(Verb::List)
     }
 
     /// Whether the metadata of its type has been read.
@@ -418,10 +477,18 @@ impl Device {
         configured.filter(|ms| *ms > 0)
     }
 
-    /// How long the device may keep reporting "on" after it accepted "off" (`power_timeout`, as fence agents call it).
+    /// How long the device may keep reporting "on" after it accepted "off".
     pub(crate) fn power_timeout_ms(&self) -> Option<u64> {
-        let text = self.parameters.get("power_timeout")?;
-        value::duration_ms(text)
+        value::duration_ms(self.parameter(POWER_TIMEOUT)?)
+    }
+
+    /// A parameter of its agent, or the default in the agent's metadata.
+    fn parameter(&self, name: &str) -> Option<&str> {
+        let default = || self.abilities.as_ref()?.defaults.get(name);
+        self.parameters
+            .get(name)
+            .or_else(default)
+            .map(String::as_str)
     }
 
     /// How many calls may run at the same time (`pcmk_action_limit`); `None`: no limit.
@@ -580,7 +647,10 @@ mod tests {
         assert!(!of("hetzner-robot").proves().frees_resources());
         assert!(!of("hetzner-cloud").own_reboot(), "off, verify, on");
         assert!(of("external/ipmi").own_reboot());
-        assert!(!of("external/ipmi").proves().frees_resources());
+        assert_eq!(of("external/ipmi").proves(), Grade::VerifiedOff);
+        let meta = [(VERIFY.to_owned(), "true".to_owned())].into();
+        let doubted = Device::new("d", "external/ipmi", BTreeMap::new(), &meta).0;
+        assert!(!doubted.proves().frees_resources());
     }
 
     #[test]

@@ -13,7 +13,7 @@ mod without;
 
 use crate::{
     abilities::Abilities,
-    command::{Command, Severity},
+    command::{Call, Command, Severity},
     device::{Device, HostCheck, OutOfService, Verb},
     history::{Entry, History, State},
     input::{CallResult, ClientId, Input, Now, Reply, Request},
@@ -31,6 +31,9 @@ use std::collections::{BTreeMap, VecDeque};
 
 type OperationId = u64;
 
+/// A list that may change is asked for again when it is needed and this old.
+const LIST_AGE_MS: u64 = 60_000;
+
 /// The fencing decisions of one node.
 #[derive(Debug)]
 pub struct Fencer {
@@ -47,6 +50,8 @@ pub struct Fencer {
     problems: Vec<Problem>,
     /// Answers of the devices that were asked for their targets.
     lists: BTreeMap<String, Listed>,
+    /// When each device last answered that question, or failed to.
+    listed_ms: BTreeMap<String, u64>,
     /// How often in a row a device has failed to list its targets.
     failed_lists: BTreeMap<String, u32>,
     /// What each type of device can do, as far as that is known.
@@ -88,6 +93,7 @@ impl Fencer {
             registrations: Registrations::default(),
             problems: Vec::new(),
             lists: BTreeMap::new(),
+            listed_ms: BTreeMap::new(),
             failed_lists: BTreeMap::new(),
             abilities: BTreeMap::new(),
             fencing_timeout_ms: None,
@@ -121,7 +127,7 @@ impl Fencer {
             Input::LeftOff(lines) => lines.iter().for_each(|line| _ = self.inherit(line)),
             Input::MaySwitchOn(target) => self.may_switch_on(target),
             Input::Described { kind, abilities } => self.described(kind, abilities),
-            Input::RefreshTargets => self.ask_for_lists(),
+            Input::RefreshTargets => self.ask_for_lists(now),
             Input::TermSeen(term) => self.term = cib::term::latest(self.term, term),
             Input::LifeSeen {
                 node,
@@ -180,6 +186,23 @@ impl Fencer {
             (HostCheck::StaticList, _) => names(&device.static_targets),
             (_, Some(Listed::Targets(targets))) => names(targets),
             _ => Vec::new(),
+        }
+    }
+
+    /// Returns the calls that bring the lists up to date which may have changed. [`Fencer::take_list`] takes each answer.
+    #[must_use]
+    pub fn list_calls(&self, timeout_ms: u64) -> Vec<Call> {
+        let devices = self.devices();
+        let devices = devices.filter(|d| d.has_changing_list() && self.runs_here(d));
+        devices
+            .map(|d| d.call(Verb::List, "", timeout_ms))
+            .collect()
+    }
+
+    /// Notes the targets that a device has listed.
+    pub fn take_list(&mut self, device: &str, targets: Vec<String>) {
+        if self.registry.devices.contains_key(device) {
+            self.listed(device, &CallResult::Targets(targets));
         }
     }
 
@@ -252,6 +275,7 @@ impl Fencer {
         let old = std::mem::replace(&mut self.registry, registry);
         self.lists
             .retain(|id, _| self.registry.devices.contains_key(id));
+        self.listed_ms.retain(|id, _| self.lists.contains_key(id));
         let changed: Vec<Device> = self
             .registry
             .devices
@@ -277,10 +301,15 @@ impl Fencer {
         }
     }
 
-    /// Asks again every device that has not answered yet, for example because it was unreachable when it was set up.
-    fn ask_for_lists(&mut self) {
+    /// Asks again every device that has not answered yet, for example because it was unreachable when it was set up, and
+    /// those whose list may have changed.
+    fn ask_for_lists(&mut self, now: Now) {
+        let is_old = |d: &Device| {
+            let at_ms = self.listed_ms.get(&d.id);
+            d.has_changing_list() && at_ms.is_none_or(|at_ms| at_ms + LIST_AGE_MS <= now.mono_ms)
+        };
         let devices = self.registry.devices.values();
-        let silent = devices.filter(|d| !self.lists.contains_key(&d.id));
+        let silent = devices.filter(|d| !self.lists.contains_key(&d.id) || is_old(d));
         let silent = silent.filter(|d| !self.calls.is_asked(&d.id, Verb::List));
         let silent: Vec<Device> = silent.cloned().collect();
         silent.iter().for_each(|device| self.ask_for_list(device));
@@ -523,6 +552,7 @@ impl Fencer {
             return;
         };
         if call.verb == Verb::List {
+            self.listed_ms.insert(call.device.clone(), now.mono_ms);
             self.listed(&call.device, &result);
         }
         let waits = |step: &Step| matches!(step, Step::Calling { run: r, .. } if *r == run);

@@ -79,7 +79,8 @@ pub enum Input {
         /// What it can do.
         abilities: Abilities,
     },
-    /// Somebody is about to ask which devices have a node: devices that have not listed their targets yet are asked again.
+    /// Somebody is about to ask which devices have a node: devices that have not listed their targets yet are asked again,
+    /// and so are those whose list may have changed.
     RefreshTargets,
     /// A coordinator is active in this term: requests from older terms are refused from now on.
     TermSeen(u64),

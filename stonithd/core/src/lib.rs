@@ -2,7 +2,7 @@
 //!
 //! A [`Fencer`] is a state machine without clock, randomness or I/O. Its shell passes it each [`Input`] with the current
 //! time, carries out the resulting [`Command`]s, and wakes it at [`Fencer::poll_timeout`]. It must never report success
-//! that no device has confirmed: off, verify, on (safety.md, rules 23 and 24).
+//! that no device has confirmed: off, verify, on, or the success of a delegated agent (safety.md, rules 23, 24 and 39).
 
 mod abilities;
 pub mod broken;

@@ -2,7 +2,7 @@
 //! never in argv or the environment, where others could read a password.
 
 use super::{Declaration, Plugin, Until, declarations, failed, last_words};
-use crate::fault::Fault;
+use crate::{fault::Fault, sbd_disks};
 use cib::{Element, fencing::Kind, value::boolean};
 use futures::future::BoxFuture;
 use process::{End, Finished, Program};
@@ -44,6 +44,8 @@ pub(super) struct Agents {
 #[derive(Debug, Default)]
 struct About {
     parameters: BTreeSet<String>,
+    /// The defaults of those that have one.
+    defaults: BTreeMap<String, String>,
     actions: BTreeSet<String>,
     /// Attributes of the action `on` that are true.
     on: BTreeSet<String>,
@@ -59,7 +61,7 @@ impl About {
         let mut abilities = Abilities::of(|action| self.has(action));
         abilities.on_gives_access = self.on.contains("automatic") || self.on.contains("required");
         abilities.on_runs_on_target = self.on.contains("on_target");
-        abilities
+        abilities.with_defaults(|name| self.defaults.get(name).cloned())
     }
 }
 
@@ -164,6 +166,10 @@ impl Agents {
 impl Plugin for Agents {
     fn call<'a>(&'a self, call: &'a Call) -> BoxFuture<'a, CallResult> {
         Box::pin(async move {
+            let call = &match sbd_disks::add(call).await {
+                Ok(call) => call,
+                Err(fault) => return failed(fault),
+            };
             let result = match (
                 Kind::of(&call.kind, &call.parameters, &BTreeMap::new()),
                 call.verb,
@@ -195,7 +201,8 @@ fn timed_out(call: &Call) -> String {
 fn input(call: &Call, about: &About) -> String {
     let mut lines = vec![("action", call.action.as_str())];
     let port_name = match call.host_argument.as_str() {
-        "" if about.parameters.contains("plug") => "plug",
+        // Configurations and tools write `port` as the default, whichever of the two names an agent has.
+        "" | "port" if about.parameters.contains("plug") => "plug",
         "" => "port",
         other => other,
     };
@@ -252,12 +259,18 @@ fn result(call: &Call, done: &Finished) -> CallResult {
     }
 }
 
-/// Parses lines of the form `PORT` or `PORT,ALIAS`. Both names are valid.
+/// Parses a list of targets. Agents print names, aliases and power states, separated by commas, semicolons or blanks. Every name is
+/// valid, and so is a whole field between commas, because the name of a machine may contain blanks.
 fn targets(text: &str) -> Vec<String> {
-    text.lines()
-        .flat_map(|line| line.split(',').take(2))
-        .map(str::trim)
-        .filter(|name| !name.is_empty())
+    let names = text.lines().flat_map(|line| {
+        let fields = line.split(',').filter(|_| line.contains(','));
+        let words = line.split(|c: char| c.is_whitespace() || ",;".contains(c));
+        fields.map(str::trim).chain(words)
+    });
+    let is_state = |name: &str| ["on", "off"].iter().any(|s| s.eq_ignore_ascii_case(name));
+    let mut seen = BTreeSet::new();
+    names
+        .filter(|name| !name.is_empty() && !is_state(name) && seen.insert(*name))
         .map(str::to_owned)
         .collect()
 }
@@ -276,7 +289,13 @@ fn read(metadata: &str) -> Option<About> {
     let on = actions.filter(|action| action.attr("name") == Some("on"));
     let on = on.flat_map(Element::attrs);
     let on = on.filter(|(_, value)| boolean(value) == Some(true));
+    let parameters = root.child("parameters").into_iter();
+    let defaults = parameters.flat_map(Element::children).filter_map(|p| {
+        let default = p.child("content")?.attr("default")?;
+        Some((p.attr("name")?.to_owned(), default.to_owned()))
+    });
     Some(About {
+        defaults: defaults.collect(),
         on: on.map(|(name, _)| name.to_owned()).collect(),
         parameters: names("parameters", "parameter"),
         actions: names("actions", "action"),
@@ -353,6 +372,40 @@ esac
     }
 
     #[test]
+    fn the_default_host_argument_may_be_written_out() {
+        let about = About {
+            parameters: ["plug".to_owned()].into(),
+            ..About::default()
+        };
+        let unsaid = call(Verb::Off, "", "");
+        let said = Call {
+            host_argument: cib::options::fencing::HOST_ARGUMENT.default.to_owned(),
+            ..unsaid.clone()
+        };
+        assert_eq!(input(&said, &about), input(&unsaid, &about));
+    }
+
+    #[test]
+    fn a_list_is_read_whatever_separates_its_names() {
+        for (text, expected) in [
+            ("n1      0-1 on\nn2\t0-2 off\r\n", "n1|0-1|n2|0-2"),
+            ("1;n1\n2;n2;ON", "1|n1|2|n2"),
+            ("n1 n2,n3", "n1 n2|n3|n1|n2"),
+            ("n1,\n\nmy guest,", "n1|my guest|my|guest"),
+        ] {
+            assert_eq!(targets(text).join("|"), expected);
+        }
+    }
+
+    #[test]
+    fn the_default_method_is_read_from_the_metadata() {
+        let text = r#"<resource-agent><parameters><parameter name="method"><content default="cycle"/></parameter></parameters></resource-agent>"#;
+        let cycles =
+            Abilities::all().with_defaults(|name| (name == "method").then(|| "cycle".to_owned()));
+        assert_eq!(read(text).unwrap().abilities(), cycles);
+    }
+
+    #[test]
     fn dynamic_stands_for_the_target_and_a_configured_nodename_is_kept() {
         let mut call = call(Verb::Off, "", "");
         call.parameters = [("port", "dynamic"), ("nodename", "own")]
@@ -369,7 +422,8 @@ esac
         if !agents.has("fence_ifmib") || !agents.has("fence_scsi") {
             return println!("skipped: fence-agents is not installed");
         }
-        let mut fabric = Abilities::of(|action| action != "reboot");
+        let default = |name: &str| (name == "power_timeout").then(|| "20".to_owned());
+        let mut fabric = Abilities::of(|action| action != "reboot").with_defaults(default);
         fabric.on_gives_access = true;
         assert_eq!(agents.describe("fence_ifmib").await.as_ref(), Some(&fabric));
         fabric.on_runs_on_target = true;

@@ -166,6 +166,12 @@ impl Declaration {
         self.names.first().copied().unwrap_or_default()
     }
 
+    /// The default of a parameter.
+    pub(crate) fn default_of(&self, name: &str) -> Option<String> {
+        let parameter = self.parameters.iter().find(|p| p.names.contains(&name))?;
+        parameter.default.map(str::to_owned)
+    }
+
     /// Returns the metadata in the format of fence agents.
     pub fn metadata(&self) -> String {
         let long = format!("{}\n\nWhat it proves: {}", self.text, self.proves);

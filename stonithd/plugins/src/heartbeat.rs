@@ -86,7 +86,7 @@ pub async fn metadata(kind: &str, limit: Duration) -> Result<String, String> {
     ];
     let text = format!(
         "{text}\n{site}\n\nA parameter NAME can be read from the first line of a file that only root may read: NAME{FILE}.\n\n\
-         What it proves: only that the device accepted the order."
+         What it proves: its success counts, although many plugins only send the order."
     );
     let long = Element::new("longdesc")
         .with_attr("lang", "en")

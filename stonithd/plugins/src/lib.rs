@@ -10,6 +10,7 @@ pub mod heartbeat;
 mod hetzner;
 mod ipmi;
 mod lab;
+mod sbd_disks;
 mod secret;
 mod ssh;
 mod web;
@@ -88,8 +89,9 @@ pub trait Plugin: Debug + Send + Sync {
     fn call<'a>(&'a self, call: &'a Call) -> BoxFuture<'a, CallResult>;
 
     /// Returns what devices of a type can do; `None` if that cannot be found out now. The default suits a power switch.
-    fn describe<'a>(&'a self, _kind: &'a str) -> BoxFuture<'a, Option<Abilities>> {
-        Box::pin(std::future::ready(Some(Abilities::all())))
+    fn describe<'a>(&'a self, kind: &'a str) -> BoxFuture<'a, Option<Abilities>> {
+        let abilities = Abilities::all().with_defaults(|name| declaration(kind)?.default_of(name));
+        Box::pin(std::future::ready(Some(abilities)))
     }
 
     /// Returns the id that the firmware gives the target's machine, if the device can report it.

@@ -60,6 +60,15 @@ fn a_message_is_sent_only_to_a_node_whose_daemon_reads_it() {
 
     cluster.on("gamma", DAEMON);
     eventually("the check finds the daemon", || check().code == Some(0));
+
+    // From here on, only the settings of sbd name the disk.
+    for node in ["alpha", "beta"] {
+        cluster.on(node, "mount -t tmpfs settings /etc/default && echo SBD_DEVICE=/run/node/disk >/etc/default/sbd");
+    }
+    let disks = r#"<nvpair id="p1" name="devices" value="/run/node/disk"/>"#;
+    cluster.configure(&RESOURCES.replace(disks, ""), CONSTRAINTS);
+    cluster.rest();
+    eventually("the check finds the disk", || check().code == Some(0));
     cluster.on("gamma", "kill -9 $(cat /run/sbd.pid); sleep 2");
     // The watchdog resets the node. Only the message tells the others that it is down.
     assert_eq!(cluster.lab.lab("off", &["gamma", "--keep"]).code, Some(0));

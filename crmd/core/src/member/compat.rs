@@ -13,10 +13,12 @@ impl Confirmation {
     /// that is not configured is taken to switch power.
     #[must_use]
     pub fn of(grade: Grade, action: Action, devices: &str, cib: &Element) -> Self {
-        match action {
-            _ if !Devices::of(cib).guard_only_access(devices) => grade.into(),
-            Action::On => Self::AccessRestored,
-            _ if grade == Grade::VerifiedOff => Self::CutOff,
+        let configured = Devices::of(cib);
+        let is_of_access = configured.guard_only_access(devices);
+        match (action, grade) {
+            (Action::On, _) if is_of_access => Self::AccessRestored,
+            (_, Grade::VerifiedOff) if is_of_access => Self::CutOff,
+            (_, Grade::VerifiedOff) if configured.is_delegated(devices) => Self::ReportedByAgent,
             _ => grade.into(),
         }
     }
@@ -50,9 +52,12 @@ mod tests {
 
     #[test]
     fn only_a_level_that_leaves_the_machine_alone_cuts_off() {
-        use Confirmation::{AccessRestored, AcknowledgedTrusted, CutOff, VerifiedOff};
+        use Confirmation::{
+            AccessRestored, AcknowledgedTrusted, CutOff, ReportedByAgent, VerifiedOff,
+        };
         let cib = r#"<cib><configuration><resources><primitive id="disk" class="stonith" type="fence_scsi"/>
             <primitive id="bmc" class="stonith" type="ipmi"/><primitive id="sbd" class="stonith" type="fence_sbd"/>
+            <primitive id="guests" class="stonith" type="fence_xvm"/>
             <primitive id="ping" class="stonith" type="fence_heuristics_ping"/></resources></configuration></cib>"#;
         let cib = Element::parse(cib).unwrap();
         for (grade, action, devices, expected) in [
@@ -67,6 +72,12 @@ mod tests {
                 Action::Off,
                 "disk",
                 Some(AcknowledgedTrusted),
+            ),
+            (
+                "verified-off",
+                Action::Reboot,
+                "guests",
+                Some(ReportedByAgent),
             ),
             ("", Action::Off, "disk", None),
         ] {

@@ -11,6 +11,8 @@ use std::fmt;
 pub enum Confirmation {
     /// The machine was switched off, reset or seen to have crashed, and a device has verified that.
     VerifiedOff,
+    /// The agent of a [delegated](cib::fencing::Mode::Delegated) device has reported that it switched the machine off or reset it.
+    ReportedByAgent,
     /// A device has verified that the node has lost its storage or its network. The node may still be running.
     CutOff,
     /// A device has given the node its storage or its network back.
@@ -42,6 +44,7 @@ impl fmt::Display for Confirmation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::VerifiedOff => "verified off",
+            Self::ReportedByAgent => "as its agent reports",
             Self::CutOff => "cut off from its storage or network, not switched off",
             Self::AccessRestored => "access given back",
             Self::NewLife => "came back with a new life",

@@ -5,6 +5,7 @@
 use crate::stage::{Stage, change, options, prefers, resource};
 use crmd_core::{
     entry::{Entry, Grade, SbdDaemon},
+    input::Input,
     request::Request,
 };
 
@@ -127,6 +128,50 @@ fn a_device_that_has_called_a_running_node_off_proves_nothing() {
         stage.heard.remove("b");
         stage.pass(60_000);
         assert!(stage.fenced.is_empty() && stage.starts().is_empty());
+    }
+}
+
+#[test]
+fn the_status_of_an_outside_agent_is_no_proof() {
+    for (agent, is_believed) in [("fence_ipmilan", true), ("fence_xvm", false)] {
+        let mut stage = fenced_by(agent);
+        stage.power = Some(("power", true));
+        stage.pass(70_000);
+        stage.power = Some(("power", false));
+        stage.heard.remove("b");
+        stage.pass(10_000);
+        assert!(!stage.starts().is_empty(), "{agent}");
+        assert_eq!(stage.fenced.is_empty(), is_believed, "{agent}");
+    }
+}
+
+#[test]
+fn an_outside_agent_that_does_not_have_a_running_node_is_not_blamed() {
+    let mut stage = fenced_by("fence_xvm");
+    stage.power = Some(("power", false));
+    stage.pass(40_000);
+    assert!(!concerns(&stage).contains("reported b as off"));
+    stage.heard.remove("b");
+    stage.pass(20_000);
+    assert_eq!(stage.fenced, ["b"]);
+    assert!(!stage.starts().is_empty());
+}
+
+#[test]
+fn a_message_without_named_disks_needs_the_same_disks_on_both_nodes() {
+    let mut stage = fenced_by("fence_sbd");
+    let device = r#"<primitive id="power" class="stonith" type="fence_sbd"/>"#;
+    stage.ask(change("replace", "resources", device));
+    let own = SbdDaemon::new(["/dev/a".to_owned()], WAIT_MS);
+    stage.tell(Input::Sbd(Some(own)));
+    for (disk, is_unread) in [("/dev/a", false), ("/dev/c", true)] {
+        b_watches(&mut stage, &[disk]);
+        let said = concerns(&stage);
+        assert_eq!(
+            said.contains("sbd on b watches other disks"),
+            is_unread,
+            "{said}"
+        );
     }
 }
 

@@ -124,10 +124,14 @@ impl Fencer {
         let Some(device) = self.registry.devices.get(id) else {
             return self.next_attempt(now, op);
         };
+        op.relisting = Some(Attempt::Level(vec![id.to_owned()]));
+        self.list(now, op, &device.clone());
+    }
+
+    fn list(&mut self, now: Now, op: &mut Operation, device: &Device) {
         let timeout_ms = self.list_timeout_ms(device);
         let call = device.call(Verb::List, "", timeout_ms);
         let run = self.calls.queue(call);
-        op.relisting = Some(Attempt::Level(vec![id.to_owned()]));
         op.step = self.calling(now, run, timeout_ms);
     }
 
@@ -176,7 +180,9 @@ impl Fencer {
             Phase::Off => true,
             Phase::Check => level.check.contains(id),
             Phase::On if op.answered => level.owed.contains(id),
-            Phase::On if op.ends_a_reboot => !device.is_some_and(Device::stays_off),
+            // A delegated device is switched on only by name, which is how a level that has switched it off asks.
+            Phase::On if op.ends_a_reboot => !device
+                .is_some_and(|d| d.stays_off() || d.is_delegated() && op.request.device != id),
             Phase::On => device.is_none_or(|d| {
                 d.gives_access() || !matches!(d.effect(), Kind::Evidence | Kind::Heuristic)
             }),
@@ -185,8 +191,12 @@ impl Fencer {
             level.device_done();
             return self.next_call(now, op);
         }
-        let asks_first = !op.answered && device.is_some_and(Device::asks_status_first);
-        level.enter(match asks_first && level.phase != Phase::Check {
+        let asks_first = match device.and_then(Device::probe) {
+            // Some lists lack the machines that are off.
+            Some(Verb::List) => level.phase == Phase::Off,
+            probe => probe.is_some() && !op.answered && level.phase != Phase::Check,
+        };
+        level.enter(match asks_first {
             true => Stage::Probe,
             false => Stage::Act,
         });
@@ -240,13 +250,17 @@ impl Fencer {
             return;
         }
         let verb = match (level.stage, level.phase) {
-            (Stage::Probe | Stage::Verify { .. }, _) | (_, Phase::Check) => Verb::Status,
+            (Stage::Probe, _) => device.probe().unwrap_or(Verb::Status),
+            (Stage::Verify { .. }, _) | (_, Phase::Check) => Verb::Status,
             (_, Phase::On) => Verb::On,
             (_, Phase::Off) => self.order(&op.request, &level.devices, device),
         };
+        if verb == Verb::List {
+            return self.list(now, op, device);
+        }
         let own_ms = self.action_ms(op, device, verb);
-        // Nobody waits for the "on" of a reboot, so each try gets the usual time.
-        let has_window = !op.answered || device.timeout_ms(&[verb]).is_some();
+        // Nobody waits for the "on" of a reboot, so each try gets the whole time.
+        let has_window = !op.answered;
         let Some(level) = &mut op.level else { return };
         let ends_ms = now.mono_ms.saturating_add(own_ms);
         match level.stage {
@@ -280,6 +294,17 @@ impl Fencer {
             (Stage::Verify { until_ms }, _, result) => {
                 self.verified(now, op, &device, result, until_ms);
             }
+            (Stage::Probe, _, result) if device.probe() == Some(Verb::List) => {
+                // An agent that cannot list may still be able to fence.
+                level.enter(Stage::Act);
+                let target = &op.request.target;
+                if matches!(result, CallResult::Targets(_)) && self.knows(&device, target).is_none()
+                {
+                    let text = format!("{} does not list {target}", device.id);
+                    return self.level_failed(now, op, text);
+                }
+                self.next_call(now, op);
+            }
             (_, _, CallResult::Failed(reason)) => self.call_failed(now, op, &device, &reason),
             (Stage::Probe, _, _) => {
                 level.enter(Stage::Act);
@@ -310,9 +335,9 @@ impl Fencer {
             (_, order @ (Verb::Off | Verb::Reboot | Verb::On), CallResult::Done) => {
                 self.device_done(now, op, device.grade_of(order));
             }
-            // Its metadata has come only with this answer, and says that it reboots in a way of its own.
-            (_, Verb::Off, CallResult::Unsupported)
-                if self.order(&op.request, &level.devices, &device) == Verb::Reboot =>
+            // Its metadata has come only with this answer, and says that it reboots in the other way.
+            (_, given @ (Verb::Off | Verb::Reboot), CallResult::Unsupported)
+                if self.order(&op.request, &level.devices, &device) != given =>
             {
                 self.next_call(now, op);
             }
@@ -578,6 +603,12 @@ impl Fencer {
                 .get(id)
                 .map_or(Kind::Power, Device::effect)
         };
+        let is_delegated = |id| {
+            self.registry
+                .devices
+                .get(id)
+                .is_some_and(Device::is_delegated)
+        };
         let has = |kind| level.split(',').any(|id| kind_of(id) == kind);
         let is_of_access = has(Kind::Access) && !has(Kind::Power) && !has(Kind::Message);
         match grade {
@@ -585,6 +616,7 @@ impl Fencer {
                 "cut off from its storage or network, not switched off"
             }
             Grade::VerifiedOff if is_of_access => "access given back",
+            Grade::VerifiedOff if level.split(',').any(is_delegated) => "as its agent reports",
             grade => grade.name(),
         }
     }

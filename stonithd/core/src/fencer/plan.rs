@@ -147,7 +147,7 @@ impl Fencer {
             self.registry
                 .devices
                 .get(*id)
-                .is_some_and(|d| d.is_described() && d.has_true_status())
+                .is_some_and(|d| d.is_described() && d.has_true_status() && !d.is_delegated())
         };
         let earlier = earlier.into_iter().filter(is_proven).filter(answers);
         match level.phase {

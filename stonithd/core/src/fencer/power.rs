@@ -40,7 +40,11 @@ impl Fencer {
         }
         let ids: Vec<String> = self.proving(ids).into_iter().cloned().collect();
         let devices = ids.iter().map(|id| self.registry.devices.get(id));
-        let devices = devices.map(|d| d.filter(|d| self.runs_here(d) && d.has_true_status()));
+        // crmd knows only of configured devices whether their "off" counts.
+        let is_asked = |d: &&crate::Device| {
+            self.runs_here(d) && d.has_true_status() && (d.is_configured || !d.is_delegated())
+        };
+        let devices = devices.map(|d| d.filter(is_asked));
         let devices: Vec<_> = devices.collect::<Option<_>>()?;
         let mut config_hash = DefaultHasher::new();
         let call = |d: &&crate::Device| {

@@ -44,7 +44,7 @@ impl Setup {
         let retries: Vec<u32> = (0..DEVICES).map(|_| random.below(4) as u32).collect();
         let devices = retries.iter().enumerate().map(|(d, retries)| {
             format!(
-                r#"<primitive id="d{d}" class="stonith" type="fence_x"><instance_attributes id="d{d}-i"><nvpair id="d{d}-l" name="pcmk_host_list" value="n2"/><nvpair id="d{d}-r" name="pcmk_off_retries" value="{retries}"/></instance_attributes></primitive>"#
+                r#"<primitive id="d{d}" class="stonith" type="switch"><instance_attributes id="d{d}-i"><nvpair id="d{d}-l" name="pcmk_host_list" value="n2"/><nvpair id="d{d}-r" name="pcmk_off_retries" value="{retries}"/></instance_attributes></primitive>"#
             )
         });
         let devices: String = devices.collect();

@@ -71,7 +71,7 @@ fn device(option: Setting, value: &str, more: &[(&str, &str)]) -> cib::Element {
         .map(|(name, value)| format!(r#"<nvpair id="{name}" name="{name}" value="{value}"/>"#))
         .collect();
     let text = format!(
-        r#"<cib><configuration><resources><primitive id="power" class="stonith" type="fence_a">
+        r#"<cib><configuration><resources><primitive id="power" class="stonith" type="switch">
         <instance_attributes id="i">{pairs}</instance_attributes></primitive></resources></configuration></cib>"#
     );
     cib::Element::parse(&text).unwrap()

@@ -29,7 +29,7 @@ impl Random {
 const CONFIGURATION: &str = r#"<cib><configuration>
 <nodes><node id="1" uname="n1"/><node id="2" uname="n2"/><node id="3" uname="n3"/></nodes>
 <resources>
-<primitive id="here" class="stonith" type="fence_a"><instance_attributes id="a"><nvpair id="a1" name="pcmk_host_list" value="n2 n3"/></instance_attributes></primitive>
+<primitive id="here" class="stonith" type="switch"><instance_attributes id="a"><nvpair id="a1" name="pcmk_host_list" value="n2 n3"/></instance_attributes></primitive>
 <primitive id="there" class="stonith" type="fence_a"><instance_attributes id="b"><nvpair id="b1" name="pcmk_host_list" value="n1 n2 n3"/></instance_attributes></primitive>
 <primitive id="lists" class="stonith" type="lab"/>
 </resources>

@@ -1,5 +1,5 @@
 //! Plays the files of `testdata/`: events, each followed by the resulting commands (lines with `>`).
-//! `UPDATE_EXPECT=1` rewrites them.
+//! `UPDATE_EXPECT=1` rewrites them. The devices after `resources` get the meta attribute `verify=true`, and those after `agents` do not.
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a driver of tests")]
 
 use std::{fmt::Write, fs, path::Path};
@@ -44,7 +44,7 @@ fn play(text: &str) -> String {
             continue;
         }
         let mut body = String::new();
-        if line == "resources" {
+        if line == "resources" || line == "agents" {
             for line in lines.by_ref() {
                 writeln!(out, "{line}").unwrap();
                 if line == "end" {
@@ -65,7 +65,8 @@ impl Player {
         let number = |at: usize| words[at].parse::<u64>().unwrap();
         let rest = |at: usize| words[at..].join(" ");
         let input = match words[0] {
-            "resources" => Input::Configuration(document(body)),
+            "resources" => Input::Configuration(document(&verified(body))),
+            "agents" => Input::Configuration(document(body)),
             "at" => {
                 self.now.mono_ms = number(1);
                 self.now.wall_s = 1_000 + self.now.mono_ms as i64 / 1_000;
@@ -132,6 +133,12 @@ impl Player {
                 let mut abilities = Abilities::of(|action| words[2..].contains(&action));
                 abilities.on_gives_access = words.contains(&"automatic");
                 abilities.on_runs_on_target = words.contains(&"on_target");
+                let default = |name: &str| {
+                    words
+                        .iter()
+                        .find_map(|w| w.strip_prefix(&format!("{name}=")))
+                };
+                let abilities = abilities.with_defaults(|name| default(name).map(str::to_owned));
                 let kind = words[1].to_owned();
                 Input::Described { kind, abilities }
             }
@@ -290,4 +297,17 @@ fn request(words: &[&str]) -> Request {
 fn document(body: &str) -> cib::Element {
     let text = format!("<cib><configuration>{body}</configuration></cib>");
     cib::Element::parse(&text).unwrap()
+}
+
+/// Asks for every device to be verified.
+fn verified(body: &str) -> String {
+    let meta = r#"<meta_attributes><nvpair name="verify" value="true"/></meta_attributes>"#;
+    let tags = body
+        .split_inclusive('>')
+        .map(|tag| match tag.strip_suffix("/>") {
+            _ if !tag.contains("<primitive") => tag.to_owned(),
+            Some(opening) => format!("{opening}>{meta}</primitive>"),
+            None => format!("{tag}{meta}"),
+        });
+    tags.collect()
 }

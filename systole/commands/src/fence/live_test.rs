@@ -181,6 +181,9 @@ fn confirmed(node: &str, reply: &FenceReply, document: &Element, took: Duration)
         Some(Confirmation::VerifiedOff) => format!(
             "{node} was off after {took}: {device}, used from {by_node}, switched it off and confirmed that."
         ),
+        Some(Confirmation::ReportedByAgent) => format!(
+            "{node} was fenced after {took}: the agent of {device}, used from {by_node}, reported success."
+        ),
         Some(Confirmation::Asked) => format!(
             "{node} was asked to shut down after {took} ({device}), which proves nothing: its resources wait until it has \
              rebooted."

@@ -3,7 +3,7 @@
 use crate::entry::Grade;
 use cib::{
     Element, dates,
-    fencing::Kind,
+    fencing::{Kind, Mode},
     options::{OUT_OF_SERVICE_UNTIL, fencing::HOST_LIST},
 };
 use std::collections::BTreeMap;
@@ -20,6 +20,7 @@ pub(crate) struct Devices {
 struct Device {
     setup: String,
     kind: Kind,
+    mode: Mode,
     parameters: BTreeMap<String, String>,
     provides_unfencing: bool,
     out_until_s: Option<i64>,
@@ -60,6 +61,16 @@ impl Devices {
     /// What a device does. One that was registered by hand is taken to switch power.
     pub(crate) fn kind_of(&self, id: &str) -> Kind {
         self.by_id.get(id).map_or(Kind::Power, |d| d.kind)
+    }
+
+    /// Whether a device of this level is left to its agent. Its "off" may mean "I do not have that machine", so it is neither a
+    /// proof nor a lie. The fencing daemon never asks such a device for us if it was registered by hand.
+    pub(super) fn is_delegated(&self, level: &str) -> bool {
+        ids_in(level).any(|id| {
+            self.by_id
+                .get(id)
+                .is_some_and(|d| d.mode == Mode::Delegated)
+        })
     }
 
     /// Whether a device has no host list, or one that names a node.
@@ -158,6 +169,7 @@ impl Device {
                     .chain([("", kind)]),
             ),
             kind: Kind::of(kind, &parameters, &meta),
+            mode: Mode::of(kind, &parameters, &meta),
             provides_unfencing: meta.get("provides").is_some_and(|what| what == "unfencing"),
             parameters,
             out_until_s: until.and_then(|until| dates::parse_moment(until, 0)),

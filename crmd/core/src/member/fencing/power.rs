@@ -3,6 +3,7 @@
 //!
 //! A device may watch another machine's outlet, or report "off" for whatever it cannot reach. So its "off" counts only
 //! if it reported the node "on" in its current life while the node was heard, and has not been reconfigured since.
+//! The "off" of a delegated device never counts. Its answers only show that it can be reached.
 
 use super::wiring::Wiring;
 use crate::{
@@ -352,7 +353,9 @@ impl Power {
             return None;
         }
         let knows = |s: &&DeviceSays| {
-            watched.on.contains(&(s.device.clone(), s.config_hash)) && !miswired.contains(s)
+            watched.on.contains(&(s.device.clone(), s.config_hash))
+                && !miswired.contains(s)
+                && !facts.devices.is_delegated(&s.device)
                 || broken::is(Breakage::AnyOffIsProof)
         };
         let off = said.iter().filter(|s| !s.is_on).find(knows)?;

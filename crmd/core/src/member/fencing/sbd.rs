@@ -184,9 +184,47 @@ impl Facts {
             .filter(|_| !broken::is(Breakage::UnreadMessageIsProof));
         devices
             .filter_map(|(id, parameters)| {
-                Some((id.to_owned(), why_unheeded(parameters, node, daemon)?))
+                Some((id.to_owned(), self.why_unheeded(parameters, node, daemon)?))
             })
             .collect()
+    }
+
+    fn why_unheeded(
+        &self,
+        parameters: &Parameters,
+        node: &str,
+        daemon: Option<&SbdDaemon>,
+    ) -> Option<String> {
+        let Some(daemon) = daemon else {
+            return Some(format!("{node} is not known to run sbd"));
+        };
+        let named = ["devices", "sbd_device"]
+            .iter()
+            .filter_map(|name| parameters.get(*name));
+        let disks = named
+            .flat_map(|list| list.split([',', ';', ' ']))
+            .filter(|disk| !disk.is_empty());
+        let mut disks: BTreeSet<String> = disks.map(str::to_owned).collect();
+        if disks.is_empty() {
+            // The message then goes to the disks that the settings of this node's sbd name.
+            let own = self.sbd_of(self.me(), self.identity.life.number);
+            disks = own.map(|own| own.disks).unwrap_or_default();
+        }
+        if !disks.is_empty() && disks != daemon.disks {
+            return Some(format!(
+                "sbd on {node} watches other disks ({})",
+                Vec::from_iter(daemon.disks.clone()).join(", ")
+            ));
+        }
+        let (map, _) = value::host_map(fencing::HOST_MAP.text(parameters).unwrap_or_default());
+        let fixed = ["plug", "port"]
+            .iter()
+            .find_map(|name| parameters.get(*name))
+            .filter(|slot| *slot != "dynamic");
+        let slot = fixed
+            .or(map.get(node))
+            .filter(|slot| !slot.eq_ignore_ascii_case(node))?;
+        Some(format!("it writes to the slot of {slot}"))
     }
 
     /// Whether a message would fence a node.
@@ -194,7 +232,9 @@ impl Facts {
         self.devices.of_kind(Kind::Message).any(|(id, parameters)| {
             let daemon = self.sbd_of(node, self.life_to_end(node));
             self.devices.may_serve(id, node)
-                && why_unheeded(parameters, node, daemon.as_ref()).is_none()
+                && self
+                    .why_unheeded(parameters, node, daemon.as_ref())
+                    .is_none()
         })
     }
 
@@ -236,33 +276,4 @@ fn reboot_resets(parameters: &Parameters) -> bool {
     said.into_iter()
         .flatten()
         .all(|word| Action::parse(word) == Some(Action::Reboot))
-}
-
-fn why_unheeded(parameters: &Parameters, node: &str, daemon: Option<&SbdDaemon>) -> Option<String> {
-    let Some(daemon) = daemon else {
-        return Some(format!("{node} is not known to run sbd"));
-    };
-    // Without these parameters, an agent takes the disks from the configuration of sbd.
-    let named = ["devices", "sbd_device"]
-        .iter()
-        .filter_map(|name| parameters.get(*name));
-    let disks = named
-        .flat_map(|list| list.split([',', ';', ' ']))
-        .filter(|disk| !disk.is_empty());
-    let disks: BTreeSet<String> = disks.map(str::to_owned).collect();
-    if !disks.is_empty() && disks != daemon.disks {
-        return Some(format!(
-            "sbd on {node} watches other disks ({})",
-            Vec::from_iter(daemon.disks.clone()).join(", ")
-        ));
-    }
-    let (map, _) = value::host_map(fencing::HOST_MAP.text(parameters).unwrap_or_default());
-    let fixed = ["plug", "port"]
-        .iter()
-        .find_map(|name| parameters.get(*name))
-        .filter(|slot| *slot != "dynamic");
-    let slot = fixed
-        .or(map.get(node))
-        .filter(|slot| !slot.eq_ignore_ascii_case(node))?;
-    Some(format!("it writes to the slot of {slot}"))
 }

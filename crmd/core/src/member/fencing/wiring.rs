@@ -132,6 +132,7 @@ impl Wiring {
         for DeviceSays { device, is_on, .. } in said {
             let key = (node.clone(), device.clone());
             if *is_on
+                || facts.devices.is_delegated(device)
                 || facts.may_lack_access(node, device)
                 || self.is_miswired(facts, device, node)
             {

@@ -61,8 +61,8 @@ impl Fate {
 fn kind(device: &str) -> &'static str {
     match device {
         "uplink" => "fence_heuristics_ping",
-        "port" => "fence_fabric",
-        _ => "fence_power",
+        "port" => "fabric",
+        _ => "power",
     }
 }
 
