@@ -164,6 +164,8 @@ pub(crate) enum Device {
     Message,
     /// Succeeds if the machine has crashed.
     Evidence,
+    /// Reboots a guest through an outside agent, whose status is "off" for a guest that has moved.
+    Agent,
 }
 
 /// Properties given on the command line instead of by the seed.
@@ -304,6 +306,7 @@ impl Universe {
             _ if twist == Twist::OtherDevices => Device::Evidence,
             (_, 50..72) if twist == Twist::SlowMachines => Device::Accepts,
             (_, 0..60) if twist == Twist::Watchdogs => Device::Missing,
+            (_, 0..40) if twist == Twist::Stalls => Device::Agent,
             (Course::Days | Course::Unfenced, _) | (_, 0..72) => Device::Sure,
             (_, 72..82) => Device::Trusted,
             (_, 82..90) => Device::Accepts,

@@ -158,6 +158,7 @@ impl World<'_> {
         };
         let is_on = match self.universe.device {
             Device::Sure if !fails => Some(self.is_live(self.outlet_of(target))),
+            Device::Agent if !fails => Some(self.is_listed_as_running(target)),
             // The device reaches nobody, and reports that as "off".
             Device::Missing => Some(false),
             Device::Storage if !fails => Some(self.defects.keys.contains(&target)),
@@ -221,7 +222,7 @@ impl World<'_> {
                 }
                 self.confirm(&shot, Grade::AcknowledgedTrusted);
             }
-            Device::Sure => {
+            Device::Sure | Device::Agent => {
                 let half_done = self.rng.chance(300);
                 // Devices were repaired with everything else. Nobody would come again for a machine that one leaves off.
                 shot.fails &= !self.healed;

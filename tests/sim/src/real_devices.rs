@@ -40,6 +40,8 @@ pub(crate) struct Defects {
     dead_until_ms: u64,
     /// The machines that may write to the shared disk.
     pub(crate) keys: BTreeSet<usize>,
+    /// The guests that have moved to a hypervisor which the status does not ask, each with its boot.
+    moved: BTreeSet<(usize, u64)>,
 }
 
 impl World<'_> {
@@ -106,6 +108,15 @@ impl World<'_> {
         }
     }
 
+    /// Returns the status that an agent gives a guest. One that stands still is being migrated, and is "off" until it boots again.
+    pub(crate) fn is_listed_as_running(&mut self, node: usize) -> bool {
+        let guest = (node, self.hosts[node].boots);
+        if self.hosts[node].paused && self.defects.moved.insert(guest) {
+            self.note(Some(node), format_args!("moves to another hypervisor"));
+        }
+        self.hosts[node].power == Power::On && !self.defects.moved.contains(&guest)
+    }
+
     pub(crate) fn are_devices_dead(&self) -> bool {
         self.now < self.defects.dead_until_ms && !self.healed
     }
@@ -132,7 +143,9 @@ impl World<'_> {
     /// The cluster says that a device does not control its node.
     pub(crate) fn blamed(&mut self, miswiring: &Miswiring) {
         let miswired = self.defects.miswired.map(|(node, _)| node);
-        if self.universe.device == Device::Sure && self.index(&miswiring.target) != miswired {
+        if matches!(self.universe.device, Device::Sure | Device::Agent)
+            && self.index(&miswiring.target) != miswired
+        {
             self.tell(ActualEvent::BlamedWrongly(miswiring.target.clone()));
         }
     }
@@ -162,5 +175,29 @@ impl World<'_> {
         };
         let mut others = (0..self.universe.nodes).filter(|n| *n != node);
         has_met(node) && others.any(|n| has_met(n) && self.hears(n, node))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::{Keep, Manner, Twist, Wish, run};
+
+    #[test]
+    fn a_guest_that_has_moved_is_not_replaced() {
+        let manner = Manner {
+            wish: Wish {
+                twist: Some(Twist::Stalls),
+                ..Wish::default()
+            },
+            keep: Keep::Tail(1_000_000),
+            broken: None,
+        };
+        let has_moved = |seed: &u64| {
+            let outcome = run(*seed, &scheduler::schedule, &manner);
+            assert_eq!(outcome.violation, None, "seed {seed}");
+            let mut lines = outcome.tail.iter();
+            lines.any(|line| line.contains("moves to another hypervisor"))
+        };
+        assert_eq!((1..60).filter(has_moved).take(2).count(), 2);
     }
 }

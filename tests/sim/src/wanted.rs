@@ -161,6 +161,7 @@ pub(crate) fn section(nodes: &[String], kind: Device, resources: &[Resource]) ->
         Device::Storage => behind_heuristic("fence_scsi"),
         Device::Message => behind_heuristic("fence_sbd"),
         Device::Evidence => behind_heuristic("fence_kdump"),
+        Device::Agent => device("fencing", "fence_xvm", nodes),
         _ => device("fencing", "sim", nodes),
     };
     let present = || resources.iter().filter(|r| r.present);
