@@ -5,6 +5,7 @@ mod by_hand;
 mod copies;
 mod device_times;
 mod devices;
+pub mod fence_faults;
 mod fencing;
 pub mod glance;
 mod limited;
@@ -560,25 +561,24 @@ impl Answer {
         problems.extend(problems::unmanaged(view));
         problems.extend(by_hand::stops(view));
         problems.extend(by_hand::bans(cib, view));
+        let votes = self::votes(view, live, &fencing);
+        let loss = loss::find(cib, view, cluster.quorum, &votes, &can_fence, limit)
+            .filter(|_| !is_limited);
+        let is_paused = !paused.is_empty() || !fencing.resting.is_empty();
+        let pair = loss.as_ref().and_then(Loss::helpless_pair);
+        let weakness = fencing.weakness(pair).filter(|_| !is_paused && !is_limited);
+        let is_weakness_told = weakness.is_some();
+        problems.extend(weakness);
         if problems.is_empty() {
             // The above have better words for these, but another node may know what this one does not see.
             problems.extend(apparent.into_iter().map(problems::of_concern));
         }
-        let votes = self::votes(view, live, &fencing);
-        let loss = loss::find(cib, view, cluster.quorum, &votes, &can_fence, limit)
-            .filter(|_| !is_limited);
         let policy = view.summary.options.no_quorum_policy;
         let mut notes = loss.as_ref().map_or_else(Vec::new, |l| {
-            let weak = [
-                &fencing.unproven[..],
-                &fencing.only_trusted,
-                &fencing.watchdogs,
-            ];
             l.notes(
                 policy,
-                !paused.is_empty() || !fencing.resting.is_empty(),
+                is_paused || is_weakness_told && pair.is_some(),
                 &fencing.unproven,
-                !weak.concat().is_empty(),
             )
         });
         notes.splice(..0, copies::risks(cib));

@@ -112,8 +112,12 @@ pub(super) fn lines(report: &Report) -> Vec<String> {
     };
     lines.push(String::new());
     let safe = report.targets.iter().filter(|t| t.can_be_fenced).count();
+    let unchecked = match report.unchecked.as_slice() {
+        [] => String::new(),
+        nodes => format!(", and {} could not be checked", nodes.join(", ")),
+    };
     lines.push(format!(
-        "{safe} of {} nodes can be fenced. Nothing was switched off.",
+        "{safe} of {} nodes can be fenced{unchecked}. Nothing was switched off.",
         report.targets.len()
     ));
     lines.extend(numbered(&report.problems));
@@ -130,7 +134,7 @@ fn heading(from: &[String]) -> Vec<String> {
     fixed
         .into_iter()
         .chain(from)
-        .chain(["Kind".to_owned()])
+        .chain(["Kind", "Mode"].map(str::to_owned))
         .collect()
 }
 
@@ -145,7 +149,8 @@ fn row<'r>(
             Some(answer) => answer.cell(),
             None => "-".to_owned(),
         });
-        let kind = report.kinds.get(device).map(|kind| (*kind).to_owned());
-        fixed.into_iter().chain(cells).chain(kind).collect()
+        let words = [&report.kinds, &report.modes].into_iter();
+        let words = words.filter_map(|words| Some((*words.get(device)?).to_owned()));
+        fixed.into_iter().chain(cells).chain(words).collect()
     })
 }

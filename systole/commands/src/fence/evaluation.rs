@@ -2,11 +2,11 @@
 
 use cib::{Element, fencing::Kind};
 use crmd_core::view::NodeView;
-use diagnosis::status::{Problem, is_cut, problem, proves_too_little, watchdogs};
+use diagnosis::status::{Problem, fence_faults, is_cut, problem, proves_too_little, watchdogs};
 use proto::fencing::{Lookout, Way};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
-use stonithd_core::{Device, Grade, Registry};
+use stonithd_core::{Device, Grade, HostCheck, Registry};
 
 /// Where errors of a device are explained.
 const MEANING: &str = "what it means: docs/fencing.md, \"When it fails\"; to check again there: stonith_admin --query";
@@ -24,6 +24,10 @@ pub(super) struct Report {
     pub(super) from: Vec<String>,
     /// What each configured device does to a node.
     pub(super) kinds: BTreeMap<String, &'static str>,
+    /// Who decides that each configured device has done its work.
+    pub(super) modes: BTreeMap<String, &'static str>,
+    /// The nodes whose devices were not checked, because no other node is up.
+    pub(super) unchecked: Vec<String>,
 }
 
 /// A node that may have to be fenced.
@@ -50,7 +54,7 @@ pub(super) struct Level {
 /// The answer of a device to one node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(super) struct Answer {
-    /// `on`, `off`, `mute`, `failed`, `unused`, `wrong`.
+    /// `on`, `off`, `mute`, `absent`, `failed`, `unused`, `wrong`.
     pub(super) answer: String,
     /// Why it would not work.
     pub(super) reason: String,
@@ -76,6 +80,7 @@ impl Answer {
         match self.answer.as_str() {
             "mute" if self.proves == "asked" => "only asks".to_owned(),
             "mute" => "accepts".to_owned(),
+            "absent" => "not there".to_owned(),
             "unused" => "-".to_owned(),
             "failed" => "FAILED".to_owned(),
             "wrong" => "WRONG".to_owned(),
@@ -103,19 +108,35 @@ pub(super) fn evaluate(
     };
     let found: Vec<Target> = targets.iter().map(|node| seen.target(node)).collect();
     let unsafe_ones = found.iter().filter(|target| !target.can_be_fenced);
+    let (unchecked, unsafe_ones): (Vec<&Target>, Vec<&Target>) =
+        unsafe_ones.partition(|target| seen.has_nobody_to_check(&target.node));
+    let unchecked: Vec<String> = unchecked.iter().map(|t| t.node.clone()).collect();
     let (obeyed, others): (Vec<&Target>, Vec<&Target>) = unsafe_ones
+        .into_iter()
         .partition(|target| target.is_ended(Grade::Acknowledged) && seen.acts_on(target));
     let mut problems: Vec<Problem> = others
         .into_iter()
-        .map(|target| target.problem(seen.acts_on(target)))
+        .map(|target| target.problem(seen.acts_on(target), devices))
         .collect();
     if !obeyed.is_empty() {
         let names: Vec<&str> = obeyed.iter().map(|target| target.node.as_str()).collect();
-        problems.push(proves_too_little(&names));
+        let mut weak = proves_too_little(&names);
+        let levels = obeyed.iter().flat_map(|target| &target.levels);
+        let ids: BTreeSet<&String> = levels.flat_map(|level| level.devices.keys()).collect();
+        let used = ids.into_iter().filter_map(|id| devices.get(id));
+        weak.what += &fence_faults::weaknesses(used);
+        problems.push(weak);
     }
     problems.extend(seen.complaints(&found));
     problems.extend(seen.silent());
-    let notes = found.iter().filter_map(|t| seen.lonely(t)).collect();
+    let mut notes: Vec<Problem> = found.iter().filter_map(|t| seen.lonely(t)).collect();
+    notes.extend(absences(&found));
+    notes.extend(unchecked.iter().map(|node| {
+        problem(
+            format!("The fence devices of {node} were not checked: no other node is up that would use them."),
+            "run this again when another node is back",
+        )
+    }));
     Report {
         ok: problems.is_empty(),
         targets: found,
@@ -126,7 +147,30 @@ pub(super) fn evaluate(
             .values()
             .map(|d| (d.id.clone(), d.effect().word()))
             .collect(),
+        modes: devices
+            .values()
+            .map(|d| (d.id.clone(), d.mode().word()))
+            .collect(),
+        unchecked,
     }
+}
+
+/// The note on devices that do not have a guest which another one has.
+fn absences(targets: &[Target]) -> Option<Problem> {
+    let levels = targets.iter().flat_map(|target| &target.levels);
+    let devices = levels.flat_map(|level| &level.devices);
+    let lacking = devices.filter(|(_, answers)| answers.values().any(|a| a.answer == "absent"));
+    let lacking: BTreeSet<String> = lacking.map(|(id, _)| id.clone()).collect();
+    (!lacking.is_empty()).then(|| {
+        problem(
+            format!(
+                "The nodes marked \"not there\" do not run on {}. If a stopped copy of such a guest is defined there, fencing may hit \
+                 the copy and report success.",
+                listed(&lacking)
+            ),
+            "define each guest only on the hypervisor that runs it, and do not set missing_as_off together with a host list",
+        )
+    })
 }
 
 struct Seen<'a> {
@@ -150,6 +194,21 @@ impl Seen<'_> {
     fn acts_on(&self, target: &Target) -> bool {
         let mut devices = target.levels.iter().flat_map(|level| level.devices.keys());
         devices.any(|id| !matches!(self.kind_of(id), Kind::Evidence | Kind::Heuristic))
+    }
+
+    /// Whether a device is configured for a node, but no other node is up to ask it. A node does not check its own devices.
+    fn has_nobody_to_check(&self, node: &str) -> bool {
+        let mut others = self
+            .live
+            .members
+            .iter()
+            .filter(|m| !m.witness && *m.node != *node);
+        let mut devices = self.devices.values();
+        self.from().all(|from| from == node)
+            && others.clone().next().is_some()
+            && !others.any(|m| m.is_here())
+            && devices
+                .any(|d| d.host_check != HostCheck::StaticList || d.static_targets.contains(node))
     }
 
     fn is_here(&self, node: &str) -> bool {
@@ -364,13 +423,16 @@ impl Target {
     }
 
     /// Why its resources could not start elsewhere.
-    fn problem(&self, has_acting_device: bool) -> Problem {
+    fn problem(&self, has_acting_device: bool, devices: &BTreeMap<String, Device>) -> Problem {
         let node = &self.node;
         let waits =
             "if it is lost, its resources wait until it has rebooted or you confirm that it is off";
         match self.levels.as_slice() {
             [] => problem(
-                format!("No fence device covers {node}: {waits}."),
+                format!(
+                    "No fence device covers {node}: {waits}.{}",
+                    fence_faults::omissions(devices.values(), node)
+                ),
                 format!("add {node} to the pcmk_host_list or pcmk_host_map of a device"),
             ),
             _ if !has_acting_device => problem(

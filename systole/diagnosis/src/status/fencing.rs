@@ -3,7 +3,7 @@
 use crate::status::{
     device_times,
     devices::{self, Checked},
-    loss, pauses,
+    fence_faults, loss, pauses,
     pending::{self, Pending},
     problems::{self, Problem, problem},
     services,
@@ -25,7 +25,8 @@ use crmd_core::{
 };
 use scheduler::view::{Node, NodeIndex, NodeKind, ResourceIndex, View};
 use serde::Serialize;
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
+use stonithd_core::{Device, Registry};
 
 /// The time limit for asking the cluster for its fencing history.
 const ANSWER_LIMIT: Duration = Duration::from_secs(5);
@@ -56,6 +57,9 @@ pub(super) struct Fencing {
     pub(super) watchdogs: Vec<String>,
     /// The last fencing attempt. `None` if there was none, or if the source is a file.
     pub(super) last: Option<Shot>,
+    /// The devices as the configuration describes them, by id.
+    #[serde(skip)]
+    pub(super) configured: BTreeMap<String, Device>,
 }
 
 /// One fencing attempt.
@@ -89,6 +93,7 @@ impl Fencing {
         let cib = source.document().ok();
         if let Some(cib) = &cib {
             self.resting = pauses::resting(cib, time::now_s());
+            self.configured = Registry::read(cib).0.devices;
         }
         let own = source.own_node();
         let is_other = |n: &&Node| n.kind == NodeKind::Member && n.name != own;
@@ -164,6 +169,27 @@ impl Fencing {
     pub(super) fn parts_halves(&self) -> bool {
         let weak = [&self.out_of_reach, &self.unproven, &self.only_trusted];
         self.enabled && self.works() && weak.iter().all(|nodes| nodes.is_empty())
+    }
+
+    /// The problem of fencing that works, but proves too little for resources to move. `pair`: the two nodes of a cluster in which
+    /// neither would take over.
+    pub(super) fn weakness(&self, pair: Option<&[String]>) -> Option<Problem> {
+        let weak = [&self.unproven, &self.only_trusted, &self.watchdogs];
+        let unproven = self.unproven.iter().filter(|n| !self.watchdogs.contains(n));
+        let unproven: Vec<&str> = unproven.map(String::as_str).collect();
+        let (mut found, nodes) = match pair {
+            Some(pair) if weak.iter().any(|nodes| !nodes.is_empty()) => (
+                loss::half_is_left(pair, true),
+                pair.iter().map(String::as_str).collect(),
+            ),
+            _ if !unproven.is_empty() => (loss::proves_too_little(&unproven), unproven),
+            _ => return None,
+        };
+        let is_used = |d: &&Device| {
+            d.static_targets.is_empty() || nodes.iter().any(|node| d.static_targets.contains(node))
+        };
+        found.what += &fence_faults::weaknesses(self.configured.values().filter(is_used));
+        Some(found)
     }
 
     /// The note on devices whose time is unknown, if halves would use them against each other.
@@ -244,10 +270,14 @@ impl Fencing {
         uncovered.retain(|node| !self.watchdogs.contains(node));
         if self.works() && !uncovered.is_empty() {
             let names = uncovered.join(", ");
+            let first = uncovered.first().filter(|_| self.resting.is_empty());
+            let omissions =
+                first.map(|node| fence_faults::omissions(self.configured.values(), node));
             found.push(problem(
                 format!(
                     "No fence device covers {names}: if it is lost, its resources wait until it has rebooted or you confirm \
-                     that it is off."
+                     that it is off.{}",
+                    omissions.unwrap_or_default()
                 ),
                 match self.resting.first() {
                     Some((device, _)) => format!("if {device} is its device: wait until that is back in service"),
@@ -538,6 +568,7 @@ mod tests {
     #[test]
     fn who_is_out_of_reach_and_what_failed() {
         let mut fencing = Fencing {
+            configured: BTreeMap::new(),
             only_trusted: Vec::new(),
             watchdogs: Vec::new(),
             enabled: true,

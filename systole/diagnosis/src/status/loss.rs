@@ -190,34 +190,33 @@ impl Loss {
         costs.collect()
     }
 
+    /// The two nodes of a cluster in which neither would take over from the other.
+    pub(super) fn helpless_pair(&self) -> Option<&[String]> {
+        (self.without_quorum && self.of_two).then_some(&self.asked)
+    }
+
     /// Notes on what to do before a node is lost.
-    /// `paused`: fencing is temporarily out of service, which is a problem of its own. `unproven`: nodes whose fence devices
-    /// cannot prove that they are off. `is_weak`: there is fencing, but it proves too little for one of two nodes.
-    pub(super) fn notes(
-        &self,
-        policy: &str,
-        paused: bool,
-        unproven: &[String],
-        is_weak: bool,
-    ) -> Vec<Problem> {
-        if self.without_quorum && self.of_two && paused {
+    /// `is_told`: a problem already says why nothing would be taken over. `unproven`: nodes whose fence devices cannot prove that
+    /// they are off, which is a problem, too.
+    pub(super) fn notes(&self, policy: &str, is_told: bool, unproven: &[String]) -> Vec<Problem> {
+        if self.without_quorum && self.of_two && is_told {
             return Vec::new();
         }
         if self.without_quorum {
             return vec![match self.of_two {
-                true => half_is_left(&self.asked, is_weak),
+                true => half_is_left(&self.asked, false),
                 false => too_few(&self.asked, &self.away, policy),
             }];
         }
         let (fenceable, waiting): (Vec<_>, Vec<_>) =
             self.victims.iter().partition(|v| v.can_be_fenced);
         let mut notes: Vec<Problem> = fenceable.into_iter().map(Victims::note).collect();
-        if paused {
+        if is_told {
             return notes;
         }
         let waiting = waiting.iter().map(|v| v.node.as_str());
-        let (unproven, unreachable): (Vec<&str>, Vec<&str>) =
-            waiting.partition(|node| unproven.iter().any(|n| n == node));
+        let unreachable =
+            Vec::from_iter(waiting.filter(|node| !unproven.iter().any(|n| n == node)));
         if !unreachable.is_empty() {
             notes.push(problem(
                 format!(
@@ -226,9 +225,6 @@ impl Loss {
                 ),
                 "make sure that a running fence device covers each node: stonith_admin --list-registered -V",
             ));
-        }
-        if !unproven.is_empty() {
-            notes.push(proves_too_little(&unproven));
         }
         notes
     }
@@ -300,7 +296,7 @@ pub fn proves_too_little(nodes: &[&str]) -> Problem {
 
 /// The note on a cluster of two nodes in which the remaining one takes nothing over. `unproven`: there are fence devices, but
 /// they cannot prove that a node is off.
-fn half_is_left(both: &[String], unproven: bool) -> Problem {
+pub(super) fn half_is_left(both: &[String], unproven: bool) -> Problem {
     let (why, what_to_do) = match unproven {
         true => (
             "with two nodes, neither a watchdog nor a device that only accepts commands can prove that",

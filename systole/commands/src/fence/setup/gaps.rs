@@ -185,6 +185,8 @@ mod tests {
     fn report(target: Target) -> Report {
         Report {
             kinds: [].into(),
+            modes: [].into(),
+            unchecked: Vec::new(),
             ok: true,
             targets: vec![target],
             problems: Vec::new(),
