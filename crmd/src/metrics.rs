@@ -4,6 +4,7 @@
 //! daemon from starting: if the address is taken, the daemon runs without metrics and retries.
 
 mod gather;
+mod outages;
 mod text;
 
 use crate::{alerts::Alerts, events::Events, links::Links, raft_control::RaftControl};

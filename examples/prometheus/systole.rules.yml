@@ -63,3 +63,31 @@ groups:
           severity: warning
         annotations:
           summary: "Link {{ $labels.link }} to {{ $labels.peer }} is down."
+      - alert: SystoleFencingPaused
+        expr: max without (instance) (systole_fencing_paused) == 1
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Fencing of {{ $labels.node }} is paused."
+      - alert: SystoleFenceDevicePaused
+        expr: max without (instance) (systole_fence_device_paused) == 1
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Fence device {{ $labels.device }} is out of service."
+      - alert: SystoleFenceDeviceBarred
+        expr: max without (instance) (systole_fence_device_barred) == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.device }} may not fence {{ $labels.node }}."
+      - alert: SystoleResourceDown
+        expr: max without (instance) (systole_resource_down) == 1
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.resource }} runs nowhere."

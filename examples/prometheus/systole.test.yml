@@ -135,3 +135,64 @@ tests:
               link: "0"
             exp_annotations:
               summary: Link 0 to beta is down.
+  - interval: 1m
+    input_series:
+      - series: systole_fencing_paused{node="beta"}
+        values: "0x5 1x20"
+    alert_rule_test:
+      - alertname: SystoleFencingPaused
+        eval_time: 4m
+      - alertname: SystoleFencingPaused
+        eval_time: 24m
+        exp_alerts:
+          - exp_labels:
+              severity: warning
+              node: "beta"
+            exp_annotations:
+              summary: Fencing of beta is paused.
+  - interval: 1m
+    input_series:
+      - series: systole_fence_device_paused{device="bmc"}
+        values: "0x5 1x20"
+    alert_rule_test:
+      - alertname: SystoleFenceDevicePaused
+        eval_time: 4m
+      - alertname: SystoleFenceDevicePaused
+        eval_time: 24m
+        exp_alerts:
+          - exp_labels:
+              severity: warning
+              device: "bmc"
+            exp_annotations:
+              summary: Fence device bmc is out of service.
+  - interval: 1m
+    input_series:
+      - series: systole_fence_device_barred{device="bmc",node="beta"}
+        values: "_x5 1x20"
+    alert_rule_test:
+      - alertname: SystoleFenceDeviceBarred
+        eval_time: 4m
+      - alertname: SystoleFenceDeviceBarred
+        eval_time: 9m
+        exp_alerts:
+          - exp_labels:
+              severity: critical
+              device: "bmc"
+              node: "beta"
+            exp_annotations:
+              summary: bmc may not fence beta.
+  - interval: 1m
+    input_series:
+      - series: systole_resource_down{resource="web"}
+        values: "0x5 1x20"
+    alert_rule_test:
+      - alertname: SystoleResourceDown
+        eval_time: 4m
+      - alertname: SystoleResourceDown
+        eval_time: 9m
+        exp_alerts:
+          - exp_labels:
+              severity: critical
+              resource: "web"
+            exp_annotations:
+              summary: web runs nowhere.

@@ -2,6 +2,7 @@
 
 use super::{
     Sources,
+    outages::Outages,
     text::{Kind, Text},
 };
 use crate::{
@@ -11,8 +12,11 @@ use crate::{
     raft_control::RaftFigures,
 };
 use crmd_core::metrics::Figures;
-use std::{collections::BTreeMap, sync::atomic::Ordering};
-use tokio::sync::oneshot;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::atomic::Ordering,
+};
+use tokio::{sync::oneshot, task::spawn_blocking};
 
 /// The labels of counters. Every series exists from the start, because Prometheus sees no increase in one that begins at 1.
 const OPERATIONS: [&str; 10] = [
@@ -42,6 +46,10 @@ pub(super) async fn all(sources: &Sources) -> Option<String> {
     resources(&mut text, &figures);
     work(&mut text, &figures);
     fencing(&mut text, &figures);
+    let document = sources.published.borrow().document.clone();
+    let now_s = jiff::Timestamp::now().as_second();
+    let outages = spawn_blocking(move || Outages::of(&document, now_s));
+    self::outages(&mut text, &figures, &outages.await.ok()?);
     if let Some(raft) = sources.raft.figures() {
         log(&mut text, &raft);
     }
@@ -226,6 +234,46 @@ fn fencing(text: &mut Text, figures: &Figures) {
         "Fencing operations in progress.",
     )
     .sample(&[], figures.fencing_pending);
+}
+
+fn outages(text: &mut Text, figures: &Figures, outages: &Outages) {
+    let view = &figures.view;
+    text.figure(
+        "systole_fencing_paused",
+        Kind::Gauge,
+        "Whether a pause keeps a node from being fenced.",
+    );
+    for member in view.members.iter().filter(|m| !m.witness) {
+        let mut nodes = view.pauses.iter().map(|pause| pause.node.as_ref());
+        let is_paused = nodes.any(|node| node.is_none_or(|node| *node == member.node));
+        text.sample(&[("node", &member.node)], u8::from(is_paused));
+    }
+    text.figure(
+        "systole_fence_device_paused",
+        Kind::Gauge,
+        "Whether a fence device is out of service.",
+    );
+    for (device, is_paused) in &outages.devices {
+        text.sample(&[("device", device)], u8::from(*is_paused));
+    }
+    text.figure(
+        "systole_fence_device_barred",
+        Kind::Gauge,
+        "Fence devices that are not used for a node, because their success would not prove it down; always 1, and reported by the coordinator.",
+    );
+    for member in &view.members {
+        for device in BTreeSet::from_iter(view.barred_devices(&member.node)) {
+            text.sample(&[("node", &member.node), ("device", device)], 1);
+        }
+    }
+    text.figure(
+        "systole_resource_down",
+        Kind::Gauge,
+        "Whether a resource that is not disabled runs on no online node, or a promotable clone is promoted on none; absent without quorum.",
+    );
+    for (resource, is_down) in outages.resources.iter().filter(|_| view.quorate) {
+        text.sample(&[("resource", resource)], u8::from(*is_down));
+    }
 }
 
 fn log(text: &mut Text, raft: &RaftFigures) {

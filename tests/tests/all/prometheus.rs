@@ -53,6 +53,17 @@ fn the_rules_report_the_first_fencing() {
         scrape().contains(&format!("{fencings} 1"))
     });
 
+    cluster.add(r#"<primitive id="nowhere" class="ocf" provider="systole" type="Missing"/>"#);
+    cluster.on(
+        "alpha",
+        "systole fence disable --node beta --for 1h --reason work",
+    );
+    eventually("a pause and an outage are shown", || {
+        let text = scrape();
+        text.contains(r#"systole_fencing_paused{node="beta"} 1"#)
+            && text.contains(r#"systole_resource_down{resource="nowhere"} 1"#)
+    });
+
     let rules = fs::read_to_string(format!("{EXAMPLE}/systole.rules.yml")).unwrap();
     let words = rules.split(|c: char| !c.is_alphabetic() && c != '_');
     for metric in words.filter(|word| word.starts_with("systole_")) {

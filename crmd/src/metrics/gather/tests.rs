@@ -1,9 +1,8 @@
 use super::*;
 use crmd_core::{
     metrics::Executions,
-    view::{MemberView, NodeView},
+    view::{Concern, MemberView, NodeView, PauseView},
 };
-use std::collections::BTreeSet;
 
 fn figures() -> Figures {
     let member = |node: &str, state: &str| MemberView {
@@ -18,6 +17,15 @@ fn figures() -> Figures {
             coordinator: Some("beta".into()),
             quorate: true,
             members: vec![member("alpha", "online"), member("beta", "online")],
+            pauses: vec![PauseView {
+                node: Some("beta".into()),
+                ..PauseView::default()
+            }],
+            concerns: vec![Concern {
+                node: "alpha".into(),
+                barred_device: Some("bmc".to_owned()),
+                ..Concern::default()
+            }],
             ..NodeView::default()
         },
         coordinates: false,
@@ -49,6 +57,11 @@ fn shown() -> String {
     resources(&mut text, &figures);
     work(&mut text, &figures);
     fencing(&mut text, &figures);
+    let out = Outages {
+        resources: [("web".to_owned(), true)].into(),
+        devices: [("bmc".to_owned(), true)].into(),
+    };
+    outages(&mut text, &figures, &out);
     storage(&mut text, &figures);
     let count = Count {
         called: 5,
@@ -89,6 +102,11 @@ fn figures_have_their_names() {
         "systole_alerts_dropped_total{alert=\"log\"} 2",
         "systole_link_losses_total{peer=\"beta\",link=\"0\"} 1",
         "systole_storage_stalls_total 0",
+        "systole_fencing_paused{node=\"alpha\"} 0",
+        "systole_fencing_paused{node=\"beta\"} 1",
+        "systole_fence_device_paused{device=\"bmc\"} 1",
+        "systole_fence_device_barred{node=\"alpha\",device=\"bmc\"} 1",
+        "systole_resource_down{resource=\"web\"} 1",
     ] {
         assert!(text.lines().any(|l| l == line), "{line} in\n{text}");
     }
