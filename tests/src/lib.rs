@@ -6,6 +6,7 @@
 
 pub mod cluster;
 pub mod debian;
+pub mod fence_agents;
 pub mod hosts;
 pub mod lab;
 pub mod reader;

@@ -8,6 +8,7 @@
 
 mod calls;
 mod compare;
+mod fence_agents;
 mod known;
 mod play;
 mod sequence;
@@ -44,6 +45,9 @@ pub(crate) struct BesideArgs {
     /// Run only the short set, which is part of `cargo xtask test`.
     #[arg(long)]
     pub(crate) quick: bool,
+    /// Instead of the sequences, compare the orders that Debian 13's fence agents get in a failover. Names select agents.
+    #[arg(long)]
+    pub(crate) fence_agents: bool,
     /// Print every call on both sides.
     #[arg(long)]
     pub(crate) show: bool,
@@ -78,6 +82,13 @@ pub(crate) fn beside(args: &BesideArgs, tally: &mut Tally) {
         };
         return tally.skip(&format!("beside Debian's Pacemaker: {why}"));
     }
+    let program = args
+        .program
+        .clone()
+        .unwrap_or_else(|| executable("release"));
+    if args.fence_agents {
+        return fence_agents::compare(&program, &args.names, tally);
+    }
     let all = match sequence::all(&root().join(SEQUENCES)) {
         Ok(all) => all,
         Err(e) => return tally.check(&format!("beside: {e}"), false),
@@ -87,10 +98,6 @@ pub(crate) fn beside(args: &BesideArgs, tally: &mut Tally) {
         named && (s.quick || !args.quick)
     };
     let sequences: Vec<_> = all.iter().filter(wanted).collect();
-    let program = args
-        .program
-        .clone()
-        .unwrap_or_else(|| executable("release"));
     match Sides::up(&program, args.keep.as_deref()) {
         Ok(sides) => sides.compare(&sequences, args, tally),
         Err(e) => tally.check(&format!("beside: {e}"), false),

@@ -13,6 +13,7 @@ mod everyday;
 mod failover_address;
 mod failures;
 mod fence;
+mod fence_agents;
 mod fence_setup;
 mod first_steps;
 mod ipmi;
