@@ -6,23 +6,25 @@
 #[cfg(any(test, feature = "breakages"))]
 use std::cell::Cell;
 
-/// The only list of breakages: `cargo xtask sim --mutations` tries every entry.
+/// Defines a list of rules: `cargo xtask sim --mutations` tries every entry.
 macro_rules! breakages {
-    ($($(#[doc = $loss:literal])+ $name:ident,)+) => {
-        /// A rule that is deliberately broken, named after what goes wrong.
+    ($(#[$about:meta])+ $list:ident: $($(#[doc = $loss:literal])+ $name:ident,)+) => {
+        $(#[$about])+
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-        pub enum Breakage {
+        pub enum $list {
             $($(#[doc = $loss])+ $name,)+
         }
 
-        impl Breakage {
-            /// Every breakage.
+        impl $list {
+            /// All of them.
             pub const ALL: &'static [Self] = &[$(Self::$name,)+];
         }
     };
 }
 
 breakages! {
+    /// A rule that is deliberately broken, named after what goes wrong. Random runs must notice it.
+    Breakage:
     /// A fencing step counts as complete as soon as it is ordered.
     StartBeforeFencing,
     /// A step does not wait for the steps it depends on.
@@ -90,17 +92,26 @@ breakages! {
     MinorityServesAfterABoot,
     /// A message on a shared disk counts although its target does not run sbd.
     UnreadMessageIsProof,
+}
+
+breakages! {
+    /// A rule that is deliberately left out, and that only a script of several outages notices. [`Breakage`] cannot grow.
+    #[non_exhaustive]
+    Omission:
     /// A new generation holds neither promotions nor tickets.
     NothingIsHeld,
     /// A primary that serves while most members are away does not outdate their copies.
     CopiesAreNotOutdated,
     /// What a returning node knows about the copies is set aside with the rest of its configuration.
     NotesAreSetAside,
+    /// A member that is still running shows that nobody has served without it, although it may only have lost its storage.
+    UptimeVouches,
 }
 
 #[cfg(any(test, feature = "breakages"))]
 thread_local! {
     static CHOSEN: Cell<Option<Breakage>> = const { Cell::new(None) };
+    static OMITTED: Cell<Option<Omission>> = const { Cell::new(None) };
 }
 
 /// Breaks this rule in every core on this thread from now on; `None` restores normal behaviour.
@@ -118,5 +129,23 @@ pub(crate) fn is(breakage: Breakage) -> bool {
 /// Always `false`: compiled without the feature `breakages`.
 #[cfg(not(any(test, feature = "breakages")))]
 pub(crate) const fn is(_: Breakage) -> bool {
+    false
+}
+
+/// Leaves this rule out in every core on this thread from now on; `None` restores normal behaviour.
+#[cfg(any(test, feature = "breakages"))]
+pub fn omit(omission: Option<Omission>) {
+    OMITTED.set(omission);
+}
+
+/// Whether this rule is left out.
+#[cfg(any(test, feature = "breakages"))]
+pub(crate) fn omits(omission: Omission) -> bool {
+    OMITTED.get() == Some(omission)
+}
+
+/// Always `false`: compiled without the feature `breakages`.
+#[cfg(not(any(test, feature = "breakages")))]
+pub(crate) const fn omits(_: Omission) -> bool {
     false
 }

@@ -8,7 +8,7 @@
 mod scripted;
 
 use cib::Element;
-use crmd_core::broken::Breakage;
+use crmd_core::broken::{Breakage, Omission};
 use scheduler::Memory;
 use sim::{
     Course, Keep, Manner, Outcome, Statistics, Twist, Wish, checkers,
@@ -224,12 +224,16 @@ fn many(options: &Options) -> ExitCode {
 /// Disables each rule of the core in turn until a checker detects it. Prints one line for each.
 fn mutations(mut options: Options) -> ExitCode {
     let (mut missed, wished) = (0, options.wish.course);
+    for omission in Omission::ALL {
+        let found = scripted::noticing(*omission);
+        missed += u32::from(found.is_none());
+        match found {
+            Some(found) => println!("{omission:?}: noticed: {found}"),
+            None => println!("{omission:?}: MISSED by all scripts"),
+        }
+    }
     for breakage in Breakage::ALL {
         options.broken = Some(*breakage);
-        if let Some(found) = scripted::noticing(*breakage) {
-            println!("{breakage:?}: noticed: {found}");
-            continue;
-        }
         options.wish.course = wished.or_else(|| checkers::provoking(*breakage));
         options.wish.nodes = checkers::node_count_for(*breakage);
         options.wish.twist = checkers::twist_for(*breakage);

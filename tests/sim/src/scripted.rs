@@ -1,6 +1,6 @@
 //! The options of `sim` that play scripts.
 
-use crmd_core::broken::Breakage;
+use crmd_core::broken::Omission;
 use sim::{
     Keep,
     scripts::{self, Findings, Script, Search},
@@ -31,17 +31,14 @@ pub(crate) fn one(text: &str, keep: Keep) -> ExitCode {
 }
 
 /// Returns what the first script of the collection says that fails without a rule of the core.
-pub(crate) fn noticing(breakage: Breakage) -> Option<String> {
-    // The other rules have their own checkers, which random runs must prove.
-    if sim::checkers::watching(breakage).is_some() {
-        return None;
-    }
+#[cfg_attr(not(feature = "breakages"), expect(unused_variables))]
+pub(crate) fn noticing(omission: Omission) -> Option<String> {
     #[cfg(feature = "breakages")]
-    crmd_core::broken::choose(Some(breakage));
-    let mut played = scripts::play_collection(&scheduler::schedule)
-        .ok()?
-        .into_iter();
-    played.find_map(|(file, violation)| {
+    crmd_core::broken::omit(Some(omission));
+    let played = scripts::play_collection(&scheduler::schedule);
+    #[cfg(feature = "breakages")]
+    crmd_core::broken::omit(None);
+    played.ok()?.into_iter().find_map(|(file, violation)| {
         let (name, violation) = (file.file_name()?.display(), violation?);
         Some(format!("{name}: {}: {}", violation.checker, violation.saw))
     })

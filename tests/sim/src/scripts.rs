@@ -33,7 +33,7 @@ pub struct Played {
 
 /// Plays a script and the repairs after it.
 pub fn play(script: &Script, schedule: Schedule<'_>, keep: Keep) -> Played {
-    let mut play = Play::new(script.size, script.seed, schedule, keep);
+    let mut play = Play::new(script, schedule, keep);
     for (step, pause_ms) in &script.steps {
         play.take(step, *pause_ms);
     }

@@ -5,7 +5,9 @@ use super::{
     play::Play,
     steps::{Script, Size, Step},
 };
-use crate::{checkers::Violation, host::Power, rng::Rng, trace::Keep, world::Schedule};
+use crate::{
+    character::Device, checkers::Violation, host::Power, rng::Rng, trace::Keep, world::Schedule,
+};
 use std::{
     collections::BTreeSet,
     sync::atomic::{AtomicUsize, Ordering},
@@ -58,7 +60,7 @@ pub fn enumerate(
     schedule: Schedule<'_>,
     mut report: impl FnMut(usize, &Findings),
 ) -> Findings {
-    let first = Play::new(search.size, 0, schedule, Keep::Nothing);
+    let first = Play::new(&empty(search, 0), schedule, Keep::Nothing);
     let mut seen = BTreeSet::from([first.likeness()]);
     let mut frontier = vec![(empty(search, 0), first)];
     let mut findings = Findings::default();
@@ -110,7 +112,7 @@ pub fn enumerate(
 pub fn sample(search: &Search, seeds: &[u64], schedule: Schedule<'_>) -> Findings {
     let played = in_threads(search.jobs, seeds, |seed| {
         let (mut script, mut rng) = (empty(search, *seed), Rng::new(!seed));
-        let mut play = Play::new(search.size, *seed, schedule, Keep::Nothing);
+        let mut play = Play::new(&script, schedule, Keep::Nothing);
         while script.steps.len() < search.depth && play.world.violation.is_none() {
             let mut steps = play.possible_steps(search);
             // Otherwise the many ways to boot and to shut down would leave no room for the rest.
@@ -136,9 +138,18 @@ pub fn sample(search: &Search, seeds: &[u64], schedule: Schedule<'_>) -> Finding
     findings
 }
 
+/// Returns a script without steps. Every third seed has an outside agent.
 fn empty(search: &Search, seed: u64) -> Script {
-    let (size, steps) = (search.size, Vec::new());
-    Script { size, seed, steps }
+    let device = match seed % 3 {
+        2 => Device::Agent,
+        _ => Device::Sure,
+    };
+    Script {
+        size: search.size,
+        seed,
+        device,
+        steps: Vec::new(),
+    }
 }
 
 /// Returns the interventions that the repairs need, and the first violation.

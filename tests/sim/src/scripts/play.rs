@@ -2,11 +2,11 @@
 
 use super::{
     Played,
-    steps::{Size, Step},
+    steps::{Script, Step},
 };
 use crate::{
     actual_events::ActualEvent,
-    character::{Course, Device, Twist, Universe, Wish},
+    character::{Course, Twist, Universe, Wish},
     checkers::Violation,
     clients::{Purpose, STEP_EVERY_MS},
     configuration::{START, change},
@@ -51,9 +51,9 @@ pub(super) struct Play<'a> {
 
 impl<'a> Play<'a> {
     /// Returns a cluster that is configured and has settled.
-    pub(super) fn new(size: Size, seed: u64, schedule: Schedule<'a>, keep: Keep) -> Self {
-        let mut rng = Rng::new(seed);
-        let mut world = World::new(universe(size, &mut rng), rng, schedule, Trace::new(keep));
+    pub(super) fn new(script: &Script, schedule: Schedule<'a>, keep: Keep) -> Self {
+        let mut rng = Rng::new(script.seed);
+        let mut world = World::new(universe(script, &mut rng), rng, schedule, Trace::new(keep));
         world.wanted = vec![
             resource(SERVICE, None),
             resource(TICKETED, None),
@@ -358,7 +358,7 @@ impl<'a> Play<'a> {
 }
 
 /// Returns a universe without faults of its own.
-fn universe(size: Size, rng: &mut Rng) -> Universe {
+fn universe(&Script { size, device, .. }: &Script, rng: &mut Rng) -> Universe {
     let wish = Wish {
         nodes: Some(size.machines()),
         course: Some(Course::Storm),
@@ -370,7 +370,7 @@ fn universe(size: Size, rng: &mut Rng) -> Universe {
         continues: true,
         follows_tolerance: false,
         start: START,
-        device: Device::Sure,
+        device,
         no_quorum_policy: "stop",
         stickiness: 100,
         ..Universe::new(0, &wish, rng)

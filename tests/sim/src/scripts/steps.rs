@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `nodes 3`, `nodes 2 witness` | the first step: the size of the cluster. The machines are called n1, n2 and so on. |
 //! | `seed 7` | other delays than usual |
+//! | `device agent`, `device storage` | the fence device is an outside agent, or only takes a machine's storage away |
 //! | `shutdown n1 n2` | these stop the cluster and switch off, one after the other |
 //! | `stop n1` | it stops the cluster, and the machine stays up |
 //! | `crash n1 n2` | these lose their power at once. A machine stays off until `boot`, whatever a fence device is told. |
@@ -24,8 +25,11 @@
 //!
 //! A step that ends with `+1500` is followed by the next one after so many milliseconds, and not when the cluster has settled.
 
-use crate::character::node_name;
+use crate::character::{Device, node_name};
 use std::{fmt, str::FromStr};
+
+/// The fence devices that a script can have in place of a power switch.
+const DEVICES: [(&str, Device); 2] = [("agent", Device::Agent), ("storage", Device::Storage)];
 
 /// The machines of a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,6 +51,7 @@ impl Size {
 pub struct Script {
     pub(super) size: Size,
     pub(super) seed: u64,
+    pub(super) device: Device,
     /// Each with the time until the next one, if the cluster is not left to settle.
     pub(super) steps: Vec<(Step, Option<u64>)>,
 }
@@ -171,6 +176,9 @@ impl fmt::Display for Script {
         if self.seed > 0 {
             write!(f, "; seed {}", self.seed)?;
         }
+        if let Some((name, _)) = DEVICES.iter().find(|(_, device)| *device == self.device) {
+            write!(f, "; device {name}")?;
+        }
         self.steps.iter().try_for_each(|(step, pause_ms)| {
             write!(f, "; {step}")?;
             pause_ms.map_or(Ok(()), |ms| write!(f, " +{ms}"))
@@ -197,12 +205,18 @@ impl FromStr for Script {
         let mut script = Self {
             size: Size { nodes, witness },
             seed: 0,
+            device: Device::Sure,
             steps: Vec::new(),
         };
         for mut words in lines {
             let unknown = format!("'{}' is not a step", words.join(" "));
             if let ["seed", seed] = words[..] {
                 script.seed = seed.parse().map_err(|_| unknown)?;
+                continue;
+            }
+            if let ["device", wanted] = words[..] {
+                let known = DEVICES.iter().find(|(name, _)| *name == wanted);
+                script.device = known.ok_or(unknown)?.1;
                 continue;
             }
             let pause_ms = words.last().and_then(|w| w.strip_prefix('+')?.parse().ok());
@@ -220,8 +234,7 @@ mod tests {
 
     #[test]
     fn a_script_is_printed_as_it_is_read() {
-        let text =
-            "nodes 2 witness; seed 4; shutdown n2 n1; boot n3 +200; online n1; expect no primary";
+        let text = "nodes 2 witness; seed 4; device agent; shutdown n2 n1; boot n3 +200; online n1; expect no primary";
         assert_eq!(text.parse::<Script>().unwrap().to_string(), text);
         let commented = "# why\nnodes 2\n\ncrash n1 # the first\n".parse::<Script>();
         assert_eq!(commented.unwrap().to_string(), "nodes 2; crash n1");

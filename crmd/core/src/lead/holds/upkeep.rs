@@ -4,7 +4,7 @@
 //! the other copies. When an awaited member returns, it brings that knowledge along, and the wait ends.
 
 use crate::{
-    broken::{self, Breakage},
+    broken::{self, Omission},
     ids::NodeName,
     member::view_change::holds::{self, Hold, Holds, Kind, Promotable, carried::Carried, tickets},
 };
@@ -70,7 +70,7 @@ impl Cluster<'_> {
         is_in_use: impl Fn(&str) -> bool,
     ) -> Draft {
         let mut draft = Draft::default();
-        if broken::is(Breakage::NothingIsHeld) {
+        if broken::omits(Omission::NothingIsHeld) {
             return draft;
         }
         for resource in &self.holds.promotables {
@@ -190,7 +190,7 @@ impl Cluster<'_> {
             .map(|(_, c)| (c.generation, c))
             .collect();
         let mut cib = draft.changed.as_ref().unwrap_or(self.cib).clone();
-        if !broken::is(Breakage::NotesAreSetAside) {
+        if !broken::omits(Omission::NotesAreSetAside) {
             newest
                 .values()
                 .for_each(|carried| carried.apply(resource, &mut cib));
@@ -218,7 +218,7 @@ impl Cluster<'_> {
         let stopped = self.members.keys().filter(|node| is_stopped(node));
         let wider = holds.widened(resource, Kind::Outdates, self.generation, stopped);
         if let Some(hold) =
-            wider.filter(|_| self.is_exposed && !broken::is(Breakage::CopiesAreNotOutdated))
+            wider.filter(|_| self.is_exposed && !broken::omits(Omission::CopiesAreNotOutdated))
         {
             return holds::write(self.edit(draft), &hold);
         }

@@ -65,7 +65,7 @@ impl Devices {
 
     /// Whether a device of this level is left to its agent. Its "off" may mean "I do not have that machine", so it is neither a
     /// proof nor a lie. The fencing daemon never asks such a device for us if it was registered by hand.
-    pub(super) fn is_delegated(&self, level: &str) -> bool {
+    pub(crate) fn is_delegated(&self, level: &str) -> bool {
         ids_in(level).any(|id| {
             self.by_id
                 .get(id)

@@ -149,6 +149,7 @@ impl Regroup {
         let power = match said.iter().max_by_key(|says| (says.is_on, !guards(says))) {
             Some(says) if guards(says) => Power::Access(says.is_on),
             Some(says) if says.is_on => Power::On,
+            Some(says) if facts.devices.is_delegated(&says.device) => Power::OffOrMoved,
             Some(_) => Power::Off,
             None => Power::Unknown,
         };

@@ -36,6 +36,8 @@ pub(super) struct Outsider {
 pub(super) enum Power {
     On,
     Off,
+    /// A delegated device says "off", which may mean that the machine has moved.
+    OffOrMoved,
     /// They guard its storage, and say whether it has access.
     Access(bool),
     Unknown,
@@ -157,7 +159,7 @@ impl Round {
             match power {
                 Power::On | Power::Access(true) => *self = Self::default(),
                 Power::Unknown => watch.since_ms = now_ms,
-                Power::Off | Power::Access(false) => {}
+                Power::Off | Power::OffOrMoved | Power::Access(false) => {}
             }
         }
     }
@@ -328,7 +330,12 @@ mod tests {
             spared: Some(Spared::Unmanaged),
             ..Outsider::default()
         };
-        for (power, shots) in [(Power::On, 0), (Power::Unknown, 0), (Power::Off, 1)] {
+        for (power, shots) in [
+            (Power::On, 0),
+            (Power::Unknown, 0),
+            (Power::OffOrMoved, 0),
+            (Power::Off, 1),
+        ] {
             assert_eq!(
                 Scene::new(&["c"], &outsider, power).step().shots.len(),
                 shots

@@ -2,6 +2,7 @@
 
 use super::positions::Positions;
 use crate::{
+    broken::{self, Omission},
     command::{Command, Severity},
     entry::{Entry, Grade},
     generation::{self, Continuation, Founding, Group, Position, Proposal},
@@ -314,6 +315,9 @@ impl Facts {
         &self,
         mut others: impl Iterator<Item = (&'a NodeName, &'a Position)>,
     ) -> bool {
+        if broken::omits(Omission::UptimeVouches) {
+            return self.is_admitted() || others.any(|(_, position)| position.is_admitted);
+        }
         let is_admitted = |(node, position): (&NodeName, &Position)| {
             let member = self.state.members.get(node).filter(|m| m.is_active());
             let life = member.and_then(|m| m.admitted.as_ref());
