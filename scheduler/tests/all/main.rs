@@ -19,3 +19,4 @@ mod purged;
 mod recorded;
 mod small;
 mod spellings;
+mod stated_defaults;
