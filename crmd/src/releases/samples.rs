@@ -20,8 +20,14 @@ use std::fs;
 use transport::{config::Config, members::List};
 
 /// Variants that the last release cannot decode. Each may be proposed or sent only once the cluster's feature level
-/// allows it (`crmd_core::level`).
-const BEHIND_A_LEVEL: &[Variant] = &[];
+/// allows it (`crmd_core::level`), or in a new field, which that release skips.
+const BEHIND_A_LEVEL: &[Variant] = &[
+    // In `Position::spares`.
+    ("Spared", "FencingIsDisabled"),
+    ("Spared", "Maintenance"),
+    ("Spared", "Unmanaged"),
+    ("Spared", "Witness"),
+];
 
 /// A type that is stored or sent.
 struct Kind {

@@ -23,7 +23,7 @@ fn state(element: &mut Element, document: &str) -> usize {
     let mut count = element.children_mut().map(|e| state(e, document)).sum();
     if let Some((_, set, options)) = HOMES.iter().find(|(name, ..)| *name == element.name()) {
         let id = format!("{}-defaults", element.id().unwrap_or("cluster"));
-        let mut set = Element::new(*set).with_attr("id", &id);
+        let mut set = Element::new(set).with_attr("id", &id);
         let is_unsaid = |o: &&Setting| !o.names().any(|name| document.contains(name));
         for option in options.iter().filter(is_unsaid) {
             if !option.default.is_empty() {

@@ -362,6 +362,12 @@ impl Device {
         self.is_delegated() && self.host_check == HostCheck::DynamicList
     }
 
+    /// Whether its agent is told to report success for a machine that the device does not have.
+    pub(crate) fn calls_missing_off(&self) -> bool {
+        let value = self.parameters.get("missing_as_off");
+        value.is_some_and(|text| cib::value::boolean(text) != Some(false))
+    }
+
     /// What it does to a node.
     #[must_use]
     pub fn effect(&self) -> Kind {

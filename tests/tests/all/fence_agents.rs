@@ -35,6 +35,7 @@ if ($action eq "metadata") {
 } elsif ($action eq "list") {
     printf "%-32s 0-0-0 on\n", $_ for grep { has $_ } qw(alpha beta gamma);
 } elsif ($action eq "status") {
+    exit 1 if -e "status-fails";
     my $is_on = has($node) && lab("status") =~ /"on"/;
     note $is_on ? "said-on" : "said-off";
     exit($is_on ? 0 : 2);
@@ -245,4 +246,22 @@ fn real_agents_fence_a_pair_and_three_nodes() {
         REAL.into_iter()
             .for_each(|agent| guests.fail_over_with(agent));
     }
+}
+
+#[test]
+#[ignore = "needs a lab"]
+fn a_pair_fences_with_an_agent_whose_status_has_begun_to_fail() {
+    let Some(guests) = Guests::up("a status that fails", 2) else {
+        return;
+    };
+    guests.agents.add("fence_xvm", HYPERVISOR);
+    guests.configure(&device("one", "fence_xvm", "host=one"));
+    let guest = guests.cluster.place("web");
+    FAILOVER.until("its hypervisor has been asked", || {
+        guests.has_said("said-on", &guest)
+    });
+
+    guests.agents.write("status-fails", "");
+    guests.fail_over(&guest);
+    assert_eq!(guests.agents.orders(), [format!("reboot {guest} one")]);
 }

@@ -247,7 +247,7 @@ pub struct Way {
     pub level: u32,
     #[prost(string, tag = "3")]
     pub device: ::prost::alloc::string::String,
-    /// on, off, mute (works, but cannot report power), failed, unused
+    /// on, off, mute (works, but cannot report power), absent (another hypervisor has it), failed, unused
     #[prost(string, tag = "4")]
     pub answer: ::prost::alloc::string::String,
     /// why it is failed or unused

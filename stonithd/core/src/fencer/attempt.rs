@@ -13,6 +13,12 @@ use crate::{
 };
 use cib::fencing::{Action, Kind};
 
+/// The time for a list that an order can do without, while the target may be waiting for its turn to fence this node. The
+/// shortest turn has 3 s to spare.
+const HURRIED_LIST_MS: u64 = 2_000;
+/// The parameter with which an agent waits before it fences.
+const AGENTS_DELAY: &str = "delay";
+
 impl Fencer {
     /// A deadline of the operation has passed.
     pub(super) fn due(&mut self, now: Now, op: &mut Operation) {
@@ -129,10 +135,24 @@ impl Fencer {
     }
 
     fn list(&mut self, now: Now, op: &mut Operation, device: &Device) {
-        let timeout_ms = self.list_timeout_ms(device);
+        let mut timeout_ms = self.list_timeout_ms(device);
+        let is_before_order = op.level.is_some();
+        if op.request.at_once
+            && is_before_order
+            && self.may_do_without_list(device, &op.request.target)
+        {
+            timeout_ms = timeout_ms.min(HURRIED_LIST_MS);
+        }
         let call = device.call(Verb::List, "", timeout_ms);
         let run = self.calls.queue(call);
         op.step = self.calling(now, run, timeout_ms);
+    }
+
+    /// Whether a device whose list has failed still gets the order. It must not report success for a guest that runs elsewhere.
+    fn may_do_without_list(&self, device: &Device, target: &str) -> bool {
+        let is_sibling = |d: &Device| d.id != device.id && d.kind == device.kind;
+        !device.calls_missing_off()
+            && (self.knows(device, target) == Some(true) || !self.devices().any(is_sibling))
     }
 
     fn calling(&self, now: Now, run: u64, timeout_ms: u64) -> Step {
@@ -275,7 +295,11 @@ impl Fencer {
         let timeout_ms = own_ms
             .min(op.deadline_ms.saturating_sub(now.mono_ms))
             .max(1);
-        let call = device.call(verb, &op.request.target, timeout_ms);
+        let mut call = device.call(verb, &op.request.target, timeout_ms);
+        if op.request.at_once {
+            // The halves have agreed on their turns, and a delay could make them fence at the same moment.
+            call.parameters.remove(AGENTS_DELAY);
+        }
         let run = self.calls.queue(call);
         op.step = self.calling(now, run, timeout_ms);
     }
@@ -295,15 +319,20 @@ impl Fencer {
                 self.verified(now, op, &device, result, until_ms);
             }
             (Stage::Probe, _, result) if device.probe() == Some(Verb::List) => {
-                // An agent that cannot list may still be able to fence.
                 level.enter(Stage::Act);
-                let target = &op.request.target;
-                if matches!(result, CallResult::Targets(_)) && self.knows(&device, target).is_none()
-                {
-                    let text = format!("{} does not list {target}", device.id);
-                    return self.level_failed(now, op, text);
-                }
-                self.next_call(now, op);
+                let (id, target) = (&device.id, &op.request.target);
+                let text = match result {
+                    CallResult::Targets(_) if self.knows(&device, target).is_none() => {
+                        format!("{id} does not list {target}")
+                    }
+                    CallResult::Failed(reason) if !self.may_do_without_list(&device, target) => {
+                        format!(
+                            "{id} may not have {target}, and its list has failed ({reason}); if it is slow, raise pcmk_list_timeout"
+                        )
+                    }
+                    _ => return self.next_call(now, op),
+                };
+                self.level_failed(now, op, text);
             }
             (_, _, CallResult::Failed(reason)) => self.call_failed(now, op, &device, &reason),
             (Stage::Probe, _, _) => {

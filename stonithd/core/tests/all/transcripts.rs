@@ -202,8 +202,15 @@ impl Player {
         while let Some(command) = self.fencer.poll_command() {
             let line = match command {
                 Command::Call { run, call } => format!(
-                    "call {run}: {} {} {} port={} within {} ms",
-                    call.device, call.action, call.target, call.port, call.timeout_ms
+                    "call {run}: {} {} {} port={}{} within {} ms",
+                    call.device,
+                    call.action,
+                    call.target,
+                    call.port,
+                    call.parameters
+                        .get("delay")
+                        .map_or(String::new(), |s| format!(" delay={s}")),
+                    call.timeout_ms
                 ),
                 Command::Ask { ask, target, .. } => format!("ask {ask}: who can fence {target}"),
                 Command::Relay { relay, order } => format!(

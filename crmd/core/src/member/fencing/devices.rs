@@ -53,6 +53,11 @@ impl Devices {
         self.by_id.keys().map(String::as_str)
     }
 
+    /// Whether all devices of a level are in the configuration.
+    pub(super) fn are_configured(&self, level: &str) -> bool {
+        ids_in(level).all(|id| self.by_id.contains_key(id))
+    }
+
     /// Changes whenever the type or the parameters of this device change. Empty if it is not configured.
     pub(crate) fn setup_of(&self, id: &str) -> &str {
         self.by_id.get(id).map_or("", |d| &d.setup)

@@ -81,17 +81,19 @@ impl Watched {
             .max(usual_ms)
     }
 
-    /// Whether its devices are known to answer questions about its power.
-    fn is_reported(&self) -> bool {
-        !self.on.is_empty() || self.was_on_before_pause
+    /// Whether its devices are known to answer questions about its power. A delegated one does not count: its status may fail
+    /// although it would take an order, for example because the guest has moved.
+    fn is_reported(&self, facts: &Facts) -> bool {
+        let mut devices = self.on.iter();
+        devices.any(|(device, _)| !facts.devices.is_delegated(device)) || self.was_on_before_pause
     }
 
     /// Forgets every report: during a fencing pause someone may be working on the devices, and their outlets may differ
     /// afterwards.
-    fn pause(&mut self) {
+    fn pause(&mut self, facts: &Facts) {
         *self = Self {
             life_number: self.life_number,
-            was_on_before_pause: self.is_reported(),
+            was_on_before_pause: self.is_reported(facts),
             ..Self::default()
         };
     }
@@ -169,7 +171,7 @@ impl Power {
         let ms = facts.ms();
         let nodes = self.nodes.iter_mut();
         let paused = nodes.filter(|(node, _)| facts.fencing_returns_ms(node) > ms);
-        paused.for_each(|(_, watched)| watched.pause());
+        paused.for_each(|(_, watched)| watched.pause(facts));
 
         for node in facts.watched() {
             let Some(in_doubt) = facts.is_doubtful(&node) else {
@@ -254,7 +256,7 @@ impl Power {
             .nodes
             .get(node)
             .filter(|_| !facts.obeys_a_message(node));
-        watched.filter(|w| w.is_reported() && w.life_number == facts.life_to_end(node))
+        watched.filter(|w| w.is_reported(facts) && w.life_number == facts.life_to_end(node))
     }
 
     /// When the devices of a silent node may be used; `None`: they do not answer. Devices that answered before but are
@@ -349,7 +351,7 @@ impl Power {
             _ => None,
         };
         if is_heard {
-            self.heard_node_is(node, said);
+            self.heard_node_is(facts, node, said);
             return None;
         }
         let knows = |s: &&DeviceSays| {
@@ -406,7 +408,7 @@ impl Power {
     }
 
     /// Checks the reports about a node that is heard: they show whether the devices watch the right machine.
-    fn heard_node_is(&mut self, node: &NodeName, said: &[DeviceSays]) {
+    fn heard_node_is(&mut self, facts: &Facts, node: &NodeName, said: &[DeviceSays]) {
         let Some(watched) = self.nodes.get_mut(node) else {
             return;
         };
@@ -417,6 +419,12 @@ impl Power {
         }
         if watched.was_tried {
             watched.was_on_before_pause = false;
+        }
+        if !said.is_empty() {
+            // A device that has been removed will never answer again.
+            watched
+                .on
+                .retain(|(level, _)| facts.devices.are_configured(level));
         }
         for says in said {
             let device = (says.device.clone(), says.config_hash);

@@ -134,12 +134,14 @@ impl Regroup {
             return Vec::new();
         }
         self.round = Round::default();
-        let is_over = |node: &NodeName| {
+        let is_over = |node: &&NodeName| {
             OpenOrders::of(facts, facts.me())
                 .targets()
-                .all(|target| target != node)
+                .all(|target| target != *node)
         };
-        self.left_off.extract_if(.., is_over).collect()
+        let over = Vec::from_iter(self.left_off.iter().filter(is_over).cloned());
+        self.left_off.retain(|node| !over.contains(node));
+        over
     }
 
     /// Takes the answers of a node's devices.

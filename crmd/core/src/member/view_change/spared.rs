@@ -6,7 +6,11 @@ use crate::{
     ids::NodeName,
     member::{Facts, log::evaluate},
 };
-use cib::{Element, fencing::Action};
+use cib::{
+    Element,
+    fencing::Action,
+    options::resource::{IS_MANAGED, MAINTENANCE},
+};
 use std::collections::BTreeMap;
 
 /// How many of the resources the cluster must leave alone.
@@ -67,8 +71,9 @@ fn said<'a>(
                 pair.attr("name")?,
                 cib::value::boolean(pair.attr("value")?)?,
             ) {
-                ("is-managed", true) => Unmanaged::None,
-                ("is-managed", false) | ("maintenance", true) => Unmanaged::All,
+                (name, true) if IS_MANAGED.is_called(name) => Unmanaged::None,
+                (name, false) if IS_MANAGED.is_called(name) => Unmanaged::All,
+                (name, true) if MAINTENANCE.is_called(name) => Unmanaged::All,
                 _ => return None,
             };
             Some(
