@@ -151,8 +151,9 @@ fn a_clone_loses_one_instance_and_the_others_run_on() {
     assert!(everywhere(&cluster.places(), ""), "{:?}", cluster.places());
     let before = cluster.events(0).len();
     lose(&cluster, Loss::Crash, "beta", |places| {
-        everywhere(places, "") && cluster.events(before).len() == 1
+        everywhere(places, "beta")
     });
+    eventually("its instance is back", || everywhere(&cluster.places(), ""));
     let back = ("start".into(), "each@beta".into(), "beta".into());
     assert_eq!(cluster.events(before), [back], "nothing but its return");
     let before = cluster.events(0).len();
