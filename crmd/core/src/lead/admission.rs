@@ -9,7 +9,7 @@ use crate::{
     entry::{Entry, Grade},
     evaluate,
     ids::{Life, NodeName, RequestId},
-    member::{Facts, Outbox},
+    member::{Facts, Outbox, view_change::holds::Kind},
     promotions::lost_promotions,
     request::CibChange,
     state::MemberState,
@@ -101,8 +101,19 @@ impl Admissions {
         // This node does not know what it ran itself before it booted, and the others may only just be noticing that a
         // life ended.
         let unsure = name == facts.me() || waited_ms < 2 * facts.settings.heartbeat_interval_ms;
+        // A promotion that is held for this very machine will not come without it.
+        let is_held = |resource: &str| {
+            facts.holds.promotables.iter().any(|promotable| {
+                promotable.primitives.iter().any(|id| id == resource)
+                    && facts
+                        .holds
+                        .named(&promotable.id, Kind::Awaits)
+                        .contains(name)
+            })
+        };
         may_be.any(|resource| {
             (unsure || awaited.contains(resource))
+                && !is_held(resource)
                 && (is(resource, scheduler::history::is_running) || unseen.contains(resource))
                 && !is_served(resource)
         })

@@ -166,7 +166,8 @@ impl Lead<'_> {
 
     /// Evaluates waiting changes, unless an entry is in flight.
     pub(super) fn pump_changes(&mut self) {
-        if !self.c.work.changes.may_go_on() {
+        if !self.c.work.changes.may_go_on() || self.local.regroup.needs_still_log(&self.local.facts)
+        {
             return;
         }
         let elements = self.local.state.cib.descendants().count().max(1);

@@ -59,6 +59,14 @@ impl Regroup {
             .or_else(|| facts.boot_guard.concern(facts, &self.positions))
     }
 
+    /// Whether changes have to wait, because all members are here and about to begin a generation. Each entry would make them
+    /// gather anew.
+    pub(crate) fn needs_still_log(&self, facts: &Facts) -> bool {
+        facts.is_held_back()
+            && self.ballot.ready_since_ms().is_some()
+            && self.positions.present(facts).len() == facts.state.members.len()
+    }
+
     /// Whether a member without a quorum tells of an open fencing order against a node.
     pub(crate) fn tells_of_order(&self, node: &NodeName) -> bool {
         self.positions
