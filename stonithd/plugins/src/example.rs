@@ -1,6 +1,6 @@
 //! A complete plugin to copy, for an imaginary power strip with an HTTP interface. It is compiled only for its test.
 //!
-//! Give the copy a `mod` line and a line in `BUILT_IN`, both in `lib.rs`, and describe it in `docs/fencing.md`. Metadata,
+//! Give the copy a `mod` line and a line in `BUILT_IN`, both in `lib.rs`, and list it in `docs/fencing.md`. Metadata,
 //! help and the checks of `crm_verify` follow from its declaration. To run a program instead, see `program` in `lib.rs`.
 
 use super::{

@@ -4,9 +4,11 @@
 use cib::Element;
 use stonithd_core::{Registry, Verb};
 
-const PAGES: [&str; 2] = [
-    include_str!("../../../docs/fencing.md"),
+const PAGES: [&str; 4] = [
+    include_str!("../../../docs/fencing-ipmi.md"),
     include_str!("../../../docs/fencing-ssh.md"),
+    include_str!("../../../docs/fencing-hetzner.md"),
+    include_str!("../../../docs/fencing-levels.md"),
 ];
 
 #[test]

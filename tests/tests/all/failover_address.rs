@@ -144,7 +144,7 @@ async fn the_manuals_cluster_loses_a_server(boot: Duration, switch: Duration) {
         let secret = "echo right | install -m 600 /dev/stdin /run/node/robot.secret";
         cluster.on(node, secret);
     }
-    let page = include_str!("../../../docs/fencing.md");
+    let page = include_str!("../../../docs/fencing-hetzner.md");
     let robot = example(page, r#"<primitive id="robot""#, "</primitive>").replace(
         "</instance_attributes>",
         r#"<nvpair id="api" name="api" value="http://127.0.0.1:8080"/></instance_attributes>"#,

@@ -111,7 +111,7 @@ fn after_a_blackout_one_node_waits_for_the_other_or_for_a_person() {
     assert!(!shown.contains("alpha"), "{shown}");
 }
 
-/// The recovery in `docs/operating.md`: the node that was stopped last is gone for good, and two others are left.
+/// The recovery in `docs/missing-node.md`: the node that was stopped last is gone for good, and two others are left.
 #[test]
 #[ignore = "needs a lab"]
 fn a_takeover_switches_off_only_the_nodes_that_it_removes() {

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use stonithd_core::{Device, Grade, HostCheck, Registry};
 
 /// Where errors of a device are explained.
-const MEANING: &str = "what it means: docs/fencing.md, \"When it fails\"; to check again there: stonith_admin --query";
+const MEANING: &str = "what it means: docs/fencing-failures.md, \"Error messages\"; to check again there: stonith_admin --query";
 
 /// The result of the check.
 #[derive(Debug, Serialize)]

@@ -105,7 +105,7 @@ pub(super) const INTERNAL: (Fate, &str) = (
 );
 pub(super) const WATCHDOG: (Fate, &str) = (
     Fate::Open,
-    "add [watchdog] to systole.toml on every node (docs/fencing.md)",
+    "add [watchdog] to systole.toml on every node (docs/fencing-watchdog.md)",
 );
 /// The value of such a setting is not shown: it may be the password in a misspelt line.
 pub(super) const UNKNOWN: (Fate, &str) = (Fate::Open, "unknown, and left out");

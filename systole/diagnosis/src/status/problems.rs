@@ -312,8 +312,8 @@ fn quorum(view: &View, cluster: &Cluster) -> Option<Problem> {
                  configuration. Nothing starts without it."
             ),
             format!(
-                "start {missed} first (on that node: systole cluster start); if it is gone for good: docs/operating.md, \
-                 \"The last node does not come back\""
+                "start {missed} first (on that node: systole cluster start); if it is gone for good: docs/missing-node.md, \
+                 \"A node is gone for good\""
             ),
         ));
     }

@@ -163,7 +163,7 @@ fn who_ran_last_is_missed() {
           web    Stopped
 
         1. Most nodes are online, but there is no quorum: beta ran last and may be the only one with the newest configuration. Nothing starts without it.
-           -> start beta first (on that node: systole cluster start); if it is gone for good: docs/operating.md, "The last node does not come back"
+           -> start beta first (on that node: systole cluster start); if it is gone for good: docs/missing-node.md, "A node is gone for good"
         2. Link 0 is down from alpha to beta (192.0.2.1): nothing answers there.
            -> check its cables, switch and firewall; there is no other link between them"#]].assert_eq(&shown_without_quorum(&text, [90_000, 100]));
 }

@@ -122,7 +122,7 @@ fn alone(report: &Report, document: &Element) -> Vec<Problem> {
     let problems = nodes.into_iter().map(|((device, reason), nodes)| {
         problem(
             format!("Only {device} can fence {}, and {reason}.", nodes.join(", ")),
-            "add a second device that does not fail for the same reason: docs/fencing.md, \"A second level\"",
+            "add a second device that does not fail for the same reason: docs/fencing-levels.md, \"A second level\"",
         )
     });
     problems.collect()
