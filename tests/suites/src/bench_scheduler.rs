@@ -17,6 +17,8 @@ use std::{
 
 /// Pacemaker's program.
 const PEER: &str = "/usr/sbin/crm_simulate";
+/// The script that prints a cluster of a given size. It needs Python 3.
+const GENERATOR: &str = "tests/suites/src/bench_scheduler.py";
 /// Time limit for one run of ours, in seconds.
 const LIMIT_S: u64 = 600;
 const SEED: &str = "1";
@@ -84,11 +86,6 @@ struct Bench {
 
 /// Runs all measurements.
 pub(crate) fn scheduler(runs: u32, peer: Peer) -> ExitCode {
-    let generator = run::root().join("../shared/conformance/gen-cib");
-    if !generator.is_file() {
-        println!("skipped: no ../shared/conformance/gen-cib next to the workspace");
-        return ExitCode::SUCCESS;
-    }
     if !programs::build("release") || !build_again() {
         return ExitCode::FAILURE;
     }
@@ -105,7 +102,7 @@ pub(crate) fn scheduler(runs: u32, peer: Peer) -> ExitCode {
     let mut bench = Bench {
         simulate,
         again: run::target().join("release/examples/again"),
-        generator,
+        generator: run::root().join(GENERATOR),
         folder,
         peer: Some(peer).filter(|p| installed && !p.no_peer),
         runs,
@@ -295,7 +292,7 @@ impl Bench {
         if made.is_some_and(|status| status.success()) {
             return Some(file);
         }
-        self.failed(&format!("gen-cib {nodes} {resources}"));
+        self.failed(&format!("{GENERATOR} {nodes} {resources}"));
         None
     }
 
