@@ -123,6 +123,11 @@ fn limit_ms(text: &str) -> Result<u64, String> {
     }
 }
 
+/// Returns the definition of the command line of `systole drill --live`.
+pub fn definition() -> clap::Command {
+    <Arguments as clap::CommandFactory>::command()
+}
+
 /// The program.
 pub fn main(args: Vec<OsString>) -> ExitCode {
     let Arguments { verb, options } = match client::arguments(NAME, args) {

@@ -239,6 +239,11 @@ enum Verb {
     },
 }
 
+/// Returns the definition of the command line of `systole lab`.
+pub fn definition() -> clap::Command {
+    <Command as clap::CommandFactory>::command()
+}
+
 /// The `systole lab` program.
 pub fn lab(args: Vec<OsString>) -> ExitCode {
     program::run("systole lab", args, |command: Command| {

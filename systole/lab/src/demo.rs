@@ -27,6 +27,11 @@ struct Command {
     nodes: usize,
 }
 
+/// Returns the definition of the command line of `systole demo`.
+pub fn definition() -> clap::Command {
+    <Command as clap::CommandFactory>::command()
+}
+
 /// The `systole demo` program.
 pub fn main(args: Vec<OsString>) -> ExitCode {
     program::run("systole demo", args, |command: Command| {

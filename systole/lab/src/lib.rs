@@ -44,7 +44,7 @@ mod up;
 mod wait;
 mod wire;
 
-pub use cli::lab;
+pub use cli::{definition, lab};
 pub use error::LabError;
 pub use exec::CommandOutput;
 pub use layout::{Layout, Power, Spec};

@@ -15,11 +15,19 @@ const HEADER: [&str; 2] = ["argument", "meaning"];
 #[test]
 fn of_systole() {
     let systole = manual::front();
-    // The page's introduction names the commands whose definitions are private to their crates.
+    // The commands for experiments are only names there, because they have no man pages.
     let defined = systole
         .get_subcommands()
         .filter(|c| c.has_subcommands() || c.get_arguments().next().is_some());
-    page::check("commands.md", &sections("systole ", defined.cloned(), &[]));
+    let experiments = [
+        lab::bench::definition().name("bench"),
+        lab::demo::definition().name("demo"),
+        lab::drill::definition().name("drill"),
+        commands::drill::definition().name("drill --live"),
+        lab::definition().name("lab"),
+    ];
+    let all = defined.cloned().chain(experiments);
+    page::check("commands.md", &sections("systole ", all, &[]));
 }
 
 #[test]

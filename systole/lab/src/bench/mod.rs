@@ -125,6 +125,11 @@ impl Figures {
     }
 }
 
+/// Returns the definition of the command line of `systole bench`.
+pub fn definition() -> clap::Command {
+    <Command as clap::CommandFactory>::command()
+}
+
 /// The `systole bench` program.
 pub fn main(args: Vec<OsString>) -> ExitCode {
     program::run("systole bench", args, |command: Command| {

@@ -438,6 +438,11 @@ impl Command {
     }
 }
 
+/// Returns the definition of the command line of `systole drill`.
+pub fn definition() -> clap::Command {
+    <Command as clap::CommandFactory>::command()
+}
+
 /// The `systole drill` program.
 pub fn main(args: Vec<OsString>) -> ExitCode {
     program::run("systole drill", args, |command: Command| {
