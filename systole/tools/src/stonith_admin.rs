@@ -99,7 +99,7 @@ pub struct Arguments {
     /// Let a fence agent validate parameters (with --agent and --option).
     #[arg(short = 'K', long, group = "command", requires = "agent")]
     validate: bool,
-    /// Reboot a node: off, verify, on.
+    /// Reboot a node through its fence devices.
     #[arg(short = 'B', long, value_name = "NODE", group = "command")]
     reboot: Option<String>,
     /// Power off a node and leave it off.
