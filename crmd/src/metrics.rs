@@ -3,6 +3,7 @@
 //! Must never cost anything between scrapes, hold up the driver (it answers one event per scrape), or keep the
 //! daemon from starting: if the address is taken, the daemon runs without metrics and retries.
 
+mod copies;
 mod gather;
 mod outages;
 mod text;

@@ -91,3 +91,10 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.resource }} runs nowhere."
+      - alert: SystoleCopyUnhealthy
+        expr: min without (instance) (systole_copy_healthy) == 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The copy of {{ $labels.resource }} on {{ $labels.node }} needs attention."

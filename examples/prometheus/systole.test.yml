@@ -196,3 +196,19 @@ tests:
               resource: "web"
             exp_annotations:
               summary: web runs nowhere.
+  - interval: 1m
+    input_series:
+      - series: systole_copy_healthy{instance="alpha",node="beta",resource="db"}
+        values: "1x5 0x10"
+    alert_rule_test:
+      - alertname: SystoleCopyUnhealthy
+        eval_time: 9m
+      - alertname: SystoleCopyUnhealthy
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels:
+              severity: warning
+              node: "beta"
+              resource: "db"
+            exp_annotations:
+              summary: The copy of db on beta needs attention.

@@ -29,8 +29,8 @@ pub use member::{
 };
 pub use node::Node;
 pub use protocol::{
-    agents, command, confirmation, entry, generation, ids, input, journal, level, message, pause,
-    record, request, settings, software, tolerance, view,
+    agents, command, confirmation, copies, entry, generation, ids, input, journal, level, message,
+    pause, record, request, settings, software, tolerance, view,
 };
 use protocol::{attributes, cause};
 

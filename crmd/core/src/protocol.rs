@@ -5,6 +5,7 @@ pub(crate) mod attributes;
 pub(crate) mod cause;
 pub mod command;
 pub mod confirmation;
+pub mod copies;
 pub mod entry;
 pub mod generation;
 pub mod ids;

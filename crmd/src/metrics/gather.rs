@@ -47,6 +47,7 @@ pub(super) async fn all(sources: &Sources) -> Option<String> {
     work(&mut text, &figures);
     fencing(&mut text, &figures);
     let document = sources.published.borrow().document.clone();
+    super::copies::add(&mut text, &document);
     let now_s = jiff::Timestamp::now().as_second();
     let outages = spawn_blocking(move || Outages::of(&document, now_s));
     self::outages(&mut text, &figures, &outages.await.ok()?);

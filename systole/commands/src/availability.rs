@@ -192,12 +192,19 @@ impl Books<'_> {
         let Some(resource) = resource.filter(|r| !r.agent.starts_with("stonith:")) else {
             return Vec::new();
         };
-        let mut rows = vec![self.service(at, Role::Started)];
-        rows.extend(
-            resource
-                .promotable
-                .then(|| self.service(at, Role::Promoted)),
-        );
+        // Standbys alone serve nobody. Programs may read either row.
+        let promoted = resource
+            .promotable
+            .then(|| self.service(at, Role::Promoted));
+        let whole = match promoted.clone().filter(|promoted| promoted.measured_ms > 0) {
+            Some(promoted) => Service {
+                is_promoted: false,
+                ..promoted
+            },
+            None => self.service(at, Role::Started),
+        };
+        let mut rows = vec![whole];
+        rows.extend(promoted);
         let members = resource
             .children
             .iter()

@@ -3,6 +3,7 @@
 //!
 //! It must never change a cluster.
 
+pub mod copies;
 pub mod drill;
 pub mod explain;
 pub mod fence_agents;

@@ -416,6 +416,9 @@ struct ResourceState {
     /// It is configured to be stopped.
     disabled: bool,
     failed: bool,
+    /// The copies of its data, if their nodes report on them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    copies: Vec<crate::copies::Copy>,
 }
 
 impl Answer {
@@ -529,7 +532,13 @@ impl Answer {
         problems.extend(problems::doubles(view));
         problems.extend(problems::lost_nodes(view, &cluster));
         problems.extend(copies::awaited(cib, settled, now_s).filter(|_| cluster.quorum));
+        let reported = match cluster.quorum {
+            true => crate::copies::all(cib, view),
+            false => Vec::new(),
+        };
+        problems.extend(copies::without_primary(&reported));
         problems.extend(services.down);
+        problems.extend(copies::incomplete(&reported));
         if !is_limited {
             problems.extend(fencing.problems(view, &cluster.stopped));
         }
@@ -601,6 +610,7 @@ impl Answer {
             // Without quorum all monitors have been stopped.
             notes.extend(fencing::notes(settled));
         }
+        notes.extend(copies::notes(&reported));
         notes.extend(split_address::notes(view));
         notes.extend(by_hand::notes(cib, view));
         notes.extend(Claim::find(cib).map(|claim| of_drill(&claim, now_s)));
@@ -627,7 +637,7 @@ impl Answer {
             at_once: loss.as_ref().and(live).and_then(|_| votes.at_once()),
             loss,
             rooms,
-            resources: resources(view, now_s),
+            resources: resources(view, &reported, now_s),
             cuts,
             problems,
             notes,
@@ -680,7 +690,13 @@ impl Answer {
         lines.push(format!("Resources  {serving} of {all} running{here}{seen}"));
         let width = self.resources.iter().map(|r| r.id.chars().count()).max();
         for r in &self.resources {
-            lines.push(r.line(width.unwrap_or(0), is_partial));
+            let width = width.unwrap_or(0);
+            lines.push(r.line(width, is_partial));
+            lines.extend(
+                r.copies
+                    .iter()
+                    .map(|copy| format!("  {:width$}    {copy}", "")),
+            );
         }
         lines.push(String::new());
         if self.problems.is_empty() {
@@ -815,14 +831,19 @@ fn node_state(node: &Node) -> &'static str {
 }
 
 /// Primitives, members of groups, and clones and bundles as a whole, in the order of the configuration.
-fn resources(view: &View, now_s: i64) -> Vec<ResourceState> {
+fn resources(view: &View, copies: &[crate::copies::Copy], now_s: i64) -> Vec<ResourceState> {
     let (all, lookup) = (in_service::configured(view), Lookup::of(view));
-    all.filter_map(|place| resource(&lookup, place, now_s))
+    all.filter_map(|place| resource(&lookup, place, copies, now_s))
         .filter(|resource| !marks::is_of(marks::ROLLING, &resource.id))
         .collect()
 }
 
-fn resource(lookup: &Lookup, place: ResourceIndex, now_s: i64) -> Option<ResourceState> {
+fn resource(
+    lookup: &Lookup,
+    place: ResourceIndex,
+    copies: &[crate::copies::Copy],
+    now_s: i64,
+) -> Option<ResourceState> {
     let view = lookup.view;
     let r = view.resources.get(place)?;
     let parts = view.primitives(place).into_iter();
@@ -858,7 +879,15 @@ fn resource(lookup: &Lookup, place: ResourceIndex, now_s: i64) -> Option<Resourc
         role,
         nodes,
         changes: in_service::changes(view, place, now_s),
-        serves: in_service::serves(view, place),
+        serves: match r.promotable && !by_hand::is_kept_unpromoted(r) {
+            true => in_service::role(view, place) == Some(Role::Promoted),
+            false => in_service::serves(view, place),
+        },
+        copies: copies
+            .iter()
+            .filter(|copy| copy.resource == r.name)
+            .cloned()
+            .collect(),
         disabled: is_disabled(view, r),
         failed: parts.iter().any(|part| in_service::has_failed(view, part)),
     })

@@ -11,7 +11,9 @@ const PREFIX: &str = "systole_";
 
 #[test]
 fn are_current() {
-    let text = source::read("crmd/src/metrics/gather.rs");
+    let text = ["gather", "copies"]
+        .map(|name| source::read(format!("crmd/src/metrics/{name}.rs")))
+        .concat();
     let mut rows: Vec<_> = text
         .split(&format!("\"{PREFIX}"))
         .skip(1)

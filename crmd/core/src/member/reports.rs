@@ -2,5 +2,6 @@
 
 pub mod alerts;
 pub(crate) mod concerns;
+pub(super) mod copies;
 pub(super) mod host;
 pub mod metrics;

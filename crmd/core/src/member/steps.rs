@@ -6,7 +6,11 @@ use crate::{
     entry::Entry,
     ids::{Life, NodeName},
     input::ClientId,
-    member::{Local, reports::concerns::Finding, view_change::split_brain::Rival},
+    member::{
+        Local,
+        reports::{concerns::Finding, copies},
+        view_change::split_brain::Rival,
+    },
     membership::Membership,
     message::Beat,
     pauses::PauseEnds,
@@ -289,6 +293,7 @@ impl Local {
         found.extend(self.wiring.concerns(&self.facts));
         found.extend(self.lack_of_access());
         found.extend(self.lack_of_sbd());
+        found.extend(copies::concerns(self.me(), &self.own.status().attributes));
         found.extend(self.greetings.waiting_addresses(&self.facts));
         let (facts, out) = (&self.facts, &mut self.out);
         let json = self.concerns.update(facts, found, &mut self.alerts, out);

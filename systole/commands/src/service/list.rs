@@ -8,7 +8,10 @@ use crate::{
 };
 use cib::Element;
 use client::{Failure, exit, source::Source, time};
-use diagnosis::view::in_service;
+use diagnosis::{
+    copies::{self, Copy},
+    view::in_service,
+};
 use scheduler::view::{Resource, ResourceIndex, Role, View};
 use serde::Serialize;
 use serde_json::json;
@@ -30,6 +33,9 @@ pub(super) struct Service {
     standbys: BTreeSet<String>,
     /// What has failed since the last clean-up, also if it runs.
     failures: Vec<String>,
+    /// The copies of its data, if their nodes report on them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    copies: Vec<Copy>,
 }
 
 pub(super) fn run(report: &mut Report) -> Result<u8, Failure> {
@@ -62,6 +68,9 @@ fn tell(services: &[Service], report: &Report) {
             "{name:<width$}  {template:<10}  {}",
             service.state()
         ));
+        for copy in &service.copies {
+            report.line(&format!("{:width$}  {copy}", ""));
+        }
         for failure in &service.failures {
             report.line(&format!("{:width$}  {failure}", ""));
         }
@@ -81,7 +90,9 @@ pub(super) fn all(document: &Element, view: &View) -> Vec<Service> {
 fn others(document: &Element, view: &View) -> Vec<Service> {
     let tops = config::section(document, "resources")
         .filter(|r| config::meta(r, SERVICE).is_none() && !cib::marks::is_mark(r));
-    let others = tops.filter_map(|top| Some(Service::of_resources(top.id()?, &[top], view)));
+    let copies = copies::all(document, view);
+    let others =
+        tops.filter_map(|top| Some(Service::of_resources(top.id()?, &[top], view, &copies)));
     let serves_clients =
         |part: &&Resource| !part.agent.starts_with("stonith:") && part.agent != survey::AGENT;
     others
@@ -95,10 +106,10 @@ impl Service {
         let tops: Vec<&Element> = tops
             .filter(|r| config::meta(r, SERVICE) == Some(name))
             .collect();
-        Self::of_resources(name, &tops, view)
+        Self::of_resources(name, &tops, view, &copies::all(document, view))
     }
 
-    fn of_resources(name: &str, tops: &[&Element], view: &View) -> Self {
+    fn of_resources(name: &str, tops: &[&Element], view: &View, copies: &[Copy]) -> Self {
         let resources: Vec<String> = tops
             .iter()
             .filter_map(|r| r.id())
@@ -128,6 +139,11 @@ impl Service {
             nodes: nodes(false),
             standbys: nodes(true),
             failures: parts::failed_operations(view, &resources),
+            copies: copies
+                .iter()
+                .filter(|copy| resources.contains(&copy.resource))
+                .cloned()
+                .collect(),
             resources,
         }
     }
@@ -144,8 +160,12 @@ impl Service {
         if let Some(address) = &self.address {
             state.push_str(&format!(" at {address}"));
         }
-        if !self.standbys.is_empty() {
-            let standbys: Vec<&str> = self.standbys.iter().map(String::as_str).collect();
+        let follows = |node: &&String| {
+            let mut own = self.copies.iter().filter(|copy| copy.node == **node);
+            own.all(|copy| copy.report.state.is_current())
+        };
+        let standbys = Vec::from_iter(self.standbys.iter().filter(follows).map(String::as_str));
+        if !standbys.is_empty() {
             state.push_str(&format!(", with standbys on {}", standbys.join(", ")));
         }
         state

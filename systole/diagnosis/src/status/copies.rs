@@ -2,16 +2,69 @@
 
 use super::problems::{Problem, problem};
 use crate::{
+    copies::Copy,
     redis::{self, Server},
     verification::data_loss,
 };
 use cib::Element;
+use crmd_core::copies::{Advice, State};
 use scheduler::view::{NodeIndex, Role, View};
 
 /// The ways in which the configuration would lose data.
 pub(super) fn risks(cib: &Element) -> impl Iterator<Item = Problem> {
     let risks = data_loss::find(cib).into_iter();
     risks.map(|risk| problem(format!("{}.", risk.text), risk.expected))
+}
+
+/// Why services have no primary, in the words of their agents. All instances of a service say the same.
+pub(super) fn without_primary(copies: &[Copy]) -> Vec<Problem> {
+    let waiting = copies
+        .iter()
+        .filter(|copy| copy.report.state == State::Waiting);
+    let mut said: Vec<_> = waiting
+        .filter_map(|copy| Some((&copy.resource, copy.report.problem.as_ref()?)))
+        .collect();
+    said.dedup_by_key(|(resource, _)| *resource);
+    said.into_iter()
+        .map(|(_, advice)| of_advice(advice))
+        .collect()
+}
+
+/// The copies of services with a primary that do not get every write.
+pub(super) fn incomplete(copies: &[Copy]) -> impl Iterator<Item = Problem> {
+    let has_primary = |copy: &&Copy| {
+        let is_its = |it: &Copy| it.resource == copy.resource && it.report.state == State::Primary;
+        copies.iter().any(is_its)
+    };
+    // The primary lacks a standby because of the problems of the others, so it comes last.
+    copies.iter().rev().filter(has_primary).filter_map(|copy| {
+        let Copy {
+            resource,
+            node,
+            report,
+        } = copy;
+        let is_late = !report.state.is_current() && report.state != State::Unknown;
+        let late = is_late.then(|| {
+            problem(
+                format!("The copy of {resource} on {node} could not take over yet ({report})."),
+                "wait; the node sees to that by itself",
+            )
+        });
+        let told = report
+            .problem
+            .as_ref()
+            .filter(|_| report.state != State::Waiting);
+        told.map(of_advice).or(late)
+    })
+}
+
+pub(super) fn notes(copies: &[Copy]) -> impl Iterator<Item = Problem> {
+    let notes = copies.iter().filter_map(|copy| copy.report.note.as_ref());
+    notes.map(of_advice)
+}
+
+fn of_advice(advice: &Advice) -> Problem {
+    problem(format!("{}.", advice.what), &advice.next)
 }
 
 /// The services that get no primary until the node with the newest data runs them again. `settled`: the state once the cluster is idle.

@@ -81,7 +81,7 @@ pub fn settled(document: &Element, now_s: i64) -> Option<Picture> {
     });
     Some(Picture {
         nodes: nodes.map(|state| node(&state, "")).collect(),
-        resources: rows(document, &view, &resources(&view, now_s), false, now_s),
+        resources: rows(document, &view, &resources(&view, &[], now_s), false, now_s),
         ..Picture::default()
     })
 }
@@ -183,7 +183,12 @@ fn rows(
         rows.push(Resource {
             id: state.id.clone(),
             is_member: parent.is_some(),
-            state: state.describe(is_partial),
+            state: state
+                .copies
+                .iter()
+                .fold(state.describe(is_partial), |words, copy| {
+                    format!("{words}; {copy}")
+                }),
             tone: tone(state),
             nodes: nodes.map(|node| node.name.clone()).collect(),
             progress,
@@ -196,6 +201,10 @@ fn tone(state: &ResourceState) -> Tone {
     match state {
         s if s.failed || s.uncertain => Tone::Bad,
         s if s.disabled || s.unwatched || s.removed || !s.changes.is_empty() => Tone::Notice,
+        s if s.serves && s.copies.iter().any(|copy| copy.report.problem.is_some()) => Tone::Bad,
+        s if s.serves && s.copies.iter().any(|copy| !copy.report.state.is_current()) => {
+            Tone::Notice
+        }
         s if s.serves => Tone::Good,
         _ => Tone::Bad,
     }

@@ -1,0 +1,68 @@
+//! The copies of replicated services, as their nodes report them.
+
+use crate::view::in_service;
+use cib::Element;
+use crmd_core::copies::{self, Report, State};
+use scheduler::view::{Role, View};
+use serde::{Serialize, Serializer, ser::SerializeMap as _};
+use std::fmt;
+
+/// One node's copy of a resource's data.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Copy {
+    /// The id of the outermost resource.
+    pub resource: String,
+    /// The node.
+    pub node: String,
+    /// What the node says about it.
+    pub report: Report,
+}
+
+/// Returns the copies of the instances that are in service and monitored, by resource, each primary first.
+pub fn all(document: &Element, view: &View) -> Vec<Copy> {
+    let known = copies::all(document).filter_map(|(node, primitive, report)| {
+        let mut instances = view.resources.iter().filter(|instance| {
+            instance.name == primitive && instance.in_promotable && !instance.maintenance
+        });
+        let is_here = |at: &scheduler::view::Node| at.name == node && !at.maintenance;
+        let instance = instances.find(|it| in_service::serves_on(view, it).any(is_here))?;
+        // The report on a change of the role follows the change.
+        let is_promoted = in_service::role_of(instance) == Role::Promoted;
+        if is_promoted != (report.state == State::Primary) {
+            return None;
+        }
+        Some(Copy {
+            resource: view
+                .resources
+                .get(view.top_of(instance.parent?))?
+                .name
+                .clone(),
+            node: node.to_owned(),
+            report,
+        })
+    });
+    let mut all: Vec<Copy> = known.collect();
+    all.sort_by_key(|copy| (copy.resource.clone(), copy.report.state != State::Primary));
+    all
+}
+
+impl fmt::Display for Copy {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.node, self.report)
+    }
+}
+
+impl Serialize for Copy {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let report = &self.report;
+        let mut map = serializer.serialize_map(None)?;
+        map.serialize_entry("node", &self.node)?;
+        map.serialize_entry("role", report.state.role())?;
+        map.serialize_entry("state", report.state.name())?;
+        map.serialize_entry("lag_bytes", &report.lag_bytes)?;
+        map.serialize_entry("percent", &report.percent)?;
+        map.serialize_entry("problem", &report.problem)?;
+        map.end()
+    }
+}
