@@ -1,5 +1,6 @@
 //! Runs resource agents for the executor, and cleans up those that an earlier incarnation left running.
 
+mod copies;
 mod declared;
 mod shortage;
 mod verify;
@@ -39,6 +40,7 @@ pub(crate) struct Agents {
     devices: FenceDevices,
     events: Events,
     declared: ReportedAgents,
+    observers: copies::Observers,
     life: Arc<str>,
     simulated: Option<Arc<dyn SimulatedAgents>>,
     running: Arc<Mutex<BTreeMap<ExecId, Handle>>>,
@@ -75,6 +77,7 @@ impl Agents {
             devices,
             events,
             declared: ReportedAgents::default(),
+            observers: copies::Observers::default(),
             life: life.id.as_str().into(),
             simulated,
             running: Arc::default(),
@@ -141,6 +144,7 @@ impl Agents {
             self.attempt(&execution, action)
         });
         let (outcome, ()) = futures::join!(runs, declares);
+        self.observers.after(&self.runner, &action, outcome.rc);
         let lines = complaint(&outcome);
         log_complaint(&ordered, &outcome, &lines);
         if !lines.is_empty() {

@@ -14,6 +14,7 @@ pub const SHIPPED: &[(&str, &str)] = &[
     ("systole/ipvs", IPVS),
     ("systole/job", JOB),
     ("systole/ping", PING),
+    ("systole/postgresql", POSTGRESQL),
     ("systole/rolling", ROLLING),
     ("systole/vip", VIP),
     ("pacemaker/Dummy", DUMMY),
@@ -30,5 +31,6 @@ const FAILOVER_IP: &str = include_str!("../../agents/ocf/systole/hetzner-failove
 const IPVS: &str = include_str!("../../agents/ocf/systole/ipvs");
 const JOB: &str = include_str!("../../agents/ocf/systole/job");
 const PING: &str = include_str!("../../agents/ocf/systole/ping");
+const POSTGRESQL: &str = include_str!("../../agents/ocf/systole/postgresql");
 const ROLLING: &str = include_str!("../../agents/ocf/systole/rolling");
 const VIP: &str = include_str!("../../agents/ocf/systole/vip");

@@ -131,6 +131,8 @@ fn run() -> ExitCode {
     match find(&named) {
         Some(applet) => applet(args.split_off(2)),
         None if matches!(&*named, "--version" | "-V") => version::main(),
+        // Only agents and the daemon call this.
+        None if named == "agent" => ocf_agents::main(args.split_off(2)),
         None if named == "help" => help(args.split_off(2)),
         None => usage(&named),
     }

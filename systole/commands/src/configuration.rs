@@ -125,6 +125,11 @@ pub(crate) fn meta<'e>(resource: &'e Element, name: &str) -> Option<&'e str> {
     all.find(|(known, _)| *known == name).map(|pair| pair.1)
 }
 
+pub(crate) fn parameter<'e>(primitive: &'e Element, name: &str) -> Option<&'e str> {
+    let mut all = pairs(primitive, "instance_attributes");
+    all.find(|(known, _)| *known == name).map(|pair| pair.1)
+}
+
 pub(crate) fn with_descendants(element: &Element) -> impl Iterator<Item = &Element> {
     std::iter::once(element).chain(element.descendants())
 }

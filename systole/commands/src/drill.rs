@@ -158,6 +158,9 @@ fn drill(fault: &Fault, options: &Options) -> Result<u8, Failure> {
     }
     let outlook = Outlook::now(&mut source, fault, options)?;
     print(&report::prediction(&outlook.plan, &outlook.forecast));
+    for warning in &outlook.warnings {
+        print(&format!("{warning}\n"));
+    }
     if source.is_partial() {
         print(
             "This prediction may be wrong: access control lists hide a part of the cluster from you.\n",
@@ -187,6 +190,8 @@ struct Outlook {
     forecast: Forecast,
     /// Why it should not be done.
     objections: Vec<String>,
+    /// What it will leave for a person to mend.
+    warnings: Vec<String>,
 }
 
 impl Outlook {
@@ -217,7 +222,13 @@ impl Outlook {
             }
         }
         probe::check(&options.probes())?;
+        let ends = |top: &str, id: &str| {
+            let differs =
+                |name| forecast.before.get(name).promoted != forecast.during.get(name).promoted;
+            differs(top) || differs(id)
+        };
         Ok(Self {
+            warnings: crate::pgsql::warnings(&cib, ends),
             plan,
             forecast,
             objections,
@@ -275,6 +286,7 @@ fn carry_out(source: &mut Source, outlook: Outlook, options: &Options) -> Result
         plan,
         forecast,
         objections,
+        ..
     } = outlook;
     let [limit, wait] = [options.limit, options.wait].map(Duration::from_millis);
     report::check_writable([&options.json, &options.junit].into_iter().flatten())?;

@@ -34,6 +34,8 @@ pub(crate) struct Forecast {
     pub(crate) starts: BTreeSet<String>,
     /// The primitives that keep running with changed operations. A new monitor can fail as a start can.
     pub(crate) rechecked: BTreeSet<String>,
+    /// The primitives whose primary is demoted, stopped or restarted.
+    pub(crate) demotes: BTreeSet<String>,
     /// The state afterwards; `None` if it is not known.
     pub(crate) end: Option<View>,
 }
@@ -52,6 +54,10 @@ impl Forecast {
             actions: diagnosis::explain::new_actions(before, after, now_s),
             stops: stops.unwrap_or_default(),
             starts: started.map(|(name, _)| name).collect(),
+            demotes: end
+                .as_ref()
+                .map(|end| instances::demoted(&view, end))
+                .unwrap_or_default(),
             rechecked: instances::edited(&view, before, after, "operations"),
             end,
         }
@@ -81,6 +87,7 @@ impl Forecast {
         Self {
             actions: names.iter().map(action).collect(),
             starts: names,
+            demotes: Self::of(document, stopped).demotes,
             ..Self::of(document, document)
         }
     }

@@ -64,6 +64,18 @@ pub(crate) fn started(before: &View, after: &View) -> BTreeMap<Place, Instance> 
     new
 }
 
+/// The primitives whose primary has ended between two states, even if it has been promoted again.
+pub(crate) fn demoted(before: &View, after: &View) -> BTreeSet<String> {
+    let (again, now) = (started(before, after), of(after));
+    let stays = |place: &Place| {
+        now.get(place).is_some_and(|it| it.is_promoted) && !again.contains_key(place)
+    };
+    let ended = of(before)
+        .into_iter()
+        .filter(|(place, old)| old.is_promoted && !stays(place));
+    ended.map(|((name, _), _)| name).collect()
+}
+
 /// The primitives in service whose children of this name, such as `operations`, differ between two documents.
 pub(crate) fn edited(
     view: &View,

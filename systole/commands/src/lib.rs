@@ -24,6 +24,7 @@ pub mod node;
 pub mod ocf;
 mod order;
 mod parts;
+mod pgsql;
 mod private_file;
 mod progress;
 mod removal;

@@ -65,6 +65,20 @@ impl Manner {
     pub(crate) fn limit(&self) -> Duration {
         Duration::from_millis(self.timeout)
     }
+
+    /// For a change that gives up data, it is not enough that nobody is there to object.
+    ///
+    /// # Errors
+    /// There is neither `--yes` nor a person to ask.
+    pub(crate) fn insist_on_consent(&self, report: &Report) -> Result<(), Failure> {
+        match self.yes || self.dry_run || report.can_ask() {
+            true => Ok(()),
+            false => Err(Failure::new(
+                exit::UNSAFE,
+                "nothing was changed: to accept that, add --yes",
+            )),
+        }
+    }
 }
 
 /// The document and the state after a change. `None` after a dry run, or if a file was changed.
@@ -132,10 +146,11 @@ impl Order {
         goal: impl Fn(&View) -> Goal,
     ) -> Result<Outcome, Failure> {
         self.show(source, report);
-        let is_harmless = self
-            .forecast
-            .as_ref()
-            .is_some_and(|f| f.stops.iter().all(|name| meant.contains(name)));
+        let is_harmless = self.forecast.as_ref().is_some_and(|f| {
+            let ends = |_: &str, id: &str| f.demotes.contains(id);
+            f.stops.iter().all(|name| meant.contains(name))
+                && crate::pgsql::warnings(&self.before, ends).is_empty()
+        });
         if !self.is_agreed(manner, (!is_harmless).then_some("Go on?"), report)? {
             return Ok(None);
         }
@@ -148,6 +163,11 @@ impl Order {
         report.set("predicted", json!(self.forecast.is_some()));
         if let Some(forecast) = &self.forecast {
             forecast.tell(report);
+            let ends = |_: &str, id: &str| forecast.demotes.contains(id);
+            let warnings = crate::pgsql::warnings(&self.before, ends);
+            if !warnings.is_empty() {
+                report.list("warnings", "Warning", &warnings);
+            }
         } else if source.is_partial() {
             report.line("The effect cannot be predicted: access control lists hide a part of the cluster from you.");
         }

@@ -24,16 +24,19 @@ pub(crate) const LIMIT: Duration = Duration::from_secs(300);
 
 /// The ends of the names of attributes that agents keep for a resource, by the type of the agent. The property in which Redis's
 /// agent keeps the last primary is not among them: the data stays, and nothing else says which copy is the newest.
-const KEPT_BY_AGENTS: [(&str, &[&str]); 1] = [(
-    "pgsql",
-    &[
-        "-status",
-        "-data-status",
-        "-xlog-loc",
-        "-master-baseline",
-        "-receiver-status",
-    ],
-)];
+const KEPT_BY_AGENTS: [(&str, &[&str]); 2] = [
+    ("postgresql", &[ocf_agents::postgresql::RECORD]),
+    (
+        "pgsql",
+        &[
+            "-status",
+            "-data-status",
+            "-xlog-loc",
+            "-master-baseline",
+            "-receiver-status",
+        ],
+    ),
+];
 
 /// Stops and removes resources that are not part of another.
 ///
@@ -104,7 +107,7 @@ fn check_rights(source: &mut Source) -> Result<(), Failure> {
 }
 
 /// Stops them while their constraints still say in which order.
-fn stop(source: &mut Source, tops: &[String], limit: Duration) -> Result<(), Failure> {
+pub(crate) fn stop(source: &mut Source, tops: &[String], limit: Duration) -> Result<(), Failure> {
     config::change(source, |configuration| {
         let all = configuration.child_or_insert("resources").children_mut();
         all.filter(|r| tops.iter().any(|id| r.id() == Some(id)))
@@ -220,14 +223,22 @@ impl Traces {
         for id in &self.primitives {
             config::forget(source, id)?;
         }
-        let document = source.document()?;
-        for node in nodes::all(&document) {
-            for (name, _) in nodes::transient_attributes(&document, &node) {
-                if self.attributes.contains(&name) {
-                    source.set_transient(&node, &name, None)?;
-                }
+        erase_attributes(source, |name| self.attributes.contains(name))
+    }
+}
+
+/// Deletes some transient attributes of every node.
+pub(crate) fn erase_attributes(
+    source: &mut Source,
+    goes: impl Fn(&str) -> bool,
+) -> Result<(), Failure> {
+    let document = source.document()?;
+    for node in nodes::all(&document) {
+        for (name, _) in nodes::transient_attributes(&document, &node) {
+            if goes(&name) {
+                source.set_transient(&node, &name, None)?;
             }
         }
-        Ok(())
     }
+    Ok(())
 }

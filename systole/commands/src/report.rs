@@ -60,9 +60,13 @@ impl Report {
         }
     }
 
+    pub(crate) fn can_ask(&self) -> bool {
+        self.json.is_none() && io::stdin().is_terminal()
+    }
+
     /// Asks a question and returns the answer, which may be empty. `None` if nobody is there to ask.
     pub(crate) fn ask(&self, question: &str) -> Result<Option<String>, Failure> {
-        if self.json.is_some() || !io::stdin().is_terminal() {
+        if !self.can_ask() {
             return Ok(None);
         }
         eprint!("{question} ");

@@ -194,10 +194,19 @@ fn check(plan: &Plan, document: &Element, view: &View, report: &Report) -> Resul
     let standby = standby.map(|node| format!("{} is in standby", node.name));
     if let Some(why) = worker::failure(view)
         .or_else(|| worker::unrest(view))
+        .or_else(|| worker::incomplete_copy(document, view).filter(|_| !plan.is_forced))
         .or(standby)
     {
         let text = format!("nothing was begun: {why}\nTo see what to do: systole status");
         return Err(Failure::new(exit::UNSATISFIED, text));
+    }
+    let instances = crate::instances::of(view);
+    let ends = |_: &str, id: &str| {
+        let on = |node: &String| instances.get(&(id.to_owned(), node.clone()));
+        plan.nodes.iter().filter_map(on).any(|it| it.is_promoted)
+    };
+    for warning in crate::pgsql::warnings(document, ends) {
+        report.line(&warning);
     }
     for node in &plan.nodes {
         match worker::cost_of_emptying(document, node)? {

@@ -4,9 +4,13 @@
 mod add;
 mod agents;
 mod control;
+mod convert;
+mod copies;
 mod list;
 mod outline;
 mod outlook;
+mod postgresql;
+mod promote;
 mod relations;
 mod remove;
 mod set;
@@ -54,6 +58,10 @@ enum Verb {
     Cleanup(control::Cleanup),
     /// Stop a service and remove everything that the cluster knows about it. Its data is kept.
     Remove(remove::Remove),
+    /// Let a PostgreSQL service without a primary go on with the data of one node, and lose the commits that it lacks.
+    Promote(promote::Promote),
+    /// Change a PostgreSQL service from the agent ocf:heartbeat:pgsql to ocf:systole:postgresql. It is restarted.
+    Convert(convert::Convert),
 }
 
 /// The program.
@@ -72,5 +80,7 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
         Verb::Restart(restart) => restart.run(report),
         Verb::Cleanup(cleanup) => cleanup.run(report),
         Verb::Remove(remove) => remove.run(report),
+        Verb::Promote(promote) => promote.run(report),
+        Verb::Convert(convert) => convert.run(report),
     })
 }

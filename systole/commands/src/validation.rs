@@ -62,6 +62,9 @@ pub(crate) fn rejected_changes(before: &Element, after: &Element, node: &str) ->
         new.is_some() && old != new
     });
     let rejected = changed.filter_map(|id| {
+        if let Some(taken) = taken_address(before, after, id, node) {
+            return Some(format!("{id} cannot start: {}", taken.reason));
+        }
         let new = objection(after, id, node, None).filter(|o| REJECTIONS.contains(&o.rc))?;
         objection(before, id, node, None).is_none().then(|| {
             format!(
@@ -71,4 +74,13 @@ pub(crate) fn rejected_changes(before: &Element, after: &Element, node: &str) ->
         })
     });
     rejected.collect()
+}
+
+/// With `nodad`, a start does not check whether another machine has the address. So a new address is checked now.
+fn taken_address(before: &Element, after: &Element, id: &str, node: &str) -> Option<Objection> {
+    let [old, new] = [before, after].map(|document| document.child("configuration")?.find_id(id));
+    let [old_ip, new_ip] = [old?, new?].map(|primitive| config::parameter(primitive, "ip"));
+    let is_unchecked = new?.attr("type") == Some(config::agent_parts(config::ADDRESS_AGENT).2)
+        && config::parameter(new?, "nodad").and_then(cib::value::boolean) == Some(true);
+    (is_unchecked && old_ip != new_ip).then(|| objection(after, id, node, Some("20")))?
 }

@@ -1,7 +1,9 @@
 //! Asks of the templates for databases whether every acknowledged write is still there after a killed process, a second failure or
-//! a blackout. The servers and their agents are Debian's.
+//! a blackout. The servers are Debian's, and so is the agent for Redis.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // nothing here but tests
+
+mod postgresql;
 
 use std::{ops::RangeInclusive, path::Path, time::Duration};
 use tests::{
@@ -324,89 +326,28 @@ fn adding_redis_over_existing_data_keeps_the_newest_or_is_refused() {
     assert_has(&refusal, "The database /run/node/redis differs between");
 }
 
-struct Postgresql {
-    site: Site,
-    /// How many commits were acknowledged.
-    written: u32,
-}
-
-impl Postgresql {
-    const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/postgresql");
-
-    fn up(test: &str) -> Option<Self> {
-        let agent = "/usr/lib/ocf/resource.d/heartbeat/pgsql";
-        let cluster = Site::empty(test, ["/usr/lib/postgresql/15/bin/pg_ctl", agent])?;
-        cluster.run(&format!(
-            "{}/first-data && tar -C /run/node -cf /run/lab/data.tar postgresql",
-            Self::SCRIPTS
-        ));
-        for node in &NODES[1..] {
-            cluster.on(node, "tar -C /run/node -xf /run/lab/data.tar");
-        }
-        let site = Site::add(cluster, "--data /run/node/postgresql/data");
-        let database = Self { site, written: 0 };
-        database.wait_for_synchronous_standby();
-        database.sql("create table written (n int)");
-        Some(database)
-    }
-
-    fn sql(&self, statement: &str) -> String {
-        let server = format!("host={ADDRESS} user=postgres connect_timeout=2");
-        let psql = format!("timeout 30 psql '{server}' -Atc \"{statement}\"");
-        self.site.client(&psql).trim().to_owned()
-    }
-
-    fn wait_for_synchronous_standby(&self) {
-        WAIT.until("a standby may take over", || {
-            let primary = self.site.primary();
-            let shown = self.site.cluster.lab.sh(primary, "crm_mon -1A").text;
-            let standbys = "select count(*) from pg_stat_replication where sync_state = 'sync'";
-            shown.contains("HS:sync") && self.sql(standbys) == "1"
-        });
-    }
-
-    fn write(&mut self) {
-        let insert = "insert into written select generate_series(1, 100)";
-        assert_eq!(self.sql(insert), "INSERT 0 100");
-        self.written += 100;
-    }
-
-    fn assert_nothing_is_lost(&self) {
-        WAIT.until("a primary answers", || {
-            self.sql("select pg_is_in_recovery()") == "f"
-        });
-        let count = self.sql("select count(*) from written");
-        assert_eq!(count, self.written.to_string());
-    }
-
-    fn kill_processes(&self) {
-        let primary = self.site.primary();
-        self.site.cluster.on(primary, "pkill -9 -x postgres");
-    }
-}
-
 #[test]
 #[ignore = "soak: slow"]
-fn postgresql_keeps_its_commits_when_one_primary_after_the_other_is_killed() {
-    let Some(mut database) = Postgresql::up("killed PostgreSQL") else {
+fn a_replica_that_is_locked_out_is_reported() {
+    let Some(redis) = Redis::up("Redis without replication", SNAPSHOTS, "") else {
         return;
     };
-    for _ in 0..2 {
-        database.wait_for_synchronous_standby();
-        database.write();
-        database.kill_processes();
-        database.assert_nothing_is_lost();
-    }
-}
-
-#[test]
-#[ignore = "soak: slow"]
-fn postgresql_keeps_its_commits_in_a_blackout() {
-    let Some(mut database) = Postgresql::up("PostgreSQL in a blackout") else {
-        return;
+    let (site, replica) = (&redis.0, other(redis.0.primary()));
+    let shows = |words: &str| {
+        WAIT.until_or_show(
+            words,
+            || site.status(replica).contains(words),
+            || site.status(replica),
+        );
     };
-    database.write();
-    database.site.switch_off(&NODES);
-    database.site.switch_on(&NODES);
-    database.assert_nothing_is_lost();
+    shows(&format!(
+        "{replica}: standby, asynchronous, lag under 1 MiB"
+    ));
+    redis.ask("acl setuser default -psync -sync");
+    redis.ask("client kill type replica");
+    shows(&format!(
+        "The copy of db on {replica} does not get the writes"
+    ));
+    redis.ask("acl setuser default +psync +sync");
+    shows("Nothing is wrong");
 }

@@ -1,6 +1,6 @@
 //! Judges a server's own settings: with which of them does a killed process, a second failure or a blackout lose acknowledged writes?
 //!
-//! The results are warnings, because a user may prefer speed. Nothing here reads a file or runs a program.
+//! What only risks data is a warning, because a user may prefer speed. Nothing here reads a file or runs a program.
 
 use super::inventory::Remark;
 use cib::Element;
@@ -130,6 +130,25 @@ pub(super) fn postgresql(setting: impl Fn(&str) -> Option<String>) -> Vec<Remark
             )
         })
         .collect()
+}
+
+/// Finds the settings with which no standby can follow PostgreSQL.
+pub(super) fn postgresql_replication(setting: impl Fn(&str) -> Option<String>) -> Vec<Remark> {
+    let useless_values = [
+        ("listen_addresses", "localhost", "'*'"),
+        ("wal_level", "minimal", "replica"),
+        ("max_wal_senders", "0", "10"),
+        ("max_replication_slots", "0", "10"),
+    ];
+    let found = useless_values
+        .into_iter()
+        .filter(|(name, value, _)| setting(name).as_deref() == Some(value));
+    let remarks = found.map(|(name, value, better)| Remark {
+        fails: true,
+        what: format!("PostgreSQL has {name} = {value}, so no standby can follow it"),
+        next: format!("set {name} = {better} in postgresql.conf"),
+    });
+    remarks.collect()
 }
 
 /// Judges a resource in the output of `drbdadm dump`. What it does not set comes from the common section.

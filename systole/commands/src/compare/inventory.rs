@@ -1,6 +1,7 @@
 //! Lists what resources need on this node, and the state in which each thing is found.
 
 use super::{
+    databases::Database,
     durability,
     machine::{self, Unit},
     survey,
@@ -13,6 +14,7 @@ use crate::{
 use cib::Element;
 use client::{agents, time};
 use diagnosis::verification::data_loss;
+use ocf_agents::postgresql::{self, Control};
 use ocf_runner::{Action, Agent, Runner};
 use scheduler::{
     Reading,
@@ -30,10 +32,11 @@ const FILES: [&str; 4] = ["conf", "cfg", "cert", "keyfile"];
 const PROGRAMS: [&str; 6] = ["bin", "ctl", "httpd", "psql", "script", "command"];
 
 /// Agents whose server a distribution also starts as a unit, and that unit. Their configuration is a whole folder.
-const SERVERS: [(&str, &str); 4] = [
+const SERVERS: [(&str, &str); 5] = [
     ("apache", "apache2"),
     ("nginx", "nginx"),
     ("pgsql", "postgresql"),
+    ("postgresql", "postgresql"),
     ("redis", "redis-server"),
 ];
 
@@ -42,6 +45,9 @@ const SERVERS: [(&str, &str); 4] = [
 pub(super) struct Inventory {
     pub(super) items: Vec<Item>,
     pub(super) remarks: BTreeSet<Remark>,
+    /// The data for new PostgreSQL services.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) databases: Vec<Database>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -105,14 +111,19 @@ impl Inventory {
     pub(super) fn of_new(document: &Element, node: &str, new: &Element) -> Self {
         let needs = Need::all(document, node);
         let mut taker = Taker::new(&needs);
+        let mut databases = Vec::new();
         for need in needs.iter().filter(|need| new.find_id(&need.id).is_some()) {
+            databases.extend(need.database(new, node));
             taker.resource(need);
             taker.not_running(need);
             taker.keeps_data(need);
             taker.redis_data(need, document, node);
             taker.validate(need, document, node);
         }
-        taker.finish()
+        Self {
+            databases,
+            ..taker.finish()
+        }
     }
 }
 
@@ -123,6 +134,8 @@ struct Need {
     paths: BTreeMap<String, PathBuf>,
     hypervisor: Option<String>,
     drbd_resource: Option<String>,
+    /// The user who runs PostgreSQL.
+    pgdba: Option<String>,
     is_promotable: bool,
 }
 
@@ -162,6 +175,7 @@ impl Need {
             id: id.to_owned(),
             hypervisor: parameters.get("hypervisor").cloned(),
             drbd_resource: parameters.get("drbd_resource").cloned(),
+            pgdba: parameters.get("pgdba").cloned(),
             is_promotable: resource.in_promotable,
             agent: resource.agent.clone(),
             paths: paths(parameters),
@@ -170,6 +184,27 @@ impl Need {
 
     fn kind(&self) -> &str {
         self.agent.rsplit(':').next().unwrap_or_default()
+    }
+
+    /// The data that our agent for PostgreSQL would find on this node, if `new` chooses a node to start from.
+    fn database(&self, new: &Element, node: &str) -> Option<Database> {
+        let record = format!("{}{}", self.id, postgresql::RECORD);
+        let record = new
+            .descendants()
+            .find(|e| e.attr("name") == Some(&record))?;
+        let (data, pg_ctl) = (self.paths.get("pgdata")?, self.paths.get("pgctl")?);
+        let owner = self.pgdba.as_deref().unwrap_or(postgresql::DEFAULT_OWNER);
+        let control = Control::read(pg_ctl, data, owner).ok();
+        Some(Database {
+            path: data.display().to_string(),
+            is_source: postgresql::complete_copies(record.attr("value")?) == [node],
+            system: control.as_ref().map(Control::system),
+            checkpoint: control
+                .as_ref()
+                .map(Control::checkpoint)
+                .unwrap_or_default(),
+            is_pristine: control.as_ref().is_some_and(Control::is_pristine),
+        })
     }
 
     /// DRBD's devices exist only while its resource runs, and can be opened only on the primary.
@@ -253,6 +288,7 @@ impl Taker {
         Inventory {
             items: self.items.into_values().collect(),
             remarks: self.remarks,
+            databases: Vec::new(),
         }
     }
 
@@ -471,17 +507,23 @@ impl Taker {
     fn keeps_data(&mut self, need: &Need) {
         let defaults = self.defaults(need);
         let path = |name: &str| need.paths.get(name).or(defaults.get(name));
+        let setting = |name: &str| {
+            machine::postgresql_setting(
+                path("pgctl")?,
+                path("pgdata")?,
+                need.paths.get("config"),
+                name,
+            )
+        };
         let mut shared = Vec::new();
         let warnings = match (need.kind(), path("config")) {
             ("redis", Some(file)) => durability::redis(file, machine::text),
-            ("pgsql", _) => durability::postgresql(|name| {
-                machine::postgresql_setting(
-                    path("pgctl")?,
-                    path("pgdata")?,
-                    need.paths.get("config"),
-                    name,
-                )
-            }),
+            ("pgsql", _) => durability::postgresql(setting),
+            ("postgresql", _) => {
+                let mut remarks = durability::postgresql(setting);
+                remarks.extend(durability::postgresql_replication(setting));
+                remarks
+            }
             ("drbd", _) => {
                 let name = need.drbd_resource.as_deref().unwrap_or_default();
                 durability::drbd(name, &machine::drbd_configuration())

@@ -31,6 +31,9 @@ impl Checks {
         checks
             .problems
             .extend(&mistakes_in(after) - &mistakes_in(before));
+        checks
+            .problems
+            .extend(crate::pgsql::lost_addresses(before, after));
         let [old, new] =
             [before, after].map(|document| BTreeSet::from_iter(mistakes::outdated(document)));
         checks.advice.extend(&new - &old);

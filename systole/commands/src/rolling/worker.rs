@@ -185,6 +185,8 @@ fn see(source: &mut Source, document: &Element, plan: &Plan) -> Result<Sight, Fa
         true => cost_of_emptying(document, &own)?,
         false => None,
     };
+    let is_between_nodes = matches!(plan.phase, Phase::Checking | Phase::Settling);
+    let copy = incomplete_copy(document, &view).filter(|_| is_between_nodes && !plan.is_forced);
     let stays_down = plan.reboots && plan.phase == Phase::Checking && unit::stays_down_at_boot();
     let stays_down = stays_down
         .then(|| format!("{own} would not start the cluster at boot: systemctl enable systole"));
@@ -192,7 +194,7 @@ fn see(source: &mut Source, document: &Element, plan: &Plan) -> Result<Sight, Fa
         now_s,
         life: member.map_or(plan.life, |m| m.life),
         failure: failure(&view).or(stays_down),
-        obstacle: unrest(&view).or(cost),
+        obstacle: unrest(&view).or(copy).or(cost),
         is_idle: false,
         is_online: state.quorate && node.is_some_and(|n| n.online && !n.shutdown),
         is_standby: node.is_some_and(|n| n.standby),
@@ -358,6 +360,16 @@ pub(super) fn unrest(view: &View) -> Option<String> {
         false => format!("{} is not online", node.name),
     });
     state.or_else(unmanaged)
+}
+
+/// A copy that has not caught up yet. Without the next node, its service would have one copy too few.
+pub(super) fn incomplete_copy(document: &Element, view: &View) -> Option<String> {
+    let mut all = diagnosis::copies::all(document, view).into_iter();
+    let late = all.find(|copy| !copy.report.state.is_current())?;
+    Some(format!(
+        "a copy of {} has not caught up ({late})",
+        late.resource
+    ))
 }
 
 /// What would run nowhere while this node is in standby.

@@ -1,7 +1,7 @@
 //! `systole service add`: makes a configuration, shows it, checks it, applies it, and waits until the service runs.
 
 use super::{
-    agents,
+    agents, copies,
     list::Service,
     outline, outlook,
     settings::PARAMETERS,
@@ -17,10 +17,11 @@ use crate::{
     progress::Progress,
     report::Report,
 };
-use cib::Element;
+use cib::{Element, options::resource::TARGET_ROLE};
 use clap::Args;
 use client::{Failure, exit, source::Source, time};
 use diagnosis::explain;
+use ocf_agents::postgresql;
 use scheduler::view::View;
 use serde_json::json;
 use std::{
@@ -53,7 +54,14 @@ impl Add {
         let mut source = Source::from_environment()?;
         let (name, template) = self.wish.complete(report)?;
         let document = source.document()?;
-        let new = template::make(&name, template, &self.wish, &document)?;
+        let mut new = template::make(&name, template, &self.wish, &document)?;
+        if is_present(&document, &new) {
+            let service = Service::of(&name, &document, &View::of(&document, time::now_s()));
+            report.set("service", json!(service));
+            report.line(&format!("{name} is unchanged. It {}.", service.state()));
+            return Ok(exit::OK);
+        }
+        let is_copied = self.choose_data(&source, &document, &mut new, report)?;
         refuse_taken_ids(&document, &new)?;
         self.show(&name, &new, report);
         let mut future = document.clone();
@@ -97,7 +105,13 @@ impl Add {
             report.line(&format!("{name} was added to the file."));
             return Ok(exit::OK);
         };
-        let service = Service::of(&name, &document, &view);
+        let mut service = Service::of(&name, &document, &view);
+        if is_copied {
+            report.set("service", json!(service));
+            copies::wait(&mut source, &name, self.manner.limit(), report)?;
+            let document = source.document()?;
+            service = Service::of(&name, &document, &View::of(&document, time::now_s()));
+        }
         report.set("service", json!(service));
         report.line(&format!("{name} {}.", service.state()));
         let late = survival(&mut source, &new)?;
@@ -105,6 +119,39 @@ impl Add {
         findings.extend(late);
         report.set("findings", json!(findings));
         Ok(exit::OK)
+    }
+
+    /// Names the node whose database a service of our agent for PostgreSQL starts from. Returns whether it is such a service.
+    fn choose_data(
+        &self,
+        source: &Source,
+        document: &Element,
+        new: &mut Element,
+        report: &Report,
+    ) -> Result<bool, Failure> {
+        let server = new
+            .descendants()
+            .find(|e| outline::agent(e) == postgresql::AGENT);
+        let Some(id) = server.and_then(Element::id) else {
+            if self.wish.from.is_some() || self.wish.without_standby.is_some() {
+                let text = "--from and --without-standby cannot be used with parameters that only ocf:heartbeat:pgsql has";
+                return Err(Failure::usage(text));
+            }
+            return Ok(false);
+        };
+        let node = match source.meant_node(document, self.wish.from.as_deref()) {
+            Err(_) if self.wish.from.is_none() => {
+                report.line("No node was named with --from, so the first primary is left to 'systole service promote'.");
+                return Ok(false);
+            }
+            node => node?.name,
+        };
+        report.line(&format!(
+            "The database is that of {node}, and the other nodes get a copy."
+        ));
+        let choice = postgresql::choice(id, &node, None, time::now_s());
+        new.insert_child(0, Element::new("crm_config").with_child(choice));
+        Ok(true)
     }
 
     fn show(&self, name: &str, new: &Element, report: &mut Report) {
@@ -115,6 +162,22 @@ impl Add {
         let lines = outline::lines(new).join("\n");
         report.line(&format!("The service {name} consists of:\n{lines}\n"));
     }
+}
+
+/// Whether the configuration already has all of a service as it would be made. That somebody has stopped or started it is no difference.
+fn is_present(document: &Element, new: &Element) -> bool {
+    let plain = |element: &Element| {
+        let mut element = element.clone();
+        config::prune(&mut element, &|e| e.attr("name") == Some(TARGET_ROLE.name));
+        element.retain_children(|set| set.children().next().is_some());
+        element
+    };
+    new.children().all(|section| {
+        section.children().all(|wanted| {
+            let mut present = config::section(document, section.name());
+            present.any(|element| element.id() == wanted.id() && plain(element) == plain(wanted))
+        })
+    })
 }
 
 fn refuse_taken_ids(document: &Element, new: &Element) -> Result<(), Failure> {

@@ -5,7 +5,10 @@ use cib::{Element, options::clone::PROMOTABLE};
 
 /// The lines for a `<configuration>` that a template has made.
 pub(super) fn lines(new: &Element) -> Vec<String> {
-    let all = new.children().flat_map(Element::children);
+    let sections = new
+        .children()
+        .filter(|section| section.name() != "crm_config");
+    let all = sections.flat_map(Element::children);
     all.flat_map(|element| lines_of(element, "  ")).collect()
 }
 

@@ -2,11 +2,15 @@
 
 use super::{
     agents,
+    postgresql::Layout,
     relations::{Dependent, colocation, order},
     settings::MONITOR_INTERVAL_S,
     wish::{Server, Template, Wish},
 };
-use crate::configuration::{self as config, ADDRESS_AGENT, DRBD_AGENT, SERVICE, TEMPLATE};
+use crate::{
+    configuration::{self as config, ADDRESS_AGENT, DRBD_AGENT, SERVICE, TEMPLATE},
+    pgsql,
+};
 use cib::{
     Element,
     options::{
@@ -15,9 +19,10 @@ use cib::{
     },
 };
 use client::{Failure, time, values};
+use ocf_agents::postgresql;
 use ocf_runner::metadata::ActionInfo;
 use scheduler::view::{NodeKind, View};
-use std::{collections::BTreeMap, fs, path::Path};
+use std::{collections::BTreeMap, path::Path};
 
 /// The timeout of operations for which no agent recommends one. systemd itself waits 90 seconds for a unit.
 const TIMEOUT_S: u64 = 100;
@@ -33,7 +38,8 @@ const KEEPALIVES: &str =
 const PROMOTABLE: [(&str, &str); 2] = [("promotable", "true"), ("notify", "true")];
 /// A killed Redis would come back with its last snapshot, and its replicas would copy that. So a replica takes over instead.
 const NO_RESTART_IN_PLACE: (&str, &str) = (MIGRATION_THRESHOLD.name, "1");
-const POSTGRESQL: &str = "/usr/lib/postgresql";
+/// When it is notified, a replica waits for its link, even to a primary that is dead. The failover waits for that.
+const REDIS_NOTIFY_S: u64 = 10;
 
 /// Returns the `<configuration>` to add to `document`.
 ///
@@ -74,13 +80,10 @@ pub(super) fn make(
         Template::Vm => (vec![maker.alone(maker.machine())], Vec::new()),
         Template::Job => (vec![maker.alone(maker.job())], Vec::new()),
         Template::Redis => (
-            maker.replicated(&maker.redis(), &[NO_RESTART_IN_PLACE]),
+            maker.replicated(&maker.redis(), &maker.address(), &[NO_RESTART_IN_PLACE]),
             vec![maker.with_primary()],
         ),
-        Template::Postgresql => (
-            maker.replicated(&maker.postgresql()?, &[]),
-            maker.around_primary(),
-        ),
+        Template::Postgresql => (maker.postgresql()?, maker.around_primary()),
     };
     let own = Dependent {
         id: name,
@@ -100,6 +103,17 @@ pub(super) fn make(
     Ok(new)
 }
 
+/// Returns the primitive of a PostgreSQL service with these parameters. Of two with one name, the later counts.
+pub(super) fn postgresql_primitive<'p>(
+    id: &str,
+    parameters: impl Iterator<Item = (&'p str, &'p str)>,
+) -> Element {
+    let part = parameters.fold(Part::postgresql(), |part, (name, value)| {
+        part.with(name, value)
+    });
+    part.primitive(id, true)
+}
+
 /// A primitive in the making.
 struct Part {
     /// The end of its id.
@@ -110,6 +124,8 @@ struct Part {
     intervals: [String; 2],
     /// How often it is checked otherwise.
     interval: String,
+    /// The timeout of a notification, unless it is the one that the agent recommends.
+    notify_timeout_s: Option<u64>,
 }
 
 impl Part {
@@ -120,6 +136,7 @@ impl Part {
             parameters: BTreeMap::new(),
             intervals: ["4s", "3s"].map(str::to_owned),
             interval: format!("{MONITOR_INTERVAL_S}s"),
+            notify_timeout_s: None,
         }
     }
 
@@ -147,6 +164,15 @@ impl Part {
             parameters: chosen.parameters,
             intervals: [standby_s, primary_s].map(|s| format!("{s}s")),
             interval: format!("{usual_s}s"),
+            notify_timeout_s: None,
+        }
+    }
+
+    /// Commits wait for a standby that hangs until a monitor of the primary has noticed that.
+    fn postgresql() -> Self {
+        Self {
+            intervals: ["2s", "1s"].map(str::to_owned),
+            ..Self::new("server", postgresql::AGENT)
         }
     }
 
@@ -184,12 +210,9 @@ impl Part {
         let operation = |name: &str, interval: &str| {
             let advised = actions.iter().filter(|action| action.name == name);
             let timeout_ms = advised.filter_map(|action| action.timeout_ms).max();
-            config::operation(
-                id,
-                name,
-                interval,
-                timeout_ms.map_or(TIMEOUT_S, |ms| ms.div_ceil(1000)),
-            )
+            let advised_s = timeout_ms.map_or(TIMEOUT_S, |ms| ms.div_ceil(1000));
+            let own_s = self.notify_timeout_s.filter(|_| name == "notify");
+            config::operation(id, name, interval, own_s.unwrap_or(advised_s))
         };
         let mut operations = vec![operation("start", "0s"), operation("stop", "0s")];
         if is_promotable {
@@ -308,35 +331,56 @@ impl Maker<'_> {
 
     /// The agent does not compare the copies. Once all have stopped, only the last primary is known to have every write.
     fn redis(&self) -> Part {
-        Part::new("server", "ocf:heartbeat:redis")
+        let server = Part {
+            notify_timeout_s: Some(REDIS_NOTIFY_S),
+            ..Part::new("server", "ocf:heartbeat:redis")
+        };
+        server
             .with("config", self.config_or("/etc/redis/redis.conf"))
             .with("wait_last_known_master", "true")
             .with_all(self.wish)
     }
 
-    fn postgresql(&self) -> Result<Part, Failure> {
-        let version = postgresql_version(self.wish.data.as_deref())?;
-        let usual = format!("/var/lib/postgresql/{version}/main");
-        let data = Path::new(self.wish.data.as_deref().unwrap_or(&usual));
-        // Debian keeps the configuration outside the data directory.
-        let own = data.file_name().unwrap_or_default().to_string_lossy();
-        let outside = format!("/etc/postgresql/{version}/{own}/postgresql.conf");
-        let is_outside = !data.join("postgresql.conf").exists() && Path::new(&outside).exists();
-        let file = self
-            .wish
-            .config
-            .as_deref()
-            .or(is_outside.then_some(outside.as_str()));
+    fn postgresql(&self) -> Result<Vec<Element>, Failure> {
+        let layout = Layout::find(self.wish.data.as_deref())?;
+        let config = self.wish.config.as_deref().or(layout.config.as_deref());
+        let server = |part: Part| {
+            part.with("pgctl", &layout.pg_ctl)
+                .with("pgdata", &layout.data)
+                .with_any("config", config)
+        };
+        if self.needs_pgsql() {
+            let server = self.pgsql(server(Part::new("server", pgsql::AGENT)), &layout);
+            return Ok(self.replicated(&server, &self.address(), &[]));
+        }
+        let server = server(Part::postgresql())
+            .with_any("logfile", layout.log.as_deref())
+            .with_any("without_standby", self.wish.without_standby.as_deref())
+            .with_all(self.wish);
+        // Asking the network whether the address is free would take longer than a switchover. It is asked when the address is set.
+        let address = self.address().with("nodad", "true");
+        Ok(self.replicated(&server, &address, &[]))
+    }
+
+    /// Whether a parameter was given that only Debian's agent has.
+    fn needs_pgsql(&self) -> bool {
+        let has = |agent: &str, name: &str| {
+            let known = config::metadata(agent).unwrap_or_default().parameters;
+            known.iter().any(|parameter| parameter.name == name)
+        };
+        let mut given = self.wish.parameter.iter();
+        given.any(|(name, _)| !has(postgresql::AGENT, name) && has(pgsql::AGENT, name))
+    }
+
+    fn pgsql(&self, server: Part, layout: &Layout) -> Part {
+        let data = Path::new(&layout.data);
         let members = self
             .view
             .nodes
             .iter()
             .filter(|n| n.kind == NodeKind::Member);
         let nodes: Vec<String> = members.map(|n| n.name.to_lowercase()).collect();
-        Ok(Part::new("server", "ocf:heartbeat:pgsql")
-            .with("pgctl", &format!("{POSTGRESQL}/{version}/bin/pg_ctl"))
-            .with("pgdata", &data.to_string_lossy())
-            .with_any("config", file)
+        server
             .with("tmpdir", &data.with_file_name("cluster").to_string_lossy())
             .with("logfile", &data.with_file_name("log").to_string_lossy())
             .with("socketdir", "/run/postgresql")
@@ -344,7 +388,7 @@ impl Maker<'_> {
             .with("node_list", &nodes.join(" "))
             .with("master_ip", self.ip_and_bits().0)
             .with("primary_conninfo_opt", KEEPALIVES)
-            .with_all(self.wish))
+            .with_all(self.wish)
     }
 }
 
@@ -363,10 +407,10 @@ impl Maker<'_> {
         self.marked(self.grouped(self.name, &parts), self.stickiness())
     }
 
-    fn replicated(&self, server: &Part, meta: &[(&str, &str)]) -> Vec<Element> {
+    fn replicated(&self, server: &Part, address: &Part, meta: &[(&str, &str)]) -> Vec<Element> {
         let clone = config::element("clone", self.name);
         let clone = clone.with_child(server.primitive(&self.id(&server.role), true));
-        let address = self.address().primitive(&self.id("address"), false);
+        let address = address.primitive(&self.id("address"), false);
         let meta = [&PROMOTABLE, meta].concat();
         vec![self.marked(clone, &meta), self.marked(address, &[])]
     }
@@ -496,7 +540,8 @@ impl Maker<'_> {
         colocation(&self.id("address"), self.name).with_attr("with-rsc-role", "Promoted")
     }
 
-    /// While it is demoted, the primary sends its last data to the standbys, which need the address to reach it.
+    /// The address stays during the demotion, so that clients learn at once that their connections have ended. With Debian's agent,
+    /// the standbys also need it for the last data.
     fn around_primary(&self) -> Vec<Element> {
         let address = self.id("address");
         let ordered = |first, then| {
@@ -518,21 +563,6 @@ impl Maker<'_> {
             order((&mirror, "promote"), (self.name, "start")),
         ]
     }
-}
-
-/// The version of the data, else the newest that is installed.
-fn postgresql_version(data: Option<&str>) -> Result<u32, Failure> {
-    let of_data = data.and_then(|data| fs::read_to_string(Path::new(data).join("PG_VERSION")).ok());
-    let installed = fs::read_dir(POSTGRESQL).into_iter().flatten().flatten();
-    let installed = installed.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
-    let version = of_data
-        .and_then(|text| text.trim().parse().ok())
-        .or(installed.max());
-    version.ok_or_else(|| {
-        Failure::no_such(format!(
-            "there is no PostgreSQL in {POSTGRESQL}: install it on every node"
-        ))
-    })
 }
 
 #[cfg(test)]

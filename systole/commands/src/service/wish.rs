@@ -53,9 +53,15 @@ pub(super) struct Wish {
     /// The configuration file of the server [default: Debian's], or libvirt's definition of the virtual machine.
     #[arg(long, value_name = "FILE", value_parser = absolute)]
     pub(super) config: Option<String>,
-    /// postgresql: the data directory [default: Debian's].
+    /// postgresql: the data directory [default: the distribution's].
     #[arg(long, value_name = "DIR", value_parser = absolute)]
     pub(super) data: Option<String>,
+    /// postgresql: the node that has the database. The others get a copy [default: this node].
+    #[arg(long, value_name = "NODE")]
+    pub(super) from: Option<String>,
+    /// postgresql: whether commits continue with a single copy when no standby is left, or wait [default: continue].
+    #[arg(long, value_name = "WHAT", value_parser = ["continue", "wait"])]
+    pub(super) without_standby: Option<String>,
     /// drbd: the name of the resource in DRBD's configuration.
     #[arg(long, value_name = "RESOURCE", value_parser = text)]
     pub(super) drbd: Option<String>,
@@ -113,7 +119,7 @@ impl Template {
                 "directory",
                 "fstype",
             ],
-            Self::Postgresql => &["address", "config", "data"],
+            Self::Postgresql => &["address", "config", "data", "from", "without-standby"],
             Self::Redis => &["address", "config"],
             Self::Nfs => &["address", "unit", "config", "device", "directory", "fstype"],
             Self::Drbd => &["address", "unit", "drbd", "device", "directory", "fstype"],
@@ -163,6 +169,8 @@ impl Wish {
             ("server", self.server.is_some()),
             ("config", self.config.is_some()),
             ("data", self.data.is_some()),
+            ("from", self.from.is_some()),
+            ("without-standby", self.without_standby.is_some()),
             ("drbd", self.drbd.is_some()),
             ("device", self.device.is_some()),
             ("directory", self.directory.is_some()),
@@ -186,7 +194,7 @@ impl Wish {
             _ if !self.relations.with.is_empty() && !has(&["address"]) => Some(Template::Job),
             _ if has(&["drbd"]) => Some(Template::Drbd),
             _ if has(&["unit", "server"]) => Some(Template::Web),
-            _ if has(&["data"]) => Some(Template::Postgresql),
+            _ if has(&["data", "from", "without-standby"]) => Some(Template::Postgresql),
             _ => self.given().eq(["address"]).then_some(Template::Address),
         }
     }

@@ -27,7 +27,11 @@ pub fn find(document: &Element) -> Vec<Problem> {
 /// gives that instance a promotion score.
 pub fn safe_move(document: &Element, mut constraint: Element) -> Element {
     let servers = redis::servers(document, client::time::now_s());
-    let Some(server) = servers.iter().find(|s| s.is_promoted_by(&constraint)) else {
+    let redis = servers.iter().find(|s| s.is_promoted_by(&constraint));
+    let Some(id) = redis
+        .map(|server| server.id)
+        .or_else(|| postgresql_promoted_by(document, &constraint))
+    else {
         return constraint;
     };
     let resource = constraint.attr("rsc").unwrap_or_default().to_owned();
@@ -51,8 +55,18 @@ pub fn safe_move(document: &Element, mut constraint: Element) -> Element {
     let role = constraint.attr("role").unwrap_or_default().to_owned();
     let rule = constraint.child_or_insert("rule");
     rule.set_attr("role", role);
-    rule.push(expression("scored", &server.score_attribute(), "defined"));
+    rule.push(expression("scored", &format!("master-{id}"), "defined"));
     constraint
+}
+
+/// Our agent refuses to promote an old copy. But for one that has not started yet, the present primary would be demoted in vain.
+fn postgresql_promoted_by<'d>(document: &'d Element, constraint: &Element) -> Option<&'d str> {
+    let is_of_primary = matches!(constraint.attr("role"), Some("Promoted" | "Master"));
+    let resources = document.child("configuration")?.child("resources")?;
+    let mut inside = resources.find_id(constraint.attr("rsc")?)?.descendants();
+    let server = inside
+        .find(|e| e.attr("provider") == Some("systole") && e.attr("type") == Some("postgresql"));
+    server.filter(|_| is_of_primary)?.id()
 }
 
 /// Returns the node whose data a replicated server will start from, if its agent remembers one.

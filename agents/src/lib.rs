@@ -1,0 +1,37 @@
+//! The resource agents that are written in Rust, and the observer that reports the copies of other people's agents.
+//!
+//! They run as `systole agent …`. An agent's script in `ocf/systole` has its metadata, and calls that for everything else.
+
+// Unlike that of the standard library, this does not panic when the reader of a pipe is gone.
+#[macro_use(eprintln)]
+extern crate anstream;
+
+mod call;
+mod cluster;
+mod observe;
+pub mod postgresql;
+mod programs;
+
+use call::{Call, Failure};
+use ocf_runner::OcfCode;
+use std::{ffi::OsString, process::ExitCode};
+
+/// The program.
+pub fn main(args: Vec<OsString>) -> ExitCode {
+    let words: Vec<&str> = args.iter().filter_map(|word| word.to_str()).collect();
+    let call = Call::from_environment();
+    let result = match words.as_slice() {
+        ["postgresql", action] => postgresql::run(action, &call),
+        ["observe", kind] => observe::report(kind, &call),
+        ["forget", _] => observe::forget(&call),
+        _ => Err(Failure::new(
+            OcfCode::ErrUnimplemented,
+            "only the cluster and its agents call this; to run an agent, use ocf-runner",
+        )),
+    };
+    let code = result.unwrap_or_else(|failure| {
+        call::give_reason(&failure.text);
+        failure.code
+    });
+    u8::try_from(code.number()).unwrap_or(1).into()
+}

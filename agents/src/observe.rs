@@ -1,0 +1,68 @@
+//! Reports the state of this node's copy for the agents that do not do that themselves. crmd runs it after their operations.
+//!
+//! It must never change the service.
+
+mod drbd;
+mod pgsql;
+mod redis;
+
+use crate::{
+    call::{Call, Failure},
+    cluster::Cluster,
+};
+use crmd_core::copies::{Advice, Report, State};
+use ocf_runner::OcfCode;
+use std::{thread, time::Duration};
+
+/// A standby needs a moment after a start or a promotion, and the next monitor may be far away.
+const LOOKS: usize = 5;
+const PAUSE: Duration = Duration::from_millis(500);
+
+pub(crate) fn report(kind: &str, call: &Call) -> Result<OcfCode, Failure> {
+    let mut cluster = Cluster::connect(call)?;
+    for _ in 0..LOOKS {
+        let report = match kind {
+            "drbd" => drbd::look(call),
+            "pgsql" => pgsql::look(call),
+            "redis" => redis::look(call),
+            _ => None,
+        };
+        cluster.refresh()?;
+        let report = report.map(|report| explained(report, &cluster));
+        cluster.report(report.as_ref())?;
+        if report.is_none_or(|report| report.state.is_current()) {
+            break;
+        }
+        thread::sleep(PAUSE);
+    }
+    Ok(OcfCode::Success)
+}
+
+pub(crate) fn forget(call: &Call) -> Result<OcfCode, Failure> {
+    Cluster::connect(call)?.report(None)?;
+    Ok(OcfCode::Success)
+}
+
+/// A standby that is not connected has a problem only if there is a primary.
+fn explained(report: Report, cluster: &Cluster) -> Report {
+    if report.state != State::Disconnected {
+        return report;
+    }
+    let me = &cluster.me;
+    let mut others = cluster.reports().into_iter();
+    match others.find(|(node, other)| node != me && other.state == State::Primary) {
+        None => Report::of(State::Waiting),
+        Some((primary, _)) => report.with_problem(Advice::new(
+            format!(
+                "The copy of {} on {me} does not get the writes of the primary on {primary}",
+                cluster.service()
+            ),
+            format!("see the server's log on {me}, and whether it can reach {primary}"),
+        )),
+    }
+}
+
+/// Returns the value of each field `name:value` among these words.
+fn fields<'t>(words: impl Iterator<Item = &'t str>, name: &str) -> impl Iterator<Item = &'t str> {
+    words.filter_map(move |word| word.strip_prefix(name)?.strip_prefix(':'))
+}

@@ -1,0 +1,247 @@
+//! Reads and writes the files of a data directory, as its owner.
+
+use super::{
+    control::Control,
+    rules::{
+        copy::{self, Copy},
+        record::Record,
+        synchronous::SLOT,
+    },
+    settings::{Settings, beside},
+};
+use std::{
+    fs,
+    io::{self, Write as _},
+    os::unix::fs::OpenOptionsExt as _,
+    path::{Path, PathBuf},
+};
+
+/// The last record that the agent has seen with this copy. A new copy and a rewound one have the primary's.
+const REMEMBERED: &str = "systole.record";
+/// PostgreSQL reads this file last, so what the agent sets here overrides the configuration.
+const OVERRIDES: &str = "postgresql.auto.conf";
+const STANDBY: &str = "standby.signal";
+/// How the name of what the agent has replaced goes on after that of the data directory.
+pub(super) const SET_ASIDE: &str = "set-aside-";
+
+/// A file of the write-ahead log.
+#[derive(Debug)]
+pub(super) struct Segment {
+    pub(super) file: PathBuf,
+    pub(super) timeline: u32,
+    /// The position at which it begins.
+    pub(super) position: u64,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Directory<'s> {
+    settings: &'s Settings,
+    path: &'s Path,
+}
+
+impl<'s> Directory<'s> {
+    pub(super) fn of(settings: &'s Settings) -> Self {
+        Self::at(settings, &settings.data)
+    }
+
+    pub(super) fn at(settings: &'s Settings, path: &'s Path) -> Self {
+        Self { settings, path }
+    }
+
+    pub(super) fn control(self) -> Result<Control, String> {
+        Control::read_as(&self.settings.pg_ctl, self.path, &self.settings.owner)
+    }
+
+    /// Returns nothing if the directory is missing or empty.
+    pub(super) fn copy(self) -> Result<Option<(Copy, Option<Control>)>, String> {
+        match fs::read_dir(self.path).map(|mut entries| entries.next()) {
+            Ok(Some(_)) => {}
+            Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                return Err(format!("cannot read {}: {error}", self.path.display()));
+            }
+            _ => return Ok(None),
+        }
+        let mut copy = Copy {
+            remembered: self.remembered(),
+            is_half_rewound: self.rewind_mark().exists(),
+            ..Copy::default()
+        };
+        if copy.is_half_rewound || !self.path.join("global/pg_control").exists() {
+            return Ok(Some((copy, None)));
+        }
+        let control = self.control()?;
+        // The control file of a standby learns late of a new timeline, but its segments are named after it at once.
+        let timelines = self.segments(&control).into_iter().map(|s| s.timeline);
+        let of_checkpoint = u32::try_from(control.checkpoint().0).unwrap_or(u32::MAX);
+        copy.timeline = timelines.fold(of_checkpoint, u32::max);
+        let history = |timeline: u32| format!("pg_wal/{timeline:08X}.history");
+        copy.history = copy::history(&self.text(&history(copy.timeline)));
+        let is_unused = |timeline: &u32| !self.path.join(history(*timeline)).exists();
+        copy.next_timeline = (copy.timeline + 1..).find(is_unused).unwrap_or(u32::MAX);
+        copy.system = control.system();
+        copy.position = control.position();
+        copy.is_standby = control.is_of_standby();
+        copy.is_pristine = control.is_pristine();
+        Ok(Some((copy, Some(control))))
+    }
+
+    pub(super) fn segments(self, control: &Control) -> Vec<Segment> {
+        let entries = fs::read_dir(self.path.join("pg_wal")).into_iter();
+        let segments = entries.flatten().flatten().filter_map(|entry| {
+            let name = entry.file_name().into_string().ok()?;
+            let part = |at: usize| u32::from_str_radix(name.get(at..at + 8)?, 16).ok();
+            let low = u64::from(part(16)?) * control.segment_bytes();
+            let segment = Segment {
+                file: entry.path(),
+                timeline: part(0)?,
+                position: (u64::from(part(8)?) << 32) + low,
+            };
+            (name.len() == 24).then_some(segment)
+        });
+        segments.collect()
+    }
+
+    pub(super) fn remembered(self) -> Option<Record> {
+        self.text(REMEMBERED).parse().ok()
+    }
+
+    pub(super) fn remember(self, record: &Record) -> Result<(), String> {
+        match self.remembered().as_ref() == Some(record) {
+            true => Ok(()),
+            false => self.write(REMEMBERED, format!("{record}\n").as_bytes()),
+        }
+    }
+
+    /// Exists while a rewind is under way. It is outside, because `pg_rewind` removes the files that the primary lacks.
+    pub(super) fn rewind_mark(self) -> PathBuf {
+        beside(self.path, "rewinding")
+    }
+
+    pub(super) fn is_standby(self) -> bool {
+        self.path.join(STANDBY).exists()
+    }
+
+    /// Makes the server start as a standby, and without the slots that it had as a primary.
+    pub(super) fn make_standby(self) -> Result<(), String> {
+        if !self.is_standby() {
+            self.write(STANDBY, b"")?;
+        }
+        let slots = self.path.join("pg_replslot");
+        let remove = || {
+            for slot in fs::read_dir(&slots)?.flatten() {
+                if slot.file_name().to_string_lossy().starts_with(SLOT) {
+                    // PostgreSQL itself removes a slot by this name, and ignores one that is left like that.
+                    let doomed = beside(&slot.path(), "tmp");
+                    fs::rename(slot.path(), &doomed)?;
+                    fs::remove_dir_all(doomed)?;
+                }
+            }
+            Ok(())
+        };
+        let removed = self.settings.owner.run(remove);
+        removed.map_err(|error| format!("cannot clear {}: {error}", slots.display()))
+    }
+
+    /// Overrides some settings, or ends that for those without a value. Returns whether anything has changed.
+    pub(super) fn set(self, settings: &[(&str, Option<&str>)]) -> Result<bool, String> {
+        let old = match self.bytes(OVERRIDES) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                return Err(format!("cannot read {OVERRIDES}: {error}"));
+            }
+            read => read.unwrap_or_default(),
+        };
+        let new = overridden(&old, settings);
+        if new != old {
+            self.write(OVERRIDES, &new)?;
+        }
+        Ok(new != old)
+    }
+
+    /// What the agent has replaced, and nobody has deleted yet.
+    pub(super) fn set_aside(self) -> Vec<PathBuf> {
+        let start = beside(self.path, SET_ASIDE);
+        let entries = self.path.parent().and_then(|it| fs::read_dir(it).ok());
+        let paths = entries.into_iter().flatten().flatten().map(|e| e.path());
+        let start = start.as_os_str().as_encoded_bytes();
+        paths
+            .filter(|path| path.as_os_str().as_encoded_bytes().starts_with(start))
+            .collect()
+    }
+
+    /// Returns the text of a file in the directory, or nothing if it cannot be read.
+    pub(super) fn text(self, name: &str) -> String {
+        String::from_utf8_lossy(&self.bytes(name).unwrap_or_default()).into_owned()
+    }
+
+    fn bytes(self, name: &str) -> io::Result<Vec<u8>> {
+        self.settings.owner.run(|| fs::read(self.path.join(name)))
+    }
+
+    /// Replaces a file in one step that survives a loss of power.
+    fn write(self, name: &str, bytes: &[u8]) -> Result<(), String> {
+        let (file, new) = (self.path.join(name), self.path.join("systole.new"));
+        let write = || {
+            let mut options = fs::OpenOptions::new();
+            let options = options.write(true).create(true).truncate(true);
+            let mut open = options.mode(0o600).open(&new)?;
+            open.write_all(bytes)?;
+            open.sync_all()?;
+            fs::rename(&new, &file)?;
+            fs::File::open(self.path)?.sync_all()
+        };
+        let written = self.settings.owner.run(write);
+        written.map_err(|error| format!("cannot write {}: {error}", file.display()))
+    }
+}
+
+/// Returns the free bytes of the file system that has this path.
+pub(super) fn room(path: &Path) -> Option<u64> {
+    let about = rustix::fs::statvfs(path).ok()?;
+    Some(about.f_bavail.saturating_mul(about.f_frsize))
+}
+
+/// Returns a file of settings with these changed. All other lines stay as they are, and so does a file that already says this.
+fn overridden(old: &[u8], settings: &[(&str, Option<&str>)]) -> Vec<u8> {
+    let mut lines: Vec<Vec<u8>> = old
+        .split_inclusive(|byte| *byte == b'\n')
+        .map(<[u8]>::to_vec)
+        .collect();
+    if let Some(last) = lines.last_mut().filter(|line| !line.ends_with(b"\n")) {
+        last.push(b'\n');
+    }
+    for (name, value) in settings {
+        let sets_it = |line: &Vec<u8>| {
+            let mut words = line.trim_ascii_start().split(|b| b" \t=".contains(b));
+            words
+                .next()
+                .is_some_and(|word| word.eq_ignore_ascii_case(name.as_bytes()))
+        };
+        let quoted = value.map(|value| value.replace('\\', "\\\\").replace('\'', "''"));
+        let wanted = quoted.map(|value| format!("{name} = '{value}'\n").into_bytes());
+        if !lines.iter().filter(|line| sets_it(line)).eq(&wanted) {
+            lines.retain(|line| !sets_it(line));
+            lines.extend(wanted);
+        }
+    }
+    lines.concat()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_agents_settings_are_changed() {
+        let old = b"# Do not edit\r\n PRIMARY_CONNINFO='old'\nwork_mem = '8MB' # gr\xf6\xdfer\nhot_standby = on";
+        let wanted = [
+            ("primary_conninfo", Some("user='a\\b'")),
+            ("hot_standby", None),
+        ];
+        let new = overridden(old, &wanted);
+        assert_eq!(
+            new,
+            b"# Do not edit\r\nwork_mem = '8MB' # gr\xf6\xdfer\nprimary_conninfo = 'user=''a\\\\b'''\n"
+        );
+        assert_eq!(overridden(&new, &wanted), new);
+    }
+}

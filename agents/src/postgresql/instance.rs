@@ -1,0 +1,306 @@
+//! The operations of the agent. `primary` and `standby` have what each role does all the time.
+
+use super::{
+    RECORD,
+    control::Control,
+    directory::Directory,
+    repair,
+    rules::{
+        advice::Hints,
+        copy::Copy,
+        record::{Nodes, Record},
+    },
+    server::{self, Facts, Server},
+    settings::{self, Settings},
+    state::{Locked, Phase, State},
+};
+use crate::{
+    call::{self, Call, Failure},
+    cluster::Cluster,
+    programs::{Mishap, in_seconds},
+};
+use crmd_core::copies::{Advice, Report};
+use ocf_runner::OcfCode;
+use std::time::Duration;
+
+/// The promotion score of a copy that must not be promoted. No constraint outweighs it.
+pub(super) const NEVER: &str = "-INFINITY";
+
+/// The instance on this node, for the time of one operation.
+pub(super) struct Instance<'c> {
+    pub(super) call: &'c Call,
+    pub(super) server: Server,
+    pub(super) state: Locked,
+    cluster: Option<Cluster>,
+}
+
+/// The data and the server at one moment.
+pub(super) struct Look {
+    /// `None`: the data directory is missing or empty.
+    pub(super) copy: Option<Copy>,
+    pub(super) control: Option<Control>,
+    /// What the server has answered, or why it has refused to.
+    pub(super) facts: Result<Facts, String>,
+}
+
+/// Needs nothing but the path of the data, and leaves no process, because a stop that fails gets the node fenced.
+pub(super) fn stop(call: &Call) -> Result<(), Failure> {
+    let mut state = Locked::take(call).ok();
+    if let Some(state) = &mut state {
+        repair::cancel(state);
+    }
+    match (Settings::of(call), settings::data(call)) {
+        (Ok(settings), _) => Server { settings }.stop(call.after_percent(70))?,
+        (_, Some(data)) => server::kill_all(&data, call.after_percent(90))?,
+        _ => {}
+    }
+    if let Some(state) = &mut state {
+        **state = State {
+            has_crashed: state.has_crashed,
+            ..State::default()
+        };
+    }
+    if let Err(text) = Cluster::connect(call).and_then(|mut cluster| withdraw(&mut cluster, call)) {
+        eprintln!("{text}");
+    }
+    Ok(())
+}
+
+fn withdraw(cluster: &mut Cluster, call: &Call) -> Result<(), String> {
+    cluster.set(&score_attribute(call), None)?;
+    cluster.report(None)
+}
+
+fn score_attribute(call: &Call) -> String {
+    format!("master-{}", call.id)
+}
+
+pub(super) fn monitor(call: &Call) -> Result<OcfCode, Failure> {
+    match Instance::of(call) {
+        Ok(mut instance) => instance.monitor(),
+        Err(failure) if failure.code == OcfCode::ErrInstalled && !call.is_recurring() => {
+            Ok(OcfCode::NotRunning)
+        }
+        Err(failure) => Err(failure),
+    }
+}
+
+impl<'c> Instance<'c> {
+    pub(super) fn of(call: &'c Call) -> Result<Self, Failure> {
+        let settings = Settings::of(call)?;
+        Ok(Self {
+            call,
+            server: Server { settings },
+            state: Locked::take(call)?,
+            cluster: None,
+        })
+    }
+
+    /// A start succeeds even if the copy cannot run yet: the instance then gets a new one in the background, or says what it needs.
+    pub(super) fn start(&mut self) -> Result<(), Failure> {
+        self.server.settings.check_start()?;
+        if self.is_primary() {
+            self.state.phase = Phase::Running;
+            return Ok(self.lead(&Nodes::new(), Duration::ZERO)?);
+        }
+        self.state.phase = match self.server.postmaster() {
+            Some(_) if self.state.repair.is_none() => Phase::Running,
+            _ => Phase::Idle,
+        };
+        Ok(self.follow(true, Duration::ZERO)?)
+    }
+
+    fn monitor(&mut self) -> Result<OcfCode, Failure> {
+        let postmaster = self.server.postmaster();
+        match (postmaster, self.state.phase) {
+            _ if self.state.repair.is_some() => {}
+            (None, Phase::Idle) => {}
+            (None, Phase::Stopped) => return Ok(OcfCode::NotRunning),
+            (None, Phase::Running) => {
+                let log = self.server.settings.log.display();
+                call::give_reason(&format!("PostgreSQL has ended; see {log}"));
+                self.state.has_crashed = true;
+                let call = self.call;
+                let withdrawn = self.cluster().and_then(|cluster| withdraw(cluster, call));
+                withdrawn.unwrap_or_else(|text| eprintln!("{text}"));
+                return Ok(OcfCode::NotRunning);
+            }
+            (Some(postmaster), _) if postmaster.status == "stopping" => {
+                return Err(self.failure("somebody is shutting PostgreSQL down"));
+            }
+            (Some(_), _) => self.state.phase = Phase::Running,
+        }
+        if !self.call.is_recurring() {
+            // A clean-up ends with a probe.
+            self.state.setback = None;
+        }
+        let is_primary = self.is_primary();
+        let tended = match is_primary {
+            true => self.lead(&Nodes::new(), Duration::ZERO),
+            false => self.follow(self.call.is_recurring(), Duration::ZERO),
+        };
+        if let Err(text) = tended {
+            // A cluster that does not answer is no fault of the server.
+            let is_running = self.state.phase == Phase::Running;
+            if is_running && self.server.sql(&["select"], in_seconds(1)) == Err(Mishap::Late) {
+                return Err(self.failure(&text));
+            }
+            eprintln!("{text}");
+        }
+        Ok(match is_primary {
+            true => OcfCode::RunningPromoted,
+            false => OcfCode::Success,
+        })
+    }
+
+    /// The failure of a server that still has processes.
+    fn failure(&mut self, text: &str) -> Failure {
+        self.state.has_crashed = true;
+        match self.is_primary() {
+            true => Failure::new(OcfCode::FailedPromoted, text),
+            false => Failure::new(OcfCode::ErrGeneric, text),
+        }
+    }
+
+    /// PostgreSQL can become a standby only by a restart. Writes end first, whatever the cluster answers.
+    pub(super) fn demote(&mut self) -> Result<(), Failure> {
+        if self.is_primary() || self.state.is_promoting {
+            self.server.stop(self.call.after_percent(60))?;
+            (self.state.phase, self.state.is_promoting) = (Phase::Idle, false);
+        }
+        if self.state.phase == Phase::Stopped {
+            return Ok(());
+        }
+        if self.server.postmaster().is_none() {
+            self.state.phase = Phase::Idle;
+        }
+        // It no longer takes writes, and the next monitor sees to the rest.
+        let followed = self.follow(true, Duration::ZERO);
+        followed.unwrap_or_else(|text| eprintln!("{text}"));
+        Ok(())
+    }
+
+    /// Does at once what the next monitor would do, so that commits do not wait for that.
+    pub(super) fn notify(&mut self) {
+        self.react().unwrap_or_else(|text| eprintln!("{text}"));
+    }
+
+    fn react(&mut self) -> Result<(), String> {
+        let call = self.call;
+        let event = call.meta("notify_type").zip(call.meta("notify_operation"));
+        let (nobody, patience) = (Nodes::new(), Duration::from_millis(2_500));
+        match (event.unwrap_or_default(), self.is_primary()) {
+            (("pre", "demote"), true) => {
+                // What is written now need not be written while the service is down. It is only an attempt.
+                let _ = self.server.sql(&["checkpoint"], in_seconds(10));
+            }
+            // Before the stop, a change of the record would make the cluster plan the stop again, and notify again.
+            (("post", "stop"), true) => {
+                let stopped = call.meta("notify_stop_uname").unwrap_or_default();
+                let stopped = stopped.split_whitespace().map(str::to_owned).collect();
+                self.lead(&stopped, Duration::ZERO)?;
+            }
+            (("post", "promote"), true) => self.lead(&nobody, patience)?,
+            (("post", "promote"), false) if self.is_alive() => self.follow(true, patience)?,
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn is_alive(&self) -> bool {
+        self.state.phase == Phase::Idle || self.server.postmaster().is_some()
+    }
+
+    pub(super) fn is_primary(&self) -> bool {
+        self.server.postmaster().is_some() && !self.directory().is_standby()
+    }
+
+    pub(super) fn directory(&self) -> Directory<'_> {
+        Directory::of(&self.server.settings)
+    }
+
+    pub(super) fn cluster(&mut self) -> Result<&mut Cluster, String> {
+        let cluster = match self.cluster.take() {
+            Some(cluster) => cluster,
+            None => Cluster::connect(self.call)?,
+        };
+        Ok(self.cluster.insert(cluster))
+    }
+
+    pub(super) fn me(&mut self) -> Result<String, String> {
+        Ok(self.cluster()?.me.clone())
+    }
+
+    /// Fails if the server runs and does not answer at all.
+    pub(super) fn look(&self) -> Result<Look, String> {
+        let facts = match self.server.facts(self.call.after_percent(85)) {
+            Err(Mishap::Late) => return Err("PostgreSQL does not answer".to_owned()),
+            answer => answer.map_err(String::from),
+        };
+        let (mut copy, control) = self.directory().copy()?.unzip();
+        if let (Some(copy), Ok(facts)) = (&mut copy, &facts) {
+            copy.position = facts.position;
+        }
+        Ok(Look {
+            copy,
+            control: control.flatten(),
+            facts,
+        })
+    }
+
+    /// Returns the record. If the cluster has an older one than this copy has seen, it gets the newer one back.
+    pub(super) fn record(&mut self) -> Result<Option<Record>, String> {
+        let name = format!("{}{RECORD}", self.call.id);
+        let remembered = self.directory().remembered();
+        let is_primary = self.is_primary();
+        let cluster = self.cluster()?;
+        let stored: Option<Record> = cluster.property(&name).and_then(|text| text.parse().ok());
+        let own = match (stored, remembered) {
+            (Some(stored), Some(own)) if own.supersedes(&stored) => own,
+            (Some(stored), _) => return Ok(Some(stored)),
+            // With a single node, there is no other copy that could be newer.
+            (None, own) if cluster.nodes() == [cluster.me.clone()] => {
+                Record::chosen(&cluster.me, own.as_ref(), 1)
+            }
+            (None, Some(own)) if is_primary && own.primary == cluster.me => own,
+            (None, _) => return Ok(None),
+        };
+        cluster.swap_property(&name, &own.to_string())?;
+        Ok(Some(own))
+    }
+
+    /// Replaces the record that was read last.
+    pub(super) fn write(&mut self, record: &Record) -> Result<(), String> {
+        let name = format!("{}{RECORD}", self.call.id);
+        self.cluster()?.swap_property(&name, &record.to_string())
+    }
+
+    pub(super) fn publish(
+        &mut self,
+        score: &str,
+        mut report: Report,
+        hints: &Hints,
+    ) -> Result<(), String> {
+        let (call, me, service) = (self.call, self.me()?, self.cluster()?.service());
+        if *hints != Hints::default() {
+            report.for_agents = serde_json::to_value(hints).unwrap_or_default();
+        }
+        let kept = self.directory().set_aside();
+        report.note = kept.iter().max().map(|newest| {
+            let more = match kept.len() {
+                1 => String::new(),
+                count => format!(" and {} more beside it", count - 1),
+            };
+            Advice::new(
+                format!(
+                    "{me} keeps data that {service} has replaced, in {}{more}",
+                    newest.display()
+                ),
+                "delete it when you are sure that you do not need it",
+            )
+        });
+        let cluster = self.cluster()?;
+        cluster.set(&score_attribute(call), Some(score))?;
+        cluster.report(Some(&report))
+    }
+}

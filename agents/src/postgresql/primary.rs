@@ -1,0 +1,326 @@
+//! Promotes the copy on this node, and keeps the primary's standbys and the record in step.
+
+use super::{
+    directory,
+    instance::{Instance, Look, NEVER},
+    rules::{
+        advice::Hints,
+        copy,
+        record::{Nodes, Record},
+        synchronous::{self, SLOT, Sender, Sight, Step},
+    },
+    server::Facts,
+    state::now_ms,
+};
+use crate::{
+    call::Failure,
+    programs::{self, MOMENT, in_seconds},
+};
+use crmd_core::copies::{Advice, Report, State};
+use std::{
+    collections::BTreeMap,
+    thread,
+    time::{Duration, Instant},
+};
+
+const SCORE: &str = "1000";
+/// How long one operation waits for new standbys to confirm, before it leaves them to the next monitor.
+const CONFIRMATION: Duration = Duration::from_millis(500);
+/// The slots keep at most a quarter of the room that the write-ahead log has, and at most this.
+const MOST_SLOT_BYTES: u64 = 16 << 30;
+const BOUND_AGAIN_MS: u64 = 60_000;
+
+/// What an operation has learned in its earlier looks.
+#[derive(Default)]
+struct Progress {
+    /// The setting that was in force at the last look, in all of the server's processes.
+    settled: Option<String>,
+    /// See [`Sight::barrier`].
+    barrier: Option<u64>,
+}
+
+impl Instance<'_> {
+    pub(super) fn promote(&mut self) -> Result<(), Failure> {
+        if !self.is_primary() {
+            let (old, new) = self.claim()?;
+            self.directory().remember(&new)?;
+            let required = synchronous::setting(&new.standbys, self.server.settings.waits_alone);
+            self.server.set(&[
+                ("synchronous_standby_names", Some(&required)),
+                ("primary_conninfo", Some("")),
+            ])?;
+            self.keep_log_for(&old, &new.primary);
+            self.state.is_promoting = true;
+            self.state.save()?;
+            let mut pg_ctl = self.server.command("pg_ctl");
+            pg_ctl.args(["promote", "--no-wait", "-D"]);
+            pg_ctl.arg(&self.server.settings.data);
+            let owner = &self.server.settings.owner;
+            owner
+                .output(&mut pg_ctl, in_seconds(10))
+                .map_err(String::from)?;
+        }
+        let until = self.call.after_percent(90);
+        let is_over = || match self.server.postmaster() {
+            None => true,
+            Some(_) => self.is_primary() && self.server.facts(until).is_ok_and(|f| !f.is_standby),
+        };
+        if !programs::wait(until, is_over) || !self.is_primary() {
+            let log = self.server.settings.log.display();
+            return Err(format!("PostgreSQL has not become the primary; see {log}").into());
+        }
+        let state = &mut self.state;
+        (state.has_crashed, state.is_promoting, state.bounded_ms) = (false, false, None);
+        state.waits = Default::default();
+        let led = self.lead(&Nodes::new(), Duration::ZERO);
+        led.unwrap_or_else(|text| eprintln!("{text}"));
+        Ok(())
+    }
+
+    /// Makes this node the primary of the record, if its copy is complete. Returns the record before and after that.
+    fn claim(&mut self) -> Result<(Record, Record), String> {
+        let until = in_seconds(10).min(self.call.after_percent(50));
+        loop {
+            let me = self.me()?;
+            let port = self.server.postmaster().map(|postmaster| postmaster.port);
+            let (look, record) = (self.look()?, self.record()?);
+            let complete = record.filter(|record| look.is_complete(&me, record));
+            let (Some(old), Some(copy), Some(port)) = (complete, &look.copy, port) else {
+                self.follow(false, Duration::ZERO)?;
+                return Err(format!(
+                    "the copy on {me} is not known to hold every acknowledged commit"
+                ));
+            };
+            let present = self.cluster()?.reports().into_keys().collect();
+            let new = copy::claim(&me, &old, copy, &present, port);
+            match self.write(&new) {
+                Ok(()) => return Ok((old, new)),
+                Err(text) if Instant::now() >= until => return Err(text),
+                Err(_) => thread::sleep(10 * MOMENT),
+            }
+        }
+    }
+
+    /// Creates the slots of the copies that were complete, so that an absent one finds its log later. Without one, a standby
+    /// creates its own.
+    fn keep_log_for(&self, old: &Record, me: &str) {
+        let nodes = old.standbys.iter().chain([&old.primary]);
+        let slots = nodes
+            .filter(|node| *node != me)
+            .map(|n| synchronous::slot(n));
+        let create = format!(
+            "select pg_create_physical_replication_slot(name, true) from unnest('{{{}}}'::name[]) name \
+             where name not in (select slot_name from pg_replication_slots)",
+            Vec::from_iter(slots).join(",")
+        );
+        let _ = self.server.sql(&[&create], in_seconds(5));
+    }
+
+    /// Sees to a running primary. `stopped`: the standbys that the cluster has stopped or lost. `patience`: how long to stay for
+    /// the standbys that commits are waiting for.
+    pub(super) fn lead(&mut self, stopped: &Nodes, patience: Duration) -> Result<(), String> {
+        let (began, mut progress) = (Instant::now(), Progress::default());
+        loop {
+            // The record comes first: a standby that changes its data after the look has changed the record too.
+            let (me, record, look) = (self.me()?, self.record()?, self.look()?);
+            let facts = match &look.facts {
+                Ok(facts) => facts,
+                Err(refusal) => return self.report_refusal(refusal),
+            };
+            let port = self.server.postmaster().map_or(0, |it| it.port);
+            let own = record.as_ref().zip(look.copy.as_ref());
+            let Some(own) = own.and_then(|(record, copy)| copy::confirm(&me, record, copy, port))
+            else {
+                return self.publish(NEVER, Report::of(State::Primary), &Hints::default());
+            };
+            if record.as_ref() != Some(&own) {
+                self.write(&own)?;
+            }
+            self.directory().remember(&own)?;
+            let checkpoint = look.control.as_ref().map_or(0, |it| it.checkpoint().1);
+            let stepped = self.step(&own, (facts, checkpoint), stopped, &mut progress);
+            // A standby may have changed the record since it was read.
+            let (is_served, is_busy) = stepped.unwrap_or_else(|text| {
+                eprintln!("{text}");
+                progress = Progress::default();
+                (false, true)
+            });
+            let limit = match is_served {
+                true => Duration::ZERO,
+                false => patience,
+            };
+            let limit = limit + CONFIRMATION * u32::from(is_busy);
+            if began.elapsed() >= limit {
+                self.bound_slots(&look, facts)?;
+                return self.report(&look);
+            }
+            thread::sleep(2 * MOMENT);
+            self.cluster()?.refresh()?;
+        }
+    }
+
+    /// Takes the next step, given what the server says and where its last checkpoint is. Returns whether all required standbys are streaming, and whether more steps are to come.
+    fn step(
+        &mut self,
+        record: &Record,
+        (facts, checkpoint): (&Facts, u64),
+        stopped: &Nodes,
+        progress: &mut Progress,
+    ) -> Result<(bool, bool), String> {
+        let waits_alone = self.server.settings.waits_alone;
+        let nodes = &Nodes::from_iter(self.cluster()?.nodes()) | &record.standbys;
+        let senders = senders(facts, &nodes);
+        let required = synchronous::required(&facts.required, &nodes, waits_alone);
+        let mut sight = Sight {
+            recorded: &record.standbys,
+            required: required.as_ref(),
+            senders: &senders,
+            position: facts.position,
+            lost: stopped,
+            waits_alone,
+            barrier: progress.barrier,
+        };
+        let lost = &self.state.waits.overdue(&sight, now_ms()) | stopped;
+        sight.lost = &lost;
+        let step = synchronous::next(&sight);
+        let required = required.iter().flatten();
+        let streams = |node| senders.get(node).is_some_and(|sender| sender.is_streaming);
+        let is_served = required.clone().all(streams);
+        let has_newcomers = required
+            .clone()
+            .any(|n| streams(n) && !record.standbys.contains(n));
+        let is_settled = facts.is_checkpointer_asleep || !record.standbys.is_empty();
+        let settled = is_settled.then(|| facts.required.clone());
+        progress.barrier = match settled.is_some() && settled == progress.settled {
+            true => progress.barrier.or(Some(facts.position)),
+            false => None,
+        };
+        progress.settled = settled;
+        // What has been flushed may end within a record, which a restart would drop.
+        let with = |standbys: Nodes| {
+            let replayed = |node| senders.get(node).map_or(0, |sender| sender.replayed);
+            let reached = standbys.iter().map(replayed).min().unwrap_or(checkpoint);
+            Record {
+                position: record.position.max(reached),
+                ..record.with_standbys(standbys)
+            }
+        };
+        match &step {
+            None => {}
+            Some(Step::Require(more)) => self.require(more)?,
+            Some(Step::Record(more)) => self.write_own(&with(more.clone()))?,
+            Some(Step::Release { recorded, required }) => {
+                self.write_own(&with(recorded.clone()))?;
+                self.require(required)?;
+                self.disconnect(&lost);
+            }
+        }
+        if step.is_some() {
+            *progress = Progress::default();
+        }
+        Ok((is_served, step.is_some() || has_newcomers))
+    }
+
+    fn write_own(&mut self, record: &Record) -> Result<(), String> {
+        self.write(record)?;
+        self.directory().remember(record)
+    }
+
+    fn require(&self, standbys: &Nodes) -> Result<(), String> {
+        let value = synchronous::setting(standbys, self.server.settings.waits_alone);
+        self.directory()
+            .set(&[("synchronous_standby_names", Some(&value))])?;
+        self.server.reload();
+        Ok(())
+    }
+
+    /// The connection of a node without power would look alive for a minute. And commits that were waiting go on only when a standby
+    /// confirms something, which the transaction makes them do.
+    fn disconnect(&self, lost: &Nodes) {
+        let names = Vec::from_iter(lost.iter().map(|n| synchronous::application_name(n)));
+        let end = format!(
+            "select pg_terminate_backend(pid) from pg_stat_replication where application_name = any('{{{}}}')",
+            names.join(",")
+        );
+        let _ = self
+            .server
+            .sql(&[&end, "select pg_current_xact_id()"], in_seconds(5));
+    }
+
+    /// Keeps an absent standby from filling the disk, unless the configuration has a limit of its own.
+    fn bound_slots(&mut self, look: &Look, facts: &Facts) -> Result<(), String> {
+        if facts.has_lost_slots {
+            let drop = format!(
+                "select pg_drop_replication_slot(slot_name) from pg_replication_slots \
+                 where wal_status = 'lost' and not active and slot_name ~ '^{SLOT}'"
+            );
+            self.server.sql(&[&drop], in_seconds(5))?;
+        }
+        let is_due = self
+            .state
+            .bounded_ms
+            .is_none_or(|ms| now_ms() >= ms + BOUND_AGAIN_MS);
+        let Some(control) = look.control.as_ref().filter(|_| is_due) else {
+            return Ok(());
+        };
+        let users = "select setting from pg_file_settings where name = 'max_slot_wal_keep_size' \
+                     and sourcefile !~ 'postgresql.auto.conf$' order by seqno desc limit 1";
+        let users = self.server.sql(&[users], in_seconds(5))?;
+        let used = self.directory().segments(control).len() as u64 * control.segment_bytes();
+        let free = directory::room(&self.server.settings.data.join("pg_wal")).unwrap_or(0);
+        let bytes = ((used + free) / 4).clamp(1 << 20, MOST_SLOT_BYTES);
+        let own = format!("{}MB", 1_u64 << (bytes.ilog2() - 20));
+        let own = ["", "-1"].contains(&users.trim()).then_some(own.as_str());
+        self.server.set(&[("max_slot_wal_keep_size", own)])?;
+        self.state.bounded_ms = Some(now_ms());
+        Ok(())
+    }
+
+    fn report(&mut self, look: &Look) -> Result<(), String> {
+        let (service, me) = (self.cluster()?.service(), self.me()?);
+        let standbys = self.record()?.unwrap_or_default().standbys;
+        let is_overdue = |node: &String| self.state.waits.is_long(node, now_ms());
+        let may_have_standbys = self.call.meta("clone_max") != Some("1");
+        let effect = match self.server.settings.waits_alone {
+            true if standbys.iter().all(is_overdue) => Some("COMMITS WAIT until one is back"),
+            false if standbys.is_empty() && may_have_standbys => Some(
+                "commits are acknowledged with a single copy, and no other node could take over",
+            ),
+            _ => None,
+        };
+        let mut report = Report::of(State::Primary);
+        report.problem = effect.map(|effect| {
+            Advice::new(
+                format!("The primary of {service} on {me} has no synchronous standby: {effect}"),
+                "bring a standby back, or wait for one that is catching up: systole service list",
+            )
+        });
+        let segments = look.control.as_ref().map(|c| self.directory().segments(c));
+        let hints = Hints {
+            oldest: segments.into_iter().flatten().map(|s| s.position).min(),
+            ..Hints::default()
+        };
+        self.publish(SCORE, report, &hints)
+    }
+
+    /// A server that refuses the agent may serve its clients well, or be recovering from the crash of one of its processes.
+    fn report_refusal(&mut self, refusal: &str) -> Result<(), String> {
+        let (service, me) = (self.cluster()?.service(), self.me()?);
+        let is_rightful = self.record()?.is_some_and(|record| record.primary == me);
+        let report = Report::of(State::Primary).with_problem(Advice::new(
+            format!("The primary of {service} on {me} refuses its agent, which therefore cannot see to the standbys: {refusal}"),
+            "let the server's own user log in to the database postgres through the socket, as a superuser",
+        ));
+        let score = if is_rightful { SCORE } else { NEVER };
+        self.publish(score, report, &Hints::default())
+    }
+}
+
+/// Only a connection with both the slot and the name of a node is that node's standby.
+fn senders(facts: &Facts, nodes: &Nodes) -> BTreeMap<String, Sender> {
+    let connected = nodes.iter().filter_map(|node| {
+        let names = [synchronous::slot(node), synchronous::application_name(node)];
+        Some((node.clone(), *facts.senders.get(&names.join(" "))?))
+    });
+    connected.collect()
+}

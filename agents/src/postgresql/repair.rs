@@ -1,0 +1,369 @@
+//! Rewinds a copy, or replaces it with a new one. That may take hours, so a process of its own does it, and monitors report on it.
+//!
+//! Nothing that was in the data directory is deleted: a rewind keeps the log that it drops, and a new copy the whole old one.
+
+use super::{
+    directory::{self, Directory, SET_ASIDE},
+    rules::copy::Remedy,
+    server::Server,
+    settings::{Settings, beside},
+    state::{self, Locked, Phase, Repair, Setback, State, now_ms},
+};
+use crate::{
+    call::{Call, Failure},
+    programs::{self, in_seconds},
+};
+use crmd_core::copies::{self, Report};
+use process::remains::Process;
+use rustix::process::{Pid, Signal, kill_process_group, test_kill_process_group};
+use serde::{Deserialize, Serialize};
+use std::{
+    fs,
+    io::{self, BufRead as _, BufReader},
+    os::unix::{
+        fs::{DirBuilderExt as _, MetadataExt as _, lchown},
+        process::CommandExt as _,
+    },
+    path::{Path, PathBuf},
+    process::{Command, Stdio},
+};
+
+/// The agent's action that does the work.
+pub(super) const ACTION: &str = "repair";
+
+/// The pause after a failed repair. It doubles each time, because every attempt makes the primary write a checkpoint.
+const FIRST_PAUSE_MS: u64 = 5_000;
+const LONGEST_PAUSE_MS: u64 = 600_000;
+/// A new copy must leave this much room, for the log that arrives with it.
+const SPARE_BYTES: u64 = 64 << 20;
+/// The time for a step whose duration depends on the size of the database.
+const DAYS_S: u64 = 7 * 86_400;
+
+/// What the worker has to say.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+struct News {
+    /// Of a new copy, which may have replaced a rewind that has failed.
+    percent: Option<u8>,
+    outcome: Option<Result<(), String>>,
+}
+
+/// Starts the worker. `source`: how to connect to the primary, and this node's slot there.
+pub(super) fn begin(
+    call: &Call,
+    state: &mut Locked,
+    remedy: Remedy,
+    (connection, slot): (String, String),
+    system: u64,
+) -> Result<Report, String> {
+    state::write(&state::file(call, ACTION), &News::default())?;
+    let mut worker = Command::new("/proc/self/exe");
+    worker.arg0("systole").args(["agent", "postgresql", ACTION]);
+    worker
+        .stdin(Stdio::null())
+        .stdout(Stdio::null())
+        .stderr(Stdio::null());
+    let child = worker.process_group(0).spawn();
+    let child = child.map_err(|error| format!("cannot start the repair: {error}"))?;
+    let worker = i32::try_from(child.id()).ok().and_then(Process::with_id);
+    state.repair = Some(Repair {
+        remedy,
+        connection,
+        slot,
+        system,
+        worker: worker.ok_or("the repair has ended at once")?,
+    });
+    (state.phase, state.stalled) = (Phase::Idle, None);
+    state.save()?;
+    Ok(report(remedy, &News::default()))
+}
+
+/// Returns the report on a repair that is under way. Notes the outcome of one that has ended.
+pub(super) fn progress(call: &Call, state: &mut State) -> Option<Report> {
+    let Repair { remedy, worker, .. } = *state.repair.as_ref()?;
+    let is_alive = worker.is_alive();
+    let news: News = state::read(&state::file(call, ACTION));
+    if is_alive {
+        return Some(report(remedy, &news));
+    }
+    cancel(state);
+    let interrupted = || Err("its repair was interrupted".to_owned());
+    state.is_on_trial = remedy != Remedy::NewCopy && news.percent.is_none();
+    state.setback = news
+        .outcome
+        .unwrap_or_else(interrupted)
+        .err()
+        .map(|text| Setback {
+            text,
+            count: state.setback.as_ref().map_or(0, |last| last.count + 1),
+            at_ms: now_ms(),
+        });
+    None
+}
+
+fn report(remedy: Remedy, news: &News) -> Report {
+    let mut report = match (remedy, news.percent) {
+        (Remedy::Rewind(_), None) => Report::of(copies::State::Rewinding),
+        _ => Report::of(copies::State::Copying),
+    };
+    report.percent = news.percent;
+    report
+}
+
+/// Returns why the last repair has failed, until it is time for the next.
+pub(super) fn setback(state: &State) -> Option<&str> {
+    let last = state.setback.as_ref()?;
+    let pause_ms = LONGEST_PAUSE_MS.min(FIRST_PAUSE_MS << last.count.min(10));
+    (now_ms() < last.at_ms + pause_ms).then_some(&last.text)
+}
+
+/// Ends the worker and what it has started.
+pub(super) fn cancel(state: &mut State) {
+    let Some(Repair { worker, .. }) = state.repair.take() else {
+        return;
+    };
+    let is_reused = Process::with_id(worker.id()).is_some_and(|now| now != worker);
+    if let Some(group) = Pid::from_raw(worker.id()).filter(|_| !is_reused) {
+        // The group may be gone.
+        let _ = kill_process_group(group, Signal::KILL);
+        programs::wait(in_seconds(2), || test_kill_process_group(group).is_err());
+    }
+}
+
+/// The worker. It does nothing unless the operation that has started it has also recorded it.
+pub(super) fn work(call: &Call) -> Result<(), Failure> {
+    let repair = Locked::take(call)?.repair.clone();
+    let is_mine = |repair: &Repair| i64::from(repair.worker.id()) == i64::from(std::process::id());
+    let Some(repair) = repair.filter(is_mine) else {
+        return Ok(());
+    };
+    let mut worker = Worker {
+        server: Server {
+            settings: Settings::of(call)?,
+        },
+        repair,
+        news: News::default(),
+        file: state::file(call, ACTION),
+    };
+    worker.news.outcome = Some(worker.run());
+    Ok(state::write(&worker.file, &worker.news)?)
+}
+
+struct Worker {
+    server: Server,
+    repair: Repair,
+    news: News,
+    /// Where it writes its news.
+    file: PathBuf,
+}
+
+impl Worker {
+    fn run(&mut self) -> Result<(), String> {
+        self.server.stop(in_seconds(600))?;
+        let failed_rewind = match self.repair.remedy {
+            Remedy::NewCopy => None,
+            Remedy::Rewind(fork) => match self.rewind(fork) {
+                Ok(()) => return Ok(()),
+                Err(text) => Some(text),
+            },
+        };
+        self.replace().map_err(|text| match &failed_rewind {
+            Some(first) => format!("it cannot be rewound ({first}), and gets no new copy: {text}"),
+            None => format!("it gets no new copy: {text}"),
+        })
+    }
+
+    fn rewind(&self, fork: u64) -> Result<(), String> {
+        let Settings { data, owner, .. } = &self.server.settings;
+        let directory = Directory::of(&self.server.settings);
+        let source = format!("{} dbname=postgres", self.repair.connection);
+        // pg_rewind learns the primary's timeline from its last checkpoint. A user who may not ask for one waits for the next.
+        let _ = self
+            .server
+            .psql(&source, &["checkpoint"], in_seconds(DAYS_S));
+        let is_current = "select timeline_id = ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::int from pg_control_checkpoint()";
+        while self
+            .server
+            .psql(&source, &[is_current], in_seconds(60))?
+            .trim()
+            != "t"
+        {
+            std::thread::sleep(100 * programs::MOMENT);
+        }
+        self.keep_tail(fork)?;
+        let mark = directory.rewind_mark();
+        self.create(&mark)?;
+        let mut rewind = self.server.command("pg_rewind");
+        rewind.args(["--no-ensure-shutdown", "--source-server", &source, "-D"]);
+        owner.output(rewind.arg(data), in_seconds(DAYS_S))?;
+        directory.make_standby()?;
+        fs::remove_dir(&mark).map_err(cannot("remove", &mark))?;
+        sync_parent(&mark)
+    }
+
+    /// Sets aside what a rewind drops: the log after the fork, and the configuration files.
+    fn keep_tail(&self, fork: u64) -> Result<(), String> {
+        let Settings { data, owner, .. } = &self.server.settings;
+        let directory = Directory::of(&self.server.settings);
+        let control = directory.control()?;
+        let kept = fork.saturating_sub(control.segment_bytes() - 1)..=control.position();
+        let segments = directory.segments(&control).into_iter();
+        let segments = segments
+            .filter(|s| kept.contains(&s.position))
+            .map(|s| s.file);
+        let others = fs::read_dir(data)
+            .into_iter()
+            .flatten()
+            .flatten()
+            .map(|e| e.path());
+        let others = others.filter(|file| file.extension().is_some_and(|e| e == "conf"));
+        let files: Vec<PathBuf> = segments.chain(others).collect();
+        let sizes = files
+            .iter()
+            .filter_map(|file| Some(fs::metadata(file).ok()?.len()));
+        self.check_room(sizes.sum())?;
+        let folder = self.place_aside("-wal");
+        self.create(&folder)?;
+        let copy = || {
+            for file in &files {
+                let copy = folder.join(file.file_name().unwrap_or_default());
+                fs::copy(file, &copy)?;
+                fs::File::open(copy)?.sync_all()?;
+            }
+            fs::File::open(&folder)?.sync_all()
+        };
+        owner.run(copy).map_err(cannot("fill", &folder))
+    }
+
+    fn replace(&mut self) -> Result<(), String> {
+        self.tell(0)?;
+        let data = self.server.settings.data.clone();
+        if let Some(parent) = data.parent().filter(|parent| !parent.exists()) {
+            self.create(parent)?;
+        }
+        let new = beside(&data, "new-copy");
+        if new.exists() {
+            discard(&new)?;
+        }
+        self.create(&new)?;
+        if let Err(text) = self.fetch(&new) {
+            return discard(&new).and(Err(text));
+        }
+        let is_empty = fs::read_dir(&data).map_or(true, |mut entries| entries.next().is_none());
+        if !is_empty {
+            let about = fs::symlink_metadata(&data).map_err(cannot("read", &data))?;
+            if about.uid() != self.server.settings.owner.uid {
+                return Err(format!("{} belongs to another user", data.display()));
+            }
+            fs::rename(&data, self.place_aside("")).map_err(cannot("set aside", &data))?;
+        }
+        fs::rename(&new, &data).map_err(cannot("rename", &new))?;
+        // Only a failed rewind has left one.
+        let _ = fs::remove_dir(Directory::of(&self.server.settings).rewind_mark());
+        sync_parent(&data)
+    }
+
+    fn fetch(&mut self, new: &Path) -> Result<(), String> {
+        let Settings { data, owner, .. } = &self.server.settings;
+        let mut backup = self.server.command("pg_basebackup");
+        backup.args([
+            "--checkpoint=fast",
+            "--progress",
+            "--no-password",
+            "--no-manifest",
+        ]);
+        backup.args(["-d", &self.repair.connection, "--slot", &self.repair.slot]);
+        backup
+            .arg("-D")
+            .arg(new)
+            .stdout(Stdio::null())
+            .stderr(Stdio::piped());
+        if let Ok(log) = fs::read_link(data.join("pg_wal")) {
+            // The log stays on its own disk, and the old copy keeps its own.
+            backup
+                .arg("--waldir")
+                .arg(data.join(log).with_file_name(format!("pg_wal-{}", stamp())));
+        }
+        let mut child = owner.spawn(&mut backup)?;
+        let lines = child.stderr.take().map(|pipe| BufReader::new(pipe).lines());
+        let mut complaints = String::new();
+        for line in lines.into_iter().flatten().map_while(Result::ok) {
+            let Some((done, total)) = kibibytes(&line) else {
+                complaints.push_str(&format!(" {line}"));
+                continue;
+            };
+            let has_room = self.check_room(total.saturating_sub(done) << 10);
+            let percent = u8::try_from(done * 100 / total.max(1)).unwrap_or(100);
+            if let Err(text) = has_room.and_then(|()| self.tell(percent)) {
+                // It may have ended just now.
+                let _ = child.kill().and_then(|()| child.wait());
+                return Err(text);
+            }
+        }
+        if !child.wait().is_ok_and(|status| status.success()) {
+            return Err(programs::in_one_line(&complaints));
+        }
+        let copy = Directory::at(&self.server.settings, new);
+        match copy.control()?.system() == self.repair.system {
+            true => copy.make_standby(),
+            false => Err("the server at the primary's address has another database".to_owned()),
+        }
+    }
+
+    fn tell(&mut self, percent: u8) -> Result<(), String> {
+        self.news.percent = Some(percent);
+        state::write(&self.file, &self.news)
+    }
+
+    fn check_room(&self, bytes: u64) -> Result<(), String> {
+        let data = &self.server.settings.data;
+        let parent = data.parent().unwrap_or(data);
+        match directory::room(parent).is_some_and(|free| free < bytes + SPARE_BYTES) {
+            true => Err(format!(
+                "there is no room in {} beside the present data, which is never deleted",
+                parent.display()
+            )),
+            false => Ok(()),
+        }
+    }
+
+    fn place_aside(&self, ending: &str) -> PathBuf {
+        let name = format!("{SET_ASIDE}{}{ending}", stamp());
+        beside(&self.server.settings.data, &name)
+    }
+
+    /// Creates a folder for the server's user. Root does that, because the folder around it may be root's.
+    fn create(&self, folder: &Path) -> Result<(), String> {
+        let owner = &self.server.settings.owner;
+        let created = fs::DirBuilder::new().mode(0o700).create(folder);
+        created
+            .and_then(|()| lchown(folder, Some(owner.uid), Some(owner.gid)))
+            .map_err(cannot("create", folder))?;
+        sync_parent(folder)
+    }
+}
+
+/// Removes what has arrived of a new copy.
+fn discard(unfinished: &Path) -> Result<(), String> {
+    fs::remove_dir_all(unfinished).map_err(cannot("remove", unfinished))
+}
+
+fn stamp() -> String {
+    jiff::Zoned::now().strftime("%Y%m%d-%H%M%S").to_string()
+}
+
+fn sync_parent(path: &Path) -> Result<(), String> {
+    let parent = path.parent().unwrap_or(path);
+    let synced = fs::File::open(parent).and_then(|open| open.sync_all());
+    synced.map_err(cannot("flush", parent))
+}
+
+fn cannot(verb: &str, path: &Path) -> impl FnOnce(io::Error) -> String {
+    let what = format!("cannot {verb} {}", path.display());
+    move |error| format!("{what}: {error}")
+}
+
+/// Reads a line of `pg_basebackup --progress`: how much has arrived, and how much is expected.
+fn kibibytes(line: &str) -> Option<(u64, u64)> {
+    let (done, total) = line.split_once(" kB (")?.0.trim().split_once('/')?;
+    Some((done.parse().ok()?, total.parse().ok()?))
+}

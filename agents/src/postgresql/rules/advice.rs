@@ -1,0 +1,101 @@
+//! Puts into words why a database has no primary.
+
+use super::record::Record;
+use crmd_core::copies::Advice;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// What the instances tell each other in their reports.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Hints {
+    /// Of a primary: the position at which its write-ahead log begins.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) oldest: Option<u64>,
+    /// Of a copy without a primary: it is complete, or may turn out to be when it has replayed its log.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_candidate: bool,
+    /// Of a copy without a primary: its timeline, its position, and the time up to which it has all commits.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) data: Option<(u32, u64, String)>,
+}
+
+/// `present`: what the instances that run have said. Returns nothing if one of them can be promoted.
+pub(crate) fn without_primary(
+    service: &str,
+    record: Option<&Record>,
+    present: &BTreeMap<String, Hints>,
+) -> Option<Advice> {
+    if present.values().any(|hints| hints.is_candidate) {
+        return None;
+    }
+    let copies = present.iter().rev();
+    let copies = copies.filter_map(|(node, hints)| Some((hints.data.as_ref()?, node)));
+    let newest = copies.max_by_key(|((timeline, position, _), _)| (timeline, position));
+    let (why, remedy) = match record {
+        None => (
+            "nobody has chosen the copy that counts".to_owned(),
+            "look at the data on every node".to_owned(),
+        ),
+        Some(record) => {
+            let complete = [&record.primary].into_iter().chain(&record.standbys);
+            let absent = complete.filter(|node| !present.contains_key(*node));
+            match Vec::from_iter(absent.map(String::as_str)).join(" or ") {
+                none if none.is_empty() => (
+                    "the data that had every acknowledged commit is gone or has been replaced"
+                        .to_owned(),
+                    format!("put that data back on {}", record.primary),
+                ),
+                nodes => (
+                    format!("only {nodes} is known to have every acknowledged commit"),
+                    format!("let {service} run on {nodes} again"),
+                ),
+            }
+        }
+    };
+    Some(match newest {
+        None => Advice::new(
+            format!("{service} has no primary: {why}, and no running node has a database"),
+            remedy,
+        ),
+        Some(((_, _, time), node)) => Advice::new(
+            format!(
+                "{service} has no primary: {why}. Of the copies at hand, {node} has the newest, with the commits up to {time}"
+            ),
+            format!(
+                "{remedy}. To go on with the data of {node}, and LOSE any later commits: systole service promote {service} {node}"
+            ),
+        ),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{
+        super::record::tests::{nodes, record},
+        *,
+    };
+
+    #[test]
+    fn the_absent_complete_copy_and_the_newest_other_one_are_named() {
+        let copy = |timeline, position, time: &str| Hints {
+            data: Some((timeline, position, time.to_owned())),
+            ..Hints::default()
+        };
+        let mut present = BTreeMap::from([
+            ("b".to_owned(), copy(1, 900, "02:00")),
+            ("c".to_owned(), copy(2, 800, "03:00")),
+        ]);
+        let alone = record().with_standbys(nodes(""));
+        let advice = without_primary("db", Some(&alone), &present).unwrap();
+        assert_eq!(
+            advice.what,
+            "db has no primary: only a is known to have every acknowledged commit. Of the copies at hand, c has the newest, \
+             with the commits up to 03:00"
+        );
+        assert!(advice.next.ends_with("systole service promote db c"));
+
+        present.entry("a".to_owned()).or_default().is_candidate = true;
+        assert_eq!(without_primary("db", Some(&alone), &present), None);
+    }
+}

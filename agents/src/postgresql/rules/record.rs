@@ -1,0 +1,136 @@
+//! The cluster's record of the copies that hold every acknowledged commit.
+
+use std::{collections::BTreeSet, fmt, str::FromStr};
+
+/// The names of some nodes.
+pub(crate) type Nodes = BTreeSet<String>;
+
+/// The primary and each standby named here hold every commit that was acknowledged in this lineage.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Record {
+    /// The node that was promoted last.
+    pub(crate) primary: String,
+    pub(crate) standbys: Nodes,
+    /// Copies of one lineage can follow each other, if need be after a rewind. A new one begins when a person chooses a copy, and
+    /// when PostgreSQL gives a timeline's number twice.
+    pub(crate) lineage: u64,
+    /// The primary's timeline.
+    pub(crate) timeline: u32,
+    /// Makes every change of the record differ from the value before it.
+    pub(crate) serial: u64,
+    /// A position in the write-ahead log that all these copies have reached. One that is behind it was restored from a backup.
+    pub(crate) position: u64,
+    /// The database's system identifier. It is 0 until the copy that a person has chosen is promoted.
+    pub(crate) system: u64,
+    /// The primary's port.
+    pub(crate) port: u16,
+}
+
+impl Record {
+    /// The record by which a person declares the copy on a node to be the only complete one.
+    pub(crate) fn chosen(node: &str, present: Option<&Self>, now_s: u64) -> Self {
+        Self {
+            primary: node.to_owned(),
+            lineage: now_s.max(present.map_or(0, |present| present.lineage + 1)),
+            ..Self::default()
+        }
+    }
+
+    pub(crate) fn holds(&self, node: &str) -> bool {
+        self.primary == node || self.standbys.contains(node)
+    }
+
+    /// The next record, with these standbys.
+    pub(crate) fn with_standbys(&self, standbys: Nodes) -> Self {
+        Self {
+            standbys,
+            serial: self.serial + 1,
+            ..self.clone()
+        }
+    }
+
+    /// Whether the other record must have come back with an old configuration.
+    pub(crate) fn supersedes(&self, other: &Self) -> bool {
+        let age = |record: &Self| (record.lineage, record.timeline, record.serial);
+        let is_related = self.lineage == other.lineage || self.system == other.system;
+        is_related && age(self) > age(other)
+    }
+}
+
+impl fmt::Display for Record {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let standbys = Vec::from_iter(self.standbys.iter().map(String::as_str)).join(",");
+        write!(
+            f,
+            "primary={} standbys={standbys} lineage={} timeline={} serial={} position={} system={} port={}",
+            self.primary,
+            self.lineage,
+            self.timeline,
+            self.serial,
+            self.position,
+            self.system,
+            self.port
+        )
+    }
+}
+
+/// Ignores the fields of later versions.
+impl FromStr for Record {
+    type Err = ();
+
+    fn from_str(text: &str) -> Result<Self, ()> {
+        fn field<T: FromStr>(text: &str, name: &str) -> Result<T, ()> {
+            let mut pairs = text.split_whitespace().filter_map(|w| w.split_once('='));
+            let (_, value) = pairs.find(|(known, _)| *known == name).ok_or(())?;
+            value.parse().map_err(drop)
+        }
+        let standbys: String = field(text, "standbys")?;
+        let standbys = standbys.split(',').filter(|node| !node.is_empty());
+        Ok(Self {
+            primary: field(text, "primary")?,
+            standbys: standbys.map(str::to_owned).collect(),
+            lineage: field(text, "lineage")?,
+            timeline: field(text, "timeline")?,
+            serial: field(text, "serial")?,
+            position: field(text, "position")?,
+            system: field(text, "system")?,
+            port: field(text, "port")?,
+        })
+    }
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use super::*;
+
+    pub(crate) fn nodes(names: &str) -> Nodes {
+        names.split_whitespace().map(str::to_owned).collect()
+    }
+
+    /// Clusters and data directories store this form.
+    pub(crate) fn record() -> Record {
+        "primary=a standbys=b,c lineage=50 timeline=2 serial=9 position=1000 system=77 port=5432"
+            .parse()
+            .unwrap()
+    }
+
+    #[test]
+    fn a_record_is_read_as_it_was_written() {
+        assert_eq!(record().standbys, nodes("b c"));
+        for record in [record(), Record::chosen("a", None, 3)] {
+            assert_eq!(format!("{record} later=1").parse(), Ok(record));
+        }
+        assert_eq!("primary=a".parse::<Record>(), Err(()));
+    }
+
+    #[test]
+    fn an_old_configuration_is_noticed_but_a_choice_stands() {
+        let newer = record().with_standbys(nodes("b"));
+        assert!(newer.supersedes(&record()) && !record().supersedes(&newer));
+        let first_choice = Record::chosen("a", None, 50);
+        assert!(record().supersedes(&first_choice));
+        // The clock has gone back since the lineage began.
+        assert!(!record().supersedes(&Record::chosen("c", Some(&record()), 7)));
+        assert!(!record().supersedes(&Record::chosen("c", None, 7)));
+    }
+}

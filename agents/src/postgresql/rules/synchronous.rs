@@ -1,0 +1,308 @@
+//! Decides which standbys the primary waits for, and which of them the record may name.
+//!
+//! Every standby in the record is one that commits wait for, at every moment and whichever step is cut short.
+
+use super::record::Nodes;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// A standby that is further behind would hold up commits for too long if they began to wait for it.
+const NEAR_BYTES: u64 = 16 << 20;
+/// How long commits wait for a standby that is not connected. It has this time to find a new primary.
+const ABSENT_MS: u64 = 2_000;
+/// How long they wait for one that is connected.
+const SLOW_MS: u64 = 5_000;
+/// No standby has this name, so commits that wait for it wait for good.
+const NOBODY: &str = "1 (\"no standby\")";
+
+/// A standby's connection, as the primary sees it.
+#[derive(Clone, Copy, Debug, Default, Deserialize)]
+pub(crate) struct Sender {
+    pub(crate) is_streaming: bool,
+    pub(crate) is_synchronous: bool,
+    /// The position up to which the standby has the log on its disk.
+    pub(crate) flushed: u64,
+    /// The end of the last whole record that it has replayed.
+    pub(crate) replayed: u64,
+}
+
+/// What the primary sees.
+#[derive(Clone, Debug)]
+pub(crate) struct Sight<'s> {
+    /// The standbys in the record.
+    pub(crate) recorded: &'s Nodes,
+    /// The standbys that commits wait for; `None` if somebody else has set that.
+    pub(crate) required: Option<&'s Nodes>,
+    pub(crate) senders: &'s BTreeMap<String, Sender>,
+    pub(crate) position: u64,
+    /// The standbys that have been stopped, or are overdue.
+    pub(crate) lost: &'s Nodes,
+    /// Commits wait even if no standby is left.
+    pub(crate) waits_alone: bool,
+    /// A position that the primary had when commits already waited for all that are required.
+    pub(crate) barrier: Option<u64>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Step {
+    /// Make commits wait for these, which are more than before.
+    Require(Nodes),
+    /// Write the record, and only then make commits wait for fewer. The record is written even if it names the same standbys, so that
+    /// an earlier change of it whose outcome is unknown can no longer happen.
+    Release { recorded: Nodes, required: Nodes },
+    /// Put these into the record, which are more than before.
+    Record(Nodes),
+}
+
+pub(crate) fn next(sight: &Sight) -> Option<Step> {
+    let Some(required) = sight.required.filter(|it| sight.recorded.is_subset(it)) else {
+        let required = sight.required.cloned().unwrap_or_default();
+        return Some(Step::Release {
+            recorded: sight.recorded & &required,
+            required,
+        });
+    };
+    let those = |is: &dyn Fn(&Sender) -> bool| -> Nodes {
+        let streaming = sight
+            .senders
+            .iter()
+            .filter(|(_, s)| s.is_streaming && is(s));
+        &streaming.map(|(node, _)| node.clone()).collect() - sight.lost
+    };
+    let near = those(&|sender| sender.flushed + NEAR_BYTES >= sight.position);
+    if !near.is_subset(required) {
+        return Some(Step::Require(required | &near));
+    }
+    let staying = required - sight.lost;
+    // If nothing can be committed without the last standbys, they stay complete.
+    let keeps_last = sight.waits_alone && staying.is_empty();
+    if staying != *required && !keeps_last {
+        return Some(Step::Release {
+            recorded: sight.recorded & &staying,
+            required: staying,
+        });
+    }
+    let barrier = sight.barrier?;
+    let complete = &those(&|sender| sender.is_synchronous && sender.flushed >= barrier) & required;
+    (!complete.is_subset(sight.recorded)).then(|| Step::Record(sight.recorded | &complete))
+}
+
+/// For each standby that commits are waiting for: since when, and for which position.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Waits(BTreeMap<String, (u64, u64)>);
+
+impl Waits {
+    /// Takes a look into account, and returns the required standbys that have had their time. The look's `lost` is not read.
+    pub(crate) fn overdue(&mut self, sight: &Sight, now_ms: u64) -> Nodes {
+        let has = |node: &str, position: u64| {
+            let sender = sight.senders.get(node);
+            sender.is_some_and(|sender| sender.is_streaming && sender.flushed >= position)
+        };
+        let required = sight.required.cloned().unwrap_or_default();
+        self.0
+            .retain(|node, (_, position)| required.contains(node) && !has(node, *position));
+        let mut overdue = Nodes::new();
+        for node in required.iter().filter(|node| !has(node, sight.position)) {
+            let (since_ms, _) = *self
+                .0
+                .entry(node.clone())
+                .or_insert((now_ms, sight.position));
+            let limit_ms = match (
+                sight.senders.contains_key(node),
+                sight.recorded.contains(node),
+            ) {
+                (true, _) => SLOW_MS,
+                (false, true) => ABSENT_MS,
+                (false, false) => 0,
+            };
+            overdue.extend((now_ms >= since_ms + limit_ms).then(|| node.clone()));
+        }
+        overdue
+    }
+
+    /// Whether commits have been waiting for a standby for longer than any failover takes.
+    pub(crate) fn is_long(&self, node: &str, now_ms: u64) -> bool {
+        let wait = self.0.get(node);
+        wait.is_some_and(|(since_ms, _)| now_ms >= since_ms + SLOW_MS)
+    }
+}
+
+/// The value of `synchronous_standby_names` with which commits wait for all of these.
+pub(crate) fn setting(required: &Nodes, waits_alone: bool) -> String {
+    let names = required.iter().map(|node| quoted(node));
+    match (required.len(), waits_alone) {
+        (0, true) => NOBODY.to_owned(),
+        (0, false) => String::new(),
+        (count, _) => format!("{count} ({})", Vec::from_iter(names).join(", ")),
+    }
+}
+
+/// The standbys that a value of `synchronous_standby_names` requires, if the agent would have written it.
+pub(crate) fn required(value: &str, nodes: &Nodes, waits_alone: bool) -> Option<Nodes> {
+    let named = nodes.iter().filter(|node| value.contains(&quoted(node)));
+    Some(named.cloned().collect()).filter(|named| setting(named, waits_alone) == value)
+}
+
+fn quoted(node: &str) -> String {
+    format!("\"{}\"", application_name(node))
+}
+
+/// The name under which a node's standby connects. PostgreSQL allows 63 ASCII characters.
+pub(crate) fn application_name(node: &str) -> String {
+    shortened(node, 63, |c| c.is_ascii_alphanumeric() || "-_.".contains(c))
+}
+
+/// How the names of the agent's replication slots begin.
+pub(crate) const SLOT: &str = "systole_";
+
+/// The name of the slot that keeps the log for a node's standby.
+pub(crate) fn slot(node: &str) -> String {
+    let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit();
+    format!("{SLOT}{}", shortened(node, 63 - SLOT.len(), is_allowed))
+}
+
+/// A name that has to be changed gets a checksum, so that two never become the same.
+fn shortened(name: &str, most: usize, is_allowed: impl Fn(char) -> bool) -> String {
+    if name.len() <= most && name.chars().all(&is_allowed) {
+        return name.to_owned();
+    }
+    let sum = name.bytes().fold(0x811c_9dc5_u32, |sum, byte| {
+        (sum ^ u32::from(byte)).wrapping_mul(0x0100_0193)
+    });
+    let plain = name.chars().map(|c| if is_allowed(c) { c } else { '_' });
+    format!("{}_{sum:08x}", String::from_iter(plain.take(most - 9)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{super::record::tests::nodes, *};
+
+    const POSITION: u64 = 100 << 20;
+
+    fn sender(flushed: u64) -> Sender {
+        Sender {
+            is_streaming: true,
+            is_synchronous: true,
+            flushed,
+            replayed: 0,
+        }
+    }
+
+    /// Visits every look at two standbys.
+    fn each_sight(mut visit: impl FnMut(&Sight)) {
+        let sets = ["", "b", "c", "b c"].map(nodes);
+        let links = [
+            None,
+            Some(Sender::default()),
+            Some(sender(1)),
+            Some(sender(POSITION - 1)),
+            Some(sender(POSITION)),
+        ];
+        for number in 0..4 * 5 * 4 * 5 * 5 * 2 * 2 {
+            let mut rest: usize = number;
+            let mut choose = |count| (rest % count, rest /= count).0;
+            let (recorded, required) = (&sets[choose(4)], sets.get(choose(5)));
+            let lost = &sets[choose(4)];
+            let senders = ["b", "c"].map(|node| Some((node.to_owned(), links[choose(5)]?)));
+            visit(&Sight {
+                recorded,
+                required,
+                senders: &senders.into_iter().flatten().collect(),
+                position: POSITION,
+                lost,
+                waits_alone: choose(2) == 1,
+                barrier: (choose(2) == 1).then_some(POSITION),
+            });
+        }
+    }
+
+    #[test]
+    fn no_step_leaves_a_recorded_standby_that_may_lack_a_commit() {
+        let mut seen = [0; 3];
+        each_sight(|sight| {
+            let before = sight.required.cloned().unwrap_or_default();
+            match next(sight) {
+                None => assert!(sight.recorded.is_subset(&before), "{sight:?}"),
+                Some(Step::Require(more)) => {
+                    seen[0] += 1;
+                    assert!(before.is_subset(&more), "{sight:?}");
+                }
+                Some(Step::Release { recorded, required }) => {
+                    seen[1] += 1;
+                    let kept = &(sight.recorded & &before) & &required;
+                    assert!(recorded.is_subset(&kept), "{sight:?}");
+                }
+                Some(Step::Record(more)) => {
+                    seen[2] += 1;
+                    assert!(more.is_subset(&before) && sight.barrier.is_some());
+                    let mut new = more.difference(sight.recorded);
+                    assert!(new.all(|node| sight.senders[node].flushed == POSITION));
+                }
+            }
+        });
+        assert!(seen.iter().all(|count| *count > 0), "{seen:?}");
+    }
+
+    #[test]
+    fn commits_go_on_without_the_last_standby_only_if_that_is_allowed() {
+        let (b, senders) = (nodes("b"), BTreeMap::new());
+        let step = |waits_alone| {
+            next(&Sight {
+                recorded: &b,
+                required: Some(&b),
+                senders: &senders,
+                position: POSITION,
+                lost: &b,
+                waits_alone,
+                barrier: None,
+            })
+        };
+        let (recorded, required) = (nodes(""), nodes(""));
+        assert_eq!(step(false), Some(Step::Release { recorded, required }));
+        assert_eq!(step(true), None);
+    }
+
+    #[test]
+    fn a_standby_is_overdue_if_it_does_not_confirm_what_was_written_a_while_ago() {
+        let (b, mut waits) = (nodes("b"), Waits::default());
+        let mut look = |link: Option<Sender>, position, now_ms| {
+            let sight = Sight {
+                recorded: &b,
+                required: Some(&b),
+                senders: &link
+                    .map(|link| ("b".to_owned(), link))
+                    .into_iter()
+                    .collect(),
+                position,
+                lost: &b,
+                waits_alone: false,
+                barrier: None,
+            };
+            !waits.overdue(&sight, now_ms).is_empty()
+        };
+        assert!(!look(Some(sender(10)), 10, 0) && !look(Some(sender(10)), 10, 60_000));
+        assert!(!look(Some(sender(10)), 20, 61_000) && !look(Some(sender(20)), 30, 67_000));
+        assert!(look(Some(sender(25)), 40, 72_000));
+        assert!(!look(Some(sender(40)), 40, 73_000));
+        assert!(!look(None, 40, 74_000) && look(None, 40, 76_000));
+    }
+
+    #[test]
+    fn only_the_agents_own_setting_is_understood() {
+        let all = nodes("a b db-1.example.org");
+        for (named, waits) in [("", false), ("", true), ("b db-1.example.org", false)] {
+            let value = setting(&nodes(named), waits);
+            assert_eq!(required(&value, &all, waits), Some(nodes(named)));
+        }
+        for value in ["*", "1 (\"a\", \"b\")", "ANY 1 (\"a\")", NOBODY] {
+            assert_eq!(required(value, &all, false), None);
+        }
+    }
+
+    #[test]
+    fn any_node_has_a_slot_of_its_own() {
+        assert_eq!(slot("alpha"), "systole_alpha");
+        assert_ne!(slot("db-1"), slot("db.1"));
+        assert_eq!(slot(&"ü".repeat(70)).len(), 63);
+    }
+}

@@ -1,0 +1,300 @@
+//! Starts, stops and asks the server on this node.
+
+use super::{directory::Directory, rules::synchronous::Sender, settings::Settings};
+use crate::{
+    call::{Call, Failure},
+    programs::{self, MOMENT, Mishap, in_seconds},
+};
+use process::remains::Process;
+use rustix::process::{Pid, Signal, kill_process};
+use serde::Deserialize;
+use std::{
+    collections::BTreeMap,
+    fs,
+    io::{self, Read as _, Seek as _},
+    os::unix::{
+        fs::{OpenOptionsExt as _, fchown, lchown},
+        process::CommandExt as _,
+    },
+    path::Path,
+    process::{Child, Command},
+    thread,
+    time::{Duration, Instant},
+};
+
+/// Where both layouts have the server's socket. A boot empties it.
+const SOCKETS: &str = "/run/postgresql";
+/// How long a server that has written its last checkpoint may wait for standbys to confirm it.
+const LAST_CONFIRMATION: Duration = Duration::from_secs(3);
+
+const FACTS: &str = "select json_build_object(
+    'is_standby', pg_is_in_recovery(),
+    'position', case when pg_is_in_recovery() then pg_last_wal_replay_lsn() else pg_current_wal_flush_lsn() end - '0/0',
+    'received', coalesce(pg_last_wal_receive_lsn() - '0/0', 0),
+    'last_commit', date_trunc('second', pg_last_xact_replay_timestamp())::text,
+    'receiver', (select json_build_array(sender_host, coalesce(latest_end_lsn - '0/0', 0))
+        from pg_stat_wal_receiver where status = 'streaming'),
+    'required', current_setting('synchronous_standby_names'),
+    'is_checkpointer_asleep', exists (select from pg_stat_activity
+        where backend_type = 'checkpointer' and wait_event in ('CheckpointerMain', 'CheckpointWriteDelay')),
+    'has_lost_slots', exists (select from pg_replication_slots where wal_status = 'lost' and not active and slot_name ~ '^systole_'),
+    'senders', (select coalesce(json_object_agg(slot_name || ' ' || application_name, json_build_object(
+            'is_streaming', state = 'streaming', 'is_synchronous', sync_state = 'sync',
+            'flushed', coalesce(flush_lsn - '0/0', 0), 'replayed', coalesce(replay_lsn - '0/0', 0))), '{}')
+        from pg_stat_replication join pg_replication_slots on active_pid = pid))";
+
+/// What a server says about itself.
+#[derive(Clone, Debug, Deserialize)]
+pub(crate) struct Facts {
+    pub(crate) is_standby: bool,
+    /// The position up to which a primary has flushed its log, or a standby has replayed it.
+    pub(super) position: u64,
+    /// The position up to which a standby has flushed what it has received since its start.
+    pub(super) received: u64,
+    pub(super) last_commit: Option<String>,
+    /// Of a standby that streams: the address of its primary, and the position that this has last reported.
+    pub(super) receiver: Option<(String, u64)>,
+    /// The value of `synchronous_standby_names`.
+    pub(super) required: String,
+    /// Commits begin to wait for standbys only once the checkpointer has reloaded the settings, which it does not do while it works.
+    pub(super) is_checkpointer_asleep: bool,
+    pub(super) has_lost_slots: bool,
+    /// By the names of slot and application, with a space between them.
+    pub(super) senders: BTreeMap<String, Sender>,
+}
+
+impl Facts {
+    /// How far a standby that streams has yet to replay.
+    pub(crate) fn lag_bytes(&self) -> Option<u64> {
+        let (_, written) = self.receiver.as_ref()?;
+        Some(self.received.max(*written).saturating_sub(self.position))
+    }
+}
+
+/// The content of `postmaster.pid`, while that process runs.
+#[derive(Clone, Debug)]
+pub(super) struct Postmaster {
+    pid: i32,
+    pub(super) port: u16,
+    /// The directory of its socket, or else an address.
+    host: String,
+    /// `starting`, `ready`, `stopping`, or `standby` for one that takes no connections.
+    pub(super) status: String,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Server {
+    pub(super) settings: Settings,
+}
+
+impl Server {
+    /// The server of Debian's agent, whose parameters have the same names.
+    pub(crate) fn of_pgsql(call: &Call) -> Result<Self, Failure> {
+        Settings::of(call).map(|settings| Self { settings })
+    }
+
+    pub(super) fn postmaster(&self) -> Option<Postmaster> {
+        let text = Directory::of(&self.settings).text("postmaster.pid");
+        let line = |number: usize| text.lines().nth(number).unwrap_or_default().trim();
+        let pid = line(0).parse().ok()?;
+        let host = [line(4), line(5)].into_iter().find(|host| !host.is_empty());
+        is_of(pid, &self.settings.data).then(|| Postmaster {
+            pid,
+            port: line(3).parse().unwrap_or(0),
+            host: host.unwrap_or_default().replace('*', "localhost"),
+            status: line(7).to_owned(),
+        })
+    }
+
+    /// Runs statements, each in its own transaction, whatever the user's own settings are.
+    pub(super) fn sql(&self, statements: &[&str], until: Instant) -> Result<String, Mishap> {
+        let postmaster = self.postmaster();
+        let postmaster =
+            postmaster.ok_or(Mishap::Failed("the server is not running".to_owned()))?;
+        let (host, port) = (postmaster.host, postmaster.port);
+        let options = "-c synchronous_commit=local -c statement_timeout=0 -c default_transaction_read_only=off -c search_path=pg_catalog";
+        let connection = format!("host='{host}' port={port} dbname=postgres options='{options}'");
+        self.psql(&connection, statements, until)
+    }
+
+    pub(super) fn psql(
+        &self,
+        connection: &str,
+        statements: &[&str],
+        until: Instant,
+    ) -> Result<String, Mishap> {
+        let mut psql = self.command("psql");
+        psql.args(["-XAtqw", "-v", "ON_ERROR_STOP=1", "-d", connection]);
+        psql.args(statements.iter().flat_map(|statement| ["-c", statement]));
+        self.settings.owner.output(&mut psql, until)
+    }
+
+    pub(crate) fn facts(&self, until: Instant) -> Result<Facts, Mishap> {
+        let text = self.sql(&[FACTS], until)?;
+        serde_json::from_str(&text)
+            .map_err(|e| Mishap::Failed(format!("cannot read '{text}': {e}")))
+    }
+
+    pub(super) fn command(&self, program: &str) -> Command {
+        self.settings.owner.command(&self.settings.program(program))
+    }
+
+    /// Overrides some settings, and has the server reload them if that is a change.
+    pub(super) fn set(&self, settings: &[(&str, Option<&str>)]) -> Result<(), String> {
+        if Directory::of(&self.settings).set(settings)? {
+            self.reload();
+        }
+        Ok(())
+    }
+
+    pub(super) fn reload(&self) {
+        if let Some(postmaster) = self.postmaster() {
+            signal(postmaster.pid, Signal::HUP);
+        }
+    }
+
+    /// The value that the configuration has for a setting.
+    pub(super) fn configured(&self, name: &str) -> Option<String> {
+        let mut postgres = self.postgres(&["-C".to_owned(), name.to_owned()]);
+        let value = self.settings.owner.output(&mut postgres, in_seconds(10));
+        Some(value.ok()?.trim().to_owned())
+    }
+
+    fn postgres(&self, options: &[String]) -> Command {
+        let Settings { data, config, .. } = &self.settings;
+        let mut postgres = self.command("postgres");
+        postgres.args(options).arg("-D").arg(data);
+        if let Some(file) = config {
+            postgres.arg(format!("--config-file={}", file.display()));
+            postgres.arg(format!("--data-directory={}", data.display()));
+        }
+        postgres
+    }
+
+    /// Starts the server. Returns when it is ready, or is still replaying its log at `until`.
+    pub(super) fn start(&self, options: &[String], until: Instant) -> Result<(), String> {
+        let Settings {
+            data, owner, log, ..
+        } = &self.settings;
+        // After a crash, the id in the file may be that of another process by now.
+        kill_all(data, in_seconds(10))?;
+        let _ = owner.run(|| fs::remove_file(data.join("postmaster.pid")));
+        if fs::create_dir(SOCKETS).is_ok() {
+            lchown(SOCKETS, Some(owner.uid), Some(owner.gid))
+                .map_err(|error| format!("cannot hand over {SOCKETS}: {error}"))?;
+        }
+        let cannot = |error: io::Error| format!("cannot write {}: {error}", log.display());
+        let mut output = self.open_log().map_err(cannot)?;
+        let begins_at = output.seek(io::SeekFrom::End(0)).map_err(cannot)?;
+        let mut postgres = self.postgres(options);
+        postgres.stdout(output.try_clone().map_err(cannot)?);
+        postgres.stderr(output).process_group(0);
+        match self.survives(owner.spawn(&mut postgres)?, until) {
+            true => Ok(()),
+            false => Err(format!(
+                "PostgreSQL does not start: {}; see {}",
+                self.complaint(begins_at),
+                log.display()
+            )),
+        }
+    }
+
+    fn survives(&self, mut child: Child, until: Instant) -> bool {
+        while matches!(child.try_wait(), Ok(None)) {
+            let is_up = |it: Postmaster| {
+                ["ready", "standby"].contains(&&*it.status) || Instant::now() >= until
+            };
+            if self.postmaster().is_some_and(is_up) {
+                return true;
+            }
+            thread::sleep(MOMENT);
+        }
+        false
+    }
+
+    fn open_log(&self) -> io::Result<fs::File> {
+        let Settings { owner, log, .. } = &self.settings;
+        let mut options = fs::OpenOptions::new();
+        options.append(true).mode(0o640);
+        let as_owner = owner.run(|| options.clone().create(true).open(log));
+        as_owner.or_else(|error| {
+            // The folder may be root's. A file that must be new is never a link.
+            let new = options.create_new(true).open(log).map_err(|_| error)?;
+            fchown(&new, Some(owner.uid), Some(owner.gid))?;
+            Ok(new)
+        })
+    }
+
+    /// What the log says about the end of a server that began to write there.
+    fn complaint(&self, begins_at: u64) -> String {
+        let bytes = self.settings.owner.run(|| {
+            let (mut log, mut bytes) = (fs::File::open(&self.settings.log)?, Vec::new());
+            log.seek(io::SeekFrom::Start(begins_at))?;
+            log.take(1 << 20).read_to_end(&mut bytes)?;
+            Ok(bytes)
+        });
+        let text = String::from_utf8_lossy(bytes.as_deref().unwrap_or_default());
+        let is_grave = |line: &&str| line.contains("FATAL:") || line.contains("PANIC:");
+        let line = text.lines().rfind(is_grave).or(text.lines().next_back());
+        programs::in_one_line(line.unwrap_or("it has ended without a word"))
+    }
+
+    /// Shuts the server down. From `until` on, it no longer gets the time to write a checkpoint, which loses no commit.
+    pub(super) fn stop(&self, until: Instant) -> Result<(), String> {
+        if let Some(Postmaster { pid, .. }) = self.postmaster() {
+            signal(pid, Signal::INT);
+            let has_ended = || Process::with_id(pid).is_none();
+            let mut has_checkpoint = false;
+            while !programs::wait(until.min(Instant::now() + LAST_CONFIRMATION), has_ended)
+                && !has_checkpoint
+                && Instant::now() < until
+            {
+                let control = Directory::of(&self.settings).control();
+                has_checkpoint = control.is_ok_and(|control| control.is_shut_down());
+            }
+        }
+        kill_all(&self.settings.data, in_seconds(10))
+    }
+}
+
+/// Ends every process of the server of a data directory at once.
+pub(super) fn kill_all(data: &Path, until: Instant) -> Result<(), String> {
+    let all = || -> Vec<i32> {
+        let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
+        let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+        pids.filter(|pid| is_of(*pid, data)).collect()
+    };
+    for (kind, until) in [(Signal::QUIT, in_seconds(2)), (Signal::KILL, until)] {
+        let have_ended = || {
+            let left = all();
+            left.iter().for_each(|pid| signal(*pid, kind));
+            left.is_empty()
+        };
+        if programs::wait(until, have_ended) {
+            return Ok(());
+        }
+    }
+    Err(format!(
+        "processes of PostgreSQL cannot be killed: {:?}",
+        all()
+    ))
+}
+
+/// All processes of a server work in its data directory. One that has just been started has it on its command line.
+fn is_of(pid: i32, data: &Path) -> bool {
+    let about = Path::new("/proc").join(pid.to_string());
+    let name = fs::read_to_string(about.join("comm")).unwrap_or_default();
+    let was_given_it = || {
+        let line = fs::read(about.join("cmdline")).unwrap_or_default();
+        let words: Vec<&[u8]> = line.split(|byte| *byte == 0).collect();
+        let option: [&[u8]; 2] = [b"-D", data.as_os_str().as_encoded_bytes()];
+        words.windows(2).any(|pair| pair == option) && !words.contains(&&b"-C"[..])
+    };
+    ["postgres", "postmaster"].contains(&name.trim())
+        && (fs::read_link(about.join("cwd")).is_ok_and(|cwd| cwd == data) || was_given_it())
+}
+
+fn signal(pid: i32, kind: Signal) {
+    // It may have ended just now.
+    let _ = Pid::from_raw(pid).map(|pid| kill_process(pid, kind));
+}

@@ -1,0 +1,157 @@
+//! The agent's parameters. Those that Debian's `pgsql` has too are named as there.
+
+use crate::{
+    call::{Call, Failure},
+    programs::Owner,
+};
+use ocf_runner::OcfCode;
+use std::{
+    fs,
+    os::unix::fs::MetadataExt as _,
+    path::{Path, PathBuf},
+};
+
+/// The user who runs the server, unless the parameter `pgdba` names another.
+pub const DEFAULT_OWNER: &str = "postgres";
+
+/// The first version that can bound a replication slot, and follow another primary without a restart.
+const OLDEST_VERSION: u32 = 13;
+
+/// The folders in which distributions have a version's programs: Debian's, and the PostgreSQL project's for RPM.
+const VERSIONED: [(&str, &str); 2] = [("/usr/lib/postgresql", ""), ("/usr", "pgsql-")];
+
+#[derive(Clone, Debug)]
+pub(super) struct Settings {
+    /// The data directory, without links in its path.
+    pub(super) data: PathBuf,
+    /// The configuration file, unless it is in the data directory.
+    pub(super) config: Option<PathBuf>,
+    pub(super) pg_ctl: PathBuf,
+    pub(super) log: PathBuf,
+    pub(super) owner: Owner,
+    pub(super) replication_user: String,
+    pub(super) connection_options: String,
+    /// Commits wait even if no standby is left.
+    pub(super) waits_alone: bool,
+}
+
+impl Settings {
+    pub(super) fn of(call: &Call) -> Result<Self, Failure> {
+        let wrong = |text: String| Failure::new(OcfCode::ErrConfigured, text);
+        let missing = |text: String| Failure::new(OcfCode::ErrInstalled, text);
+        let data = data(call)
+            .ok_or_else(|| wrong("pgdata must be the absolute path of a directory".to_owned()))?;
+        let waits_alone = match call.parameter("without_standby") {
+            None | Some("continue") => false,
+            Some("wait") => true,
+            Some(other) => {
+                return Err(wrong(format!(
+                    "without_standby must be 'continue' or 'wait', not '{other}'"
+                )));
+            }
+        };
+        if call.meta("promoted_max").is_some_and(|n| n != "1") {
+            return Err(wrong("promoted-max must be 1".to_owned()));
+        }
+        let owner = call.parameter("pgdba").unwrap_or(DEFAULT_OWNER);
+        let given = |name| call.parameter(name).map(PathBuf::from);
+        let pg_ctl = given("pgctl").or_else(|| find_pg_ctl(&data));
+        let pg_ctl = pg_ctl.filter(|program| program.is_file()).ok_or_else(|| {
+            missing(
+                "pg_ctl is missing: install PostgreSQL, or correct the parameter pgctl".to_owned(),
+            )
+        })?;
+        Ok(Self {
+            config: given("config"),
+            pg_ctl: pg_ctl.canonicalize().unwrap_or(pg_ctl),
+            log: given("logfile").unwrap_or_else(|| beside(&data, "log")),
+            replication_user: call.parameter("repuser").unwrap_or(owner).to_owned(),
+            connection_options: call
+                .parameter("primary_conninfo_opt")
+                .unwrap_or_default()
+                .to_owned(),
+            owner: Owner::named(owner).map_err(missing)?,
+            waits_alone,
+            data,
+        })
+    }
+
+    /// Fails if the server could not start on this node, whatever its data.
+    pub(super) fn check_start(&self) -> Result<(), Failure> {
+        let missing = |text: String| Err(Failure::new(OcfCode::ErrInstalled, text));
+        if let Some(file) = self.config.as_ref().filter(|file| !file.is_file()) {
+            return missing(format!("there is no configuration file {}", file.display()));
+        }
+        match version(&self.data).filter(|version| *version < OLDEST_VERSION) {
+            Some(version) => missing(format!(
+                "the data is of PostgreSQL {version}, but this agent needs {OLDEST_VERSION} or later"
+            )),
+            None => Ok(()),
+        }
+    }
+
+    /// One of PostgreSQL's programs.
+    pub(super) fn program(&self, name: &str) -> PathBuf {
+        self.pg_ctl.with_file_name(name)
+    }
+}
+
+/// The data directory. Its parent need not exist.
+pub(super) fn data(call: &Call) -> Option<PathBuf> {
+    let given = Path::new(call.parameter("pgdata")?);
+    let (parent, name) = (given.parent()?, given.file_name()?);
+    let resolved = given.canonicalize().or_else(|_| {
+        // While a new copy takes the place of an old one, a link to it leads nowhere.
+        let target = fs::read_link(parent.join(name)).unwrap_or_else(|_| name.into());
+        parent.canonicalize().map(|parent| parent.join(target))
+    });
+    given
+        .is_absolute()
+        .then(|| resolved.unwrap_or_else(|_| parent.join(name)))
+}
+
+/// The path beside a directory whose name is that of the directory, a full stop, and this.
+pub(super) fn beside(directory: &Path, ending: &str) -> PathBuf {
+    let mut path = directory.as_os_str().to_owned();
+    path.push(format!(".{ending}"));
+    path.into()
+}
+
+pub(super) fn validate(call: &Call) -> Result<(), Failure> {
+    let settings = Settings::of(call)?;
+    settings.check_start()?;
+    let device = |path: &Path| Some(fs::metadata(path).ok()?.dev());
+    let own = device(&settings.data);
+    if own.is_some() && own != settings.data.parent().and_then(device) {
+        let text = format!(
+            "{} is a mount point, so it could not be set aside: move the data into a directory below it",
+            settings.data.display()
+        );
+        return Err(Failure::new(OcfCode::ErrArgs, text));
+    }
+    Ok(())
+}
+
+fn version(data: &Path) -> Option<u32> {
+    let text = cib::store::read_text(&data.join("PG_VERSION")).ok()?;
+    text.trim().split('.').next()?.parse().ok()
+}
+
+/// Returns the `pg_ctl` for the data in a directory, or the newest one if that has no data.
+#[must_use]
+pub fn find_pg_ctl(data: &Path) -> Option<PathBuf> {
+    let installed = VERSIONED.into_iter().flat_map(|(folder, prefix)| {
+        let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+        entries.filter_map(move |entry| {
+            let name = entry.file_name();
+            let version: u32 = name.to_str()?.strip_prefix(prefix)?.parse().ok()?;
+            Some((version, entry.path().join("bin/pg_ctl")))
+        })
+    });
+    let wanted = version(data);
+    let fitting = installed
+        .filter(|(version, program)| wanted.is_none_or(|w| w == *version) && program.is_file());
+    // Red Hat's and SUSE's own packages have one version at a time.
+    let only = || Some(PathBuf::from("/usr/bin/pg_ctl")).filter(|program| program.is_file());
+    fitting.max().map(|(_, program)| program).or_else(only)
+}

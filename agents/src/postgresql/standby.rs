@@ -1,0 +1,416 @@
+//! Runs the copy on this node as a standby of the record's primary, and has it repaired if it cannot follow.
+
+use super::{
+    instance::{Instance, Look, NEVER},
+    repair,
+    rules::{
+        advice::{self, Hints},
+        copy::{self, Remedy, Standing, Upstream},
+        record::{Nodes, Record},
+        synchronous,
+    },
+    state::{Phase, now_ms},
+};
+use crate::programs::{MOMENT, in_seconds};
+use crmd_core::copies::{Advice, Report, State};
+use std::{
+    collections::BTreeMap,
+    thread,
+    time::{Duration, Instant},
+};
+
+/// The promotion scores of complete copies. The last primary has the most of the log, so no other would have to be rewound.
+const LAST_PRIMARY: &str = "200";
+const READY: &str = "100";
+const AFTER_CRASH: &str = "50";
+const RECOVERING: &str = "10";
+
+/// After this time without streaming or progress, a standby has used up the log that it can get.
+const STUCK_MS: u64 = 5_000;
+/// After this time, a person is told, and a rewind counts as failed.
+const HOPELESS_MS: u64 = 20_000;
+
+/// Makes a standby notice within seconds that its primary is gone.
+const KEEPALIVES: &str =
+    "connect_timeout=2 keepalives_idle=2 keepalives_interval=1 keepalives_count=3";
+
+/// The record's primary, while it runs as one.
+struct Primary {
+    node: String,
+    addresses: Vec<String>,
+    connection: String,
+    oldest: u64,
+}
+
+impl Look {
+    pub(super) fn is_complete(&self, me: &str, record: &Record) -> bool {
+        let received = self.facts.as_ref().map_or(0, |facts| facts.received);
+        let is = |it| copy::is_complete(me, record, it, received.max(it.position));
+        self.copy.as_ref().is_some_and(is)
+    }
+
+    fn streams_from(&self, primary: &Primary) -> bool {
+        let receiver = self.facts.iter().flat_map(|facts| &facts.receiver);
+        receiver
+            .into_iter()
+            .any(|(host, _)| primary.addresses.contains(host))
+    }
+}
+
+impl Instance<'_> {
+    /// Sees to an instance that is not a primary. Unless it `may_act`, it only reports. `patience`: how long to stay until it streams,
+    /// if commits wait for that.
+    pub(super) fn follow(&mut self, may_act: bool, patience: Duration) -> Result<(), String> {
+        let (until, may_act) = (Instant::now() + patience, may_act && self.call.is_managed());
+        let me = self.me()?;
+        loop {
+            if let Some(report) = repair::progress(self.call, &mut self.state) {
+                return self.publish(NEVER, report, &Hints::default());
+            }
+            let (record, mut look) = (self.record()?, self.look()?);
+            let standing = record
+                .as_ref()
+                .map(|r| copy::standing(&me, r, look.copy.as_ref()));
+            let primary = self.primary(record.as_ref())?;
+            if let (Some(record), Some(Standing::Related), true) = (&record, standing, may_act) {
+                self.directory().remember(record)?;
+                if self.run(record, primary.as_ref(), &look)? {
+                    look = self.look()?;
+                }
+            }
+            let (Some(record), Some(standing), Some(primary)) = (&record, standing, primary) else {
+                self.state.stalled = None;
+                return self.report_waiting(record.as_ref(), standing, &look);
+            };
+            let report = match standing {
+                Standing::Foreign => self.foreign(&me)?,
+                Standing::Related if look.streams_from(&primary) => {
+                    self.streaming(record, &look)?
+                }
+                _ => self.connect(record, standing, &primary, &look, may_act)?,
+            };
+            let is_awaited = report.state == State::CatchingUp && record.holds(&me);
+            if !is_awaited || Instant::now() >= until {
+                let score = match self.state.repair {
+                    Some(_) => NEVER,
+                    None => self.score(&me, record, &look),
+                };
+                return self.publish(score, report, &Hints::default());
+            }
+            thread::sleep(3 * MOMENT);
+            self.cluster()?.refresh()?;
+        }
+    }
+
+    fn primary(&mut self, record: Option<&Record>) -> Result<Option<Primary>, String> {
+        let cluster = self.cluster()?;
+        let Some(record) = record.filter(|r| r.primary != cluster.me && r.system != 0) else {
+            return Ok(None);
+        };
+        let report = cluster.reports().remove(&record.primary);
+        let Some(report) = report.filter(|report| report.state == State::Primary) else {
+            return Ok(None);
+        };
+        let given = self.call.parameter("addresses").unwrap_or_default();
+        let given = given
+            .split_whitespace()
+            .filter_map(|pair| pair.split_once('='));
+        let given = given.filter(|(node, _)| *node == record.primary);
+        let mut addresses: Vec<String> = given.map(|(_, host)| host.to_owned()).collect();
+        if addresses.is_empty() {
+            addresses = self.cluster()?.addresses(&record.primary);
+        }
+        if addresses.is_empty() {
+            return Err(format!("the address of {} is not known", record.primary));
+        }
+        let settings = &self.server.settings;
+        Ok(Some(Primary {
+            node: record.primary.clone(),
+            connection: format!(
+                "host={} port={} user='{}' {KEEPALIVES} {}",
+                addresses.join(","),
+                record.port,
+                settings.replication_user,
+                settings.connection_options
+            ),
+            addresses,
+            oldest: hints(&report).oldest.unwrap_or(0),
+        }))
+    }
+
+    /// Points the server to the primary, and starts it if need be. Returns whether it was started.
+    fn run(
+        &mut self,
+        record: &Record,
+        primary: Option<&Primary>,
+        look: &Look,
+    ) -> Result<bool, String> {
+        let me = self.me()?;
+        let mut postmaster = self.server.postmaster();
+        if primary.is_some() && postmaster.take_if(|it| it.status == "standby").is_some() {
+            // It was started without connections, to be promoted with lower limits.
+            self.state.phase = Phase::Idle;
+            self.server.stop(self.call.after_percent(40))?;
+        }
+        if postmaster.is_some() && primary.is_none()
+            || postmaster.is_none() && self.state.phase != Phase::Idle
+        {
+            return Ok(false);
+        }
+        let connection = primary.map_or_else(String::new, |primary| {
+            let name = synchronous::application_name(&me);
+            format!("{} application_name={name}", primary.connection)
+        });
+        self.server.set(&[
+            ("primary_conninfo", Some(&connection)),
+            ("primary_slot_name", Some(&synchronous::slot(&me))),
+            // If somebody promotes this standby by hand, it acknowledges nothing.
+            (
+                "synchronous_standby_names",
+                Some(&synchronous::setting(&Nodes::new(), true)),
+            ),
+            ("hot_standby", Some("on")),
+            ("wal_log_hints", Some("on")),
+            ("recovery_target_timeline", Some("latest")),
+            ("wal_retrieve_retry_interval", Some("1s")),
+        ])?;
+        if postmaster.is_some() {
+            return Ok(false);
+        }
+        self.directory().make_standby()?;
+        let (until, is_next) = (
+            in_seconds(10).min(self.call.after_percent(80)),
+            record.primary == me,
+        );
+        let started = self.server.start(&[], until).or_else(|text| {
+            let options = self.for_lowered_limits(look, is_next);
+            match options.is_empty() {
+                true => Err(text),
+                false => self.server.start(&options, until),
+            }
+        });
+        if started.is_err() && self.state.is_on_trial {
+            return Ok(false);
+        }
+        // If it has not started, the next monitor reports that too.
+        self.state.phase = Phase::Running;
+        started.map(|()| true)
+    }
+
+    /// A standby that takes connections does not start with lower limits than its primary had. So it keeps the old ones for now,
+    /// unless it is about to be the primary.
+    fn for_lowered_limits(&self, look: &Look, is_next_primary: bool) -> Vec<String> {
+        let limits = look.control.iter().flat_map(|control| control.limits());
+        let lowered = limits.filter(|(name, old)| {
+            let new = self
+                .server
+                .configured(name)
+                .and_then(|value| value.parse::<u64>().ok());
+            new.is_some_and(|new| new < *old)
+        });
+        let options: Vec<String> = lowered
+            .map(|(name, old)| format!("--{name}={old}"))
+            .collect();
+        match is_next_primary && !options.is_empty() {
+            true => vec!["--hot_standby=off".to_owned()],
+            false => options,
+        }
+    }
+
+    fn streaming(&mut self, record: &Record, look: &Look) -> Result<Report, String> {
+        let state = &mut self.state;
+        (state.has_crashed, state.is_on_trial) = (false, false);
+        (state.stalled, state.setback) = (None, None);
+        let state = match look.is_complete(&self.me()?, record) {
+            true => State::Synchronous,
+            false => State::CatchingUp,
+        };
+        let lag = look.facts.as_ref().ok().and_then(|facts| facts.lag_bytes());
+        Ok(Report::of(state).with_lag(lag.unwrap_or(0)))
+    }
+
+    /// Finds out why the copy does not stream, and begins the remedy.
+    fn connect(
+        &mut self,
+        record: &Record,
+        standing: Standing,
+        primary: &Primary,
+        look: &Look,
+        may_act: bool,
+    ) -> Result<Report, String> {
+        let (service, me) = (self.cluster()?.service(), self.me()?);
+        let cannot = |why: &str, next: &str| {
+            let what = format!(
+                "The standby of {service} on {me} does not follow the primary on {}: {why}",
+                primary.node
+            );
+            Report::of(State::Disconnected).with_problem(Advice::new(what, next))
+        };
+        let upstream = match self.upstream(primary, &me) {
+            Ok(upstream) => upstream,
+            Err(text) => {
+                let next = "correct listen_addresses or pg_hba.conf there, the password in ~/.pgpass, or the firewall; the standby then goes on by itself";
+                return Ok(cannot(&text, next));
+            }
+        };
+        let position = look.copy.as_ref().map_or(0, |copy| copy.position);
+        let stalled = self.state.stalled.filter(|(at, _)| *at == position);
+        let (_, since_ms) = *self
+            .state
+            .stalled
+            .insert(stalled.unwrap_or((position, now_ms())));
+        let stalled_ms = now_ms().saturating_sub(since_ms);
+        let has_failed_trial = self.state.is_on_trial
+            && (self.state.phase == Phase::Idle || stalled_ms >= HOPELESS_MS && look.facts.is_ok());
+        let remedy = match look.copy.as_ref().filter(|_| standing == Standing::Related) {
+            Some(copy) if !has_failed_trial => copy::remedy(
+                copy,
+                &upstream,
+                stalled_ms >= STUCK_MS && look.facts.is_ok(),
+            ),
+            _ => Some(Remedy::NewCopy),
+        };
+        let log = format!("see {} on {me}", self.server.settings.log.display());
+        let Some(remedy) = remedy.filter(|_| may_act) else {
+            return Ok(match (&look.facts, stalled_ms >= HOPELESS_MS) {
+                (Ok(_), true) => cannot("it gets none of the log", &log),
+                (Err(refusal), true) => cannot(refusal, &log),
+                _ => Report::of(State::CatchingUp)
+                    .with_lag(upstream.position.saturating_sub(position)),
+            });
+        };
+        if let Some(text) = repair::setback(&self.state) {
+            let next = format!(
+                "correct that; it is tried again, at once after: systole service cleanup {service}"
+            );
+            return Ok(cannot(text, &next));
+        }
+        self.leave(record, &me)?;
+        let remedy = if self.state.is_on_trial {
+            Remedy::NewCopy
+        } else {
+            remedy
+        };
+        let source = (primary.connection.clone(), synchronous::slot(&me));
+        repair::begin(self.call, &mut self.state, remedy, source, record.system)
+    }
+
+    /// The record must not name a copy that changes. It is written in any case, because the primary may be about to add this one.
+    fn leave(&mut self, judged: &Record, me: &str) -> Result<(), String> {
+        let (mut record, until) = (judged.clone(), in_seconds(1));
+        loop {
+            let others = &record.standbys - &Nodes::from([me.to_owned()]);
+            let Err(text) = self.write(&record.with_standbys(others)) else {
+                return Ok(());
+            };
+            // Another standby may have left just before.
+            let has_same_primary = |now: &Record| {
+                (&now.primary, now.lineage, now.timeline)
+                    == (&judged.primary, judged.lineage, judged.timeline)
+            };
+            let now = self.record()?.filter(has_same_primary);
+            record = now.filter(|_| Instant::now() < until).ok_or(text)?;
+            thread::sleep(MOMENT);
+        }
+    }
+
+    /// Asks the primary as a standby would, and makes sure that it has this node's slot.
+    fn upstream(&self, primary: &Primary, me: &str) -> Result<Upstream, String> {
+        let connection = format!("{} dbname=replication replication=true", primary.connection);
+        let ask = |command: &str| {
+            let answer = self.server.psql(&connection, &[command], in_seconds(5));
+            answer.map_err(|mishap| String::from(mishap).replace("psql: error: ", ""))
+        };
+        let system = ask("IDENTIFY_SYSTEM")?;
+        let field = |number| system.split('|').nth(number);
+        let timeline = field(1).and_then(|text| text.parse().ok());
+        let (timeline, position) = timeline
+            .zip(field(2).and_then(copy::position))
+            .ok_or_else(|| format!("it answers '{}'", system.trim()))?;
+        let history = match timeline {
+            1 => String::new(),
+            _ => ask(&format!("TIMELINE_HISTORY {timeline}"))?,
+        };
+        // This fails if the slot exists. If it fails for another reason, the server's log says so.
+        let slot = synchronous::slot(me);
+        let _ = ask(&format!(
+            "CREATE_REPLICATION_SLOT {slot} PHYSICAL RESERVE_WAL"
+        ));
+        Ok(Upstream {
+            timeline,
+            history: copy::history(history.split_once('|').unwrap_or_default().1),
+            position,
+            oldest: primary.oldest,
+        })
+    }
+
+    fn foreign(&mut self, me: &str) -> Result<Report, String> {
+        let (service, data) = (
+            self.cluster()?.service(),
+            self.server.settings.data.display(),
+        );
+        Ok(Report::of(State::Disconnected).with_problem(Advice::new(
+            format!("{service} has no copy on {me}, because {data} there holds something other than its database"),
+            "move that directory away; the node then gets a copy by itself",
+        )))
+    }
+
+    fn score(&self, me: &str, record: &Record, look: &Look) -> &'static str {
+        let status = self.server.postmaster().map(|it| it.status);
+        match status.as_deref() {
+            _ if !look.is_complete(me, record) => NEVER,
+            Some("ready" | "standby") if self.state.has_crashed => AFTER_CRASH,
+            Some("ready" | "standby") if record.primary == me => LAST_PRIMARY,
+            Some("ready") => READY,
+            Some(_) => RECOVERING,
+            None => NEVER,
+        }
+    }
+
+    /// Reports a copy that has no primary to follow.
+    fn report_waiting(
+        &mut self,
+        record: Option<&Record>,
+        standing: Option<Standing>,
+        look: &Look,
+    ) -> Result<(), String> {
+        let (service, me) = (self.cluster()?.service(), self.me()?);
+        let score = record.map_or(NEVER, |record| self.score(&me, record, look));
+        let is_replaying = standing == Some(Standing::Related) && look.facts.is_err();
+        let database = look.copy.as_ref().zip(look.control.as_ref());
+        let database =
+            database.filter(|(copy, _)| standing != Some(Standing::Foreign) && !copy.is_pristine);
+        let last_commit = look
+            .facts
+            .as_ref()
+            .ok()
+            .and_then(|f| f.last_commit.as_deref());
+        let is_candidate = score != NEVER || is_replaying && record.is_some_and(|r| r.holds(&me));
+        let own = Hints {
+            is_candidate,
+            data: database.filter(|_| !is_candidate).map(|(copy, control)| {
+                let time = last_commit.unwrap_or(control.checkpoint_time());
+                (copy.timeline, copy.position, time.to_owned())
+            }),
+            ..Hints::default()
+        };
+        let reports = self.cluster()?.reports().into_iter();
+        let mut present: BTreeMap<String, Hints> = reports
+            .map(|(node, report)| {
+                let mut hints = hints(&report);
+                // It has not noticed yet that the primary is gone, or is that primary.
+                hints.is_candidate |=
+                    report.state.is_current() && record.is_some_and(|r| r.holds(&node));
+                (node, hints)
+            })
+            .collect();
+        present.insert(me.clone(), own.clone());
+        let mut report = Report::of(State::Waiting);
+        report.problem = advice::without_primary(&service, record, &present);
+        self.publish(score, report, &own)
+    }
+}
+
+fn hints(report: &Report) -> Hints {
+    serde_json::from_value(report.for_agents.clone()).unwrap_or_default()
+}

@@ -1,0 +1,171 @@
+//! Runs programs, and work on files, as the user who owns a service's data.
+//!
+//! That user can put links anywhere among those files, so root must never follow one.
+
+use nix::unistd::{User, geteuid, getgrouplist};
+use rustix::{
+    process::{Gid, Uid},
+    thread::{set_thread_groups, set_thread_res_gid, set_thread_res_uid},
+};
+use std::{
+    ffi::CString,
+    io::{self, Read},
+    path::{Path, PathBuf},
+    process::{Child, Command, Stdio},
+    thread,
+    time::{Duration, Instant},
+};
+
+/// The pause between two looks at something that is about to happen.
+pub(crate) const MOMENT: Duration = Duration::from_millis(10);
+
+/// A user of this machine.
+#[derive(Clone, Debug)]
+pub(crate) struct Owner {
+    pub(crate) uid: u32,
+    pub(crate) gid: u32,
+    name: String,
+    groups: Vec<Gid>,
+    home: PathBuf,
+}
+
+/// Why a program has no result.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Mishap {
+    /// It was killed at its deadline.
+    Late,
+    /// It could not be run, or has failed with these words.
+    Failed(String),
+}
+
+impl From<Mishap> for String {
+    fn from(mishap: Mishap) -> Self {
+        match mishap {
+            Mishap::Late => "there was no answer in time".to_owned(),
+            Mishap::Failed(text) => text,
+        }
+    }
+}
+
+impl Owner {
+    pub(crate) fn named(name: &str) -> Result<Self, String> {
+        let user = User::from_name(name).ok().flatten();
+        let user = user.ok_or_else(|| format!("this node has no user '{name}'"))?;
+        let groups = CString::new(name).ok();
+        let groups = groups.and_then(|name| getgrouplist(&name, user.gid).ok());
+        let groups = groups.into_iter().flatten();
+        Ok(Self {
+            uid: user.uid.as_raw(),
+            gid: user.gid.as_raw(),
+            name: user.name,
+            groups: groups.map(|gid| Gid::from_raw(gid.as_raw())).collect(),
+            home: user.dir,
+        })
+    }
+
+    /// Does some work in a thread that has only this user's rights.
+    pub(crate) fn run<T: Send>(
+        &self,
+        work: impl FnOnce() -> io::Result<T> + Send,
+    ) -> io::Result<T> {
+        if geteuid().as_raw() == self.uid {
+            return work();
+        }
+        let (uid, gid) = (Uid::from_raw(self.uid), Gid::from_raw(self.gid));
+        thread::scope(|scope| {
+            let worker = thread::Builder::new().spawn_scoped(scope, || {
+                set_thread_groups(&self.groups)?;
+                set_thread_res_gid(gid, gid, gid)?;
+                set_thread_res_uid(uid, uid, uid)?;
+                work()
+            })?;
+            let ended = worker.join();
+            ended.unwrap_or_else(|_| Err(io::Error::other("a thread has panicked")))
+        })
+    }
+
+    /// Returns a command with this user's environment, for [`Self::spawn`] or [`Self::output`].
+    pub(crate) fn command(&self, program: &Path) -> Command {
+        let mut command = Command::new(program);
+        let inherited = ["PATH", "TZ", process::MARK_VARIABLE].into_iter();
+        command
+            .env_clear()
+            .envs(inherited.filter_map(|name| Some((name, std::env::var_os(name)?))))
+            .env("HOME", &self.home)
+            .env("USER", &self.name)
+            .env("LC_ALL", "C")
+            .current_dir("/")
+            .stdin(Stdio::null());
+        command
+    }
+
+    pub(crate) fn spawn(&self, command: &mut Command) -> Result<Child, String> {
+        let program = command.get_program().display().to_string();
+        self.run(|| command.spawn())
+            .map_err(|error| format!("cannot run {program} as {}: {error}", self.name))
+    }
+
+    /// Runs a program as this user, and returns what it prints.
+    pub(crate) fn output(&self, command: &mut Command, until: Instant) -> Result<String, Mishap> {
+        let command = command.stdout(Stdio::piped()).stderr(Stdio::piped());
+        finish(self.spawn(command).map_err(Mishap::Failed)?, until)
+    }
+}
+
+/// Runs a program as the caller, and returns what it prints.
+pub(crate) fn output(command: &mut Command, until: Instant) -> Result<String, Mishap> {
+    let command = command.stdout(Stdio::piped()).stderr(Stdio::piped());
+    let child = command.stdin(Stdio::null()).spawn();
+    finish(child.map_err(|e| Mishap::Failed(e.to_string()))?, until)
+}
+
+fn finish(mut child: Child, until: Instant) -> Result<String, Mishap> {
+    let (stdout, stderr) = (child.stdout.take(), child.stderr.take());
+    let readers = [
+        thread::spawn(|| text_of(stdout)),
+        thread::spawn(|| text_of(stderr)),
+    ];
+    while !readers.iter().all(thread::JoinHandle::is_finished) {
+        if Instant::now() >= until {
+            // It may have ended just now.
+            let _ = child.kill();
+            return Err(Mishap::Late);
+        }
+        thread::sleep(Duration::from_millis(2));
+    }
+    let [stdout, stderr] = readers.map(|reader| reader.join().unwrap_or_default());
+    match child.wait() {
+        Ok(status) if status.success() => Ok(stdout),
+        Ok(status) if stderr.trim().is_empty() => Err(Mishap::Failed(status.to_string())),
+        Ok(_) => Err(Mishap::Failed(in_one_line(&stderr))),
+        Err(error) => Err(Mishap::Failed(error.to_string())),
+    }
+}
+
+fn text_of(pipe: Option<impl Read>) -> String {
+    let mut bytes = Vec::new();
+    // What has arrived before an error is still worth showing.
+    let _ = pipe.map(|mut pipe| pipe.read_to_end(&mut bytes));
+    String::from_utf8_lossy(&bytes).into_owned()
+}
+
+/// Joins the lines of a message.
+pub(crate) fn in_one_line(text: &str) -> String {
+    Vec::from_iter(text.split_whitespace()).join(" ")
+}
+
+/// Waits until something holds. Returns false if it does not in time.
+pub(crate) fn wait(until: Instant, mut holds: impl FnMut() -> bool) -> bool {
+    while !holds() {
+        if Instant::now() >= until {
+            return false;
+        }
+        thread::sleep(MOMENT);
+    }
+    true
+}
+
+/// The moment so many seconds from now.
+pub(crate) fn in_seconds(seconds: u64) -> Instant {
+    Instant::now() + Duration::from_secs(seconds)
+}

@@ -1,0 +1,69 @@
+//! Has the state of a replicated service's copy reported after its agent has run, if that agent does not report it itself.
+//!
+//! It must never delay an operation or change its result.
+
+use crmd_core::command::AgentAction;
+use ocf_runner::{OcfCode, Runner};
+use process::Program;
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
+
+/// The types of the agents whose copies `systole agent observe` can read.
+const OBSERVED: [&str; 3] = ["drbd", "pgsql", "redis"];
+
+const LIMIT: Duration = Duration::from_secs(20);
+
+/// Runs one observer at a time for each resource.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Observers(Arc<Mutex<BTreeMap<String, Arc<tokio::sync::Mutex<()>>>>>);
+
+impl Observers {
+    /// Starts an observer in the background, if this operation may have changed the state of a copy.
+    pub(super) fn after(&self, runner: &Runner, action: &AgentAction, rc: i32) {
+        let Some(verb) = verb(action, rc) else {
+            return;
+        };
+        let mut program = Program::new("/proc/self/exe")
+            .args(["agent", verb, &action.kind])
+            .directory("/")
+            .clear_env()
+            .env("LC_ALL", "C")
+            .env("OCF_RESOURCE_INSTANCE", &action.resource)
+            .deadline(LIMIT);
+        for (name, value) in runner.common_environment() {
+            program = program.env(name, value);
+        }
+        for (name, value) in &action.parameters {
+            program = program.env(format!("OCF_RESKEY_{name}"), value);
+        }
+        let mut turns = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        turns.retain(|_, turn| Arc::strong_count(turn) > 1);
+        let is_repeated = action.interval_ms > 0 && turns.contains_key(&action.resource);
+        if is_repeated {
+            return;
+        }
+        let turn = turns.entry(action.resource.clone()).or_default().clone();
+        tokio::spawn(async move {
+            let _turn = turn.lock().await;
+            if let Err(error) = program.run().await {
+                tracing::debug!(%error, "cannot look at the state of a copy");
+            }
+        });
+    }
+}
+
+fn verb(action: &AgentAction, rc: i32) -> Option<&'static str> {
+    let is_promotable = action.parameters.contains_key("CRM_meta_promoted_max");
+    if action.class != "ocf" || !is_promotable || !OBSERVED.contains(&&*action.kind) {
+        return None;
+    }
+    let runs = [OcfCode::Success, OcfCode::RunningPromoted].map(OcfCode::number);
+    match action.operation.as_str() {
+        "stop" => Some("forget"),
+        "monitor" | "promote" | "demote" if runs.contains(&rc) => Some("observe"),
+        _ => None,
+    }
+}

@@ -1,0 +1,115 @@
+//! `systole service promote`: lets a PostgreSQL service go on with a copy that may lack acknowledged commits.
+
+use super::{outline, subject::Subject};
+use crate::{
+    configuration as config,
+    order::{Manner, Order},
+    report::Report,
+};
+use cib::Element;
+use clap::Args;
+use client::{Failure, exit, source::Source, time};
+use diagnosis::copies;
+use ocf_agents::postgresql::{self, AGENT, RECORD};
+use scheduler::view::View;
+use serde_json::json;
+
+#[derive(Debug, Args)]
+#[command(mut_arg("timeout", |timeout| timeout.default_value("3min")))]
+pub(super) struct Promote {
+    /// A PostgreSQL service.
+    name: String,
+    /// The node whose data is to count.
+    node: String,
+    #[command(flatten)]
+    manner: Manner,
+}
+
+impl Promote {
+    pub(super) fn run(&self, report: &mut Report) -> Result<u8, Failure> {
+        report.set("changed", json!(false));
+        let (mut source, name) = (Source::from_environment()?, &self.name);
+        let document = source.document()?;
+        let subject = Subject::find(&document, name)?;
+        let node = source.meant_node(&document, Some(&self.node))?.name;
+        let id = self.server(&document)?;
+        let view = View::of(&document, time::now_s());
+        let property = format!("{id}{RECORD}");
+        let mut pairs = config::section(&document, "crm_config").flat_map(Element::children);
+        let present = pairs.find(|pair| pair.attr("name") == Some(&property));
+        let present = present.and_then(|pair| pair.attr("value"));
+        let complete = present.map(postgresql::complete_copies).unwrap_or_default();
+        if let Ok(primary) = subject.only_node(&view) {
+            let text = format!(
+                "{name} has a primary on {primary}, so nothing was changed\nTo move it without a loss: systole service move {name} {node}"
+            );
+            return Err(Failure::new(exit::UNSAFE, text));
+        }
+        if !source.is_file() {
+            self.check_need(&subject.tops(&view), &node, &document, &view)?;
+        }
+        let others = Vec::from_iter(complete.into_iter().filter(|other| *other != node));
+        report.line(&match others.is_empty() {
+            true => format!("The data on {node} will count, and replace all other copies."),
+            false => format!(
+                "The commits that {node} lacks will be LOST to {name}. They are on {}, whose data will be set aside and replaced.",
+                others.join(" and ")
+            ),
+        });
+        let mut after = document.clone();
+        let options = after
+            .child_or_insert("configuration")
+            .child_or_insert("crm_config");
+        config::prune(options, &|e| e.attr("name") == Some(&property));
+        options.push(postgresql::choice(id, &node, present, time::now_s()));
+        let order = Order::between(&source, &document, Some(after.clone()));
+        self.manner.insist_on_consent(report)?;
+        if !order.is_agreed(&self.manner, Some(&format!("Promote {node}?")), report)? {
+            return Ok(exit::OK);
+        }
+        let write = |source: &mut Source, _: &mut Report| {
+            config::send_difference(source, &document, &after)
+        };
+        let goal = |view: &View| subject.has_started(view);
+        if let Some((document, view)) = order.act(&mut source, &self.manner, report, write, goal)? {
+            subject.conclude(&document, &view, goal(&view), report)?;
+        }
+        Ok(exit::OK)
+    }
+
+    /// The id of the primitive.
+    fn server<'d>(&self, document: &'d Element) -> Result<&'d str, Failure> {
+        let resource = document
+            .child("configuration")
+            .and_then(|c| c.find_id(&self.name));
+        let mut inside = resource.into_iter().flat_map(config::with_descendants);
+        let server = inside.find(|e| e.name() == "primitive" && outline::agent(e) == AGENT);
+        server.and_then(Element::id).ok_or_else(|| {
+            let name = &self.name;
+            Failure::usage(format!(
+                "{name} does not use the agent {AGENT}; to see what keeps it from having a primary: systole status"
+            ))
+        })
+    }
+
+    /// Nothing is given up while a complete copy is at hand, or for a copy that nobody can see.
+    fn check_need(
+        &self,
+        tops: &[String],
+        node: &str,
+        document: &Element,
+        view: &View,
+    ) -> Result<(), Failure> {
+        let name = &self.name;
+        let all = copies::all(document, view).into_iter();
+        let mut own = all.filter(|copy| tops.contains(&copy.resource) && copy.node == node);
+        let text = match own.next() {
+            None => format!("{name} does not run on {node}, so nothing was changed"),
+            Some(copy) if copy.report.problem.is_none() => format!(
+                "a copy with every acknowledged commit is at hand, so nothing was changed\nTo see what keeps it from being promoted: systole status"
+            ),
+            Some(_) => return Ok(()),
+        };
+        Err(Failure::new(exit::UNSAFE, text))
+    }
+}
