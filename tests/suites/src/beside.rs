@@ -8,8 +8,11 @@
 
 mod calls;
 mod compare;
+mod data;
 mod fence_agents;
 mod known;
+mod namespaces;
+pub(crate) mod patroni;
 mod play;
 mod sequence;
 mod side;
@@ -30,7 +33,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     path::{Path, PathBuf},
     thread,
-    time::Instant,
+    time::{Instant, UNIX_EPOCH},
 };
 
 const SEQUENCES: &str = "tests/suites/src/beside/sequences";
@@ -226,6 +229,12 @@ fn both<T: Send>(one: impl FnOnce() -> T + Send, other: impl FnOnce() -> T) -> (
             Err(panic) => std::panic::resume_unwind(panic),
         }
     })
+}
+
+fn now_ms() -> u64 {
+    UNIX_EPOCH
+        .elapsed()
+        .map_or(0, |time| time.as_millis() as u64)
 }
 
 fn in_words(found: &Difference) -> String {

@@ -40,7 +40,7 @@ enum Task {
     Differential(differential::DifferentialArgs),
     /// Run the same steps on Debian's Pacemaker and on our cluster, and compare the calls to the agents.
     Beside(beside::BesideArgs),
-    /// Play the same overlapping faults on Debian's Pacemaker and on our cluster, and compare the time without service.
+    /// Play the same overlapping faults on Debian's Pacemaker and on our cluster, and compare the time without service; or play them on a database, and check its writes.
     Storms(beside::storms::StormsArgs),
     /// Run ordinary days of an administrator in a lab without faults, and check the nodes after every step.
     Days(days::DaysArgs),
@@ -60,7 +60,7 @@ enum Task {
     Bench {
         /// What to measure.
         what: Benchmark,
-        /// For `stalls`: measure only the rows whose names contain this text.
+        /// For `stalls` and `patroni`: measure only the rows whose names contain this text.
         #[arg(
             long,
             value_name = "TEXT",
@@ -68,9 +68,9 @@ enum Task {
             hide_default_value = true
         )]
         only: String,
-        /// Number of runs.
-        #[arg(long, default_value_t = 10)]
-        runs: u32,
+        /// Number of runs [default: 10, and 5 for `patroni`].
+        #[arg(long)]
+        runs: Option<u32>,
         #[command(flatten)]
         peer: bench_scheduler::Peer,
     },
@@ -97,6 +97,8 @@ enum Benchmark {
     Scheduler,
     /// The longest stall that is ridden out and the time to fail over, beside Debian's Pacemaker and keepalived.
     Stalls,
+    /// The time without writes to PostgreSQL in a power loss, a switchover, a restart and a blackout, beside Debian's Patroni.
+    Patroni,
     /// Memory and processor time of an idle node, beside Debian's Pacemaker.
     Idle,
     /// Processor time and memory of every tool on a file with 200 resources, and with 2,000.
@@ -128,10 +130,15 @@ fn main() -> ExitCode {
             runs,
             peer,
         } => {
+            let runs = runs.unwrap_or(match what {
+                Benchmark::Patroni => 5,
+                _ => 10,
+            });
             return match what {
                 Benchmark::Cluster => bench_cluster::cluster(runs),
                 Benchmark::Scheduler => bench_scheduler::scheduler(runs, peer),
                 Benchmark::Stalls => beside::stalls::stalls(runs, &only),
+                Benchmark::Patroni => beside::patroni::patroni(runs, &only),
                 Benchmark::Idle => beside::stalls::idle(),
                 Benchmark::Tools => bench_tools::tools(runs),
                 Benchmark::Sizes => bench_cluster::sizes(runs),

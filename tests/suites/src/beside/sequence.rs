@@ -54,6 +54,24 @@ pub(crate) struct Item {
     pub(crate) xml: String,
 }
 
+impl Item {
+    /// Returns what lets a cluster fence with the lab's switch.
+    pub(crate) fn fencing() -> [Self; 2] {
+        let socket = r#"<nvpair id="socket" name="socket" value="/run/lab/fence.sock"/>"#;
+        let device = format!(
+            r#"<primitive id="power" class="stonith" type="{FENCE_AGENT}"><instance_attributes id="switch">{socket}</instance_attributes></primitive>"#
+        );
+        let enabled = r#"<nvpair id="stonith-enabled" name="stonith-enabled" value="true"/>"#;
+        let options =
+            format!(r#"<cluster_property_set id="fencing">{enabled}</cluster_property_set>"#);
+        [("resources", device), ("crm_config", options)].map(|(section, xml)| Self {
+            section,
+            id: String::new(),
+            xml,
+        })
+    }
+}
+
 /// A step and its line in the text.
 #[derive(Debug)]
 pub(crate) struct Step {

@@ -82,6 +82,8 @@ pub(crate) struct Setup {
     pub(crate) token_ms: Option<u64>,
     /// The size of each node's own disk, if it has one.
     pub(crate) disk_mib: Option<u32>,
+    /// Whether the lab has a further machine, for a client.
+    pub(crate) has_guest: bool,
 }
 
 impl Setup {
@@ -89,6 +91,7 @@ impl Setup {
         nodes: &NODES,
         token_ms: None,
         disk_mib: None,
+        has_guest: false,
     };
 }
 
@@ -150,6 +153,7 @@ impl Side {
             let disk = setup.disk_mib.map(|mib| format!("--disk-mib={mib}"));
             let mut words = vec![nodes.as_str()];
             words.extend(disk.as_deref());
+            words.extend(setup.has_guest.then_some("--guests=1"));
             words.extend((kind == Kind::Peer).then_some("--bare"));
             lab.up(&words, UP_LIMIT)?;
         }
@@ -193,6 +197,10 @@ impl Side {
             Kind::Ours => "shared/agents/beside",
             Kind::Peer => "shared/peer/add/usr/lib/ocf/resource.d/beside",
         })
+    }
+
+    pub(crate) fn nodes(&self) -> &'static [&'static str] {
+        self.setup.nodes
     }
 
     /// The lab's directory.

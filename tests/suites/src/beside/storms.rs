@@ -3,22 +3,32 @@
 //! A seed gives a [`plan`]. It is [`play`]ed on a new [`cluster`] of each kind at the same time, so that both meet the same
 //! load. What the lab and the services have logged is then [`measure`]d. A seed fixes the faults and their times, but not the
 //! races within a cluster.
+//!
+//! A storm with [`data`] is played on our cluster alone, with a real database and a client.
 
 mod cluster;
+mod data;
 mod host;
 mod measure;
 mod plan;
 mod play;
 mod report;
 
-use super::{PEER, both, side::Kind};
+use super::{
+    PEER, both,
+    data::{postgresql, redis},
+    now_ms,
+    side::Kind,
+};
 use crate::{programs, run, tally::Tally};
-use clap::Args;
+use clap::{Args, ValueEnum};
 use cluster::Cluster;
-use plan::Plan;
-use report::{Comparison, Outcome};
+use data::Verdict;
+use plan::{Plan, Server};
+use report::Comparison;
 use std::{
-    env, fs,
+    env, fmt, fs,
+    ops::Range,
     path::{Path, PathBuf},
     process,
     sync::{
@@ -43,9 +53,15 @@ pub(crate) struct StormsArgs {
     /// Number of storms.
     #[arg(long, default_value_t = 50)]
     storms: u32,
-    /// Number of storms that are played at once, each on both clusters.
+    /// Number of storms that are played at once.
     #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u32).range(1..))]
     jobs: u32,
+    /// Play on Systole alone, with this database and a client that checks every acknowledged write.
+    #[arg(long, value_name = "SERVER")]
+    data: Option<Server>,
+    /// Delete one acknowledged write before the check, so that every storm must fail.
+    #[arg(long, requires = "data")]
+    prove: bool,
     /// Print the faults of each storm instead of playing it.
     #[arg(long)]
     list: bool,
@@ -60,51 +76,121 @@ pub(crate) struct StormsArgs {
     program: Option<PathBuf>,
 }
 
+/// The result of one storm.
+trait Judged: fmt::Display + Send {
+    fn has_passed(&self) -> bool;
+
+    /// Whether the logs are worth reading.
+    fn is_bad(&self) -> bool {
+        !self.has_passed()
+    }
+}
+
+impl Judged for Comparison {
+    fn has_passed(&self) -> bool {
+        self.failure().is_none()
+    }
+
+    fn is_bad(&self) -> bool {
+        Comparison::is_bad(self)
+    }
+}
+
+impl Judged for Verdict {
+    fn has_passed(&self) -> bool {
+        self.failures().is_empty()
+    }
+}
+
+impl StormsArgs {
+    fn seeds(&self) -> Range<u64> {
+        u64::from(self.seed)..u64::from(self.seed) + u64::from(self.storms)
+    }
+
+    fn plan(&self, seed: u64) -> Plan {
+        match self.data {
+            Some(server) => Plan::with_data(seed, server),
+            None => Plan::of(seed),
+        }
+    }
+
+    /// Returns the command that plays one of the storms again.
+    fn replay(&self, seed: u64, program: &Path) -> String {
+        let server = self.data.and_then(|server| server.to_possible_value());
+        let data = server.map(|server| format!(" --data {}", server.get_name()));
+        format!(
+            "cargo xtask storms{} --seed {seed} --storms 1 --all-logs --program {}",
+            data.unwrap_or_default(),
+            program.display()
+        )
+    }
+}
+
 /// Plays the storms, prints each result as it comes, and then the totals.
 pub(crate) fn storms(args: &StormsArgs, tally: &mut Tally) {
-    let seeds = u64::from(args.seed)..u64::from(args.seed) + u64::from(args.storms);
     if args.list {
-        return seeds.for_each(|seed| println!("{}", Plan::of(seed)));
+        return args
+            .seeds()
+            .for_each(|seed| println!("{}", args.plan(seed)));
     }
     let (program, logs) = match prepare(args) {
         Ok(paths) => paths,
         Err(e) => return tally.check(&format!("storms: {e}"), false),
     };
+    if args.data.is_some() {
+        let play = |plan: &Plan, logs: &Path| with_data(plan, &program, logs, args.prove);
+        data::print_totals(&play_all(args, &program, &logs, tally, play));
+    } else {
+        let play = |plan: &Plan, logs: &Path| compare(plan, &program, logs);
+        report::print_totals(&play_all(args, &program, &logs, tally, play));
+    }
+}
+
+/// Plays the storms side by side, and returns the results of those that could be played.
+fn play_all<T: Judged>(
+    args: &StormsArgs,
+    program: &Path,
+    logs: &Path,
+    tally: &mut Tally,
+    play: impl Fn(&Plan, &Path) -> Result<T, String> + Sync,
+) -> Vec<T> {
+    let seeds = args.seeds();
     let next = AtomicU64::new(seeds.start);
     let take = || Some(next.fetch_add(1, Ordering::Relaxed)).filter(|seed| seeds.contains(seed));
     let (finished, results) = mpsc::channel();
     let mut all = Vec::new();
     thread::scope(|scope| {
         for job in 0..args.jobs.min(args.storms) {
-            let (finished, program, logs) = (finished.clone(), &program, &logs);
+            let (finished, play) = (finished.clone(), &play);
             scope.spawn(move || {
                 thread::sleep(STAGGER * job);
-                while let Some(plan) = take().map(Plan::of) {
+                while let Some(plan) = take().map(|seed| args.plan(seed)) {
                     let logs = logs.join(plan.seed.to_string());
-                    let result = compare(&plan, program, &logs);
+                    let result = play(&plan, &logs);
                     let _ = finished.send((plan, logs, result));
                 }
             });
         }
         drop(finished);
         for (plan, logs, result) in results {
-            tally.check(
-                &plan.to_string(),
-                result.as_ref().is_ok_and(|both| both.failure().is_none()),
-            );
+            let has_passed = result.as_ref().is_ok_and(T::has_passed);
+            tally.check(&plan.to_string(), has_passed);
             match &result {
-                Ok(comparison) => print!("{comparison}"),
+                Ok(judged) => print!("{judged}"),
                 Err(e) => println!("       not played: {e}"),
             }
-            if args.all_logs || result.as_ref().map_or(true, Comparison::is_bad) {
+            if args.all_logs || result.as_ref().map_or(true, T::is_bad) {
                 println!("       logs: {}", logs.display());
             } else {
                 let _ = fs::remove_dir_all(logs);
             }
+            if !has_passed {
+                println!("       replay: {}", args.replay(plan.seed, program));
+            }
             all.extend(result);
         }
     });
-    report::print_totals(&all);
+    all
 }
 
 /// Checks the machine. Returns the executable, and a new folder for the logs.
@@ -112,8 +198,14 @@ fn prepare(args: &StormsArgs) -> Result<(PathBuf, PathBuf), String> {
     if !run::is_root() {
         return Err("needs root".into());
     }
-    let missing: Vec<_> = PEER
-        .into_iter()
+    let servers: &[&str] = match args.data {
+        None => &PEER,
+        Some(Server::Redis) => &[redis::PROGRAM],
+        Some(Server::Postgresql) => postgresql::programs().map(|_| &[])?,
+    };
+    let missing: Vec<_> = servers
+        .iter()
+        .copied()
         .chain(TOOLS)
         .filter(|name| !run::exists(name))
         .collect();
@@ -131,16 +223,18 @@ fn prepare(args: &StormsArgs) -> Result<(PathBuf, PathBuf), String> {
         .logs
         .clone()
         .unwrap_or_else(|| run::target().join("storms"));
-    let logs = above.join(format!("run-{}", measure::now_ms()));
+    let logs = above.join(format!("run-{}", now_ms()));
     fs::create_dir_all(&logs).map_err(|e| format!("{}: {e}", logs.display()))?;
     Ok((program, logs))
 }
 
 fn compare(plan: &Plan, program: &Path, logs: &Path) -> Result<Comparison, String> {
     let on = |kind, name: &str| {
-        let dir = env::temp_dir().join(format!("storm-{}-{}-{name}", process::id(), plan.seed));
-        let played = Cluster::up(kind, plan, program, &dir)
-            .and_then(|cluster| play_and_save(&cluster, plan, &logs.join(name)));
+        let played = on_new_cluster(kind, plan, program, &logs.join(name), |cluster| {
+            cluster.configure(plan)?;
+            cluster.arm(plan)?;
+            play::play(cluster, plan)
+        });
         played.map_err(|e| format!("{name}: {e}"))
     };
     let (peer, ours) = both(|| on(Kind::Peer, "pacemaker"), || on(Kind::Ours, "systole"));
@@ -151,11 +245,23 @@ fn compare(plan: &Plan, program: &Path, logs: &Path) -> Result<Comparison, Strin
     })
 }
 
-/// Plays a storm on one cluster, and saves its logs whatever happens.
-fn play_and_save(cluster: &Cluster, plan: &Plan, logs: &Path) -> Result<Outcome, String> {
-    let outcome = cluster
-        .configure(plan)
-        .and_then(|()| play::play(cluster, plan));
+fn with_data(plan: &Plan, program: &Path, logs: &Path, prove: bool) -> Result<Verdict, String> {
+    on_new_cluster(Kind::Ours, plan, program, logs, |cluster| {
+        data::play(cluster, plan, prove, logs)
+    })
+}
+
+/// Boots a cluster for a storm, lets `play` use it, and saves its logs whatever happens.
+fn on_new_cluster<T>(
+    kind: Kind,
+    plan: &Plan,
+    program: &Path,
+    logs: &Path,
+    play: impl FnOnce(&Cluster) -> Result<T, String>,
+) -> Result<T, String> {
+    let dir = env::temp_dir().join(format!("storm-{}-{}-{kind:?}", process::id(), plan.seed));
+    let cluster = Cluster::up(kind, plan, program, &dir)?;
+    let outcome = play(&cluster);
     cluster
         .save_logs(plan, logs)
         .map_err(|e| format!("{}: {e}", logs.display()))?;

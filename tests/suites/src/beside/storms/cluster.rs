@@ -6,7 +6,9 @@ use super::{
     plan::{Fault, Node, Plan},
 };
 use crate::beside::{
-    sequence::{FENCE_AGENT, Item},
+    data::ADDRESS,
+    namespaces, now_ms,
+    sequence::Item,
     side::{Kind, Setup, Side, are_online, wait},
 };
 use serde_json::{Value, json};
@@ -38,12 +40,13 @@ impl Cluster {
         let setup = Setup {
             nodes: plan.nodes,
             disk_mib: Some(DISK_MIB),
+            has_guest: plan.data.is_some(),
             ..Setup::USUAL
         };
         Side::up_with(kind, program, dir, false, setup).map(|side| Self { side })
     }
 
-    /// Returns when the services run, and everything is ready for the first fault.
+    /// Prepares disks and fencing. Unless the storm has data, it also adds the services and returns when they run.
     pub(super) fn configure(&self, plan: &Plan) -> Result<(), String> {
         for node in plan
             .nodes
@@ -52,13 +55,21 @@ impl Cluster {
         {
             self.replace_disk(node, plan)?;
         }
+        if plan.data.is_some() {
+            return self.side.load(&Item::fencing());
+        }
         self.side.add_agent("Storm", include_str!("service.sh"))?;
         self.side.load(&configuration(plan))?;
         if !wait(LIMIT, || {
-            measure::measure(plan, &self.events(), 0..measure::now_ms()).serves
+            measure::measure(plan, &self.events(), 0..now_ms()).serves
         }) {
             return Err("the services did not start".into());
         }
+        Ok(())
+    }
+
+    /// Returns when a cluster whose services run is ready for the first fault.
+    pub(super) fn arm(&self, plan: &Plan) -> Result<(), String> {
         for node in plan.nodes {
             self.ask(json!({"op": "hold-boot", "node": node, "hold": true}))?;
         }
@@ -137,6 +148,12 @@ impl Cluster {
         Ok(plan.nodes.iter().copied().filter(is_so).collect())
     }
 
+    /// Returns the node that has the floating address of a storm with data.
+    pub(super) fn address_holder(&self) -> Option<Node> {
+        let has_it = |node: &Node| namespaces::has_address(self.side.dir(), node, ADDRESS);
+        self.side.nodes().iter().copied().find(has_it)
+    }
+
     /// Whether each of these nodes sees all of them online.
     pub(super) fn is_whole(&self, nodes: &[Node]) -> bool {
         nodes
@@ -151,8 +168,11 @@ impl Cluster {
 
     /// Logs something that the lab does not know of.
     pub(super) fn log(&self, event: &str, node: Node) -> Result<(), String> {
-        let line = json!({"wall_ms": measure::now_ms(), "event": event, "node": node});
-        let file = File::options().append(true).open(self.journal());
+        let line = json!({"wall_ms": now_ms(), "event": event, "node": node});
+        let file = File::options()
+            .append(true)
+            .create(true)
+            .open(self.journal());
         file.and_then(|mut file| file.write_all(format!("{line}\n").as_bytes()))
             .map_err(|e| format!("{}: {e}", self.journal().display()))
     }
@@ -181,6 +201,18 @@ impl Cluster {
             .concat()
     }
 
+    /// Returns what the database server of a node has logged. PostgreSQL begins a new file at each start.
+    fn server_log(&self, node: Node) -> String {
+        let own = self.side.dir().join("nodes").join(node);
+        let files = fs::read_dir(own.join("postgresql/server-log"))
+            .into_iter()
+            .flatten();
+        let mut logs = Vec::from_iter(files.flatten().map(|file| file.path()));
+        logs.sort();
+        logs.push(own.join("redis/log"));
+        logs.iter().map(|log| read(log)).collect()
+    }
+
     /// Saves the timeline, and the log and status of each node.
     pub(super) fn save_logs(&self, plan: &Plan, to: &Path) -> io::Result<()> {
         fs::create_dir_all(to)?;
@@ -191,10 +223,16 @@ impl Cluster {
         fs::copy(self.side.dir().join("lab.log"), to.join("lab.log"))?;
         let status = match self.side.kind {
             Kind::Peer => "timeout 5 crm_mon -1rf",
+            Kind::Ours if plan.data.is_some() => {
+                "timeout 10 systole status; ls -l /run/node/postgresql 2>/dev/null; timeout 5 cibadmin --query"
+            }
             Kind::Ours => "timeout 10 systole status",
         };
         for node in plan.nodes {
             fs::write(to.join(format!("{node}.log")), self.node_log(node))?;
+            if plan.data.is_some() {
+                fs::write(to.join(format!("{node}.server.log")), self.server_log(node))?;
+            }
             // A storm that was broken off may have left the node paused.
             if self
                 .ask(json!({"op": "pause", "node": node, "paused": false}))
@@ -220,21 +258,19 @@ fn timeline(lines: &str) -> String {
     let mut events: Vec<Value> = lines.lines().flat_map(serde_json::from_str).collect();
     events.sort_by_key(|event| event["wall_ms"].as_u64());
     let line = |event: &Value| {
-        let ms = event["wall_ms"].as_u64().unwrap_or(0);
-        let (hour, minute, second) = (
-            ms / 3_600_000 % 24,
-            ms / 60_000 % 60,
-            (ms % 60_000) as f64 / 1e3,
-        );
+        let time = time_of_day(event["wall_ms"].as_u64().unwrap_or(0));
         let words = ["node", "event", "resource", "detail"]
             .iter()
             .filter_map(|key| event[key].as_str());
-        format!(
-            "{hour:02}:{minute:02}:{second:06.3} {}\n",
-            Vec::from_iter(words).join(" ")
-        )
+        format!("{time} {}\n", Vec::from_iter(words).join(" "))
     };
     events.iter().map(line).collect()
+}
+
+/// Returns the time of day in UTC for milliseconds since the epoch.
+pub(super) fn time_of_day(ms: u64) -> String {
+    let (hour, minute) = (ms / 3_600_000 % 24, ms / 60_000 % 60);
+    format!("{hour:02}:{minute:02}:{:06.3}", (ms % 60_000) as f64 / 1e3)
 }
 
 /// The services begin on the same nodes in both clusters, and do not move back. Their failures expire.
@@ -264,17 +300,9 @@ fn configuration(plan: &Plan) -> Vec<Item> {
         ),
     );
     if plan.fencing {
-        let socket = block("instance_attributes", &[("socket", "/run/lab/fence.sock")]);
-        add(
-            "resources",
-            format!(
-                r#"<primitive id="power" class="stonith" type="{FENCE_AGENT}">{socket}</primitive>"#
-            ),
-        );
-        add(
-            "crm_config",
-            block("cluster_property_set", &[("stonith-enabled", "true")]),
-        );
+        for item in Item::fencing() {
+            add(item.section, item.xml);
+        }
     } else {
         add(
             "crm_config",

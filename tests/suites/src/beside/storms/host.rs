@@ -1,10 +1,10 @@
 //! Faults of a node's disk and kernel. They are injected from outside, so they also begin and end while the node is paused.
 
 use super::plan::Node;
-use nix::sys::socket::{getsockopt, sockopt::PeerCredentials};
+use crate::beside::namespaces::{self, listener};
 use std::{
     io::{self, BufRead, BufReader},
-    os::unix::{net::UnixStream, process::CommandExt},
+    os::unix::process::CommandExt,
     path::Path,
     process::{Child, Command, Stdio},
 };
@@ -95,13 +95,7 @@ impl Host<'_> {
     }
 
     fn first_process(self) -> io::Result<String> {
-        listener(
-            &self
-                .lab
-                .join("nodes")
-                .join(self.node)
-                .join("run/lab-init.sock"),
-        )
+        namespaces::first_process(self.lab, self.node)
     }
 }
 
@@ -134,11 +128,4 @@ impl Drop for HostFault {
         // Waiting closes the shell's input.
         let _ = self.0.wait();
     }
-}
-
-/// Returns the id of the process that listens at a socket.
-fn listener(socket: &Path) -> io::Result<String> {
-    Ok(getsockopt(&UnixStream::connect(socket)?, PeerCredentials)?
-        .pid()
-        .to_string())
 }

@@ -2,7 +2,7 @@
 
 use super::plan::{NAMES, Node, Plan};
 use serde_json::Value;
-use std::{collections::BTreeSet, ops::Range, time::UNIX_EPOCH};
+use std::{collections::BTreeSet, ops::Range};
 
 /// The services of every storm.
 pub(super) const SERVICES: [&str; 3] = ["one", "two", "three"];
@@ -102,12 +102,6 @@ pub(super) fn measure(plan: &Plan, events: &[Event], storm_ms: Range<u64>) -> Fi
     figures.add_time(&state, storm_ms.end.saturating_sub(last_ms));
     figures.serves = state.serves_all() && state.active.len() == SERVICES.len();
     figures
-}
-
-pub(super) fn now_ms() -> u64 {
-    UNIX_EPOCH
-        .elapsed()
-        .map_or(0, |time| time.as_millis() as u64)
 }
 
 impl Figures {
@@ -216,6 +210,7 @@ mod tests {
             seed: 0,
             nodes: &NAMES[..2],
             fencing: true,
+            data: None,
             steps: vec![pause],
         };
         let before = [

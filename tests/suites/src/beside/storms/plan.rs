@@ -1,12 +1,31 @@
 //! What happens in a storm, and when: a pure function of the seed.
 
 use crate::differential::generator::dice::Dice;
+use clap::ValueEnum;
 use std::fmt;
 
 /// The lab's names for its first nodes.
 pub(super) const NAMES: [&str; 5] = ["alpha", "beta", "gamma", "delta", "epsilon"];
 
 pub(super) type Node = &'static str;
+
+/// In a storm with data, this stands for the node that has the primary when a step begins.
+pub(super) const PRIMARY: Node = "primary";
+
+/// The database of a storm with data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(super) enum Server {
+    Postgresql,
+    Redis,
+}
+
+/// What a storm with data runs instead of the three usual services.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Data {
+    pub(super) server: Server,
+    /// Whether PostgreSQL's commits wait while no standby is left.
+    pub(super) commits_wait: bool,
+}
 
 /// What happens to a node while a step lasts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,6 +57,10 @@ pub(super) enum Fault {
     NoFork,
     /// Its controller is killed once, as by the OOM killer.
     DaemonKilled,
+    /// The main process of its database server gets SIGKILL.
+    ServerKilled,
+    /// An administrator moves the primary to it, or to the next node if it has the primary already.
+    Move,
 }
 
 /// One fault. Times are counted from the beginning of the storm.
@@ -55,6 +78,7 @@ pub(super) struct Plan {
     pub(super) nodes: &'static [Node],
     /// Without fencing, the cluster is a pair with `no-quorum-policy=ignore`.
     pub(super) fencing: bool,
+    pub(super) data: Option<Data>,
     /// In the order in which they begin.
     pub(super) steps: Vec<Step>,
 }
@@ -64,17 +88,40 @@ impl Plan {
         let dice = &mut Dice::new(seed);
         let nodes = &NAMES[..pick(dice, &[2, 2, 2, 3, 3, 3, 4, 5])];
         let fencing = nodes.len() > 2 || dice.percent(75);
+        Self::draw(dice, seed, nodes, fencing, None)
+    }
+
+    /// A storm with data has two or three nodes and fencing. It aims at the primary more often, and every node returns.
+    pub(super) fn with_data(seed: u64, server: Server) -> Self {
+        let dice = &mut Dice::new(seed);
+        let nodes = &NAMES[..pick(dice, &[2, 3])];
+        let data = Data {
+            server,
+            commits_wait: dice.percent(33) && server == Server::Postgresql,
+        };
+        Self::draw(dice, seed, nodes, true, Some(data))
+    }
+
+    fn draw(
+        dice: &mut Dice,
+        seed: u64,
+        nodes: &'static [Node],
+        fencing: bool,
+        data: Option<Data>,
+    ) -> Self {
         let mut plan = Self {
             seed,
             nodes,
             fencing,
+            data,
             steps: Vec::new(),
         };
         let mut at_s = 0;
         for _ in 0..dice.range(3, 5) {
-            at_s = match dice.below(20) {
-                0 => plan.add_full_stop(dice, Fault::PowerLoss, at_s),
-                1 => plan.add_full_stop(dice, Fault::Stop, at_s),
+            at_s = match (dice.below(20), data) {
+                (0, _) | (2, Some(_)) => plan.add_full_stop(dice, Fault::PowerLoss, at_s),
+                (1, _) => plan.add_full_stop(dice, Fault::Stop, at_s),
+                (3..12, Some(_)) => plan.add_fault_of_primary(dice, at_s),
                 _ => plan.add_fault(dice, at_s),
             };
             at_s += pick(dice, &[0, 1, 2, 7, 9, 14]);
@@ -134,13 +181,21 @@ impl Plan {
             DiskFull, DiskHangs, NoFork, DaemonKilled,
         ];
         let fault = pick(dice, &faults);
-        let lasts_s = match fault {
-            Destroyed | DaemonKilled => 0,
-            NoFork => 8,
-            DiskHangs => 40,
-            _ => pick(dice, &[3, 5, 12, 20, 30]),
+        self.add(fault, node, at_s, at_s + duration_s(dice, fault));
+        at_s
+    }
+
+    /// Adds one fault that costs the primary its role, and returns when it begins.
+    fn add_fault_of_primary(&mut self, dice: &mut Dice, at_s: u64) -> u64 {
+        use Fault::*;
+        #[rustfmt::skip] // a list
+        let faults = [ServerKilled, ServerKilled, ServerKilled, Move, Move, PowerLoss, PowerLoss, Crash, Isolated];
+        let fault = pick(dice, &faults);
+        let node = match fault {
+            Move => pick(dice, self.nodes),
+            _ => PRIMARY,
         };
-        self.add(fault, node, at_s, at_s + lasts_s);
+        self.add(fault, node, at_s, at_s + duration_s(dice, fault));
         at_s
     }
 
@@ -169,14 +224,14 @@ impl Plan {
         down_s
     }
 
-    /// Whether a majority, or one node of a pair, survives if one more is destroyed.
+    /// Whether a majority, or one node of a pair, survives if one more is destroyed. A storm with data destroys none.
     fn can_spare_a_node(&self) -> bool {
         let needed = if self.nodes.len() == 2 {
             1
         } else {
             self.nodes.len() / 2 + 1
         };
-        self.survivors().len() > needed
+        self.data.is_none() && self.survivors().len() > needed
     }
 
     fn add(&mut self, fault: Fault, node: Node, from_s: u64, until_s: u64) {
@@ -197,7 +252,8 @@ impl Step {
             SwitchDown => true,
             Cut(other) | OneWay(other) => node == self.node || node == other,
             Pause | Isolated | DiskFull | DiskHangs | DaemonKilled => node == self.node,
-            Crash | Silence | PowerLoss | Destroyed | Stop | DeviceDown | NoFork => false,
+            Crash | Silence | PowerLoss | Destroyed | Stop | DeviceDown | NoFork | ServerKilled
+            | Move => false,
         }
     }
 }
@@ -205,10 +261,22 @@ impl Step {
 impl fmt::Display for Plan {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let fencing = if self.fencing { "" } else { " without fencing" };
+        let data = match self.data {
+            None => "",
+            Some(Data {
+                server: Server::Redis,
+                ..
+            }) => " with Redis",
+            Some(Data {
+                commits_wait: false,
+                ..
+            }) => " with PostgreSQL",
+            Some(_) => " with PostgreSQL whose commits wait for a standby",
+        };
         let steps: Vec<_> = self.steps.iter().map(Step::to_string).collect();
         write!(
             f,
-            "storm {}, {} nodes{fencing}: {}",
+            "storm {}, {} nodes{fencing}{data}: {}",
             self.seed,
             self.nodes.len(),
             steps.join(", ")
@@ -227,6 +295,7 @@ impl fmt::Display for Step {
         match fault {
             Fault::Cut(other) => write!(f, "Cut {node}<->{other}"),
             Fault::OneWay(other) => write!(f, "Cut {node}->{other}"),
+            Fault::Move => write!(f, "Move to {node}"),
             Fault::SwitchDown => write!(f, "{fault:?}"),
             _ => write!(f, "{fault:?} {node}"),
         }?;
@@ -234,6 +303,16 @@ impl fmt::Display for Step {
             true => write!(f, " at {from_s} s"),
             false => write!(f, " {from_s}-{until_s} s"),
         }
+    }
+}
+
+fn duration_s(dice: &mut Dice, fault: Fault) -> u64 {
+    use Fault::*;
+    match fault {
+        Destroyed | DaemonKilled | ServerKilled | Move => 0,
+        NoFork => 8,
+        DiskHangs => 40,
+        _ => pick(dice, &[3, 5, 12, 20, 30]),
     }
 }
 
@@ -251,6 +330,14 @@ mod tests {
             assert!(plan.steps.is_sorted_by_key(|step| step.from_s), "{plan}");
             let (left, all) = (plan.survivors().len(), plan.nodes.len());
             assert!(2 * left > all || (left, all) == (1, 2), "{plan}");
+        }
+    }
+
+    #[test]
+    fn a_storm_with_data_has_fencing_and_gets_all_its_nodes_back() {
+        for plan in (0..1_000).map(|seed| Plan::with_data(seed, Server::Postgresql)) {
+            assert!(plan.steps.is_sorted_by_key(|step| step.from_s), "{plan}");
+            assert!(plan.fencing && plan.survivors() == plan.nodes, "{plan}");
         }
     }
 }

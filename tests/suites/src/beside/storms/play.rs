@@ -1,15 +1,19 @@
 //! Plays a plan on one cluster: begins and ends each fault on time, lets nodes boot slowly, and waits for the recovery.
 //!
-//! It never does what only an administrator would. A node that the cluster leaves off stays off, and nothing is cleaned up.
+//! It never repairs what only an administrator could. A node that the cluster leaves off stays off, and nothing is cleaned up.
 
 use super::{
     cluster::Cluster,
     host::HostFault,
-    measure::{Change, Figures, measure, now_ms},
-    plan::{Fault, Node, Plan, Step},
+    measure::{Change, measure},
+    plan::{Fault, Node, PRIMARY, Plan, Server, Step},
     report::Outcome,
 };
-use crate::beside::side::Kind;
+use crate::beside::{
+    data::{SERVICE, postgresql, redis},
+    namespaces, now_ms,
+    side::Kind,
+};
 use serde_json::json;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -27,7 +31,38 @@ const RECOVERY_MS: u64 = 90_000;
 const QUIET_MS: u64 = 12_000;
 const TICK: Duration = Duration::from_millis(200);
 
+/// A moment at which a storm may end.
+#[derive(Clone, Copy)]
+pub(super) struct Moment {
+    /// When the storm began.
+    pub(super) began_ms: u64,
+    /// Whether the time for the recovery is over, so that the storm must end.
+    pub(super) is_over: bool,
+}
+
+/// Plays a storm on the usual services.
 pub(super) fn play(cluster: &Cluster, plan: &Plan) -> Result<Outcome, String> {
+    play_until(cluster, plan, RECOVERY_MS, |moment| {
+        let figures = measure(plan, &cluster.events(), moment.began_ms..now_ms());
+        if !moment.is_over && !figures.serves {
+            return None;
+        }
+        let is_whole = cluster.is_whole(&plan.survivors());
+        (moment.is_over || is_whole).then(|| Outcome {
+            figures,
+            is_whole,
+            has_panicked: plan.nodes.iter().any(|node| cluster.has_panicked(node)),
+        })
+    })
+}
+
+/// Plays a storm until `outcome` returns one. It is asked while the cluster is quiet, and `recovery_ms` after the last fault.
+pub(super) fn play_until<T>(
+    cluster: &Cluster,
+    plan: &Plan,
+    recovery_ms: u64,
+    mut outcome: impl FnMut(Moment) -> Option<T>,
+) -> Result<T, String> {
     thread::scope(|scope| {
         let mut player = Player {
             cluster,
@@ -39,19 +74,14 @@ pub(super) fn play(cluster: &Cluster, plan: &Plan) -> Result<Outcome, String> {
             powered_ms: BTreeMap::new(),
             stopped: BTreeSet::new(),
         };
-        let end_ms = player.began_ms + plan.end_s() * 1_000 + RECOVERY_MS;
+        let began_ms = player.began_ms;
+        let end_ms = began_ms + plan.end_s() * 1_000 + recovery_ms;
         loop {
             player.tick()?;
             let is_over = now_ms() >= end_ms;
-            if is_over || player.is_quiet() && player.figures().serves {
-                let (figures, is_whole) = (player.figures(), cluster.is_whole(&plan.survivors()));
-                if is_over || is_whole {
-                    let has_panicked = plan.nodes.iter().any(|node| cluster.has_panicked(node));
-                    return Ok(Outcome {
-                        figures,
-                        is_whole,
-                        has_panicked,
-                    });
+            if is_over || player.is_quiet() {
+                if let Some(outcome) = outcome(Moment { began_ms, is_over }) {
+                    return Ok(outcome);
                 }
                 sleep(TICK * 5);
             }
@@ -84,7 +114,8 @@ impl Player<'_, '_> {
             .filter(|(step, _)| step.from_s <= now_s)
         {
             self.waiting = rest;
-            self.begin(*step).map_err(|e| format!("{step}: {e}"))?;
+            let step = self.aim(*step)?;
+            self.begin(step).map_err(|e| format!("{step}: {e}"))?;
         }
         let is_over = |step: &Step| step.until_s <= now_s && step.fault != Fault::Destroyed;
         while let Some(at) = self.active.iter().position(|(step, _)| is_over(step)) {
@@ -94,6 +125,22 @@ impl Player<'_, '_> {
         }
         self.finish_boots()?;
         self.start_daemons()
+    }
+
+    /// Chooses the node of a step that depends on where the primary is. While there is none, a running node takes its place.
+    fn aim(&self, step: Step) -> Result<Step, String> {
+        let nodes = self.plan.nodes;
+        let node = if step.node == PRIMARY {
+            let running = self.cluster.nodes_that_are("running", self.plan)?;
+            self.cluster.address_holder().or(running.first().copied())
+        } else if step.fault == Fault::Move && self.cluster.address_holder() == Some(step.node) {
+            let onwards = nodes.iter().skip_while(|node| **node != step.node);
+            onwards.copied().nth(1)
+        } else {
+            Some(step.node)
+        };
+        let node = node.unwrap_or(nodes[0]);
+        Ok(Step { node, ..step })
     }
 
     fn begin(&mut self, step: Step) -> Result<(), String> {
@@ -111,6 +158,7 @@ impl Player<'_, '_> {
         let mut held = None;
         match step.fault {
             Cut(_) | OneWay(_) | Isolated | SwitchDown | DeviceDown => self.drop_packets(step)?,
+            Move => self.move_primary(step.node)?,
             PowerLoss | Destroyed => {
                 self.keep_off(step.node, true)?;
                 self.cluster.tell("off", step.node)?;
@@ -142,6 +190,10 @@ impl Player<'_, '_> {
                 Kind::Peer => "/run/lab/bin/systole lab crash-program pacemaker-controld",
                 Kind::Ours => "/run/lab/bin/systole lab crash-program crmd",
             })?,
+            Fault::ServerKilled => match self.server_process(node) {
+                Some(pid) => signal(&format!("kill -9 {pid}"))?,
+                None => self.cluster.log("has no server to kill", node)?,
+            },
             // Filling a disk that hangs would block the player.
             Fault::DiskFull if !self.has(Fault::DiskHangs, node) => {
                 return self.hold(step, || host.fill_disk()).map(Some);
@@ -154,6 +206,35 @@ impl Player<'_, '_> {
             _ => {}
         }
         Ok(None)
+    }
+
+    fn server_process(&self, node: Node) -> Option<u32> {
+        let (pid_file, program) = match self.plan.data?.server {
+            Server::Postgresql => (postgresql::PID_FILE, postgresql::PROGRAM),
+            Server::Redis => (redis::PID_FILE, redis::PROGRAM),
+        };
+        namespaces::running_process(self.cluster.side.dir(), node, pid_file, program)
+    }
+
+    /// Gives the command on a node that can take it, and does not wait for the answer. In a storm, it may well be refused.
+    fn move_primary(&self, to: Node) -> Result<(), String> {
+        let cluster = self.cluster;
+        let mut running = cluster.nodes_that_are("running", self.plan)?.into_iter();
+        let answers = |node: &Node| !self.has(Fault::Pause, node) && !self.stopped.contains(node);
+        let Some(node) = running.find(answers) else {
+            return cluster.log("no node can take the command", to);
+        };
+        self.scope.spawn(move || {
+            let command =
+                format!("systole service move {SERVICE} {to} --yes --hold 0 --timeout 30s");
+            let ended = cluster.side.run(node, &command);
+            let (code, text) = (ended.exit_code(), ended.text.trim());
+            let _ = cluster.log(
+                &format!("the move ends with exit code {code}: {text}"),
+                node,
+            );
+        });
+        Ok(())
     }
 
     /// Keeps a fault of the host until the sender is dropped. A disk also stops hanging when its node is going down, because
@@ -302,10 +383,6 @@ impl Player<'_, '_> {
                 .events()
                 .iter()
                 .all(|event| is_long_ago(event.at_ms))
-    }
-
-    fn figures(&self) -> Figures {
-        measure(self.plan, &self.cluster.events(), self.began_ms..now_ms())
     }
 }
 
