@@ -31,6 +31,8 @@ pub(super) struct Instance<'c> {
     pub(super) call: &'c Call,
     pub(super) server: Server,
     pub(super) state: Locked,
+    /// Clients are waiting for this operation to end, so it does not wait for a server that it starts.
+    pub(super) is_hurried: bool,
     cluster: Option<Cluster>,
 }
 
@@ -92,6 +94,7 @@ impl<'c> Instance<'c> {
             call,
             server: Server { settings },
             state: Locked::take(call)?,
+            is_hurried: false,
             cluster: None,
         })
     }
@@ -174,8 +177,13 @@ impl<'c> Instance<'c> {
         if self.server.postmaster().is_none() {
             self.state.phase = Phase::Idle;
         }
-        // It no longer takes writes, and the next monitor sees to the rest.
-        let followed = self.follow(true, Duration::ZERO);
+        // It no longer takes writes. The standby starts while the next primary is promoted, unless it is to be stopped anyway.
+        let stopping = self.call.meta("notify_stop_uname").unwrap_or_default();
+        let stays = !stopping
+            .split_whitespace()
+            .any(|node| Some(node) == self.call.meta("on_node"));
+        self.is_hurried = true;
+        let followed = self.follow(stays, Duration::ZERO);
         followed.unwrap_or_else(|text| eprintln!("{text}"));
         Ok(())
     }

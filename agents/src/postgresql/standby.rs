@@ -178,6 +178,10 @@ impl Instance<'_> {
             return Ok(false);
         }
         self.directory().make_standby()?;
+        if self.is_hurried {
+            // The instance stays idle until the server is seen, so that one which does not start is tried again.
+            return self.server.start(&[], Instant::now()).map(|()| false);
+        }
         let (until, is_next) = (
             in_seconds(10).min(self.call.after_percent(80)),
             record.primary == me,

@@ -232,7 +232,7 @@ fn an_old_copy_is_promoted_only_by_a_person() {
     // The commits that were given up can still be read.
     let kept = format!("/run/node/postgresql/{}", database.set_aside("alpha")[0]);
     let read = format!(
-        "cd /; rm {kept}/standby.signal && echo 'select count(*) from written' | runuser -u postgres -- {PROGRAMS}/postgres --single -D {kept} postgres"
+        "cd /; rm -f {kept}/standby.signal && echo 'select count(*) from written' | runuser -u postgres -- {PROGRAMS}/postgres --single -D {kept} postgres"
     );
     database.site.cluster.tells(&read, &[r#"count = "200""#]);
 }
