@@ -223,8 +223,11 @@ fn operations(primitive: &Element, metadata: &Metadata, found: &mut Vec<Problem>
     }
 }
 
-/// Reports an operation whose timeout is shorter than the agent recommends.
+/// Reports an operation whose timeout is shorter than the agent recommends. A notification that runs out of time is no failure.
 fn too_short(op: &Element, name: &str, metadata: &Metadata) -> Option<Problem> {
+    if name == "notify" {
+        return None;
+    }
     let given_ms = cib::value::duration_ms(op.attr("timeout")?)?;
     let times = metadata.actions.iter().filter(|a| a.name == name);
     let least_ms = times.filter_map(|a| a.timeout_ms).min()?;
