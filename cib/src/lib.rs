@@ -14,6 +14,7 @@ pub mod fencing;
 pub mod limits;
 pub mod marks;
 mod names;
+pub mod notes;
 pub mod options;
 mod parse;
 pub mod patch;

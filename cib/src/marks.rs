@@ -1,7 +1,7 @@
 //! What drills and rolling maintenances keep in the configuration while they last. These marks are no part of what a person has
 //! configured. Each is a child of a section, and its id is that of its owner, or begins with that and a hyphen.
 
-use crate::{Element, Node};
+use crate::{Element, Node, notes};
 
 /// How the comment in `<configuration>` begins in which `systole config` keeps checksums of what files have set.
 pub const APPLIED: &str = " systole-applied ";
@@ -37,7 +37,7 @@ pub fn is_mark(element: &Element) -> bool {
     is_of(DRILL, id) || is_of(ROLLING, id)
 }
 
-/// Whether two documents have the same configuration, but for marks.
+/// Whether two documents have the same configuration, but for marks and the [notes of agents](crate::notes).
 pub fn are_alike(one: &Element, other: &Element) -> bool {
     fn parts(document: &Element) -> impl Iterator<Item = &Element> {
         let sections = document.children_named("configuration");
@@ -46,5 +46,5 @@ pub fn are_alike(one: &Element, other: &Element) -> bool {
             .flat_map(Element::children);
         parts.filter(|part| !is_mark(part))
     }
-    parts(one).eq(parts(other))
+    parts(&notes::without(one)).eq(parts(&notes::without(other)))
 }

@@ -102,11 +102,11 @@ async fn write_all(
     }
 }
 
-/// The document that was saved last, and how many in a row before it had the same configuration but for [`marks`].
+/// The document that was saved last, and how many in a row before it had the same configuration but for [`marks`] and agents' notes.
 #[derive(Debug, Default)]
 struct Repeats(Option<Element>, usize);
 
-/// Of such a row only the first and the last are kept, or drills would push out the versions that a rollback needs.
+/// Of such a row only the first and the last are kept, or drills and agents would push out the versions that a rollback needs.
 fn save(store: Store, document: Element, so_far: Repeats) -> Result<Repeats, StoreError> {
     let (Repeats(last, count), document) = (so_far, without_status(document));
     let store = store.replacing_older(count >= 2);

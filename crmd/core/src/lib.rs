@@ -30,7 +30,7 @@ pub use member::{
 pub use node::Node;
 pub use protocol::{
     agents, command, confirmation, copies, entry, generation, ids, input, journal, level, message,
-    pause, record, request, settings, software, tolerance, view,
+    pause, record, request, settings, software, tolerance, unsupported, view,
 };
 use protocol::{attributes, cause};
 

@@ -19,4 +19,5 @@ pub mod request;
 pub mod settings;
 pub mod software;
 pub mod tolerance;
+pub mod unsupported;
 pub mod view;

@@ -390,7 +390,13 @@ pub fn origin() -> String {
         "/proc/self/exe" => "systole",
         path => path.rsplit('/').next().unwrap_or_default(),
     };
-    format!("{user}/{tool}")
+    // Somebody who runs an agent by hand has no mark.
+    let resource = std::env::var("OCF_RESOURCE_INSTANCE").ok();
+    let is_marked = std::env::var_os(process::MARK_VARIABLE).is_some_and(|mark| !mark.is_empty());
+    match resource.filter(|_| is_marked) {
+        Some(resource) => format!("{user}/{tool}{}{resource}", crmd_core::record::FOR_AGENT),
+        None => format!("{user}/{tool}"),
+    }
 }
 
 #[cfg(test)]

@@ -162,7 +162,7 @@ impl Apply {
         if self
             .if_version
             .as_ref()
-            .is_some_and(|v| *v != change.version())
+            .is_some_and(|v| *v != change.version() && !earlier::is_unchanged_since(v, &mut source))
         {
             return Err(change::outdated());
         }

@@ -410,3 +410,43 @@ fn copies_of_one_version_conflict_and_apply_again_after_a_rollback() {
     assert_eq!(says("systole config show", 0, ""), shown);
     says("systole config apply /tmp/one.xml", 0, "Applied");
 }
+
+/// SAP HANA's agent stores a time stamp at every monitor.
+#[test]
+#[ignore = "needs a lab"]
+fn the_notes_of_an_agent_do_not_bury_a_persons_change() {
+    let Some(program) = executable("an agent's notes") else {
+        return;
+    };
+    let db = r#"<primitive id="db" class="ocf" provider="systole" type="Dummy"/>"#;
+    let cluster = tests::cluster::Cluster::with(&program, &["--nodes", "2"], db, "");
+    // The stored versions are written at most five times a second.
+    let monitors = |first: u32| {
+        let last = first + 3;
+        cluster.run(&format!("for i in $(seq {first} {last}); do crm_attribute -N alpha -n lpa_ha1_lpt -v $i; sleep 0.3; done"))
+    };
+    monitors(1);
+    cluster.run(
+        r#"systole config show | sed 's/id="db"/& description="second"/' >/run/lab/wanted.xml"#,
+    );
+    let diff = cluster
+        .lab
+        .sh("alpha", "systole config diff --json /run/lab/wanted.xml")
+        .text;
+    let version = serde_json::from_str::<serde_json::Value>(&diff).unwrap()["version"].clone();
+    monitors(11);
+    cluster.run(&format!(
+        "systole config apply --yes --if-version {version} /run/lab/wanted.xml"
+    ));
+    monitors(21);
+    assert_eq!(
+        cluster
+            .run("systole history")
+            .matches("lpa_ha1_lpt")
+            .count(),
+        1
+    );
+    cluster.tells("systole config rollback --yes", &["description"]);
+    let configuration = cluster.run("cibadmin --query --scope configuration");
+    assert!(!configuration.contains("second") && configuration.contains(r#"value="24""#));
+}

@@ -19,7 +19,7 @@ use cib::{
     Element,
     patch::{self, Style},
 };
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 /// Maximum number of changes in one entry.
 const MOST: usize = 128;
@@ -27,11 +27,32 @@ const MOST: usize = 128;
 /// are combined, so that the daemon has time for its other work in between.
 const ELEMENTS: usize = 20_000;
 
+/// Somebody who changes notes again within this time is taken for an agent.
+const REPEATS_WITHIN_S: u64 = 150;
+
 /// Changes that wait, and those in the log that are not committed yet.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Changes {
     waiting: VecDeque<Change>,
     under_way: Vec<(Option<Origin>, RequestId)>,
+    scribes: Scribes,
+}
+
+/// For each node and origin, when it has last changed nothing but the notes of agents, in seconds since the epoch.
+#[derive(Clone, Debug, Default)]
+struct Scribes(BTreeMap<(NodeName, String), i64>);
+
+impl Scribes {
+    /// Takes such a change into account, and returns whether an agent has made it. A script that an agent has left running is
+    /// known only by repeating itself.
+    fn is_agent(&mut self, author: &Author, at_s: i64) -> bool {
+        self.0
+            .retain(|_, last_s| at_s.abs_diff(*last_s) < REPEATS_WITHIN_S);
+        let last = self
+            .0
+            .insert((author.node.clone(), author.origin.clone()), at_s);
+        last.is_some() || author.origin.contains(record::FOR_AGENT)
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -78,10 +99,15 @@ impl Batch {
         }
     }
 
-    /// Says who has changed what.
-    fn records(&self, at_s: i64) -> Vec<Record> {
+    /// Says who has changed what. The notes of agents are left out: they would push people's changes out of the history, and be
+    /// taken for the cause of whatever happens next.
+    fn records(&self, at_s: i64, scribes: &mut Scribes) -> Vec<Record> {
         let after = self.authors.iter().skip(1).map(|next| &next.before);
         let made = self.authors.iter().zip(after.chain([&self.cib]));
+        let made = made.filter(|(author, after)| {
+            !(cib::notes::are_all_that_differs(&author.before, after)
+                && scribes.is_agent(author, at_s))
+        });
         let records = made.map(|(author, after)| {
             let mut what = cib::describe::changes(&author.before, after, record::DETAILS);
             if what.is_empty() {
@@ -233,6 +259,12 @@ impl Lead<'_> {
                 text,
             });
         }
+        if let Some(unsupported) = crate::unsupported::added(cib, &new) {
+            return Err(Refusal {
+                kind: RefusalKind::Invalid,
+                text: unsupported.to_string(),
+            });
+        }
         let listed = self.listable_members();
         evaluate::keep_members_listed(
             cib,
@@ -253,7 +285,7 @@ impl Lead<'_> {
 
     /// Proposes the batch. Refusals may depend on changes in the same batch, so they are answered after it.
     fn commit(&mut self, mut batch: Batch) {
-        let records = batch.records(self.local.now.wall_s);
+        let records = batch.records(self.local.now.wall_s, &mut self.c.work.changes.scribes);
         let refused = batch.refused.into_iter();
         let refused = refused.map(|(origin, refusal)| (origin, Response::Refused(refusal)));
         let old = &self.local.state.cib;

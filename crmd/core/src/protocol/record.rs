@@ -13,6 +13,9 @@ const DETAILS_SHOWN: usize = 4;
 /// The longest detail, in characters.
 const CHARACTERS: usize = 200;
 
+/// What stands in an origin between the tool and the resource whose agent has called it.
+pub const FOR_AGENT: &str = " for the agent of ";
+
 /// Something that a person or program did, or was not allowed to do.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record {

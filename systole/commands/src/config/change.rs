@@ -14,12 +14,15 @@ use crate::{
 use cib::{
     Element, Version, describe,
     edit::{self, Action, EditError, Operation},
-    secrets,
+    marks, notes, secrets,
 };
 use clap::Args;
 use client::{Failure, exit, source::Source};
 use serde_json::json;
 use std::{collections::BTreeSet, io};
+
+/// How often a change is made again because an agent was quicker.
+const ATTEMPTS: usize = 10;
 
 /// Sections that mean the same when they are empty and when they are missing.
 const OPTIONAL: [&str; 6] = [
@@ -284,7 +287,7 @@ impl Change {
     fn write(&self, source: &mut Source) -> Result<(), Failure> {
         let [old, new] = &self.records;
         let first = if source.is_partial() { old } else { new };
-        let mut with = |record| source.apply(&self.operation(source.is_file(), record));
+        let mut with = |record| self.replace(source, record);
         let written = match with(first) {
             Err(failure) if failure.code == exit::INSUFFICIENT_PRIVILEGE && first != old => {
                 with(old)
@@ -297,16 +300,65 @@ impl Change {
         })
     }
 
+    /// What agents have noted since the document was read is no reason to refuse the change, and stays.
+    fn replace(&self, source: &mut Source, record: &Applied) -> Result<(), Failure> {
+        let mut written = source.apply(&self.operation(source.is_file(), record));
+        for _ in 0..ATTEMPTS {
+            if !written
+                .as_ref()
+                .is_err_and(|failure| failure.code == exit::OLD)
+            {
+                break;
+            }
+            let now = source.document()?;
+            let (Some(old), Some(present)) = (
+                self.before.child("configuration"),
+                now.child("configuration"),
+            ) else {
+                break;
+            };
+            if !notes::are_all_that_differs(&self.before, &now) {
+                break;
+            }
+            let wanted =
+                merge::three_way(&merge::base_of(old), &self.merged.configuration, present);
+            written = source.apply(&replacement(
+                &now,
+                &wanted.configuration,
+                source.is_file(),
+                record,
+            ));
+        }
+        written
+    }
+
     /// Replaces the whole document. That is refused if the version in it has become an old one. Without a status, a cluster
     /// keeps its tickets.
     fn operation(&self, with_status: bool, record: &Applied) -> Operation {
-        let mut document = self.before.clone();
-        let configuration = document.child_or_insert("configuration");
-        *configuration = self.merged.configuration.clone();
-        configuration.nodes_mut().extend(record.comment());
-        document.retain_children(|part| with_status || part.name() != "status");
-        Operation::new(Action::Replace, Some(document))
+        replacement(
+            &self.before,
+            &self.merged.configuration,
+            with_status,
+            record,
+        )
     }
+}
+
+fn replacement(
+    document: &Element,
+    wanted: &Element,
+    with_status: bool,
+    record: &Applied,
+) -> Operation {
+    let mut document = document.clone();
+    let configuration = document.child_or_insert("configuration");
+    *configuration = wanted.clone();
+    configuration
+        .nodes_mut()
+        .retain(|node| !marks::is_applied(node));
+    configuration.nodes_mut().extend(record.comment());
+    document.retain_children(|part| with_status || part.name() != "status");
+    Operation::new(Action::Replace, Some(document))
 }
 
 /// Merges two configurations, and returns the result with the record that a file would leave.
@@ -487,5 +539,23 @@ mod tests {
         let refused = second.write(&mut source).unwrap_err();
         assert_eq!(refused.code, exit::OLD, "{}", refused.text);
         assert!(source.document().unwrap().find_id("first").is_some());
+    }
+
+    #[test]
+    fn a_change_that_only_an_agent_has_overtaken_is_made() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let before = edit::empty_document().with_attr("validate-with", "pacemaker-4.0");
+        let mut wanted = before.child("configuration").unwrap().clone();
+        let new = crate::configuration::primitive("new", "ocf:systole:Dummy", &[], Vec::new());
+        wanted.child_or_insert("resources").push(new);
+        let note =
+            crate::configuration::set("cluster_property_set", "s", &[("hana_ha1_site", "1")]);
+        let note = Operation::new(Action::Create, Some(note)).in_section("crm_config");
+        source::write_file(file.path(), &edit::apply(&before, &note).unwrap().to_xml()).unwrap();
+        let mut source = Source::File(file.path().to_owned());
+        let change = Change::to(&wanted, before, &Origin::File(None), Reach::Own);
+        change.write(&mut source).unwrap();
+        let after = source.document().unwrap();
+        assert!(after.find_id("new").is_some() && after.find_id("s").is_some());
     }
 }

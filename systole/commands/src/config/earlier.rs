@@ -2,7 +2,7 @@
 
 use super::change::{self, Change, Consent, Origin, Reach};
 use crate::{compare::survey, report::Report};
-use cib::{Element, Version};
+use cib::{Element, Version, marks};
 use clap::Args;
 use client::{
     Failure, exit,
@@ -39,11 +39,15 @@ impl Rollback {
             Some(_) => Reach::AllButProtectionsAndSecrets,
             None => Reach::AllButProtections,
         });
-        let is_meant = |old: &&Element| match &self.to {
-            Some(to) => change::version(old) == *to,
-            None => !between(&present, old, Reach::Everything).is_empty(),
+        let differs = |old: &&Element| {
+            !marks::are_alike(&present, old)
+                && !between(&present, old, Reach::Everything).is_empty()
         };
-        let Some(old) = earlier.iter().find(is_meant) else {
+        let old = match &self.to {
+            Some(to) => at(to, &present, &earlier),
+            None => earlier.iter().find(differs),
+        };
+        let Some(old) = old else {
             let which = self.to.as_deref().unwrap_or("that differs");
             return Err(Failure::no_such(format!(
                 "this node has no earlier version {which}; another node may\nTo see what it has: systole config rollback --list"
@@ -63,6 +67,34 @@ impl Rollback {
         let old = super::in_schema_of(&present, old, report);
         between(&present, &old, reach).make(&mut source, &self.consent, report)
     }
+}
+
+/// Finds a version among the earlier ones. Of a row of versions that are alike, the node keeps only the first and the last, and
+/// the first then stands for those between them.
+fn at<'e>(version: &str, present: &Element, earlier: &'e [Element]) -> Option<&'e Element> {
+    let (admin_epoch, epoch) = version.split_once('.')?;
+    let wanted = (admin_epoch.parse().ok()?, epoch.parse().ok()?);
+    let found = earlier.iter().position(|old| number(old) <= wanted)?;
+    let next = found
+        .checked_sub(1)
+        .map_or(present, |newer| &earlier[newer]);
+    let old = &earlier[found];
+    (number(old) == wanted || wanted < number(next) && marks::are_alike(old, next)).then_some(old)
+}
+
+/// Whether the configuration is still that of a version, but for what agents and drills have written since.
+pub(super) fn is_unchanged_since(version: &str, source: &mut Source) -> bool {
+    let mut is_unchanged = || {
+        let present = source.document().ok()?;
+        let earlier = stored(&source.live().ok()?.config().paths.state_dir, &present).ok()?;
+        Some(marks::are_alike(at(version, &present, &earlier)?, &present))
+    };
+    is_unchanged().unwrap_or(false)
+}
+
+fn number(document: &Element) -> (u32, u32) {
+    let version = Version::of(document);
+    (version.admin_epoch, version.epoch)
 }
 
 /// The last change is a protection. Only the user knows whether that one is meant, or the one that `further` would undo.
@@ -126,10 +158,6 @@ fn stored(dir: &Path, present: &Element) -> Result<Vec<Element>, Failure> {
         |name: &str| name == "cib.xml" || name.starts_with("cib-") && name.ends_with(".raw");
     let files = entries.flatten();
     let files = files.filter(|entry| entry.file_name().to_str().is_some_and(is_version));
-    let number = |document: &Element| {
-        let version = Version::of(document);
-        (version.admin_epoch, version.epoch)
-    };
     let mut all: Vec<Element> = files
         .filter_map(|entry| source::read_file(&entry.path()).ok())
         .filter(|old| number(old) < number(present) && old.child("configuration").is_some())
@@ -163,7 +191,10 @@ fn list(present: &Element, earlier: &[Element], report: &mut Report) {
         let change = all
             .get(at + 1)
             .map(|before| between(before, document, Reach::Everything));
-        if change.as_ref().is_some_and(Change::is_empty) {
+        let is_of_agents = all
+            .get(at + 1)
+            .is_some_and(|before| marks::are_alike(before, document));
+        if is_of_agents || change.as_ref().is_some_and(Change::is_empty) {
             continue;
         }
         let lines = change.as_ref().map_or(&[][..], Change::lines);

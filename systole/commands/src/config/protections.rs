@@ -5,11 +5,11 @@ use crate::{
     configuration as config,
     merge::{self, Checksum},
 };
-use cib::{Element, options, secrets, value};
+use cib::{Element, notes::OF_HANA, options, secrets, value};
 use std::collections::BTreeSet;
 
 /// How the names of promotion scores and of SAP HANA's attributes begin. They count even if a rule reads them.
-const OF_REPLICATION: [&str; 3] = ["master-", "hana_", "lpa_"];
+const OF_REPLICATION: [&str; 3] = ["master-", OF_HANA[0], OF_HANA[1]];
 
 /// The keys of the elements that stay as they are in the cluster, or stay absent from it.
 pub(super) fn keys(present: &Element, wanted: &Element, with_secrets: bool) -> BTreeSet<Checksum> {

@@ -196,7 +196,26 @@ fn a_member_is_no_remote_node() {
     let mut stage = serving_on_b();
     let starts = stage.starts().len();
     let connection = r#"<primitive id="b" class="ocf" provider="pacemaker" type="remote"/>"#;
-    stage.ask(change("create", "resources", connection));
+    // No change may add this, but a stored configuration may have it.
+    let stored = stage.node.configuration().to_xml_compact();
+    let stored = stored.replace("</resources>", &format!("{connection}</resources>"));
+    stage.apply(Entry::Cib {
+        requests: vec![RequestId {
+            node: "b".to_owned(),
+            unique: "x".to_owned(),
+        }],
+        digest: cib::digest::sha256(&cib::Element::parse(&stored).unwrap()),
+        patch: stored,
+        records: Vec::new(),
+        origin: "test".to_owned(),
+    });
+    assert!(
+        stage
+            .node
+            .configuration()
+            .to_xml_compact()
+            .contains("remote")
+    );
     stage.pass(5_000);
     assert_eq!((stage.starts().len(), stage.fenced.len()), (starts, 0));
 }

@@ -5,12 +5,12 @@
 
 use super::{Hold, Holds, Kind, Promotable, section, tickets};
 use crate::evaluate;
-use cib::Element;
+use cib::{
+    Element,
+    notes::{OF_HANA, mentions},
+};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
-
-/// How the names of SAP HANA's attributes begin. Other agents name theirs after the resource.
-const OF_HANA: [&str; 2] = ["hana_", "lpa_"];
 
 /// What one side did after it had parted from the other.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -151,14 +151,6 @@ fn notes(cib: &Element, resource: &Promotable) -> Vec<Note> {
     });
     notes.extend(guards.filter_map(|constraint| note(constraint, &[("constraints", None)])));
     notes
-}
-
-/// Whether a name has an id in it, and not as a part of a longer word.
-fn mentions(name: &str, id: &str) -> bool {
-    name.match_indices(id).any(|(at, _)| {
-        !name[..at].ends_with(char::is_alphanumeric)
-            && !name[at + id.len()..].starts_with(char::is_alphanumeric)
-    })
 }
 
 #[cfg(test)]

@@ -1,0 +1,147 @@
+//! The resources that no cluster of ours can run. The coordinator refuses a change that adds one, and the tools report them.
+
+use cib::{Element, options::resource::REMOTE_NODE};
+use std::fmt;
+
+const REMOTE: &str = "remote and guest nodes are not supported: remove this, install Systole there and let the machine join";
+const IN_BUNDLE: &str = "a resource inside a bundle is not supported: let the container's own command start the service";
+const LOCK_MANAGER: &str = "the distributed lock manager works only with Corosync: shared file systems that need it do not work";
+
+/// A resource, and why it cannot run.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Unsupported {
+    /// The id of the primitive or template.
+    pub id: String,
+    /// The reason, and what to do instead.
+    pub reason: &'static str,
+}
+
+impl fmt::Display for Unsupported {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.id, self.reason)
+    }
+}
+
+/// Returns all that a `<configuration>` has.
+#[must_use]
+pub fn find(configuration: &Element) -> Vec<Unsupported> {
+    let mut found = Vec::new();
+    if let Some(resources) = configuration.child("resources") {
+        below(resources, resources, &mut found);
+    }
+    found
+}
+
+/// Returns the first that a change of a document adds.
+pub(crate) fn added(before: &Element, after: &Element) -> Option<Unsupported> {
+    let [before, after] = [before, after].map(|document| document.child("configuration"));
+    let [old, new] = [before, after].map(|it| it.and_then(|it| it.child("resources")));
+    if old == new {
+        return None;
+    }
+    let mut all = find(after?).into_iter();
+    all.find(|new| before.is_none_or(|before| !find(before).contains(new)))
+}
+
+fn below(parent: &Element, resources: &Element, found: &mut Vec<Unsupported>) {
+    for child in parent.children() {
+        let reason = match child.name() {
+            "primitive" if parent.name() == "bundle" => Some(IN_BUNDLE),
+            "primitive" | "template" => why_not(child, resources),
+            "group" | "clone" | "master" | "bundle" => {
+                below(child, resources, found);
+                None
+            }
+            _ => None,
+        };
+        found.extend(reason.map(|reason| Unsupported {
+            id: child.id().unwrap_or_default().to_owned(),
+            reason,
+        }));
+    }
+}
+
+fn why_not(definition: &Element, resources: &Element) -> Option<&'static str> {
+    let template = definition
+        .attr("template")
+        .and_then(|id| resources.find_id(id));
+    let value = |kind: &str, name: &str| {
+        let owners = [definition].into_iter().chain(template);
+        let sets = owners.flat_map(|owner| owner.children().filter(|set| set.name() == kind));
+        let mut pairs = sets.flat_map(Element::children);
+        pairs
+            .find(|pair| pair.attr("name") == Some(name))?
+            .attr("value")
+            .map(str::to_owned)
+    };
+    let of = |name| {
+        template
+            .unwrap_or(definition)
+            .attr(name)
+            .unwrap_or_default()
+    };
+    // GFS2 on one node at a time needs no locks.
+    let is_shared_gfs2 = || {
+        value("instance_attributes", "fstype").is_some_and(|kind| kind == "gfs2")
+            && !value("instance_attributes", "options")
+                .is_some_and(|all| all.contains("lock_nolock"))
+    };
+    match (
+        of("class"),
+        of("provider"),
+        of("type").trim_end_matches(".service"),
+    ) {
+        ("ocf", "pacemaker", "remote") => Some(REMOTE),
+        ("ocf", _, "controld" | "o2cb" | "clvm" | "clvmd") => Some(LOCK_MANAGER),
+        ("systemd" | "service" | "lsb", _, "dlm" | "clvmd") => Some(LOCK_MANAGER),
+        ("ocf", _, "Filesystem") if is_shared_gfs2() => Some(LOCK_MANAGER),
+        _ => value("meta_attributes", REMOTE_NODE.name).map(|_| REMOTE),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn document(resources: &str) -> Element {
+        let text =
+            format!("<cib><configuration><resources>{resources}</resources></configuration></cib>");
+        Element::parse(&text).unwrap()
+    }
+
+    fn file_system(kind: &str, options: &str) -> String {
+        format!(
+            r#"<primitive id="x" class="ocf" provider="heartbeat" type="Filesystem"><instance_attributes>
+            <nvpair name="fstype" value="{kind}"/><nvpair name="options" value="{options}"/></instance_attributes></primitive>"#
+        )
+    }
+
+    #[test]
+    fn what_needs_a_remote_daemon_or_the_lock_manager_is_found() {
+        let reason =
+            |resources: &str| added(&document(""), &document(resources)).map(|it| it.reason);
+        let guest = r#"<primitive id="x"><meta_attributes><nvpair name="remote-node" value="g"/></meta_attributes></primitive>"#;
+        assert_eq!(reason(guest), Some(REMOTE));
+        assert_eq!(
+            reason(r#"<bundle id="b"><primitive id="x"/></bundle>"#),
+            Some(IN_BUNDLE)
+        );
+        let unit = r#"<clone><group><primitive id="x" class="systemd" type="dlm.service"/></group></clone>"#;
+        assert_eq!(reason(unit), Some(LOCK_MANAGER));
+        assert_eq!(reason(&file_system("gfs2", "noatime")), Some(LOCK_MANAGER));
+        let fine = [
+            file_system("gfs2", "lockproto=lock_nolock"),
+            file_system("ext4", ""),
+            r#"<bundle id="b"><podman image="i"/></bundle>"#.to_owned(),
+        ];
+        assert_eq!(fine.map(|resources| reason(&resources)), [None; 3]);
+    }
+
+    #[test]
+    fn one_that_a_cluster_already_has_stands_in_the_way_of_nothing() {
+        let old = file_system("gfs2", "");
+        let new = format!(r#"{old}<primitive id="y"/>"#);
+        assert_eq!(added(&document(&old), &document(&new)), None);
+    }
+}
