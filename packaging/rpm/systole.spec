@@ -17,6 +17,8 @@ Requires(post): systemd
 Requires(preun): systemd
 Requires(postun): coreutils
 Recommends: resource-agents
+# crmsh and pcs read these.
+Recommends: pacemaker-schemas
 Suggests: fence-agents-all
 Suggests: pcs
 
@@ -33,7 +35,6 @@ Conflicts: corosync
 Conflicts: pacemaker
 Conflicts: pacemaker-cli
 Conflicts: pacemaker-remote
-Conflicts: pacemaker-schemas
 
 %description
 A daemon on each node keeps the configuration consistent, monitors the other

@@ -6,7 +6,6 @@ use crate::{
     tally::Tally,
 };
 use std::{
-    collections::BTreeMap,
     env::consts::ARCH,
     fs, io,
     os::unix::fs::symlink,
@@ -15,7 +14,15 @@ use std::{
 };
 
 /// Our agents that stand in for Pacemaker's, which these distributions have only in the packages that ours replaces.
-const PACEMAKER_AGENTS: [&str; 3] = ["Dummy", "Stateful", "ping"];
+/// They are the `STAND_INS` of `ocf-runner`, on which this crate does not depend, so that it builds quickly.
+const PACEMAKER_AGENTS: [&str; 6] = [
+    "ClusterMon",
+    "Dummy",
+    "HealthCPU",
+    "Stateful",
+    "attribute",
+    "ping",
+];
 
 /// How the directories end that belong to the package as a whole. The others are shared.
 const OWNED: [&str; 3] = ["/systole", "/pacemaker", ".service.d"];
@@ -35,7 +42,8 @@ pub(crate) fn package(
     for agent in PACEMAKER_AGENTS {
         symlink(format!("../systole/{agent}"), provider.join(agent))?;
     }
-    link_duplicates(&root.join("usr/share/pacemaker"))?;
+    // The package pacemaker-schemas has these files, and sbd cannot be installed without it.
+    fs::remove_dir_all(root.join("usr/share/pacemaker"))?;
     let spec = write_spec(&work, revision, &files(&root, "/usr")?)?;
     let mut build = Command::new("rpmbuild");
     for (name, path) in [
@@ -75,19 +83,6 @@ pub(crate) fn lint(file: &Path, tally: &mut Tally) {
             .args(["--config", "packaging/rpm/rpmlint.toml"])
             .arg(file),
     );
-}
-
-/// Makes the equal files of a directory one file. Several versions of the schema are equal.
-fn link_duplicates(dir: &Path) -> io::Result<()> {
-    let mut seen = BTreeMap::new();
-    for entry in fs::read_dir(dir)?.collect::<Vec<_>>() {
-        let file = entry?.path();
-        if let Some(equal) = seen.insert(fs::read(&file)?, file.clone()) {
-            fs::remove_file(&file)?;
-            fs::hard_link(equal, file)?;
-        }
-    }
-    Ok(())
 }
 
 /// A removal does the same as that of the Debian package, so its scripts are taken from there.

@@ -2,7 +2,7 @@
 systole_dry_run: "{{ ['--dry-run'] if ansible_check_mode else [] }}"
 systole_place: >-
   {{ (['--node', systole_node_name] if systole_node_name else [])
-     + (['--address', systole_addresses | join(',')] if systole_addresses else []) }}
+     + (['--address', [systole_addresses] | flatten | join(',')] if systole_addresses else []) }}
 
 # What the hosts of this cluster have said about themselves at the beginning of this run.
 systole_seen: >-
