@@ -637,7 +637,7 @@ impl Start<'_> {
 
     fn runner(&self) -> Runner {
         let paths = &self.config.paths;
-        let scratch = paths.run_dir.join("resource-agents");
+        let scratch = paths.agents_state_dir();
         if let Err(error) = std::fs::create_dir_all(&scratch) {
             tracing::error!(dir = %scratch.display(), %error, "cannot create the state directory for resource agents");
         }

@@ -21,4 +21,4 @@ pub use codes::{OcfCode, effective_code};
 pub use environment::keep_files_private;
 pub use locate::{Agent, LocateError};
 pub use runner::{Config, MetadataError, Runner};
-pub use shipped::SHIPPED;
+pub use shipped::{SHIPPED, STAND_INS};

@@ -2,11 +2,14 @@
 
 /// Path below the directory of providers, and content. The files must be made executable.
 ///
-/// `Dummy` and `Stateful` are also available as provider `pacemaker`, for configurations taken over from Pacemaker.
+/// Most of the [`STAND_INS`] are also there as provider `pacemaker`.
 pub const SHIPPED: &[(&str, &str)] = &[
     ("systole/Audited", AUDITED),
+    ("systole/ClusterMon", CLUSTER_MON),
     ("systole/Dummy", DUMMY),
+    ("systole/HealthCPU", HEALTH_CPU),
     ("systole/Stateful", STATEFUL),
+    ("systole/attribute", ATTRIBUTE),
     ("systole/compare", COMPARE),
     ("systole/haresource", HARESOURCE),
     ("systole/health", HEALTH),
@@ -17,11 +20,27 @@ pub const SHIPPED: &[(&str, &str)] = &[
     ("systole/postgresql", POSTGRESQL),
     ("systole/rolling", ROLLING),
     ("systole/vip", VIP),
+    ("pacemaker/ClusterMon", CLUSTER_MON),
     ("pacemaker/Dummy", DUMMY),
+    ("pacemaker/HealthCPU", HEALTH_CPU),
     ("pacemaker/Stateful", STATEFUL),
+    ("pacemaker/attribute", ATTRIBUTE),
+];
+
+/// Our agents that take the place of Pacemaker's where those go with its packages.
+pub const STAND_INS: &[&str] = &[
+    "ClusterMon",
+    "Dummy",
+    "HealthCPU",
+    "Stateful",
+    "attribute",
+    "ping",
 ];
 
 const AUDITED: &str = include_str!("../../agents/ocf/systole/Audited");
+const ATTRIBUTE: &str = include_str!("../../agents/ocf/systole/attribute");
+const CLUSTER_MON: &str = include_str!("../../agents/ocf/systole/ClusterMon");
+const HEALTH_CPU: &str = include_str!("../../agents/ocf/systole/HealthCPU");
 const DUMMY: &str = include_str!("../../agents/ocf/systole/Dummy");
 const STATEFUL: &str = include_str!("../../agents/ocf/systole/Stateful");
 const COMPARE: &str = include_str!("../../agents/ocf/systole/compare");

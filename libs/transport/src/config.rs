@@ -158,6 +158,24 @@ impl Default for Paths {
 }
 
 impl Paths {
+    /// Returns the directory in which agents keep their state (`HA_RSCTMP`).
+    ///
+    /// That is the agents' own, where they also find what they have started under Pacemaker. Nodes that share a machine each have
+    /// another, and so has one on which a release up to 0.2.0 has run since the boot.
+    #[must_use]
+    pub fn agents_state_dir(&self) -> PathBuf {
+        let (own, usual) = (
+            self.run_dir.join("resource-agents"),
+            Self::default().run_dir,
+        );
+        let is_alone =
+            self.run_dir == usual || self.run_dir.canonicalize().is_ok_and(|dir| dir == usual);
+        match is_alone && !own.exists() {
+            true => "/run/resource-agents".into(),
+            false => own,
+        }
+    }
+
     /// Returns the socket of the node daemon.
     #[must_use]
     pub fn crmd_socket(&self) -> PathBuf {

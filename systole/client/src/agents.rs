@@ -20,9 +20,9 @@ pub fn runner() -> Runner {
     }
     if let Ok(node) = node {
         config.secrets_dir = Some(node.paths.secrets_dir());
+        config.scratch_dir = Some(node.paths.agents_state_dir());
         config.ocf_root = node.paths.ocf_root;
         config.extra_dirs = node.paths.agents_dirs;
-        config.scratch_dir = Some(node.paths.run_dir.join("resource-agents"));
     }
     Runner::new(config)
 }

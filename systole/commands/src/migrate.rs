@@ -1,12 +1,13 @@
 //! `systole migrate`: converts the configuration of a Pacemaker or Heartbeat installation on this machine. Reports what was
 //! taken over, what was changed and what has no equivalent, checks the result, and only then says which commands to run next.
 //!
-//! It only reads files and writes one. No cluster is contacted, created or changed.
+//! It only reads files and writes one. No cluster is contacted, created or changed, except by its last step, `finish`.
 
 mod check;
 mod corosync;
 mod document;
 mod elements;
+mod finish;
 mod found;
 mod haresources;
 mod heartbeat;
@@ -16,6 +17,7 @@ mod report;
 mod scripts;
 mod shared_storage;
 mod summary;
+mod surroundings;
 
 use cib::{Element, options::cluster};
 use clap::Parser;
@@ -44,6 +46,12 @@ pub struct Arguments {
     /// Exit with 78 if the result fails its check. The file is written in any case.
     #[arg(long)]
     strict: bool,
+    /// In the new cluster: compare it with the old one's status in this file, take over its attributes and tickets, and end maintenance.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["from", "write", "strict"])]
+    finish: Option<PathBuf>,
+    /// With --finish: go on even if there are differences, or services would be disturbed.
+    #[arg(long, requires = "finish")]
+    force: bool,
     #[command(flatten)]
     common: CommonArguments,
 }
@@ -61,6 +69,9 @@ impl Tool for Arguments {
     }
 
     fn run(&self, output: &mut Output) -> Result<u8, Failure> {
+        if let Some(file) = &self.finish {
+            return finish::run(file, self.force, output);
+        }
         let migration = Migration::of(installation::read(&self.from)?, &look_up, time::now_s());
         let is_below = |dir: &str| {
             let both = self
@@ -119,6 +130,7 @@ impl Migration {
         let mut report = found.report;
         let in_document = document::option(&document, cluster::CLUSTER_NAME.name);
         let name = name(found.name.as_deref().or(in_document), &mut report);
+        surroundings::of_resources(&document, &mut report);
         shared_storage::check(&document, old.sbd.as_ref(), &mut report);
         let checked = check::check(&document, &members, old.runs_on, now_s, &mut report);
         Self {

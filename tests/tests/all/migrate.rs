@@ -64,3 +64,63 @@ fn old_clusters_run_on_as_they_were() {
     let places = taken_over(&cluster, "var/lib/heartbeat/crm/cib.xml", HEARTBEAT);
     assert_eq!(places, [("old".to_owned(), "alpha".to_owned())].into());
 }
+
+/// Our own status stands in for Pacemaker's, which has the same form.
+#[test]
+#[ignore = "needs a lab"]
+fn maintenance_ends_only_if_all_is_found_as_it_was() {
+    let Some(program) = executable("the end of a migration") else {
+        return;
+    };
+    let of_pacemaker = |id: &str, kind: &str| {
+        format!(r#"<primitive id="{id}" class="ocf" provider="pacemaker" type="{kind}"/>"#)
+    };
+    let resources = [
+        r#"<primitive id="marker" class="ocf" provider="systole" type="Dummy"/>"#.to_owned(),
+        of_pacemaker("flag", "attribute"),
+        of_pacemaker("page", "ClusterMon"),
+        of_pacemaker("load", "HealthCPU"),
+    ];
+    let constraints = r#"<rsc_location id="home" rsc="g" node="alpha" score="100"/><rsc_ticket id="t" rsc="g" ticket="site"/>"#;
+    let group = format!(r#"<group id="g">{}</group>"#, resources.concat());
+    let cluster = Cluster::with(&program, &["--nodes", "2"], &group, constraints);
+    cluster.run("crm_ticket -t site --grant --force && crm_resource --wait && attrd_updater -n rack -U 7 -N beta");
+    cluster.tells(
+        "attrd_updater -Q -n opa-flag && cat /tmp/ClusterMon_page.html",
+        &[r#"value="1""#, "marker"],
+    );
+    cluster.run("crm_attribute -n maintenance-mode -v true && crm_resource --wait && cibadmin --query >/run/lab/status.xml");
+
+    // The new cluster has neither the ticket nor the attribute, and an agent misses its file.
+    let file = "/run/resource-agents/Dummy-marker.state";
+    cluster.run("crm_ticket -t site --cleanup --force && attrd_updater -n rack -D -N beta");
+    cluster.run(&format!("mv {file} /run/lab && crm_resource --refresh"));
+    let finish = "systole migrate --finish /run/lab/status.xml";
+    tests::assert_has(&cluster.refused(finish, 107), "not found: marker on alpha");
+
+    cluster.run(&format!(
+        "mv /run/lab/Dummy-marker.state {file} && crm_resource --refresh"
+    ));
+    cluster.tells(
+        finish,
+        &[
+            "the attribute rack of beta",
+            "the ticket site",
+            "Maintenance has ended",
+        ],
+    );
+    cluster.rest();
+    let history = cluster.run("systole history");
+    for id in ["marker", "flag", "page", "load"] {
+        assert!(!history.contains(&format!("{id} stopped")), "{history}");
+    }
+
+    let remote = format!(
+        "cibadmin --create -o resources -X '{}'",
+        of_pacemaker("far", "remote")
+    );
+    tests::assert_has(
+        &cluster.refused(&remote, 78),
+        "remote and guest nodes are not supported",
+    );
+}

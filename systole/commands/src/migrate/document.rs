@@ -8,7 +8,7 @@ use super::{
 };
 use cib::{
     Element,
-    options::{self, CLUSTER, RESOURCE, cluster, resource},
+    options::{self, CLUSTER, RESOURCE, cluster},
     upgrade::{self, NoteKind},
 };
 
@@ -93,7 +93,7 @@ fn without_state(document: &mut Element, report: &mut Report) {
         let tickets = status.descendants().filter(|e| e.name() == "ticket_state");
         for ticket in tickets.filter(|ticket| ticket.attr("granted") == Some("true")) {
             let subject = format!("the ticket {}", ticket.id().unwrap_or_default());
-            let text = "grant it again with crm_ticket before maintenance ends";
+            let text = "'systole migrate --finish' grants it again; or use crm_ticket before maintenance ends";
             report.about(subject, (Fate::Open, text));
         }
     }
@@ -226,9 +226,7 @@ fn without_equal(configuration: &Element, report: &mut Report) {
             continue;
         };
         let known = options::find(&[CLUSTER, RESOURCE], name).filter(|o| o.default != value);
-        if name == resource::REMOTE_NODE.name {
-            report.about(format!("{name}={value}"), (Fate::Wrong, REMOTE));
-        } else if let Some(instead) = known.and_then(|o| o.ignored_because) {
+        if let Some(instead) = known.and_then(|o| o.ignored_because) {
             report.open(format!("{name}={value}: {instead}"));
         } else if cluster::FENCING_WATCHDOG_TIMEOUT.is_called(name) && value != "0" {
             report.about(format!("{name}={value}"), report::WATCHDOG);
@@ -247,18 +245,10 @@ pub(super) fn definitions(configuration: &Element) -> impl Iterator<Item = &Elem
     all.filter(|e| matches!(e.name(), "primitive" | "template"))
 }
 
-const REMOTE: &str =
-    "remote nodes are not supported: remove this, install Systole there and let the machine join";
-
-/// Why a resource cannot run here. A fence device can be replaced later; a service would be lost.
+/// Why an agent cannot run here, beyond what `crm_verify` says. A fence device can be replaced later; a service would be lost.
 pub(super) fn why_not(definition: &Element) -> Option<(Fate, &'static str)> {
     let of = |name| definition.attr(name).unwrap_or_default();
     Some(match (of("class"), of("provider"), of("type")) {
-        ("ocf", "pacemaker", "remote") => (Fate::Wrong, REMOTE),
-        ("ocf", _, "controld" | "o2cb" | "clvm" | "clvmd") => (
-            Fate::Wrong,
-            "the distributed lock manager works only with Corosync: shared file systems that need it do not work",
-        ),
         ("stonith", _, "fence_watchdog") => report::WATCHDOG,
         ("stonith", _, kind) if !kind.starts_with("fence_") && !kind.starts_with("external/") => (
             Fate::Open,

@@ -6,6 +6,7 @@ use super::{
     haresources, heartbeat,
     report::{self, Fate},
     scripts::Scripts,
+    surroundings,
 };
 use cib::{Element, upgrade};
 use client::{Failure, exit, source};
@@ -101,6 +102,10 @@ pub(super) fn read(root: &Path) -> Result<Installation, Failure> {
         }
     };
     let sbd = reader.sbd(root)?;
+    for file in surroundings::SETTINGS {
+        let text = cib::store::read_text(root.join(file)).unwrap_or_default();
+        surroundings::of_daemons(file, &text, &mut reader.found.report);
+    }
     let candidates = [root.join(COROSYNC), ha_cf, groups].into_iter().chain(cibs);
     reader.left_aside(root, candidates);
     Ok(Installation {

@@ -4,6 +4,10 @@ use super::{Migration, installation::Stack, report::Fate};
 use process::shell::typed;
 use std::path::Path;
 
+/// Where the steps keep the old cluster's last status.
+const STATUS: &str = "/root/pacemaker-status.xml";
+const END: &str = "crm_attribute -n maintenance-mode -D";
+
 pub(super) fn lines(migration: &Migration, written: &Path) -> Vec<String> {
     let files = migration.files.iter().map(|f| f.display().to_string());
     let mut lines = vec![format!("Read {}.", files.collect::<Vec<_>>().join(", "))];
@@ -82,13 +86,20 @@ fn steps(migration: &Migration, file: &str) -> Vec<String> {
         let text = "Set up fencing (docs/fencing-first-steps.md):".to_owned();
         steps.push((text, commands.map(str::to_owned).into()));
     }
-    let when = match migration.runs_on {
-        true => "Once 'systole status' shows your services where they run:",
-        false => "To start the services:",
+    let (purpose, command) = match migration.runs_on && migration.stack == Stack::Corosync {
+        true => (
+            format!("On {at}, this ends it if the cluster has found all that ran before:"),
+            format!("systole migrate --finish {STATUS}"),
+        ),
+        false if migration.runs_on => (
+            "Once 'systole status' shows your services where they run:".to_owned(),
+            END.to_owned(),
+        ),
+        false => ("To start the services:".to_owned(), END.to_owned()),
     };
     steps.push((
-        format!("So far the cluster changes nothing, because maintenance-mode is on. {when}"),
-        vec!["crm_attribute -n maintenance-mode -D".to_owned()],
+        format!("So far the cluster changes nothing, because maintenance-mode is on. {purpose}"),
+        vec![command],
     ));
     let mut lines = vec![format!(
         "The configuration is in {file}. It verifies, and the names of its nodes agree. Next:"
@@ -117,5 +128,12 @@ fn stopping(migration: &Migration) -> (String, Vec<String>) {
     };
     let text = format!("{before} each node, {effect}:");
     let after = format!("Keep {services} from starting at boot, and install Systole.");
-    (text, vec![stop.to_owned(), after])
+    let kept = [
+        format!("cibadmin --query >{STATUS}"),
+        "tar -cf /root/pacemaker.tar -C / etc/corosync var/lib/pacemaker/cib".to_owned(),
+    ];
+    let kept = kept
+        .into_iter()
+        .filter(|_| migration.runs_on && migration.stack == Stack::Corosync);
+    (text, kept.chain([stop.to_owned(), after]).collect())
 }

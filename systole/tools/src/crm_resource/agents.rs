@@ -376,7 +376,9 @@ fn refuse_second(
     let in_clone = state
         .resource(state.view.top_of(primitive))
         .is_some_and(|r| matches!(r.kind, Kind::Clone | Kind::Bundle));
-    if in_clone && !force {
+    // The cluster leaves an unmanaged instance to its administrator, as Galera's recovery does.
+    let is_managed = state.resource(primitive).is_none_or(|r| r.managed);
+    if in_clone && is_managed && !force {
         let text = "It is not safe to start or promote an instance of a clone without the cluster: \
                     add --force if you are sure that it may run here";
         return Err(Failure::new(exit::UNSAFE, text));
