@@ -54,6 +54,18 @@ pub fn complete_copies(record: &str) -> Vec<String> {
         .collect()
 }
 
+/// Returns whether the copy that has made this report, and is not complete, is a database that a person could choose.
+#[must_use]
+pub fn can_be_chosen(report: &crmd_core::copies::Report) -> bool {
+    rules::advice::Hints::of(report).data.is_some()
+}
+
+/// Returns whether the agent has run this data directory before.
+#[must_use]
+pub fn was_a_copy(data: &std::path::Path) -> bool {
+    data.join(directory::REMEMBERED).exists()
+}
+
 pub(crate) fn run(action: &str, call: &Call) -> Result<OcfCode, Failure> {
     let done = |()| OcfCode::Success;
     match action {

@@ -17,7 +17,7 @@ use std::{
 };
 
 /// The last record that the agent has seen with this copy. A new copy and a rewound one have the primary's.
-const REMEMBERED: &str = "systole.record";
+pub(super) const REMEMBERED: &str = "systole.record";
 /// PostgreSQL reads this file last, so what the agent sets here overrides the configuration.
 const OVERRIDES: &str = "postgresql.auto.conf";
 const STANDBY: &str = "standby.signal";
@@ -157,6 +157,14 @@ impl<'s> Directory<'s> {
         Ok(new != old)
     }
 
+    /// Returns the value with which a setting is overridden, which is empty if it is not.
+    pub(super) fn overriding(self, name: &str) -> String {
+        let text = self.text(OVERRIDES);
+        let line = text.lines().rfind(|line| sets(line.as_bytes(), name));
+        let value = line.and_then(|line| line.split('\'').nth(1));
+        value.unwrap_or_default().to_owned()
+    }
+
     /// What the agent has replaced, and nobody has deleted yet.
     pub(super) fn set_aside(self) -> Vec<PathBuf> {
         let start = beside(self.path, SET_ASIDE);
@@ -200,6 +208,13 @@ pub(super) fn room(path: &Path) -> Option<u64> {
     Some(about.f_bavail.saturating_mul(about.f_frsize))
 }
 
+fn sets(line: &[u8], name: &str) -> bool {
+    let mut words = line.trim_ascii_start().split(|b| b" \t=".contains(b));
+    words
+        .next()
+        .is_some_and(|word| word.eq_ignore_ascii_case(name.as_bytes()))
+}
+
 /// Returns a file of settings with these changed. All other lines stay as they are, and so does a file that already says this.
 fn overridden(old: &[u8], settings: &[(&str, Option<&str>)]) -> Vec<u8> {
     let mut lines: Vec<Vec<u8>> = old
@@ -210,12 +225,7 @@ fn overridden(old: &[u8], settings: &[(&str, Option<&str>)]) -> Vec<u8> {
         last.push(b'\n');
     }
     for (name, value) in settings {
-        let sets_it = |line: &Vec<u8>| {
-            let mut words = line.trim_ascii_start().split(|b| b" \t=".contains(b));
-            words
-                .next()
-                .is_some_and(|word| word.eq_ignore_ascii_case(name.as_bytes()))
-        };
+        let sets_it = |line: &Vec<u8>| sets(line, name);
         let quoted = value.map(|value| value.replace('\\', "\\\\").replace('\'', "''"));
         let wanted = quoted.map(|value| format!("{name} = '{value}'\n").into_bytes());
         if !lines.iter().filter(|line| sets_it(line)).eq(&wanted) {

@@ -9,6 +9,7 @@ use super::{
         advice::Hints,
         copy::Copy,
         record::{Nodes, Record},
+        synchronous,
     },
     server::{self, Facts, Server},
     settings::{self, Settings},
@@ -19,9 +20,9 @@ use crate::{
     cluster::Cluster,
     programs::{Mishap, in_seconds},
 };
-use crmd_core::copies::{Advice, Report};
+use crmd_core::copies::{self, Advice, Report};
 use ocf_runner::OcfCode;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// The promotion score of a copy that must not be promoted. No constraint outweighs it.
 pub(super) const NEVER: &str = "-INFINITY";
@@ -52,7 +53,10 @@ pub(super) fn stop(call: &Call) -> Result<(), Failure> {
         repair::cancel(state);
     }
     match (Settings::of(call), settings::data(call)) {
-        (Ok(settings), _) => Server { settings }.stop(call.after_percent(70))?,
+        (Ok(settings), _) => {
+            let has_failed = state.as_ref().is_some_and(|state| state.has_crashed);
+            Server { settings }.stop(clean_until(call, has_failed))?;
+        }
         (_, Some(data)) => server::kill_all(&data, call.after_percent(90))?,
         _ => {}
     }
@@ -66,6 +70,14 @@ pub(super) fn stop(call: &Call) -> Result<(), Failure> {
         eprintln!("{text}");
     }
     Ok(())
+}
+
+/// The time that a server has for a clean shutdown. One that has failed may be hanging, and the failover waits for it.
+fn clean_until(call: &Call, has_failed: bool) -> Instant {
+    match has_failed {
+        true => in_seconds(2),
+        false => call.after_percent(60),
+    }
 }
 
 fn withdraw(cluster: &mut Cluster, call: &Call) -> Result<(), String> {
@@ -125,7 +137,9 @@ impl<'c> Instance<'c> {
                 self.state.has_crashed = true;
                 let call = self.call;
                 let withdrawn = self.cluster().and_then(|cluster| withdraw(cluster, call));
-                withdrawn.unwrap_or_else(|text| eprintln!("{text}"));
+                // The record must be true before another copy is promoted.
+                let corrected = withdrawn.and_then(|()| self.record().map(drop));
+                corrected.unwrap_or_else(|text| eprintln!("{text}"));
                 return Ok(OcfCode::NotRunning);
             }
             (Some(postmaster), _) if postmaster.status == "stopping" => {
@@ -167,9 +181,19 @@ impl<'c> Instance<'c> {
 
     /// PostgreSQL can become a standby only by a restart. Writes end first, whatever the cluster answers.
     pub(super) fn demote(&mut self) -> Result<(), Failure> {
+        let stopping = self.call.meta("notify_stop_uname").unwrap_or_default();
+        let stays = !stopping
+            .split_whitespace()
+            .any(|node| Some(node) == self.call.meta("on_node"));
         if self.is_primary() || self.state.is_promoting {
-            self.server.stop(self.call.after_percent(60))?;
+            let has_failed = self.state.has_crashed;
+            let last = (!stays && !has_failed).then(|| self.server.facts(in_seconds(2)));
+            self.server.stop(clean_until(self.call, has_failed))?;
             (self.state.phase, self.state.is_promoting) = (Phase::Idle, false);
+            if let Some(Ok(facts)) = last {
+                let marked = self.mark_end(&facts);
+                marked.unwrap_or_else(|text| eprintln!("{text}"));
+            }
         }
         if self.state.phase == Phase::Stopped {
             return Ok(());
@@ -178,10 +202,6 @@ impl<'c> Instance<'c> {
             self.state.phase = Phase::Idle;
         }
         // It no longer takes writes. The standby starts while the next primary is promoted, unless it is to be stopped anyway.
-        let stopping = self.call.meta("notify_stop_uname").unwrap_or_default();
-        let stays = !stopping
-            .split_whitespace()
-            .any(|node| Some(node) == self.call.meta("on_node"));
         self.is_hurried = true;
         let followed = self.follow(stays, Duration::ZERO);
         followed.unwrap_or_else(|text| eprintln!("{text}"));
@@ -198,6 +218,7 @@ impl<'c> Instance<'c> {
         let event = call.meta("notify_type").zip(call.meta("notify_operation"));
         let (nobody, patience) = (Nodes::new(), Duration::from_millis(2_500));
         match (event.unwrap_or_default(), self.is_primary()) {
+            (_, true) if self.state.has_crashed => {}
             (("pre", "demote"), true) => {
                 // What is written now need not be written while the service is down. It is only an attempt.
                 let _ = self.server.sql(&["checkpoint"], in_seconds(10));
@@ -259,12 +280,19 @@ impl<'c> Instance<'c> {
     /// Returns the record. If the cluster has an older one than this copy has seen, it gets the newer one back.
     pub(super) fn record(&mut self) -> Result<Option<Record>, String> {
         let name = format!("{}{RECORD}", self.call.id);
-        let remembered = self.directory().remembered();
+        let remembered = self.remembered()?;
         let is_primary = self.is_primary();
         let cluster = self.cluster()?;
         let stored: Option<Record> = cluster.property(&name).and_then(|text| text.parse().ok());
+        let serves_elsewhere = |stored: &Record| {
+            let report = cluster.reports().remove(&stored.primary);
+            stored.primary != cluster.me
+                && report.is_some_and(|report| report.state == copies::State::Primary)
+        };
         let own = match (stored, remembered) {
-            (Some(stored), Some(own)) if own.supersedes(&stored) => own,
+            (Some(stored), Some(own)) if own.supersedes(&stored) && !serves_elsewhere(&stored) => {
+                own
+            }
             (Some(stored), _) => return Ok(Some(stored)),
             // With a single node, there is no other copy that could be newer.
             (None, own) if cluster.nodes() == [cluster.me.clone()] => {
@@ -275,6 +303,22 @@ impl<'c> Instance<'c> {
         };
         cluster.swap_property(&name, &own.to_string())?;
         Ok(Some(own))
+    }
+
+    /// Returns the record that this copy has seen last. If it was the primary, and somebody has let it acknowledge commits without
+    /// its standbys while no monitor ran, they leave that record.
+    fn remembered(&mut self) -> Result<Option<Record>, String> {
+        let (me, directory) = (self.me()?, self.directory());
+        let Some(own) = directory.remembered() else {
+            return Ok(None);
+        };
+        let has_ended = !directory.is_standby() && self.server.postmaster().is_none();
+        let required = || directory.overriding("synchronous_standby_names");
+        if own.primary != me || !has_ended || synchronous::covers(&required(), &own.standbys) {
+            return Ok(Some(own));
+        }
+        let alone = own.with_standbys(Nodes::new());
+        directory.remember(&alone).map(|()| Some(alone))
     }
 
     /// Replaces the record that was read last.

@@ -29,6 +29,8 @@ const CONFIRMATION: Duration = Duration::from_millis(500);
 /// The slots keep at most a quarter of the room that the write-ahead log has, and at most this.
 const MOST_SLOT_BYTES: u64 = 16 << 30;
 const BOUND_AGAIN_MS: u64 = 60_000;
+/// How often the record follows the position of a busy database. Each time is a change of the configuration.
+const ADVANCE_MS: u64 = 600_000;
 
 /// What an operation has learned in its earlier looks.
 #[derive(Default)]
@@ -91,8 +93,12 @@ impl Instance<'_> {
                     "the copy on {me} is not known to hold every acknowledged commit"
                 ));
             };
-            let present = self.cluster()?.reports().into_keys().collect();
-            let new = copy::claim(&me, &old, copy, &present, port);
+            let mut present = self.cluster()?.reports();
+            present.retain(|_, report| {
+                report.state != State::Waiting || Hints::of(report).is_candidate
+            });
+            let present = present.into_keys().collect();
+            let new = copy::claim(&me, &old, copy, &present, port).at(now_ms());
             match self.write(&new) {
                 Ok(()) => return Ok((old, new)),
                 Err(text) if Instant::now() >= until => return Err(text),
@@ -196,17 +202,14 @@ impl Instance<'_> {
             false => None,
         };
         progress.settled = settled;
-        // What has been flushed may end within a record, which a restart would drop.
-        let with = |standbys: Nodes| {
-            let replayed = |node| senders.get(node).map_or(0, |sender| sender.replayed);
-            let reached = standbys.iter().map(replayed).min().unwrap_or(checkpoint);
-            Record {
-                position: record.position.max(reached),
-                ..record.with_standbys(standbys)
-            }
-        };
+        let with = |standbys| advanced(record, standbys, &senders, checkpoint);
         match &step {
-            None => {}
+            None => {
+                let later = with(record.standbys.clone());
+                if later.position > record.position && now_ms() >= record.serial + ADVANCE_MS {
+                    self.write_own(&later.at(now_ms()))?;
+                }
+            }
             Some(Step::Require(more)) => self.require(more)?,
             Some(Step::Record(more)) => self.write_own(&with(more.clone()))?,
             Some(Step::Release { recorded, required }) => {
@@ -219,6 +222,18 @@ impl Instance<'_> {
             *progress = Progress::default();
         }
         Ok((is_served, step.is_some() || has_newcomers))
+    }
+
+    /// Records how far the copies are when the primary is stopped, so that none passes for complete after a restore from a backup.
+    /// `last`: what the server has said before it ended.
+    pub(super) fn mark_end(&mut self, last: &Facts) -> Result<(), String> {
+        let me = self.me()?;
+        let Some(record) = self.record()?.filter(|record| record.primary == me) else {
+            return Ok(());
+        };
+        let (senders, standbys) = (senders(last, &record.standbys), record.standbys.clone());
+        let checkpoint = self.directory().control()?.checkpoint().1;
+        self.write_own(&advanced(&record, standbys, &senders, checkpoint))
     }
 
     fn write_own(&mut self, record: &Record) -> Result<(), String> {
@@ -313,6 +328,22 @@ impl Instance<'_> {
         ));
         let score = if is_rightful { SCORE } else { NEVER };
         self.publish(score, report, &Hints::default())
+    }
+}
+
+/// The next record, with these standbys and the position that they all have reached. What has only been flushed may end within a
+/// record of the log, which a restart would drop.
+fn advanced(
+    record: &Record,
+    standbys: Nodes,
+    senders: &BTreeMap<String, Sender>,
+    checkpoint: u64,
+) -> Record {
+    let replayed = |node| senders.get(node).map_or(0, |sender| sender.replayed);
+    let reached = standbys.iter().map(replayed).min().unwrap_or(checkpoint);
+    Record {
+        position: record.position.max(reached),
+        ..record.with_standbys(standbys)
     }
 }
 

@@ -133,7 +133,7 @@ pub(super) fn validate(call: &Call) -> Result<(), Failure> {
 }
 
 fn version(data: &Path) -> Option<u32> {
-    let text = cib::store::read_text(&data.join("PG_VERSION")).ok()?;
+    let text = cib::store::read_text(data.join("PG_VERSION")).ok()?;
     text.trim().split('.').next()?.parse().ok()
 }
 

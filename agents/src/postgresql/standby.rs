@@ -134,7 +134,7 @@ impl Instance<'_> {
                 settings.connection_options
             ),
             addresses,
-            oldest: hints(&report).oldest.unwrap_or(0),
+            oldest: Hints::of(&report).oldest.unwrap_or(0),
         }))
     }
 
@@ -401,7 +401,7 @@ impl Instance<'_> {
         let reports = self.cluster()?.reports().into_iter();
         let mut present: BTreeMap<String, Hints> = reports
             .map(|(node, report)| {
-                let mut hints = hints(&report);
+                let mut hints = Hints::of(&report);
                 // It has not noticed yet that the primary is gone, or is that primary.
                 hints.is_candidate |=
                     report.state.is_current() && record.is_some_and(|r| r.holds(&node));
@@ -413,8 +413,4 @@ impl Instance<'_> {
         report.problem = advice::without_primary(&service, record, &present);
         self.publish(score, report, &own)
     }
-}
-
-fn hints(report: &Report) -> Hints {
-    serde_json::from_value(report.for_agents.clone()).unwrap_or_default()
 }

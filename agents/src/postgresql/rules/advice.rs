@@ -1,7 +1,7 @@
 //! Puts into words why a database has no primary.
 
 use super::record::Record;
-use crmd_core::copies::Advice;
+use crmd_core::copies::{Advice, Report};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -18,6 +18,12 @@ pub(crate) struct Hints {
     /// Of a copy without a primary: its timeline, its position, and the time up to which it has all commits.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) data: Option<(u32, u64, String)>,
+}
+
+impl Hints {
+    pub(crate) fn of(report: &Report) -> Self {
+        serde_json::from_value(report.for_agents.clone()).unwrap_or_default()
+    }
 }
 
 /// `present`: what the instances that run have said. Returns nothing if one of them can be promoted.

@@ -56,6 +56,8 @@ pub(crate) fn standing(me: &str, record: &Record, copy: Option<&Copy>) -> Standi
         _ if record.primary == me => true,
         // Nobody could be promoted in turn after a primary without standbys, so its last commits may be nowhere else.
         Some(own) if own.primary == me && own.standbys.is_empty() => false,
+        // Its history was given up, and the record has gone on from an earlier one.
+        Some(own) if own.primary != record.primary && own.timeline >= record.timeline => false,
         Some(own) => own.lineage == record.lineage,
         // Two copies of one directory that have both run as a primary look alike to PostgreSQL.
         None => copy.is_standby,
@@ -75,7 +77,8 @@ pub(crate) fn is_complete(me: &str, record: &Record, copy: &Copy, received: u64)
         && !was_promoted_by_hand
 }
 
-/// The record with which a complete copy becomes the primary. `present`: the nodes on which an instance runs.
+/// The record with which a complete copy becomes the primary. `present`: the nodes whose instances run and know of no gap in
+/// their copies.
 pub(crate) fn claim(me: &str, record: &Record, copy: &Copy, present: &Nodes, port: u16) -> Record {
     // This copy has never heard of the last primary's timeline, and would give that number to another history.
     let is_number_taken = record.primary != me && copy.next_timeline <= record.timeline;
@@ -203,7 +206,12 @@ mod tests {
             primary: "b".to_owned(),
             ..record().with_standbys(nodes(""))
         };
+        let given_up = Record {
+            primary: "d".to_owned(),
+            ..record()
+        };
         let doubtful = [
+            changed(|c| c.remembered = Some(given_up)),
             changed(|c| c.remembered = Some(ran_alone)),
             changed(|c| c.remembered = Some(Record::chosen("a", None, 1))),
             changed(|c| (c.remembered, c.is_standby) = (None, false)),

@@ -16,7 +16,8 @@ pub(crate) struct Record {
     pub(crate) lineage: u64,
     /// The primary's timeline.
     pub(crate) timeline: u32,
-    /// Makes every change of the record differ from the value before it.
+    /// Grows with every change, and is at least the time of the last promotion in milliseconds since the epoch. So of two records
+    /// that went on from the same one without each other, the later promotion counts.
     pub(crate) serial: u64,
     /// A position in the write-ahead log that all these copies have reached. One that is behind it was restored from a backup.
     pub(crate) position: u64,
@@ -32,6 +33,7 @@ impl Record {
         Self {
             primary: node.to_owned(),
             lineage: now_s.max(present.map_or(0, |present| present.lineage + 1)),
+            serial: (now_s * 1_000).max(present.map_or(0, |present| present.serial + 1)),
             ..Self::default()
         }
     }
@@ -49,11 +51,18 @@ impl Record {
         }
     }
 
+    /// The same record, as of this time.
+    pub(crate) fn at(self, now_ms: u64) -> Self {
+        Self {
+            serial: self.serial.max(now_ms),
+            ..self
+        }
+    }
+
     /// Whether the other record must have come back with an old configuration.
     pub(crate) fn supersedes(&self, other: &Self) -> bool {
-        let age = |record: &Self| (record.lineage, record.timeline, record.serial);
         let is_related = self.lineage == other.lineage || self.system == other.system;
-        is_related && age(self) > age(other)
+        is_related && self.serial > other.serial
     }
 }
 
@@ -128,9 +137,19 @@ pub(super) mod tests {
         let newer = record().with_standbys(nodes("b"));
         assert!(newer.supersedes(&record()) && !record().supersedes(&newer));
         let first_choice = Record::chosen("a", None, 50);
-        assert!(record().supersedes(&first_choice));
+        assert!(record().at(50_001).supersedes(&first_choice));
         // The clock has gone back since the lineage began.
         assert!(!record().supersedes(&Record::chosen("c", Some(&record()), 7)));
-        assert!(!record().supersedes(&Record::chosen("c", None, 7)));
+        assert!(!record().supersedes(&Record::chosen("c", None, 0)));
+    }
+
+    #[test]
+    fn a_node_that_was_given_up_does_not_replace_a_later_promotion() {
+        let given_up = Record {
+            timeline: 5,
+            ..record().at(1_000)
+        };
+        let later = record().at(2_000);
+        assert!(!given_up.supersedes(&later) && later.supersedes(&given_up));
     }
 }

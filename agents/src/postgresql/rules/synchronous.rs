@@ -143,6 +143,13 @@ pub(crate) fn required(value: &str, nodes: &Nodes, waits_alone: bool) -> Option<
     Some(named.cloned().collect()).filter(|named| setting(named, waits_alone) == value)
 }
 
+/// Whether every commit that is acknowledged with this value of `synchronous_standby_names` is on all of these standbys.
+pub(crate) fn covers(value: &str, standbys: &Nodes) -> bool {
+    let waits_for_all = value.starts_with(&format!("{} (", value.split(',').count()));
+    let is_awaited = |node: &String| waits_for_all && value.contains(&quoted(node));
+    value == NOBODY || standbys.iter().all(is_awaited)
+}
+
 fn quoted(node: &str) -> String {
     format!("\"{}\"", application_name(node))
 }
@@ -304,5 +311,15 @@ mod tests {
         assert_eq!(slot("alpha"), "systole_alpha");
         assert_ne!(slot("db-1"), slot("db.1"));
         assert_eq!(slot(&"ü".repeat(70)).len(), 63);
+    }
+
+    #[test]
+    fn a_setting_that_somebody_has_loosened_covers_no_standby() {
+        let both = nodes("b c");
+        assert!(covers(&setting(&nodes("b c d"), false), &both) && covers(NOBODY, &both));
+        for loose in ["", "1 (\"b\", \"c\")", "1 (\"b\")", "ANY 2 (*)"] {
+            assert!(!covers(loose, &both), "{loose}");
+        }
+        assert!(covers("", &Nodes::new()));
     }
 }

@@ -204,6 +204,7 @@ impl Need {
                 .map(Control::checkpoint)
                 .unwrap_or_default(),
             is_pristine: control.as_ref().is_some_and(Control::is_pristine),
+            was_a_copy: postgresql::was_a_copy(data),
         })
     }
 

@@ -73,6 +73,10 @@ fn of_all_nodes(source: &mut Source, new: Option<&Element>) -> Result<Survey, Fa
     }
     let mut findings = findings::of(&answers);
     let silent = members.filter(|n| !answers.contains_key(&n.name));
+    for node in silent.clone() {
+        let seen = answers.values().flat_map(|inventory| &inventory.databases);
+        findings.extend(seen.filter_map(|it| super::databases::beside_unseen(it, &node.name)));
+    }
     findings.extend(silent.map(|n| match outcomes.failed.get(&n.name) {
         Some(reason) => findings::failed(&n.name, reason),
         None if lacking.contains(&n.name) => findings::without_agent(&n.name),

@@ -46,7 +46,7 @@ impl Promote {
             return Err(Failure::new(exit::UNSAFE, text));
         }
         if !source.is_file() {
-            self.check_need(&subject.tops(&view), &node, &document, &view)?;
+            report.line(&self.check_need(&subject.tops(&view), &node, &document, &view)?);
         }
         let others = Vec::from_iter(complete.into_iter().filter(|other| *other != node));
         report.line(&match others.is_empty() {
@@ -92,23 +92,26 @@ impl Promote {
         })
     }
 
-    /// Nothing is given up while a complete copy is at hand, or for a copy that nobody can see.
+    /// Nothing is given up while a complete copy is at hand, or for a copy that nobody can see. Returns which copy is the newest.
     fn check_need(
         &self,
         tops: &[String],
         node: &str,
         document: &Element,
         view: &View,
-    ) -> Result<(), Failure> {
+    ) -> Result<String, Failure> {
         let name = &self.name;
         let all = copies::all(document, view).into_iter();
         let mut own = all.filter(|copy| tops.contains(&copy.resource) && copy.node == node);
-        let text = match own.next() {
+        let text = match own.next().map(|copy| copy.report) {
             None => format!("{name} does not run on {node}, so nothing was changed"),
-            Some(copy) if copy.report.problem.is_none() => format!(
-                "a copy with every acknowledged commit is at hand, so nothing was changed\nTo see what keeps it from being promoted: systole status"
-            ),
-            Some(_) => return Ok(()),
+            Some(report) => match &report.problem {
+                Some(problem) if postgresql::can_be_chosen(&report) => {
+                    return Ok(format!("{}.", problem.what));
+                }
+                Some(_) => format!("{node} has no copy of the database of {name}, so nothing was changed\nTo see which nodes have one: systole status"),
+                None => "a copy with every acknowledged commit is at hand, so nothing was changed\nTo see what keeps it from being promoted: systole status".to_owned(),
+            },
         };
         Err(Failure::new(exit::UNSAFE, text))
     }

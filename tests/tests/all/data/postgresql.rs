@@ -439,6 +439,72 @@ fn an_absent_standby_does_not_fill_the_disk() {
 }
 
 #[test]
+#[ignore = "needs a lab"]
+fn a_backup_on_one_node_does_not_replace_the_other_copies() {
+    let Some(mut database) = Database::up("PostgreSQL with a restored copy", "") else {
+        return;
+    };
+    let backup = "/run/node/postgresql/backup";
+    database.site.cluster.run(&format!(
+        "cd /; runuser -u postgres -- {PROGRAMS}/pg_basebackup -c fast -N -D {backup}"
+    ));
+    database.write();
+    database.service("stop db");
+    let restore = format!("rm -r {DATA} && mv {backup} {DATA}");
+    database.site.cluster.run(&restore);
+    database.service("start db");
+    database.assert_nothing_is_lost();
+    database.wait_for_standbys(2);
+}
+
+#[test]
+#[ignore = "soak: slow"]
+fn commits_that_were_unblocked_by_hand_in_maintenance_are_kept() {
+    let Some(mut database) = Database::up("PostgreSQL in maintenance", "") else {
+        return;
+    };
+    let pg_ctl = |database: &Database, nodes: &[&str], action: &str| {
+        let command = format!(
+            "cd /; runuser -u postgres -- {PROGRAMS}/pg_ctl -D {DATA} -l /run/node/postgresql/by-hand.log {action}"
+        );
+        for node in nodes {
+            database.site.cluster.on(node, &command);
+        }
+    };
+    let maintenance =
+        |value| format!("crm_attribute -n maintenance-mode -v {value} && crm_resource --wait");
+    database.site.cluster.run(&maintenance(true));
+    pg_ctl(&database, &NODES[1..], "stop");
+    database.sql("alter system set synchronous_standby_names = ''");
+    database.sql("select pg_reload_conf()");
+    database.write();
+    pg_ctl(&database, &NODES[..1], "stop");
+    pg_ctl(&database, &NODES[1..], "start");
+    database.site.cluster.run(&maintenance(false));
+    database.assert_nothing_is_lost();
+    database.wait_for_standbys(2);
+}
+
+#[test]
+#[ignore = "soak: slow"]
+fn a_former_copy_is_not_added_while_a_node_is_away() {
+    let Some(database) = Database::up("PostgreSQL added again", "") else {
+        return;
+    };
+    database.service("remove db");
+    database.site.cluster.on("beta", "systole cluster stop");
+    let add = format!(
+        "systole service add db --template postgresql --address {ADDRESS} --data {DATA} --yes"
+    );
+    let refusal = database.site.cluster.lab.sh("alpha", &add).text;
+    assert_has(&refusal, "beta may have a newer copy");
+    database
+        .site
+        .cluster
+        .refused("crm_resource -r db --query-xml", 105);
+}
+
+#[test]
 #[ignore = "soak: slow"]
 fn an_old_configuration_does_not_get_an_old_copy_promoted() {
     let Some(mut database) = Database::up("PostgreSQL with an old record", "") else {
