@@ -98,7 +98,7 @@ impl Instance<'_> {
                 report.state != State::Waiting || Hints::of(report).is_candidate
             });
             let present = present.into_keys().collect();
-            let new = copy::claim(&me, &old, copy, &present, port).at(now_ms());
+            let new = copy::claim(&me, &old, copy, &present, port).at(wall_ms());
             match self.write(&new) {
                 Ok(()) => return Ok((old, new)),
                 Err(text) if Instant::now() >= until => return Err(text),
@@ -206,8 +206,8 @@ impl Instance<'_> {
         match &step {
             None => {
                 let later = with(record.standbys.clone());
-                if later.position > record.position && now_ms() >= record.serial + ADVANCE_MS {
-                    self.write_own(&later.at(now_ms()))?;
+                if later.position > record.position && wall_ms() >= record.serial + ADVANCE_MS {
+                    self.write_own(&later.at(wall_ms()))?;
                 }
             }
             Some(Step::Require(more)) => self.require(more)?,
@@ -329,6 +329,11 @@ impl Instance<'_> {
         let score = if is_rightful { SCORE } else { NEVER };
         self.publish(score, report, &Hints::default())
     }
+}
+
+/// The milliseconds since the epoch, to the second.
+fn wall_ms() -> u64 {
+    client::time::now_s().unsigned_abs() * 1_000
 }
 
 /// The next record, with these standbys and the position that they all have reached. What has only been flushed may end within a

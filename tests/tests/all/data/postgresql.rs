@@ -452,9 +452,14 @@ fn a_backup_on_one_node_does_not_replace_the_other_copies() {
     database.service("stop db");
     let restore = format!("rm -r {DATA} && mv {backup} {DATA}");
     database.site.cluster.run(&restore);
+    let number = |command| -> u64 { database.site.cluster.run(command).trim().parse().unwrap() };
+    let before_s = number("date +%s");
     database.service("start db");
     database.assert_nothing_is_lost();
     database.wait_for_standbys(2);
+    // The time of a promotion decides between two records.
+    let serial = "crm_attribute -q -G -n db-server-copies | grep -oP 'serial=\\K[0-9]+'";
+    assert!(number(serial) >= before_s * 1_000);
 }
 
 #[test]
