@@ -322,3 +322,24 @@ fn a_log_that_takes_nothing_ends_no_program() {
         );
     }
 }
+
+#[test]
+fn a_removed_node_does_not_start_successfully() {
+    let dir = tempfile::tempdir().unwrap();
+    let one = Host::new(dir.path(), "n1", "127.77.31.1");
+    let two = Host::new(dir.path(), "n2", "127.77.31.2");
+    let is_online = |host: &Host| (host.json(&["start"], 0)["online"] == true).then_some(());
+    one.init();
+    WAIT.find("n1 is online", || is_online(&one));
+    two.does(&texts(&two.join(&one.does(&["token"]))));
+    WAIT.find("n2 is online", || is_online(&two));
+    two.does(&["stop", "--timeout", "30"]);
+    WAIT.until("n2 is removed", || {
+        one.run(&["leave", "--node=n2"]).status.success()
+    });
+    WAIT.until("the start fails", || !two.run(&["start"]).status.success());
+    let printed = two.json(&["start"], 1);
+    assert_eq!(printed["online"], false);
+    assert_error(&printed, "n2 was removed");
+    assert_error(&printed, "systole cluster leave");
+}

@@ -8,7 +8,10 @@ use super::{
 use crate::report::Report;
 use crate::unit::{UNIT, unit_enabled, unit_installed};
 use clap::Args;
-use crmd_core::request::Request;
+use crmd_core::{
+    request::Request,
+    view::{Concern, NodeView},
+};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
 use std::{
@@ -22,7 +25,9 @@ use supervise::{STOPPING, SUPERVISOR};
 use tokio::time::sleep;
 use transport::{
     config::{self, Config},
-    durable, lock,
+    durable,
+    local::REJECTED,
+    lock,
 };
 
 /// How long a node that has started normally takes to be a member again.
@@ -81,6 +86,11 @@ impl Start {
         ));
         let is_online = is_admitted(config, until.min(Instant::now() + ADMISSION)).await;
         report.set("online", json!(is_online));
+        if let Ok(view) = call::state(config).await
+            && let Some(Concern { what, next, .. }) = rejection(&view)
+        {
+            return Err(format!("the cluster does not admit this node: {what}\n-> {next}").into());
+        }
         if !is_online {
             report.line(
                 "The cluster has not admitted it yet: that requires quorum (see `systole status`).",
@@ -124,6 +134,12 @@ async fn is_admitted(config: &Config, until: Instant) -> bool {
         }
         sleep(Duration::from_millis(20)).await;
     }
+}
+
+/// Returns why waiting will not make this node a member: it has no quorum, and a running member refuses it.
+fn rejection(view: &NodeView) -> Option<&Concern> {
+    let mut concerns = view.concerns.iter().filter(|_| !view.quorate);
+    concerns.find(|concern| concern.kind == REJECTED)
 }
 
 /// How the daemons were started.
