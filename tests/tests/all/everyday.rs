@@ -102,3 +102,27 @@ fn verbs_wait_for_their_effect_and_say_what_it_was() {
         says("compare", 1, "ocf:systole:job is missing on beta");
     }
 }
+
+#[test]
+#[ignore = "needs a lab"]
+fn a_node_without_a_quorum_lists_no_service_as_running_elsewhere() {
+    let Some(program) = executable("a list without a quorum") else {
+        return;
+    };
+    let lab = CommandLab::up(&program, &[]);
+    let add = "systole service add tick --template job --command true --every 1h --hold 0 --yes";
+    expect(&lab, "alpha", add, 0, "");
+    let ban = "crm_resource --ban -r tick -N alpha && crm_resource --wait";
+    expect(&lab, "alpha", ban, 0, "");
+    eventually("tick runs", || {
+        lab.sh("alpha", "systole service list").code == Some(0)
+    });
+    lab.must("silence", &["beta"]);
+    lab.must("silence", &["gamma"]);
+    eventually("alpha has no quorum", || {
+        let document = lab.on("alpha", "cibadmin --query");
+        document.contains(r#"have-quorum="0""#)
+    });
+    let list = expect(&lab, "alpha", "systole service list", 1, "has no quorum");
+    assert!(!list.contains("runs on beta") && !list.contains("runs on gamma"));
+}

@@ -39,7 +39,8 @@ pub(super) struct Service {
 }
 
 pub(super) fn run(report: &mut Report) -> Result<u8, Failure> {
-    let document = Source::from_environment()?.document()?;
+    let mut source = Source::from_environment()?;
+    let document = source.document()?;
     let view = View::of(&document, time::now_s());
     let (services, others) = (all(&document, &view), others(&document, &view));
     report.set("services", json!(services));
@@ -47,15 +48,26 @@ pub(super) fn run(report: &mut Report) -> Result<u8, Failure> {
     if services.is_empty() && others.is_empty() {
         report.line("There are no services. 'systole service add' makes one.");
     }
-    tell(&services, report);
-    tell(&others, report);
-    Ok(match services.iter().all(|service| service.runs) {
+    // Without a quorum, a node knows only what runs on itself.
+    let has_quorum = source.is_file() || view.summary.quorate;
+    let alone = (!has_quorum).then(|| source.own_node());
+    report.set("quorate", json!(has_quorum));
+    tell(&services, alone.as_deref(), report);
+    tell(&others, alone.as_deref(), report);
+    if let Some(own) = &alone {
+        report.line(&format!(
+            "{own} has no quorum, so it does not know what other nodes run now. To see why: systole status"
+        ));
+    }
+    let is_known = |service: &Service| alone.iter().all(|own| service.nodes.contains(own));
+    Ok(match services.iter().all(|s| s.runs && is_known(s)) {
         true => exit::OK,
         false => exit::ERROR,
     })
 }
 
-fn tell(services: &[Service], report: &Report) {
+/// `alone` is this node, if it has no quorum.
+fn tell(services: &[Service], alone: Option<&str>, report: &Report) {
     let width = services.iter().map(|s| s.name.len()).max().unwrap_or(0);
     for service in services {
         let name = &service.name;
@@ -64,10 +76,8 @@ fn tell(services: &[Service], report: &Report) {
         } else {
             &service.template
         };
-        report.line(&format!(
-            "{name:<width$}  {template:<10}  {}",
-            service.state()
-        ));
+        let state = alone.map_or_else(|| service.state(), |own| service.state_on(own));
+        report.line(&format!("{name:<width$}  {template:<10}  {state}"));
         for copy in &service.copies {
             report.line(&format!("{:width$}  {copy}", ""));
         }
@@ -150,6 +160,14 @@ impl Service {
 
     pub(super) fn has_standbys(&self) -> bool {
         !self.standbys.is_empty()
+    }
+
+    /// The state as far as a node without a quorum can vouch for it.
+    fn state_on(&self, own: &str) -> String {
+        match self.runs && self.nodes.contains(own) {
+            true => format!("runs on {own}"),
+            false => "DOES NOT RUN here, and is unknown elsewhere".to_owned(),
+        }
     }
 
     pub(super) fn state(&self) -> String {
