@@ -201,3 +201,19 @@ fn both_kinds_of_drill_know_both_names_of_a_fault() {
         }
     }
 }
+
+#[test]
+fn utilization_must_be_a_number() {
+    let place = Place::new();
+    for set in [
+        "crm_attribute -N alpha -z -n cpu -v",
+        "crm_attribute -N alpha -l reboot -z -n cpu -v",
+        "attrd_updater -N alpha -z -n cpu -U",
+        "crm_resource -r backup -z -p cpu -v",
+    ] {
+        place.expect_no_change(&format!("{set} lots"), 64, "'lots' is not a number");
+        place.expect(&format!("{set} 4G"), 0, "'4G' counts as 4");
+        place.expect(&format!("{set} 8"), 0, "");
+    }
+    place.expect("crm_attribute -N alpha -z -n cpu -v value++", 0, "");
+}

@@ -127,6 +127,9 @@ impl Tool for Arguments {
         let value = self.update.as_deref().or(self.update_both.as_deref());
         let delay_ms = self.delay_ms()?;
         for name in self.names(&document, &node)? {
+            if let Some(amount) = value.filter(|_| name.starts_with(UTILIZATION)) {
+                crate::utilization::check(amount, output)?;
+            }
             // A private attribute stays private.
             let known = private
                 .iter()

@@ -112,6 +112,9 @@ impl Tool for Arguments {
             return list_options(what, self.all, output);
         }
         let wanted = self.wanted()?;
+        if let Some(amount) = self.update.as_ref().filter(|_| self.utilization) {
+            crate::utilization::check(amount, output)?;
+        }
         let mut source = Source::from_environment()?;
         if let (Some(value), Name::Exact(name)) = (&self.update, &wanted.name)
             && matches!(self.section_name(), Ok("nodes" | "status"))

@@ -29,3 +29,4 @@ pub mod crmadmin;
 pub mod iso8601;
 pub mod pacemaker;
 pub mod stonith_admin;
+mod utilization;

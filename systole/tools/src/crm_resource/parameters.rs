@@ -162,6 +162,9 @@ pub(super) fn set(
         ));
     };
     let wanted = wanted(name, arguments);
+    if wanted.kind == Kind::Utilization {
+        crate::utilization::check(value, output)?;
+    }
     let document = source.document()?;
     let definition = Definition::named(&document, resource)?;
     if wanted.kind == Kind::Element {
