@@ -36,7 +36,7 @@ pub(crate) use coordinator::Coordinator;
 pub(crate) use work::Origin;
 
 use crate::{
-    attributes::DOUBTS,
+    attributes::{DOUBTS, TAKEN_FOR_STOPPED},
     command::{ProposalId, Severity},
     entry::Entry,
     ids::{NodeName, Term},
@@ -120,6 +120,8 @@ impl Lead<'_> {
         self.leavers();
         let doubts = self.c.doubts.publish(self.local);
         self.local.set_attribute(DOUBTS, doubts);
+        let stopped = self.c.unproven.names_taken_for_stopped();
+        self.local.set_attribute(TAKEN_FOR_STOPPED, stopped);
         self.commit_lessons();
         self.prefer();
         self.answer_waiters();

@@ -4,7 +4,7 @@
 //! The coordinator tells the members its doubts, because the next one must have them too.
 
 use crate::{
-    attributes::DOUBTS,
+    attributes::{DOUBTS, TAKEN_FOR_STOPPED},
     broken::{self, Breakage},
     document::Standing,
     ids::NodeName,
@@ -232,6 +232,7 @@ impl Local {
         let obeyed = self.obeyed.as_ref();
         if obeyed.is_some_and(|(_, coordinator)| coordinator != self.me()) {
             self.set_attribute(DOUBTS, None);
+            self.set_attribute(TAKEN_FOR_STOPPED, None);
         }
     }
 }

@@ -16,6 +16,9 @@ pub(crate) const EXPECTS: &str = "private:systole-expects";
 /// What a coordinator's orders may have started on nodes that cannot be asked: `NODE/RESOURCE`, separated by spaces.
 pub(crate) const DOUBTS: &str = "private:systole-doubts";
 
+/// The lost nodes whose resources the coordinator counts as stopped while fencing is disabled, separated by spaces.
+pub(crate) const TAKEN_FOR_STOPPED: &str = "private:systole-taken-for-stopped";
+
 /// The resources that were promoted on machines whose lives have ended.
 pub(crate) const LOST_PROMOTIONS: &str = "private:systole-lost-promotions";
 

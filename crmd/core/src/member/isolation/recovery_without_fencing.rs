@@ -6,7 +6,7 @@
 //! configuration the member had when it was cut off.
 
 use crate::{
-    attributes::WITHOUT_QUORUM,
+    attributes::{TAKEN_FOR_STOPPED, WITHOUT_QUORUM},
     broken::{self, Breakage},
     command::RunId,
     ids::NodeName,
@@ -261,6 +261,9 @@ impl Facts {
 
     /// Whether the resources of a lost node count as stopped.
     pub(crate) fn is_taken_for_stopped(&self, node: &NodeName) -> bool {
+        if self.is_told_to_be_stopped(node) {
+            return true;
+        }
         match self.fate(node) {
             Fate::NotWaitedFor => true,
             Fate::StopsBy(at_ms) => {
@@ -270,6 +273,14 @@ impl Facts {
             }
             Fate::RunsOn => false,
         }
+    }
+
+    /// Whether another node coordinates, and counts the resources of a lost node as stopped. Only the coordinator probes lost
+    /// hosts, so the other members show what it has concluded. A node that coordinates never relies on this.
+    fn is_told_to_be_stopped(&self, node: &NodeName) -> bool {
+        let coordinator = self.coordinator().filter(|name| *name != self.me());
+        let told = coordinator.and_then(|n| self.status_of(n)?.attributes.get(TAKEN_FOR_STOPPED));
+        told.is_some_and(|names| names.split(' ').any(|name| name == &**node))
     }
 
     /// Whether nothing has to wait for a lost node any more: it must have stopped by now, or its known resources are

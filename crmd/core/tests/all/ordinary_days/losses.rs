@@ -245,3 +245,47 @@ fn a_short_term_does_not_end_a_doubt() {
     assert_eq!(starts(&stage), 0);
     assert!(stage.node.view(stage.moment()).doubts["b"].contains("svc"));
 }
+
+/// 27: fencing is disabled and c is lost. Only the coordinator probes its host, so a member shows what the coordinator concludes.
+#[test]
+fn a_member_shows_a_lost_node_as_its_coordinator_does() {
+    const STOPPED: &str = "private:systole-taken-for-stopped";
+    let without_c = |mut stage: Stage| {
+        stage.finding = Some(HostFinding::Silent);
+        stage.heard.remove("c");
+        stage.pass(120_000);
+        stage
+    };
+    let shown = |stage: &Stage| {
+        let (document, view) = (stage.node.document(), stage.node.view(stage.moment()));
+        let mut states = document.child("status").unwrap().children();
+        let state = states.find(|s| s.attr("uname") == Some("c")).unwrap();
+        let c = view.members.iter().find(|m| &*m.node == "c").unwrap();
+        let marks = state.to_xml().split('>').next().map(str::to_owned);
+        (marks, c.waits)
+    };
+    let [coordinator, mut member] = [(); 2].map(|()| {
+        let mut stage = Stage::serving();
+        stage.ask(option("stonith-enabled", "false"));
+        stage
+    });
+    let coordinator = without_c(coordinator);
+    let told = coordinator.journal.iter().find_map(|record| match record {
+        JournalRecord::Attribute { name, value } if name == STOPPED => value.clone(),
+        _ => None,
+    });
+    assert_eq!(told.as_deref(), Some("c"));
+
+    (member.term, member.leader) = (TERM + 1, "b");
+    let (term, leader) = (member.term, Some("b".into()));
+    member.tell(Input::Leader { term, leader });
+    let next_order = 1;
+    member.hear("b", Message::Ask { term, next_order });
+    let mut member = without_c(member);
+    assert_ne!(shown(&member), shown(&coordinator), "b has said nothing");
+    let status = member.statuses.entry("b".to_owned()).or_default();
+    status.stamp.sequence += 1;
+    status.attributes.insert(STOPPED.to_owned(), "c".to_owned());
+    member.publish("b");
+    assert_eq!(shown(&member), shown(&coordinator));
+}
