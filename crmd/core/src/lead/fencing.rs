@@ -64,11 +64,14 @@ impl Lead<'_> {
         match self.local.membership.peer(node) {
             Some(peer) if matches!(peer.reach, Reach::Lost { .. }) => {
                 let silent_ms = self.local.ms().saturating_sub(peer.spoke_ms);
-                let sign = match peer.reach {
-                    _ if peer.refuses() => "its host refuses all connections".to_owned(),
-                    Reach::Lost { proven: true } => "it has no power".to_owned(),
-                    _ if peer.identity.is_none() => "not heard since this node started".to_owned(),
-                    _ => format!("silent for {silent_ms} ms"),
+                let sign = if peer.refuses() {
+                    "its host refuses all connections".to_owned()
+                } else if self.local.was_found_off(node) {
+                    "it has no power".to_owned()
+                } else if peer.identity.is_none() {
+                    "not heard since this node started".to_owned()
+                } else {
+                    format!("silent for {silent_ms} ms")
                 };
                 format!("{node} is lost ({reason}; {sign})")
             }

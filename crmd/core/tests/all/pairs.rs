@@ -810,3 +810,22 @@ fn who_gave_way_decides_nothing_before_it_has_the_state_of_the_others() {
     let runs = runs.child("status").unwrap().find_id("r");
     assert!(seen && runs.is_some(), "it knows what runs on b");
 }
+
+/// The survivor has switched a silent node off itself, so it cannot give a lack of power as its reason.
+#[test]
+fn a_node_is_said_to_have_no_power_only_if_a_device_found_it_so() {
+    for (is_on, sign) in [(true, "silent for"), (false, "it has no power")] {
+        let mut stage = b_serves();
+        stage.power = Some(("power", true));
+        prefer(&mut stage, "a");
+        stage.pass(120_000);
+        stage.power = Some(("power", is_on));
+        stage.lose_b();
+        stage.pass(60_000);
+        let reason = stage.applied.iter().find_map(|entry| match entry {
+            Entry::FenceIntent { origin, .. } => Some(origin),
+            _ => None,
+        });
+        assert!(reason.is_some_and(|r| r.contains(sign)), "{reason:?}");
+    }
+}
