@@ -14,7 +14,10 @@ use client::{
     source,
     values::{parameter, time_ms},
 };
-use crmd_core::request::{Request, Response};
+use crmd_core::{
+    request::{Request, Response},
+    view::Alone,
+};
 use diagnosis::fence_agents;
 use proto::fencing::AskRequest;
 use show::{CommandResult, Event};
@@ -231,7 +234,27 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
     if !problem.is_empty() {
         eprintln!("stonith_admin: {problem}");
     }
+    if arguments.confirm.is_some()
+        && code == exit::OK
+        && let Some(text) = confirmed_in_vain()
+    {
+        eprintln!("stonith_admin: {text}");
+    }
     code.into()
+}
+
+/// Says what else is needed if no confirmation lets this node go on, because the missing voters may know more than it does.
+fn confirmed_in_vain() -> Option<String> {
+    let view = Daemon::connect().and_then(|mut d| d.state()).ok()?;
+    let own = &view.node;
+    let voters = view.members.iter().filter(|m| m.votes && *m.node != **own);
+    let voters = Vec::from_iter(voters.map(|m| &*m.node)).join(" and ");
+    (view.alone == Some(Alone::ForOthers) && !voters.is_empty()).then(|| {
+        format!(
+            "{own} still starts nothing, because {voters} may have continued without it and have a newer configuration. \
+             Start {voters}; only if what is missing is gone for good: systole cluster takeover"
+        )
+    })
 }
 
 /// Writes the output to a file or, by default and for "-", to standard output.

@@ -222,3 +222,25 @@ fn with_a_witness_the_larger_of_two_rooms_can_be_lost() {
     cluster.wait_all_online("gamma");
     assert_eq!(cluster.events(before), []);
 }
+
+#[test]
+#[ignore = "needs a lab"]
+fn a_confirmation_that_releases_nothing_names_the_takeover() {
+    let Some(cluster) = pair() else { return };
+    for node in ["beta", "alpha"] {
+        cluster.on(node, "systole cluster stop");
+    }
+    for node in PAIR {
+        cluster.lab.must("off", &[node]);
+    }
+    cluster.lab.must("on", &["beta"]);
+    eventually("beta has given alpha up", || {
+        let status = cluster.lab.sh("beta", "systole status").text;
+        status.contains("beta hears no other node")
+    });
+    let confirmed = cluster.lab.sh("beta", "stonith_admin --confirm alpha");
+    confirmed.ends(
+        0,
+        &["beta still starts nothing", "systole cluster takeover"],
+    );
+}
