@@ -1,6 +1,7 @@
 //! Asks this node's fencing daemon to carry out fencing whose intent is committed.
 
 use crate::events::{Event, Events};
+use cib::fencing::Action;
 use crmd_core::{
     command::FenceOrder,
     entry::Grade,
@@ -12,7 +13,8 @@ use proto::fencing::{
 };
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
-use transport::local::LocalConnector;
+use tonic::transport::Channel;
+use transport::local::{LocalConnector, LocalError};
 
 /// Extra time for the daemon's answer to arrive, beyond the order's own time-out.
 const ANSWER_MARGIN: Duration = Duration::from_secs(2);
@@ -22,6 +24,12 @@ const ASK_AGAIN: Duration = Duration::from_secs(1);
 
 /// How long an order is waited for after the daemon has last said so.
 const GOES_ON_MS: u64 = 5_000;
+
+/// How long an unfencing waits for a fencing daemon that is not running. After a boot, this daemon may be ready first.
+const STARTING: Duration = Duration::from_secs(10);
+
+/// The pause between two attempts to reach a daemon that is starting.
+const CONNECT_AGAIN: Duration = Duration::from_millis(100);
 
 /// The client of this node's fencing daemon.
 #[derive(Clone, Debug)]
@@ -126,8 +134,23 @@ impl Fencing {
         Some(said.collect())
     }
 
+    /// Only this node can unfence itself, so that waits for the daemon. Any other order fails at once, and so reaches another
+    /// coordinator sooner.
+    async fn connect_for(&self, order: &FenceOrder) -> Result<Channel, LocalError> {
+        let waits = order.target == self.own && Action::of(&order.action) == Action::On;
+        let until = Instant::now() + STARTING;
+        loop {
+            match self.connector.connect().await {
+                Err(LocalError::NotRunning { .. }) if waits && Instant::now() < until => {
+                    sleep(CONNECT_AGAIN).await;
+                }
+                result => return result,
+            }
+        }
+    }
+
     async fn ask(&self, order: FenceOrder, device: String) -> FenceOutcome {
-        let channel = match self.connector.connect().await {
+        let channel = match self.connect_for(&order).await {
             Ok(channel) => channel,
             Err(error) => {
                 let reason = format!("{error}; is stonithd running on {}?", self.own);

@@ -15,11 +15,11 @@ use std::{
 };
 use stonithd_core::{AskId, Grade, Input, Offer, Order, Reply};
 use stonithd_plugins::fault::Fault;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep, timeout};
 use tonic::{Code, Response, Status, transport::Channel};
 use transport::{
     members::Members,
-    tls::{Connection, Connector, Ending, Target},
+    tls::{ConnectError, Connection, Connector, Ending, Target},
 };
 
 /// How many nodes are asked at the same time.
@@ -27,6 +27,12 @@ const LOOK_AT_ONCE: usize = 3;
 
 /// Time for an answer to arrive, on top of the request's own time-out.
 const ANSWER_MARGIN: Duration = Duration::from_secs(1);
+
+/// How long a node that must unfence itself gets to start its fencing daemon. After a boot, its crmd may be ready first.
+const STARTING: Duration = Duration::from_secs(10);
+
+/// The pause between two attempts to reach a daemon that is starting.
+const CONNECT_AGAIN: Duration = Duration::from_millis(100);
 
 /// See the module documentation. Clones share the connections.
 #[derive(Clone)]
@@ -163,7 +169,11 @@ impl Peers {
         let limit = Duration::from_millis(order.request.timeout_ms) + ANSWER_MARGIN;
         let request = to_wire(order);
         let asked = async {
-            let mut client = FencingClient::new(self.channel(&order.to).await?);
+            let channel = match order.to == order.request.target {
+                true => self.wait_for_daemon(&order.to).await?,
+                false => self.channel(&order.to).await?,
+            };
+            let mut client = FencingClient::new(channel);
             let reply = client.execute(request).await;
             reply.map_err(|e| Fault::uncertain(e.message()))
         };
@@ -174,6 +184,21 @@ impl Peers {
                 "no answer within {} ms",
                 limit.as_millis()
             ))),
+        }
+    }
+
+    /// Connects anew to a node that no other can stand in for, since it may have booted. Waits while its host is up and its
+    /// fencing daemon is not listening yet.
+    async fn wait_for_daemon(&self, node: &str) -> Result<Channel, Fault> {
+        let until = Instant::now() + STARTING;
+        loop {
+            match self.connect(node).await {
+                Ok(channel) => return Ok(channel),
+                Err(failure) if failure.is_host_up && Instant::now() < until => {
+                    sleep(CONNECT_AGAIN).await;
+                }
+                Err(failure) => return Err(failure.fault),
+            }
         }
     }
 
@@ -190,13 +215,16 @@ impl Peers {
         if let Some(channel) = self.open_channel(node) {
             return Ok(channel);
         }
-        let connection = self.connect(node).await?;
+        self.connect(node).await.map_err(|failure| failure.fault)
+    }
+
+    fn keep(&self, node: &str, connection: Connection) -> Channel {
         let channel = connection.channel.clone();
         self.open
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .insert(node.to_owned(), connection);
-        Ok(channel)
+        channel
     }
 
     fn open_channel(&self, node: &str) -> Option<Channel> {
@@ -206,9 +234,9 @@ impl Peers {
         (!self.members.is_outdated(connection.ends())).then(|| connection.channel.clone())
     }
 
-    async fn connect(&self, node: &str) -> Result<Connection, Fault> {
+    async fn connect(&self, node: &str) -> Result<Channel, Unreached> {
         let member = self.members.everybody().remove(node).unwrap_or_default();
-        let mut reasons = Vec::new();
+        let (mut reasons, mut is_host_up) = (Vec::new(), false);
         for address in member.addresses {
             let target = Target {
                 address: (address, member.ports.stonithd).into(),
@@ -217,17 +245,28 @@ impl Peers {
             };
             match self.connector.connect(&target).await {
                 Ok(connection) => match self.members.check(&connection.peer) {
-                    Ok(()) => return Ok(connection),
+                    Ok(()) => return Ok(self.keep(node, connection)),
                     Err(e) => reasons.push(e.to_string()),
                 },
-                Err(e) => reasons.push(e.to_string()),
+                Err(e) => {
+                    is_host_up |= matches!(e, ConnectError::Refused { .. });
+                    reasons.push(e.to_string());
+                }
             }
         }
-        match reasons.is_empty() {
-            true => Err(Fault::passing(format!("no address is known for {node}"))),
-            false => Err(Fault::passing(reasons.join("; "))),
-        }
+        let fault = match reasons.is_empty() {
+            true => Fault::passing(format!("no address is known for {node}")),
+            false => Fault::passing(reasons.join("; ")),
+        };
+        Err(Unreached { fault, is_host_up })
     }
+}
+
+/// Why there is no connection to a node.
+struct Unreached {
+    fault: Fault,
+    /// Its host has answered that nothing listens on the port.
+    is_host_up: bool,
 }
 
 /// A member has answered without its own entry.

@@ -710,3 +710,25 @@ fn a_device_of_the_wrong_machine_is_fired_once_and_the_next_level_is_used() {
         "{second}"
     );
 }
+
+/// One of the nodes coordinates, and so reaches its own fencing daemon in another way than the others.
+#[test]
+#[ignore = "needs a lab"]
+fn an_unfencing_waits_for_a_fencing_daemon_that_is_starting() {
+    let Some(program) = executable("a late fencing daemon") else {
+        return;
+    };
+    let cluster = Cluster::with(&program, &[], "", "");
+    let unfences = r#"<meta_attributes id="m"><nvpair id="provides" name="provides" value="unfencing"/></meta_attributes></primitive>"#;
+    let device = device("alpha:alpha;beta:beta;gamma:gamma").replace("</primitive>", unfences);
+    cluster.configure(&(device + WEB), "");
+    cluster.rest();
+    for node in NODES {
+        let restart_late = "cd /run/systole && supervisor=$(cat supervise.lock) && kill -STOP $supervisor && \
+            kill -KILL $(cat stonithd.lock) && (setsid sh -c \"sleep 2; kill -CONT $supervisor\" >/dev/null 2>&1 &)";
+        cluster.on(node, restart_late);
+        cluster.on(other(node), &format!("stonith_admin --unfence {node}"));
+    }
+    let history = cluster.run("stonith_admin --history '*'");
+    assert!(!history.contains("failed"), "{history}");
+}
