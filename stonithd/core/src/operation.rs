@@ -260,7 +260,48 @@ impl Operation {
                 "no device on any node can fence {}: configure one, or check the devices' host lists (stonith_admin --list-registered)",
                 self.request.target
             ),
-            false => all.join("; "),
+            false => in_one_line(&all),
         }
+    }
+}
+
+/// Joins failures, each of which begins with a device or a node. A reason that has just been given is not spelt out again.
+pub(crate) fn in_one_line(failures: &[String]) -> String {
+    let (mut parts, mut last) = (Vec::new(), "");
+    for failure in failures {
+        let is_known = |reason: &str| {
+            last == reason
+                || last
+                    .split_once(": ")
+                    .is_some_and(|(_, known)| known == reason)
+        };
+        match failure.split_once(": ") {
+            Some((who, reason)) if is_known(reason) => parts.push(format!("{who}: the same")),
+            _ => {
+                parts.push(failure.clone());
+                last = failure;
+            }
+        }
+    }
+    parts.join("; ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_reason_is_given_once_for_all_nodes_that_have_it() {
+        let failures = [
+            "bmc: wrong password",
+            "n2: bmc: wrong password",
+            "n3: bmc: wrong password",
+            "n4: bmc: no route",
+            "n5: bmc: no route",
+        ];
+        assert_eq!(
+            in_one_line(&failures.map(str::to_owned)),
+            "bmc: wrong password; n2: the same; n3: the same; n4: bmc: no route; n5: the same"
+        );
     }
 }

@@ -661,7 +661,7 @@ impl Fencer {
     ) {
         op.answered = true;
         let reply = Reply {
-            tried: op.failures.join("; "),
+            tried: crate::operation::in_one_line(&op.failures),
             result,
             device,
             by_node,

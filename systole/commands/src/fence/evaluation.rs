@@ -173,6 +173,12 @@ fn absences(targets: &[Target]) -> Option<Problem> {
     })
 }
 
+/// By device, reason and whether the device controls the wrong machine: the nodes that checked it, and its targets.
+type Complaints = BTreeMap<(String, String, bool), [BTreeSet<String>; 2]>;
+
+/// Stands for the name of a target on its device, such as the address of its BMC, while reasons are compared.
+const PORT: &str = "\0";
+
 struct Seen<'a> {
     looks: &'a [Lookout],
     live: &'a NodeView,
@@ -320,7 +326,7 @@ impl Seen<'_> {
 
     /// The problems of configured devices. Nodes and targets with the same problem are listed together.
     fn complaints(&self, targets: &[Target]) -> Vec<Problem> {
-        let mut said: BTreeMap<(String, String, bool), [BTreeSet<String>; 2]> = BTreeMap::new();
+        let mut said = Complaints::new();
         let mut works: BTreeSet<(&str, &str)> = BTreeSet::new();
         for target in targets {
             let devices = target.levels.iter().flat_map(|level| &level.devices);
@@ -344,9 +350,8 @@ impl Seen<'_> {
                 }
             }
         }
-        let all = said
-            .into_iter()
-            .map(|((device, reason, is_wrong), [from, nodes])| {
+        let all = self.across_ports(said).into_iter().map(
+            |((device, reason, is_wrong), [from, nodes])| {
                 let elsewhere = nodes
                     .iter()
                     .all(|n| works.contains(&(device.as_str(), n.as_str())));
@@ -356,8 +361,32 @@ impl Seen<'_> {
                     listed(&from)
                 );
                 problem(what, advice(&device, is_wrong, elsewhere, &listed(&from)))
-            });
+            },
+        );
         all.collect()
+    }
+
+    /// Joins the complaints whose reasons differ only in the name of their target on the device.
+    fn across_ports(&self, said: Complaints) -> Complaints {
+        let port = |device: &str, node: &str| self.devices.get(device)?.ports.get(node).cloned();
+        let mut joined = Complaints::new();
+        for ((device, mut reason, is_wrong), [from, nodes]) in said {
+            let only = nodes.first().filter(|_| nodes.len() == 1);
+            if let Some(port) = only.and_then(|node| port(&device, node)) {
+                reason = without_port(&reason, &port);
+            }
+            let [all_from, all_nodes] = joined.entry((device, reason, is_wrong)).or_default();
+            all_from.extend(from);
+            all_nodes.extend(nodes);
+        }
+        let named = joined
+            .into_iter()
+            .map(|((device, reason, is_wrong), [from, nodes])| {
+                let ports = Vec::from_iter(nodes.iter().filter_map(|node| port(&device, node)));
+                let reason = reason.replace(PORT, &ports.join(", "));
+                ((device, reason, is_wrong), [from, nodes])
+            });
+        named.collect()
     }
 
     /// Nodes that are online but did not check their devices.
@@ -465,6 +494,15 @@ fn advice(device: &str, is_wrong: bool, elsewhere: bool, from: &str) -> String {
         ),
         (false, false) => format!("{MEANING} {device}"),
     }
+}
+
+/// Puts [`PORT`] wherever a port is a word of a reason.
+fn without_port(reason: &str, port: &str) -> String {
+    let words = reason.split(' ').map(|word| match word.strip_prefix(port) {
+        Some(rest @ ("" | ":" | "," | ";")) => format!("{PORT}{rest}"),
+        _ => word.to_owned(),
+    });
+    Vec::from_iter(words).join(" ")
 }
 
 fn listed(names: &BTreeSet<String>) -> String {
@@ -641,6 +679,31 @@ mod tests {
             bmc cannot fence beta, checked from gamma: the BMC at 192.0.2.12 does not answer.
             alpha did not check its fence devices: no answer within 20 s."#]]
         .assert_eq(&report_text(&looks));
+    }
+
+    #[test]
+    fn an_error_that_every_bmc_gives_is_shown_once() {
+        let cib = r#"<cib><configuration><resources><primitive id="bmc" class="stonith" type="ipmi"><instance_attributes id="p">
+            <nvpair id="map" name="pcmk_host_map" value="alpha:192.0.2.1;beta:192.0.2.2;gamma:192.0.2.3"/>
+            </instance_attributes></primitive></resources></configuration></cib>"#;
+        let mut looks = well();
+        for way in looks.iter_mut().flat_map(|look| &mut look.ways) {
+            way.answer = "failed".to_owned();
+            way.reason = match way.target.as_str() {
+                "alpha" => "the BMC at 192.0.2.1 rejects user 'admin'",
+                "beta" => "the BMC at 192.0.2.2 rejects user 'admin'",
+                _ => "the BMC at 192.0.2.3 does not answer",
+            }
+            .to_owned();
+        }
+        let (cib, live) = (Element::parse(cib).unwrap(), NodeView::default());
+        let targets = ["alpha", "beta", "gamma"].map(str::to_owned);
+        let problems = evaluate(&looks, &live, &cib, &targets).problems.into_iter();
+        let said = problems.map(|p| p.what).filter(|w| w.starts_with("bmc"));
+        expect![[r#"
+            bmc cannot fence alpha, beta, checked from alpha, beta, gamma: the BMC at 192.0.2.1, 192.0.2.2 rejects user 'admin'.
+            bmc cannot fence gamma, checked from alpha, beta: the BMC at 192.0.2.3 does not answer."#]]
+        .assert_eq(&Vec::from_iter(said).join("\n"));
     }
 
     /// stonithd runs there, so its restart would mend nothing.
