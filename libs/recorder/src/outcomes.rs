@@ -12,6 +12,10 @@ use std::collections::BTreeMap;
 /// The longest reason or line of output that is kept, in characters.
 const CHARACTERS: usize = 300;
 
+/// A resource that is out of service is forgotten once no agent has run for it for this long. It may have been deleted, and by
+/// then the record has been told many times that it does not run.
+const REMEMBERED_MS: u64 = 24 * 3_600_000;
+
 /// An action in progress.
 #[derive(Debug)]
 struct Begun {
@@ -29,12 +33,16 @@ struct Known {
     role: Option<Role>,
     failed: bool,
     last_good_ms: Option<i64>,
+    /// When its last action ended.
+    seen_ms: i64,
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct Outcomes {
     begun: BTreeMap<ExecId, Begun>,
     known: BTreeMap<String, Known>,
+    /// When resources were last forgotten.
+    swept_ms: i64,
     /// A resource that is not known may be running.
     is_restart: bool,
     /// The last good signs that an earlier run of the daemon saw, of resources that this one has not looked at yet.
@@ -144,8 +152,16 @@ impl Outcomes {
             role: operation.role,
             failed,
             last_good_ms,
+            seen_ms: now_ms,
         };
         self.known.insert(operation.resource.clone(), known);
+        // Looking at every resource after every action would be slow in a large cluster.
+        if now_ms.abs_diff(self.swept_ms) > REMEMBERED_MS {
+            self.swept_ms = now_ms;
+            let is_recent = |known: &Known| now_ms.abs_diff(known.seen_ms) <= REMEMBERED_MS;
+            self.known
+                .retain(|_, known| known.role.is_some() || is_recent(known));
+        }
     }
 
     /// The last good sign of everything that is in service.
@@ -165,13 +181,13 @@ impl Outcomes {
         let good = self
             .known
             .values_mut()
-            .flat_map(|known| &mut known.last_good_ms);
+            .flat_map(|known| known.last_good_ms.iter_mut().chain([&mut known.seen_ms]));
         for at_ms in begun.chain(good).chain(self.inherited_ms.values_mut()) {
             *at_ms = at_ms.saturating_add(by_ms);
         }
     }
 
-    /// The present role of everything that has been in service.
+    /// The present role of everything that is in service, or recently was.
     pub(crate) fn running(&self) -> Vec<(String, Option<Role>)> {
         let all = self
             .known
@@ -215,4 +231,44 @@ fn found(rc: i32) -> Option<Role> {
 
 fn shortened(text: &str) -> String {
     text.chars().take(CHARACTERS).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn resources_that_were_stopped_long_ago_are_forgotten() {
+        let mut outcomes = Outcomes::new(false);
+        let mut run = |now_ms, resource: &str, name: &str| {
+            let begun = Begun {
+                resource: resource.to_owned(),
+                name: name.to_owned(),
+                transition: None,
+                expected_rc: 0,
+                began_ms: now_ms,
+                output: Vec::new(),
+            };
+            let outcome = AgentOutcome {
+                rc: 0,
+                status: ExecStatus::Done,
+                reason: String::new(),
+                started_wall_s: 0,
+                exec_ms: 0,
+                queue_ms: 0,
+            };
+            outcomes.begun.insert(1, begun);
+            outcomes.ends(now_ms, 1, &outcome);
+        };
+        run(0, "unmonitored", "start");
+        for hour in 0..1_000 {
+            let resource = format!("r{hour}");
+            run(hour * 3_600_000, &resource, "start");
+            run(hour * 3_600_000, &resource, "stop");
+        }
+        let running = outcomes.running();
+        assert!(outcomes.known.len() <= 2 * 25 + 1, "{running:?}");
+        assert!(running.contains(&("unmonitored".to_owned(), Some(Role::Started))));
+        assert!(running.contains(&("r980".to_owned(), None)));
+    }
 }
