@@ -56,12 +56,17 @@ const DEFAULT_LIMIT_MS: u64 = 20_000;
 /// Recurring operations with a longer `start-delay` than this count as complete in their transition at once.
 const LONG_DELAY_MS: u64 = 5 * 60_000;
 
+/// How many accepted orders are remembered, so that a repeated one is not carried out twice. A coordinator repeats an order
+/// only for seconds, and gives a node few at a time.
+const ORDERS_REMEMBERED: usize = 10_000;
+
 /// The operations on this node.
 #[derive(Clone, Debug)]
 pub(crate) struct Executor {
     me: NodeName,
     life: Life,
     term: Term,
+    /// The numbers of the latest orders of this term that were accepted. Once it is full, any lower number is refused.
     taken: BTreeSet<u64>,
     /// Orders of this term with lower numbers are void, unless they were accepted before.
     void_below: u64,
@@ -298,6 +303,9 @@ impl Executor {
             }
             return true;
         }
+        if self.taken.len() > ORDERS_REMEMBERED {
+            self.taken.pop_first();
+        }
         let done = match order.kind {
             OrderKind::Run {
                 action,
@@ -384,6 +392,10 @@ impl Executor {
         }
         if term == self.term && number < self.void_below && !self.taken.contains(&number) {
             return Some("the coordinator has recalculated since".to_owned());
+        }
+        let is_full = self.taken.len() >= ORDERS_REMEMBERED;
+        if term == self.term && is_full && Some(&number) < self.taken.first() {
+            return Some("it is too old to tell whether it was carried out".to_owned());
         }
         None
     }

@@ -745,3 +745,23 @@ fn without_a_quorum_a_stop_that_is_under_way_is_not_killed() {
     b.run(1, "stop", 0);
     assert_eq!(demote_without_quorum(&mut b), (vec![], vec![]));
 }
+
+#[test]
+fn old_orders_are_forgotten_but_never_carried_out_again() {
+    let mut bench = Bench::new();
+    for _ in 0..ORDERS_REMEMBERED + 2 {
+        let exec = bench.run(1, "start", 0)[0];
+        bench.done(0, exec, 0);
+        bench.out.clear();
+        assert!(bench.refused().is_empty());
+    }
+    assert_eq!(bench.executor.taken.len(), ORDERS_REMEMBERED);
+    bench.number = 1;
+    assert!(
+        bench.run(1, "start", 0).is_empty(),
+        "the last one forgotten"
+    );
+    assert!(bench.run(1, "start", 0).is_empty(), "the first one kept");
+    assert_eq!(bench.refused(), [2]);
+    assert_eq!(bench.run(2, "start", 0).len(), 1, "a new term counts anew");
+}
