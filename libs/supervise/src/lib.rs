@@ -6,6 +6,7 @@
 //! their lock files (`transport::lock`) and never starts a second instance.
 
 mod daemon;
+mod rotation;
 mod witness;
 
 use daemon::{Context, keep};
@@ -81,6 +82,7 @@ pub fn run(path: &Path, leave: impl Leave) -> Result<(), Box<dyn std::error::Err
 async fn supervise(config: Config, path: PathBuf, leave: impl Leave) -> std::io::Result<()> {
     let mut signals = Signals::new()?;
     witness::answer(&config);
+    rotation::begin(&config.paths.log_dir);
     let node = config.node.name.clone();
     let context = Rc::new(Context { config, path });
     let (wake, woken) = watch::channel(());
