@@ -74,7 +74,15 @@ pub async fn serve(config: &Config, settings: &Web, config_file: &Path) -> Resul
     let keeper = keeper::Keeper::new(settings, config_file);
     tracing::info!("serving the web page at https://{address}/");
     loop {
-        let ended = front::run(&listener, &keeper, config_file).await;
+        let files = certificate::files(config, settings);
+        // The process has given up the right to read a new key, so it is replaced. The sessions and the socket stay here.
+        let ended = tokio::select! {
+            ended = front::run(&listener, &keeper, config_file) => ended,
+            () = certificate::renewed(config, settings, files) => {
+                tracing::info!("web page: serving a renewed certificate");
+                continue;
+            }
+        };
         let how = ended.map_or_else(|error| error.to_string(), |status| status.to_string());
         tracing::error!(
             "web page: the process that reads requests has ended ({how}); restarting it"

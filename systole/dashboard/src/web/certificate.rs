@@ -3,12 +3,39 @@
 use super::WebError;
 use rustls::ServerConfig;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject as _};
-use std::{error::Error, path::Path, sync::Arc};
+use std::{error::Error, fs, path::Path, sync::Arc, time::Duration};
+use tokio::time::sleep;
 use tokio_rustls::TlsAcceptor;
 use transport::config::{Config, Web};
 
 /// The file with the certificate that the node has signed itself, and its key.
 const OWN: &str = "web.pem";
+
+/// How often the files are checked for a renewed certificate.
+const CHECK_EVERY: Duration = Duration::from_secs(5);
+
+/// The content of the files of the certificate and its key, as far as they can be read.
+pub(super) fn files(config: &Config, settings: &Web) -> [Option<Vec<u8>>; 2] {
+    let own = config.paths.identity_dir.join(OWN);
+    let certificate = settings.certificate.as_ref().unwrap_or(&own);
+    [Some(certificate), settings.key.as_ref()].map(|file| fs::read(file?).ok())
+}
+
+/// Returns once the [`files`] differ from `seen` and can be used. While only one of them has been replaced, they cannot.
+pub(super) async fn renewed(config: &Config, settings: &Web, mut seen: [Option<Vec<u8>>; 2]) {
+    loop {
+        sleep(CHECK_EVERY).await;
+        let now = files(config, settings);
+        if now == seen {
+            continue;
+        }
+        seen = now;
+        match acceptor(config, settings) {
+            Ok(_) => return,
+            Err(error) => tracing::warn!("web page: keeping the earlier certificate: {error}"),
+        }
+    }
+}
 
 /// Reads the configured certificate, or the node's own, which is made the first time.
 pub(super) fn acceptor(config: &Config, settings: &Web) -> Result<TlsAcceptor, WebError> {

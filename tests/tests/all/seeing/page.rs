@@ -290,3 +290,36 @@ fn every_view_in_a_browser() {
     let history = || lab.on(node, "systole history; systole availability site");
     assert_eq!(ended.code, Some(0), "{}", history());
 }
+
+#[test]
+#[ignore = "needs a lab"]
+fn a_renewed_certificate_is_served_without_a_restart() {
+    let Some(lab) = lab_with_haclient("a renewed certificate") else {
+        return;
+    };
+    let url = serve(&lab, "alpha");
+    let ann = Visitor {
+        lab: &lab,
+        url: &url,
+        name: "ann",
+    };
+    ann.log_in("sesame");
+    let served = || {
+        let ask = format!("curl -ksf -o /dev/null -w '%{{certs}}' {url}/login");
+        lab.lab.sh("guest1", &ask).output("curl").ok()
+    };
+    let first = served().unwrap();
+    assert_has(&first, "BEGIN CERTIFICATE");
+    let file = "$(find /run/node/ -name web.pem)";
+    lab.on("alpha", &format!("echo damaged >{file}"));
+    eventually("the damage is noticed", || {
+        let log = lab.lab.log("alpha");
+        log.contains("keeping the earlier certificate")
+    });
+    assert_eq!(served().unwrap(), first);
+    lab.on("alpha", &format!("rm {file}"));
+    eventually("the node has signed another certificate", || {
+        served().is_some_and(|now| now != first)
+    });
+    assert_has(&ann.curl("/", "--retry 3 --retry-all-errors"), "200 OK");
+}
