@@ -8,6 +8,7 @@ mod everyday;
 mod explain;
 mod habits;
 mod install;
+mod job;
 mod mistakes;
 mod ocf_runner;
 mod place;
