@@ -415,9 +415,12 @@ fn names(common_name: &str, organization: &str) -> DistinguishedName {
     names
 }
 
-/// Makes a certificate valid from long ago, so that a node whose clock is not set yet can still join its cluster.
+/// When the certificates of every release begin, as time since the epoch: at the start of 1975.
+pub(crate) const VALID_FROM: std::time::Duration = std::time::Duration::from_secs(157_766_400);
+
+/// Makes a certificate valid whatever a node's clock says.
 fn forever(params: &mut CertificateParams) {
-    params.not_before = date_time_ymd(1975, 1, 1);
+    params.not_before = date_time_ymd(1970, 1, 1) + VALID_FROM;
     params.not_after = date_time_ymd(4096, 1, 1);
 }
 

@@ -253,9 +253,14 @@ fn signed_by(
         &ParsedCertificate::try_from(end_entity)?,
         roots,
         &[],
-        now,
+        plausible(now),
         provider.signature_verification_algorithms.all,
     )
+}
+
+/// A clock that was never set says 1970, which is before any certificate begins. Such a node must still join its cluster.
+fn plausible(now: UnixTime) -> UnixTime {
+    now.max(UnixTime::since_unix_epoch(identity::VALID_FROM))
 }
 
 fn same_cluster(named: &Named, cluster_id: Option<&str>) -> Result<(), Error> {
@@ -291,7 +296,9 @@ impl ClientCertVerifier for ClientCheck {
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
         // See `signed_by`.
-        let verified = self.inner.verify_client_cert(end_entity, &[], now)?;
+        let verified = self
+            .inner
+            .verify_client_cert(end_entity, &[], plausible(now))?;
         let named = identity::named(end_entity).map_err(refusal)?;
         same_cluster(&named, Some(&self.cluster_id))?;
         Ok(verified)
@@ -443,5 +450,25 @@ mod tests {
                 .verify_server_cert(leaf.der(), &path, &name, &[], now)
                 .is_err()
         );
+    }
+
+    #[test]
+    fn certificates_are_valid_by_a_clock_that_was_never_set() {
+        let own = identity(&Authority::create("prod", "c1").unwrap(), "n1");
+        let unset = UnixTime::since_unix_epoch(std::time::Duration::ZERO);
+        let inner =
+            WebPkiClientVerifier::builder_with_provider(roots(&own.trusted).unwrap(), provider());
+        let of_clients = ClientCheck {
+            inner: inner.build().unwrap(),
+            cluster_id: "c1".to_owned(),
+        };
+        of_clients
+            .verify_client_cert(&own.certificate, &[], unset)
+            .unwrap();
+        let (_, of_servers) = client(&own, Expect::Cluster).unwrap();
+        let name = ServerName::try_from("n1").unwrap();
+        of_servers
+            .verify_server_cert(&own.certificate, &[], &name, &[], unset)
+            .unwrap();
     }
 }
