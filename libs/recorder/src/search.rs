@@ -57,6 +57,16 @@ impl Query {
         }
     }
 
+    /// Every [deed](crate::Deed) in the record, and what happened to nodes.
+    #[must_use]
+    pub fn of_deeds() -> Self {
+        Self {
+            // A name is searched for in the text of a line, and so can be the kind of record that a deed is.
+            resources: vec![r#""kind":"Done""#.to_owned()],
+            ..Self::since(i64::MIN)
+        }
+    }
+
     fn wants_all(&self) -> bool {
         self.resources.is_empty() && !self.nodes_only
     }

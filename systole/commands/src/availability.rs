@@ -12,13 +12,13 @@ use diagnosis::{
 use jiff::{ToSpan as _, Zoned, civil::Date};
 use recorder::{
     event::Role,
-    ledger::{self, Account, Reason},
+    ledger::{self, Account, LOOK_BACK_MS, Reason},
     search::Query,
 };
 use scheduler::view::{Kind, ResourceIndex, View};
 use serde::Deserialize;
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     ffi::OsString,
     fs,
     ops::{Range, RangeInclusive},
@@ -94,8 +94,8 @@ impl Arguments {
         let mut source = Source::from_environment()?;
         let config = source.live()?.config().clone();
         let view = View::of_status(&source.document()?, now.timestamp().as_second());
-        // An outage may have begun at any time before the period.
-        let story = Story::read(&Query::since(i64::MIN), Some(&mut source), None);
+        let since_ms = period.start.saturating_sub(LOOK_BACK_MS);
+        let story = Story::read(&Query::since(since_ms), Some(&mut source), None);
         if let Some(failure) = story.unreadable {
             return Err(failure);
         }
@@ -112,7 +112,28 @@ impl Arguments {
             ],
             None => view.top.clone(),
         };
-        let services: Vec<Service> = tops.into_iter().flat_map(|at| books.services(at)).collect();
+        // What was down when the period began may have been so for any time, so its own events are read from the beginning.
+        let late = Vec::from_iter(tops.iter().flat_map(|at| books.first_seen_late(*at)));
+        let earlier = (!late.is_empty() && story.reaches_before(since_ms)).then(|| {
+            let query = Query {
+                resources: late.iter().flat_map(|(top, _)| books.names(*top)).collect(),
+                ..Query::since(i64::MIN)
+            };
+            Story::read(&query, Some(&mut source), None)
+        });
+        let rows = |at: ResourceIndex| {
+            let is_older = |earlier: &&Story| {
+                let mut own = late.iter().filter(|(top, _)| *top == at);
+                own.any(|(_, key)| books.is_known_at_start(earlier, key))
+            };
+            let story = earlier.as_ref().filter(is_older).unwrap_or(&story);
+            Books {
+                story,
+                ..books.clone()
+            }
+            .services(at)
+        };
+        let services: Vec<Service> = tops.iter().copied().flat_map(rows).collect();
         let mut report = Availability {
             cluster: config.cluster.name,
             from: in_seconds(period.start),
@@ -122,6 +143,15 @@ impl Arguments {
             drills: Vec::new(),
             services,
         };
+        // A damaged file from before the period may have held the beginning of an outage.
+        for gap in earlier
+            .iter()
+            .flat_map(|earlier| earlier.gaps(period.start))
+        {
+            if !report.gaps.contains(&gap) {
+                report.gaps.push(gap);
+            }
+        }
         for file in &self.drill {
             report.drills.push(
                 drill(file, &report.services).map_err(|text| Failure::new(exit::DATA, text))?,
@@ -177,6 +207,7 @@ fn in_seconds(at_ms: i64) -> String {
 }
 
 /// Makes the figures of a period from the ledger.
+#[derive(Clone)]
 struct Books<'a> {
     story: &'a Story,
     view: &'a View,
@@ -186,6 +217,36 @@ struct Books<'a> {
 }
 
 impl Books<'_> {
+    /// The names under which the record has the parts of a resource.
+    fn names(&self, at: ResourceIndex) -> BTreeSet<String> {
+        let parts = self.view.primitives(at).into_iter();
+        let parts = parts.filter_map(|part| self.view.resources.get(part));
+        let parts = parts.filter(|part| !part.agent.starts_with("stonith:"));
+        parts
+            .map(|part| scheduler::base_name(&part.name).to_owned())
+            .collect()
+    }
+
+    /// The parts of a resource, with their roles, that the story does not show in service before the period.
+    fn first_seen_late(&self, at: ResourceIndex) -> Vec<(ResourceIndex, (String, Role))> {
+        let is_promotable = self.view.resources.get(at).is_some_and(|r| r.promotable);
+        let roles = [Some(Role::Started), is_promotable.then_some(Role::Promoted)];
+        let names = self.names(at).into_iter();
+        let keys = names.flat_map(|name| {
+            roles
+                .into_iter()
+                .flatten()
+                .map(move |role| (name.clone(), role))
+        });
+        let late = keys.filter(|key| !self.is_known_at_start(self.story, key));
+        late.map(|key| (at, key)).collect()
+    }
+
+    fn is_known_at_start(&self, story: &Story, key: &(String, Role)) -> bool {
+        let account = story.ledger.get(key);
+        account.is_some_and(|account| account.first_ms <= self.period.start)
+    }
+
     /// The rows of a resource: itself, its promoted instance, the members of a group. A fence device is no service.
     fn services(&self, at: ResourceIndex) -> Vec<Service> {
         let resource = self.view.resources.get(at);

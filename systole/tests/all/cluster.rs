@@ -1,6 +1,7 @@
 //! Tests `systole cluster` and `systole supervise` with the real daemons, each node on its own address.
 #![allow(clippy::unwrap_used, clippy::panic)] // helpers of tests
 
+mod availability;
 mod setup;
 
 use serde_json::Value;

@@ -314,3 +314,23 @@ fn a_moment_before_the_clock_was_set_back_is_found_by_the_new_clock() {
         );
     }
 }
+
+#[test]
+fn deeds_are_found_without_the_changes_around_them() {
+    let dir = tempfile::tempdir().unwrap();
+    let deed = recorder::Deed::Proved(vec!["web".to_owned()]);
+    let request =
+        |kind| What::Request(Record::new(0, "root", &"alpha".into(), kind, &deed.lines()));
+    let (change, done) = (request(RecordKind::Configured), request(RecordKind::Done));
+    let mut details = recorder::Details::default();
+    details.deed = Some(deed);
+    let mut lines = Vec::new();
+    write_event(&mut lines, ("alpha/1", 1), 1, &change);
+    // Earlier releases wrote no details.
+    write_event(&mut lines, ("alpha/1", 2), 2, &done);
+    recorder::store::write(&mut lines, ("alpha/1", 3), 3, &done, &details);
+    Store::open(dir.path(), LIMIT).unwrap().add(&lines).unwrap();
+    let found = search::find(dir.path(), &Query::of_deeds()).unwrap().events;
+    assert_eq!(Vec::from_iter(found.iter().map(|e| e.at_ms)), [2, 3]);
+    assert!(found.iter().all(|e| e.details.deed == details.deed));
+}

@@ -69,7 +69,7 @@ impl Results {
         let mut source = Source::from_environment()?;
         let view = View::of_status(&source.document()?, time::now_s());
         source.live()?;
-        let story = Story::read(&Query::since(i64::MIN), Some(&mut source), None);
+        let story = Story::read(&Query::of_deeds(), Some(&mut source), None);
         Ok(Self::of(story.done(), Placement::of(&view).0.into_keys()))
     }
 

@@ -296,6 +296,11 @@ impl Story {
         }
     }
 
+    /// Whether the record has anything from before this time, read or not.
+    pub fn reaches_before(&self, at_ms: i64) -> bool {
+        self.begins_ms.is_some_and(|begins_ms| begins_ms < at_ms)
+    }
+
     /// What is missing of the time since then.
     pub fn gaps(&self, since_ms: i64) -> Vec<String> {
         let begins = self.begins_ms.filter(|begins_ms| *begins_ms > since_ms);
