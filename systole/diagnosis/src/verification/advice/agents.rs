@@ -194,7 +194,10 @@ fn required<'d>(
             _ => continue,
         };
         let text = format!("{} needs the parameter '{}'", metadata.name, parameter.name);
-        let expected = format!("{remedy}: {}", parameter.shortdesc);
+        let expected = match parameter.shortdesc.trim() {
+            "" => remedy.to_owned(),
+            meaning => format!("{remedy}: {meaning}"),
+        };
         found.push(problem(primitive, text, expected));
     }
 }
