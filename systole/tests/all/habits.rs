@@ -230,7 +230,10 @@ fn options_without_an_effect_here_are_no_mistake() {
 #[test]
 fn packed_documents_are_read() {
     let place = Place::after_moves();
-    let text = DOCUMENT.as_bytes();
+    // No cluster can run a resource inside a bundle, so crm_verify would object to it.
+    let inside = r#"<primitive id="inside" class="ocf" provider="systole" type="Dummy"/>"#;
+    let text = DOCUMENT.replace(inside, "");
+    let text = text.as_bytes();
     let packed = [
         ("1.xml.bz2", {
             let mut packer = bzip2::write::BzEncoder::new(Vec::new(), bzip2::Compression::best());

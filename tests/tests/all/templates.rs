@@ -370,7 +370,8 @@ fn services_are_added_to_a_file_and_removed_from_it() {
         json(&systole(&format!("{shop} --json")).text)["added"],
         true
     );
-    systole(shop).ends(108, &["choose another name"]);
+    systole(shop).ends(0, &["shop is unchanged"]);
+    systole(&shop.replace("nginx", "apache2")).ends(108, &["choose another name"]);
     systole("service add other --address 192.0.2.100").ends(78, &["already brings up the address"]);
     systole("service add backup --unit backup.timer --with shpo")
         .ends(105, &["did you mean 'shop'?"]);
