@@ -1,6 +1,6 @@
 //! The agent `ocf:systole:postgresql`: one primary, and standbys that look after themselves.
 //!
-//! The cluster keeps a [`Record`] of the copies that hold every acknowledged commit, and only those are promoted. The primary
+//! The cluster keeps a record of the copies that hold every acknowledged commit, and only those are promoted. The primary
 //! waits for all of them at each commit. A standby enters the record after the primary has begun to wait for it, and leaves it
 //! before the primary stops waiting, or before its own data changes. Every change of the record is conditional on its last value.
 //!
