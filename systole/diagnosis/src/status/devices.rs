@@ -82,7 +82,8 @@ async fn check(mut client: FencingClient<Channel>, device: String) -> Option<Che
             let reply = reply.into_inner();
             (!reply.ok).then_some(reply.reason)
         }
-        Err(status) if status.code() == Code::DeadlineExceeded => {
+        // tonic reports its own time-out as a cancellation.
+        Err(status) if matches!(status.code(), Code::DeadlineExceeded | Code::Cancelled) => {
             Some(format!("no answer within {} s", LIMIT.as_secs()))
         }
         Err(status) if status.code() == Code::PermissionDenied => return None,
