@@ -9,7 +9,6 @@ use super::{
         advice::Hints,
         copy::Copy,
         record::{Nodes, Record},
-        synchronous,
     },
     server::{self, Facts, Server},
     settings::{self, Settings},
@@ -284,15 +283,12 @@ impl<'c> Instance<'c> {
         let is_primary = self.is_primary();
         let cluster = self.cluster()?;
         let stored: Option<Record> = cluster.property(&name).and_then(|text| text.parse().ok());
-        let serves_elsewhere = |stored: &Record| {
-            let report = cluster.reports().remove(&stored.primary);
-            stored.primary != cluster.me
-                && report.is_some_and(|report| report.state == copies::State::Primary)
+        let serves = |node: &str| {
+            let report = cluster.reports().remove(node);
+            report.is_some_and(|report| report.state == copies::State::Primary)
         };
         let own = match (stored, remembered) {
-            (Some(stored), Some(own)) if own.supersedes(&stored) && !serves_elsewhere(&stored) => {
-                own
-            }
+            (Some(stored), Some(own)) if own.replaces(&stored, &cluster.me, serves) => own,
             (Some(stored), _) => return Ok(Some(stored)),
             // With a single node, there is no other copy that could be newer.
             (None, own) if cluster.nodes() == [cluster.me.clone()] => {
@@ -305,8 +301,7 @@ impl<'c> Instance<'c> {
         Ok(Some(own))
     }
 
-    /// Returns the record that this copy has seen last. If it was the primary, and somebody has let it acknowledge commits without
-    /// its standbys while no monitor ran, they leave that record.
+    /// Returns the record that this copy has seen last, as far as it still holds.
     fn remembered(&mut self) -> Result<Option<Record>, String> {
         let (me, directory) = (self.me()?, self.directory());
         let Some(own) = directory.remembered() else {
@@ -314,11 +309,13 @@ impl<'c> Instance<'c> {
         };
         let has_ended = !directory.is_standby() && self.server.postmaster().is_none();
         let required = || directory.overriding("synchronous_standby_names");
-        if own.primary != me || !has_ended || synchronous::covers(&required(), &own.standbys) {
-            return Ok(Some(own));
+        match has_ended
+            .then(|| own.after_own_end(&me, &required()))
+            .flatten()
+        {
+            Some(alone) => directory.remember(&alone).map(|()| Some(alone)),
+            None => Ok(Some(own)),
         }
-        let alone = own.with_standbys(Nodes::new());
-        directory.remember(&alone).map(|()| Some(alone))
     }
 
     /// Replaces the record that was read last.

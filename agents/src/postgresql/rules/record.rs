@@ -1,5 +1,6 @@
 //! The cluster's record of the copies that hold every acknowledged commit.
 
+use super::synchronous;
 use std::{collections::BTreeSet, fmt, str::FromStr};
 
 /// The names of some nodes.
@@ -63,6 +64,19 @@ impl Record {
     pub(crate) fn supersedes(&self, other: &Self) -> bool {
         let is_related = self.lineage == other.lineage || self.system == other.system;
         is_related && self.serial > other.serial
+    }
+
+    /// Whether the node `me`, which remembers this record, puts it in place of the cluster's. The record of a primary that serves on
+    /// another node stays, because clocks may order two promotions wrongly.
+    pub(crate) fn replaces(&self, stored: &Self, me: &str, serves: impl Fn(&str) -> bool) -> bool {
+        self.supersedes(stored) && (stored.primary == me || !serves(&stored.primary))
+    }
+
+    /// The next record, if `me` has ended as the primary with a `synchronous_standby_names` that does not cover its standbys. Somebody
+    /// has then let it acknowledge commits without them while no monitor ran.
+    pub(crate) fn after_own_end(&self, me: &str, required: &str) -> Option<Self> {
+        let was_alone = self.primary == me && !synchronous::covers(required, &self.standbys);
+        was_alone.then(|| self.with_standbys(Nodes::new()))
     }
 }
 
@@ -141,6 +155,24 @@ pub(super) mod tests {
         // The clock has gone back since the lineage began.
         assert!(!record().supersedes(&Record::chosen("c", Some(&record()), 7)));
         assert!(!record().supersedes(&Record::chosen("c", None, 0)));
+    }
+
+    #[test]
+    fn the_record_of_a_primary_that_serves_elsewhere_is_not_replaced() {
+        let (stored, later) = (record(), record().at(2_000));
+        assert!(later.replaces(&stored, "b", |_| false));
+        assert!(!later.replaces(&stored, "b", |node| node == "a"));
+        assert!(later.replaces(&stored, "a", |node| node == "a"));
+        assert!(!stored.replaces(&later, "b", |_| false));
+    }
+
+    #[test]
+    fn standbys_leave_the_record_of_a_primary_that_was_told_not_to_wait() {
+        let alone = record().after_own_end("a", "").unwrap();
+        assert!(alone.standbys.is_empty() && alone.supersedes(&record()));
+        assert_eq!(record().after_own_end("b", ""), None);
+        let as_set = synchronous::setting(&nodes("b c"), false);
+        assert_eq!(record().after_own_end("a", &as_set), None);
     }
 
     #[test]
