@@ -1,10 +1,11 @@
-//! Writes `corosync.conf`, where other programs (pcs, crmsh) look for the names and addresses of nodes. Nothing in crmd
-//! reads it.
+//! Writes `corosync.conf`, where other programs (pcs, crmsh) look for the names and addresses of nodes. An administrator's own file
+//! is not replaced: see `transport::mirror`.
 
 use crate::machine::Work;
 use std::{fmt::Write as _, path::PathBuf};
 use transport::{
     config::Config,
+    corosync::HEADER,
     durable,
     members::{List, Members},
 };
@@ -44,8 +45,7 @@ fn writing(file: PathBuf, text: String) -> impl FnOnce() -> Result<(), durable::
 
 fn text(cluster: &str, list: &List) -> String {
     let mut text = format!(
-        "# Written by Systole for other programs. To change something: systole cluster --help\n\
-         totem {{\n    version: 2\n    cluster_name: {cluster}\n    transport: knet\n}}\n\nnodelist {{\n"
+        "{HEADER}totem {{\n    version: 2\n    cluster_name: {cluster}\n    transport: knet\n}}\n\nnodelist {{\n"
     );
     for (name, member) in &list.members {
         text.push_str("    node {\n");

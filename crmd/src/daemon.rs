@@ -57,6 +57,7 @@ use tokio::{
 use tonic::{service::Routes, transport::Server};
 use transport::{
     config::{Config, ConfigError},
+    corosync::Gate,
     identity::{Identity, IdentityError},
     join::JoinService,
     keys::KeysService,
@@ -561,6 +562,7 @@ impl Start<'_> {
         );
         let newcomers = listen(config.ports.join, Callers::Newcomers)?;
         let admissions = Arc::new(Admissions::new(client.calls.clone()));
+        let gate = Gate::of_member(config, self.members.clone(), admissions.clone());
         let joins = JoinService::new(
             config,
             VERSION,
@@ -569,7 +571,9 @@ impl Start<'_> {
             admissions,
         );
         let keys = KeysService::new(config, self.members.clone());
-        let join_routes = Routes::new(joins.server()).add_service(keys.server());
+        let join_routes = Routes::new(joins.server())
+            .add_service(keys.server())
+            .add_service(gate);
         let tools = self.machine.sockets.listen(&config.paths.crmd_socket())?;
         let dispatcher = DispatcherServer::new(TaskDispatcher {
             own: config.node.name.clone(),

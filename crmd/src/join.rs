@@ -13,6 +13,7 @@ use crmd_core::{
 use std::time::Duration;
 use transport::{
     config::{Member, Ports},
+    corosync::Tokens,
     identity::Named,
     join::{Admission, Admitted, Applicant},
     members::{self, List, Members},
@@ -75,6 +76,17 @@ impl Admission for Admissions {
             }),
             Response::Refused(refusal) => Err(refusal.text),
             other => Err(format!("unexpected answer: {other:?}")),
+        }
+    }
+}
+
+#[tonic::async_trait]
+impl Tokens for Admissions {
+    async fn record(&self, digest: String, valid: Duration) -> Result<(), String> {
+        let valid_s = valid.as_secs();
+        match self.call(Request::MakeToken { digest, valid_s }).await? {
+            Response::Refused(refusal) => Err(refusal.text),
+            _ => Ok(()),
         }
     }
 }

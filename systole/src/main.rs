@@ -74,6 +74,7 @@ const PROGRAMS: Applets = &[
     ("cibsecret", cibsecret::main, "keep passwords of resources out of the configuration"),
     ("corosync-cfgtool", corosync::cfgtool, "show links, for programs that expect Corosync"),
     ("corosync-cmapctl", corosync::cmapctl, "show Corosync's keys, for programs that expect Corosync"),
+    ("corosync-keygen", corosync::keygen, "create the key with which a cluster forms from corosync.conf"),
     ("corosync-quorumtool", corosync::quorumtool, "show members and quorum, for programs that expect Corosync"),
     ("crm_attribute", crm_attribute::main, "read and set cluster options and node attributes"),
     ("crm_diff", crm_diff::main, "compare two configurations"),

@@ -64,6 +64,7 @@ const OF_PROGRAMS: &[Definition] = &[
     ("cibsecret", cibsecret::Arguments::command),
     ("corosync-cfgtool", corosync::Links::command),
     ("corosync-cmapctl", corosync::Keys::command),
+    ("corosync-keygen", corosync::KeyGen::command),
     ("corosync-quorumtool", corosync::Quorum::command),
     ("crm_attribute", crm_attribute::Arguments::command),
     ("crm_diff", crm_diff::Arguments::command),

@@ -79,6 +79,27 @@ pub fn run(path: &Path, leave: impl Leave) -> Result<(), Box<dyn std::error::Err
     Ok(())
 }
 
+/// Does work that must come before [`run`], and may take for ever. Its argument tells systemd that the unit has started, and what
+/// it is waiting for.
+///
+/// # Errors
+/// The runtime cannot be made.
+pub fn meanwhile<T>(work: impl AsyncFnOnce(&dyn Fn(&str)) -> T) -> std::io::Result<T> {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()?;
+    // The work may wait for the name service, in this thread.
+    let feeding = tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(1)
+        .enable_time()
+        .build()?;
+    feeding.spawn(feed_systemd());
+    let tell = |status: &str| notify(&[NotifyState::Ready, NotifyState::Status(status)]);
+    let outcome = runtime.block_on(work(&tell));
+    runtime.shutdown_background();
+    Ok(outcome)
+}
+
 async fn supervise(config: Config, path: PathBuf, leave: impl Leave) -> std::io::Result<()> {
     let mut signals = Signals::new()?;
     witness::answer(&config);

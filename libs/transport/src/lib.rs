@@ -21,6 +21,7 @@
 //! | [`net`] | TCP connections, real or simulated |
 //! | [`members`] | who is a member now; checked at every call |
 //! | [`join`] | how a node joins a cluster: token, service, client |
+//! | [`corosync`] | how a node gets a token by `corosync.conf` and `authkey` |
 //! | [`durable`] | files that survive a power cut |
 //! | [`mirror`] | copies of files where other programs look for them |
 //!
@@ -28,6 +29,7 @@
 //! dead ([`members`] only stores and applies its decision).
 
 pub mod config;
+pub mod corosync;
 pub mod door;
 pub mod durable;
 pub mod format;

@@ -28,6 +28,7 @@ pub mod vouching;
 
 use crate::{
     config::{Config, Ports},
+    corosync::Files,
     identity::Named,
 };
 use serde::{Deserialize, Serialize};
@@ -124,8 +125,14 @@ impl List {
     /// Returns whether a member has ever been removed. Raft ids are given in sequence, and never again.
     #[must_use]
     pub fn has_removals(&self) -> bool {
+        self.removals() > 0
+    }
+
+    /// Returns how many members have been removed, or replaced by another of the same name.
+    pub(crate) fn removals(&self) -> u64 {
         let given = |m: &&Member| m.raft_id <= self.last_raft_id;
-        (self.members.values().filter(given).count() as u64) < self.last_raft_id
+        self.last_raft_id
+            .saturating_sub(self.members.values().filter(given).count() as u64)
     }
 
     /// Returns the members from when this node joined: with their keys if they were saved then.
@@ -226,6 +233,8 @@ pub struct Members {
     strangers: Arc<Mutex<BTreeSet<String>>>,
     /// The addresses from which each member has called last; routes and NAT may choose others than the configured ones.
     sources: Arc<Mutex<BTreeMap<String, Vec<IpAddr>>>>,
+    /// While this file exists, machines may come and prove that they know it.
+    authkey: Option<Arc<Path>>,
 }
 
 impl Members {
@@ -240,6 +249,7 @@ impl Members {
             doubt: Arc::default(),
             strangers: Arc::default(),
             sources: Arc::default(),
+            authkey: None,
         }
     }
 
@@ -250,6 +260,13 @@ impl Members {
             first: Arc::new(List::first(config)),
             ..Self::new(List::configured(config))
         }
+        .open_to(Files::of(&config.paths).as_ref())
+    }
+
+    /// Expects newcomers whenever these files include a key.
+    pub(crate) fn open_to(self, files: Option<&Files>) -> Self {
+        let authkey = files.map(|files| files.key().into());
+        Self { authkey, ..self }
     }
 
     /// Replaces the current list.
@@ -322,6 +339,7 @@ impl Members {
             .flat_map(List::valid_tokens)
             .next()
             .is_some()
+            || self.authkey.as_ref().is_some_and(|file| file.exists())
     }
 
     /// Returns whether the join token with this digest may be valid. The coordinator decides.

@@ -2,10 +2,11 @@
 //!
 //! `pcs config backup` archives whatever is there, also a link or what Pacemaker has left, and fails if there is nothing. So a
 //! place holds a copy or nothing. A link `NAME.systole` beside it says whose copy it is. A file of a program that is still
-//! installed is never touched.
+//! installed is never touched, and neither is a `corosync.conf` that an administrator has written beside an `authkey`.
 
 use crate::{
     config::Paths,
+    corosync::{AUTHKEY, HEADER},
     durable::{self, FileError},
 };
 use std::{
@@ -58,6 +59,9 @@ impl Mirror<'_> {
         if !leads_to(&mark, &state_dir.join(self.name)) {
             return Ok(());
         }
+        if self.is_written_by_hand() {
+            return durable::remove(&mark);
+        }
         match earlier.exists() {
             true => {
                 fs::rename(&earlier, &place).map_err(|e| FileError::new(&place, "replace", e))?
@@ -69,6 +73,9 @@ impl Mirror<'_> {
 
     fn copy(&self, state_dir: &Path, has_the_machine: bool) -> Result<(), FileError> {
         let (own, [place, mark, earlier]) = (state_dir.join(self.name), self.paths());
+        if self.is_written_by_hand() {
+            return self.withdraw(state_dir);
+        }
         if !leads_to(&mark, &own) {
             // The package may have put a link there.
             let is_linked = leads_to(&place, &own);
@@ -87,6 +94,17 @@ impl Mirror<'_> {
         }
         let content = fs::read(&own).map_err(|e| FileError::new(&own, "read", e))?;
         durable::write(&place, &content, self.mode)
+    }
+
+    /// Returns whether the place holds a node list from which the cluster forms.
+    fn is_written_by_hand(&self) -> bool {
+        let place = self.place();
+        let has_key = place.with_file_name(AUTHKEY).exists() && !place.is_symlink();
+        has_key && fs::read(place).is_ok_and(|text| !text.starts_with(HEADER.as_bytes()))
+    }
+
+    pub(crate) fn place(&self) -> PathBuf {
+        Path::new(self.directory).join(self.name)
     }
 
     /// Our own installation has links of these names.
@@ -149,5 +167,29 @@ mod tests {
         assert_eq!(after("fifth", true), "fifth");
         mirror.withdraw(state.path()).unwrap();
         assert_eq!(there(), "Pacemaker's");
+    }
+
+    #[test]
+    fn a_node_list_that_was_written_beside_a_key_stays() {
+        let (state, public) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let mirror = Mirror {
+            directory: public.path().to_str().unwrap(),
+            ..COROSYNC_CONF
+        };
+        let after = |members: &str| {
+            fs::write(
+                state.path().join("corosync.conf"),
+                format!("{HEADER}{members}"),
+            )
+            .unwrap();
+            mirror.copy(state.path(), true).unwrap();
+            fs::read_to_string(mirror.place()).unwrap()
+        };
+        fs::write(public.path().join(AUTHKEY), "").unwrap();
+        assert!(after("alpha").ends_with("alpha"));
+        assert!(after("alpha beta").ends_with("alpha beta"));
+        fs::write(mirror.place(), "of pcs").unwrap();
+        mirror.withdraw(state.path()).unwrap();
+        assert_eq!(after("alpha beta gamma"), "of pcs");
     }
 }

@@ -38,7 +38,7 @@ pub use listen::{ListenError, PeerInfo, PeerListener, PeerStream, listen_tcp, pe
 pub use verify::Callers;
 pub use watched::Ending;
 
-pub(crate) use connect::pinned_channel;
+pub(crate) use connect::{pinned_channel, unverified_channel};
 pub(crate) use verify::{check, check_authority};
 
 use crate::config::Timing;

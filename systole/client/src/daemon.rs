@@ -22,6 +22,7 @@ use tokio::runtime::Runtime;
 use tonic::{Code, Status, transport::Channel};
 use transport::{
     config::{self, Config, ConfigError},
+    corosync::Files,
     local::LocalError,
 };
 
@@ -215,7 +216,11 @@ impl Daemon {
     /// # Errors
     /// The same as for [`Self::connect`].
     pub fn connect_with(file: &Path) -> Result<Self, DaemonError> {
-        let config = Config::load(file)?;
+        let config =
+            Config::load(file).map_err(|error| match (&error, Files::here().waiting()) {
+                (ConfigError::Missing(_), Some(waiting)) => DaemonError::Local(waiting.into()),
+                _ => error.into(),
+            })?;
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()

@@ -2,7 +2,9 @@
 
 mod addresses;
 mod call;
+mod destroyed;
 mod drain;
+mod forming;
 mod init;
 mod join;
 mod keys;

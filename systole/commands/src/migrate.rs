@@ -105,6 +105,24 @@ fn look_up(name: &str) -> Vec<IpAddr> {
     found.map(|address| address.ip()).collect()
 }
 
+/// What a `corosync.conf` asks for besides its nodes.
+pub(crate) struct CorosyncSettings {
+    /// The settings that have no equivalent.
+    pub(crate) lost: Vec<String>,
+    pub(crate) stall_tolerance_ms: Option<u64>,
+}
+
+pub(crate) fn corosync_conf(text: &str) -> CorosyncSettings {
+    let mut found = found::Found::default();
+    corosync::read(text, &mut found);
+    CorosyncSettings {
+        lost: found.report.lines(Fate::Open),
+        stall_tolerance_ms: found
+            .tolerance
+            .map(|(ms, _)| document::closest_tolerance_ms(ms)),
+    }
+}
+
 /// The new cluster, and how it came from the old one.
 #[derive(Debug)]
 struct Migration {

@@ -38,6 +38,18 @@ pub(crate) fn run(
 }
 
 impl Report {
+    /// Returns a report that nobody reads.
+    pub(crate) fn silent() -> Self {
+        Self {
+            json: Some(Map::new()),
+        }
+    }
+
+    /// Returns a report of lines, for a program that has no JSON.
+    pub(crate) fn of_lines() -> Self {
+        Self { json: None }
+    }
+
     /// Prints a line for people.
     pub(crate) fn line(&self, text: &str) {
         if self.json.is_none() {

@@ -1,8 +1,11 @@
 //! `corosync-quorumtool`, `corosync-cfgtool` and `corosync-cmapctl`, as far as other programs (pcs, crmsh, exporters)
 //! use them to find members, votes and working links. The output describes this cluster in Corosync's format.
 
+mod keygen;
 mod keys;
+mod reload;
 
+pub use keygen::{KeyGen, keygen};
 pub use keys::{Keys, cmapctl};
 
 use cib::{Element, dates};
@@ -14,7 +17,12 @@ use client::{
     time,
 };
 use crmd_core::view::{MemberView, NodeView};
-use std::{ffi::OsString, io::Write as _, process::ExitCode};
+use std::{
+    ffi::OsString,
+    io::{IsTerminal as _, Write as _},
+    process::ExitCode,
+};
+use transport::config::Config;
 
 /// Shows the members and whether there is quorum.
 #[derive(Debug, Parser)]
@@ -38,21 +46,23 @@ pub struct Links {
     /// Show the links and the nodes they reach.
     #[arg(short = 's', required_unless_present = "reload")]
     status: bool,
-    /// Read corosync.conf again (has no effect here: the daemon only writes that file).
+    /// Let the nodes in corosync.conf join, also after a node has been removed. Its other settings are not read again.
     #[arg(short = 'R', conflicts_with = "status")]
     reload: bool,
 }
+
+const QUORUMTOOL: &str = "corosync-quorumtool";
 
 /// Corosync's exit code without quorum.
 const NOT_QUORATE: u8 = 2;
 
 /// Runs `corosync-quorumtool`.
 pub fn quorumtool(args: Vec<OsString>) -> ExitCode {
-    let wanted: Quorum = match client::arguments("corosync-quorumtool", args) {
+    let wanted: Quorum = match client::arguments(QUORUMTOOL, args) {
         Ok(wanted) => wanted,
         Err(code) => return code,
     };
-    tell("corosync-quorumtool", |cluster| {
+    tell(QUORUMTOOL, |cluster| {
         let head = match wanted.list {
             true => String::new(),
             false => cluster.quorum(),
@@ -68,10 +78,7 @@ pub fn quorumtool(args: Vec<OsString>) -> ExitCode {
 /// Runs `corosync-cfgtool`.
 pub fn cfgtool(args: Vec<OsString>) -> ExitCode {
     match client::arguments::<Links>("corosync-cfgtool", args) {
-        Ok(wanted) if wanted.reload => tell("corosync-cfgtool", |_| {
-            let text = "Nothing to reload: Systole does not read corosync.conf\n";
-            (text.to_owned(), exit::OK)
-        }),
+        Ok(wanted) if wanted.reload => tell("corosync-cfgtool", reload::reload),
         Ok(_) => tell("corosync-cfgtool", |cluster| (cluster.links(), exit::OK)),
         Err(code) => code,
     }
@@ -86,7 +93,13 @@ fn tell(tool: &str, what: impl Fn(&Cluster) -> (String, u8)) -> ExitCode {
             code.into()
         }
         Err(error) => {
-            eprintln!("{tool}: {error}");
+            match error.exit_code() {
+                // pcs recognises a stopped node by exactly these words.
+                exit::DISCONNECTED if tool == QUORUMTOOL && !std::io::stderr().is_terminal() => {
+                    eprintln!("Cannot initialize CMAP service")
+                }
+                _ => eprintln!("{tool}: {error}"),
+            }
             error.exit_code().into()
         }
     }
@@ -94,7 +107,7 @@ fn tell(tool: &str, what: impl Fn(&Cluster) -> (String, u8)) -> ExitCode {
 
 /// The state of the cluster as the daemon of this node knows it.
 struct Cluster {
-    name: String,
+    config: Config,
     view: NodeView,
     nodes: Vec<Node>,
 }
@@ -105,8 +118,12 @@ impl Cluster {
         let view = daemon.state()?;
         let document: Element = daemon.document()?;
         let nodes = nodes::all(&document);
-        let name = daemon.config().cluster.name.clone();
-        Ok(Self { name, view, nodes })
+        let config = daemon.config().clone();
+        Ok(Self {
+            config,
+            view,
+            nodes,
+        })
     }
 
     fn id(&self, name: &str) -> &str {
@@ -125,9 +142,11 @@ impl Cluster {
         let votes = votes.count();
         let own = self.id(&self.view.node);
         let leader = self.view.coordinator.as_ref().map_or("0", |c| self.id(c));
-        let (quorate, flags) = match self.view.quorate {
-            true => ("Yes", "Quorate"),
-            false => ("No", ""),
+        // Either of two voters may stop, and pcs refuses that unless the quorum is 1.
+        let (quorate, flags) = match (self.view.quorate, all) {
+            (true, 2) => ("Yes", "2Node Quorate"),
+            (true, _) => ("Yes", "Quorate"),
+            (false, _) => ("No", ""),
         };
         format!(
             "Quorum information\n\
@@ -147,7 +166,11 @@ impl Cluster {
              Flags:            {flags}\n\n",
             date = dates::show_written(time::now_s()),
             term = self.view.term,
-            majority = all / 2 + 1,
+            majority = if all == 2 && self.view.quorate {
+                1
+            } else {
+                all / 2 + 1
+            },
         )
     }
 

@@ -16,6 +16,7 @@ mod fence;
 mod fence_agents;
 mod fence_setup;
 mod first_steps;
+mod forming;
 mod ipmi;
 mod lab;
 mod live_drills;

@@ -1,20 +1,31 @@
 //! Splits `corosync.conf` into its settings, whatever they mean.
 
-use super::super::report::Report;
-
 /// The deepest nesting that is read. The manual knows three levels.
 const DEEPEST: usize = 8;
 
 /// A line `name: value`.
 #[derive(Debug)]
-pub(super) struct Setting<'t> {
-    pub(super) line: usize,
+#[non_exhaustive]
+pub struct Setting<'t> {
+    /// Its number, from 1.
+    pub line: usize,
     /// The sections around it, such as `totem.interface`.
-    pub(super) section: String,
+    pub section: String,
     /// The numbers of those sections, which tell apart sections of the same name.
-    pub(super) within: Vec<usize>,
-    pub(super) name: &'t str,
-    pub(super) value: &'t str,
+    pub within: Vec<usize>,
+    /// What stands before the colon.
+    pub name: &'t str,
+    /// What follows it, without quotes.
+    pub value: &'t str,
+}
+
+impl Setting<'_> {
+    /// Returns the number in a name such as `ring0_addr`.
+    #[must_use]
+    pub fn link(&self) -> Option<u8> {
+        let number = self.name.strip_prefix("ring")?.strip_suffix("_addr")?;
+        number.parse().ok()
+    }
 }
 
 /// A section that has not ended yet.
@@ -24,12 +35,10 @@ struct Open<'t> {
     number: usize,
 }
 
-/// Returns the settings in their order, and reports everything else but comments.
-pub(super) fn settings<'t>(text: &'t str, report: &mut Report) -> Vec<Setting<'t>> {
+/// Returns the settings in their order, and adds everything else but comments to the mistakes.
+pub fn settings<'t>(text: &'t str, mistakes: &mut Vec<String>) -> Vec<Setting<'t>> {
     let (mut settings, mut open, mut count) = (Vec::new(), Vec::<Open<'_>>::new(), 0);
-    let mut wrong = |line: usize, text: &str| {
-        report.wrong(format!("corosync.conf, line {line}: {text}"));
-    };
+    let mut wrong = |line: usize, text: &str| mistakes.push(format!("line {line}: {text}"));
     for (line, text) in (1..).zip(text.lines()) {
         for piece in without_comment(text).split_inclusive(['{', '}']) {
             if let Some(name) = piece.strip_suffix('{') {

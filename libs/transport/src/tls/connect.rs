@@ -228,6 +228,23 @@ pub(crate) async fn pinned_channel(
     Ok(channel)
 }
 
+/// Opens a channel to whoever answers, and returns its certificate. That proves only that it has the key in it.
+pub(crate) async fn unverified_channel(
+    address: SocketAddr,
+    from: IpAddr,
+    timing: &Timing,
+) -> Result<(Channel, Named), ConnectError> {
+    let refused = |reason| ConnectError::Tls { address, reason };
+    let (config, check) = verify::unverified_client().map_err(|e| refused(e.to_string()))?;
+    let network = net::kernel();
+    let reached = network.connect(address, Some(from));
+    let (channel, ..) = establish(address, reached, config, timing).await?;
+    let named = check
+        .got()
+        .ok_or_else(|| refused("it presented no certificate".to_owned()))?;
+    Ok((channel, named))
+}
+
 async fn establish(
     address: SocketAddr,
     reached: impl Future<Output = io::Result<Box<dyn Stream>>>,

@@ -74,20 +74,30 @@ pub(super) fn client(
 /// Creates the configuration for a node without an identity: the server's authority must have this fingerprint, and the
 /// server this key if one is given.
 pub(super) fn pinned_client(fingerprint: &str, key: Option<&str>) -> Result<ClientConfig, Error> {
+    let expect = key.map_or(Expect::Cluster, |key| Expect::Key(key.to_owned()));
+    Ok(newcomer(Trust::Fingerprint(fingerprint.to_owned()), expect)?.0)
+}
+
+/// Creates the configuration for a node that knows no authority, and has the server prove itself by other means.
+pub(super) fn unverified_client() -> Result<(ClientConfig, Arc<ServerCheck>), Error> {
+    newcomer(Trust::Presented, Expect::Cluster)
+}
+
+fn newcomer(trust: Trust, expect: Expect) -> Result<(ClientConfig, Arc<ServerCheck>), Error> {
     let check = Arc::new(ServerCheck {
         provider: provider(),
-        trust: Trust::Fingerprint(fingerprint.to_owned()),
+        trust,
         cluster_id: None,
-        expect: key.map_or(Expect::Cluster, |key| Expect::Key(key.to_owned())),
+        expect,
         got: Mutex::new(None),
     });
     let mut config = ClientConfig::builder_with_provider(provider())
         .with_protocol_versions(&[&TLS13])?
         .dangerous()
-        .with_custom_certificate_verifier(check)
+        .with_custom_certificate_verifier(check.clone())
         .with_no_client_auth();
     config.resumption = Resumption::disabled();
-    Ok(config)
+    Ok((config, check))
 }
 
 /// Which certificate a listener requires.
@@ -95,7 +105,7 @@ pub(super) fn pinned_client(fingerprint: &str, key: Option<&str>) -> Result<Clie
 pub enum Callers {
     /// A certificate of this cluster.
     Members,
-    /// A certificate of this cluster or, while a join token is valid, none: joining nodes present the token later.
+    /// A certificate of this cluster or, while a join token is valid or there is an `authkey`, none: joining nodes present that later.
     Newcomers,
 }
 
@@ -138,6 +148,8 @@ pub(super) enum Expect {
 enum Trust {
     Authority(Arc<RootCertStore>),
     Fingerprint(String),
+    /// The authority that the server presents, whichever it is.
+    Presented,
 }
 
 /// Checks a server's certificate and remembers the names in it.
@@ -165,11 +177,13 @@ impl ServerCheck {
     }
 
     fn roots(&self, chain: &[CertificateDer<'_>]) -> Result<Arc<RootCertStore>, Error> {
-        let wanted = match &self.trust {
+        let pinned = match &self.trust {
             Trust::Authority(roots) => return Ok(roots.clone()),
-            Trust::Fingerprint(wanted) => wanted,
+            Trust::Fingerprint(wanted) => {
+                chain.iter().find(|c| identity::fingerprint(c) == *wanted)
+            }
+            Trust::Presented => chain.first(),
         };
-        let pinned = chain.iter().find(|c| identity::fingerprint(c) == *wanted);
         let pinned = pinned.ok_or(Error::InvalidCertificate(CertificateError::UnknownIssuer))?;
         roots(&[pinned.clone().into_owned()])
     }

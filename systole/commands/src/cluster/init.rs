@@ -59,6 +59,23 @@ pub(super) struct Place {
 }
 
 impl Place {
+    /// Returns the place that `--node` and `--address` alone would give.
+    pub(super) fn of(node: &str, addresses: &[IpAddr]) -> Self {
+        let variable = |name| {
+            std::env::var_os(name)
+                .filter(|it| !it.is_empty())
+                .map(PathBuf::from)
+        };
+        Self {
+            node: Some(node.to_owned()),
+            addresses: addresses.to_vec(),
+            root: variable("SYSTOLE_ROOT"),
+            agents: variable("SYSTOLE_AGENTS"),
+            ports: None,
+            force: false,
+        }
+    }
+
     pub(super) fn node_name(&self) -> Result<String, Failure> {
         match &self.node {
             Some(name) => Ok(name.clone()),
@@ -113,6 +130,14 @@ pub(super) struct Init {
 }
 
 impl Init {
+    pub(super) fn of(name: &str, place: Place) -> Self {
+        Self {
+            name: name.to_owned(),
+            place,
+            dry_run: false,
+        }
+    }
+
     pub(super) async fn run(&self, path: &Path, report: &mut Report) -> Result<(), Failure> {
         let wanted = Wanted {
             cluster: &self.name,
@@ -223,13 +248,9 @@ fn traces(path: &Path, paths: &Paths) -> Vec<PathBuf> {
 
 /// Returns the files of an earlier membership that must be moved aside first; without `force` they are an error.
 pub(super) fn obstacles(path: &Path, paths: &Paths, force: bool) -> Result<Vec<PathBuf>, Failure> {
-    for daemon in ["crmd", "stonithd", supervise::SUPERVISOR] {
-        if let Ok(Some(pid)) = transport::lock::holder(&paths.lock_file(daemon)) {
-            let advice = "run `systole cluster stop` first";
-            return Err(
-                format!("{daemon} is running on this node (process {pid}): {advice}").into(),
-            );
-        }
+    if let Some((daemon, pid)) = running(paths) {
+        let advice = "run `systole cluster stop` first";
+        return Err(format!("{daemon} is running on this node (process {pid}): {advice}").into());
     }
     let traces = traces(path, paths);
     match traces.iter().find(|file| !is_of_unfinished_init(file, paths)) {
@@ -241,6 +262,19 @@ pub(super) fn obstacles(path: &Path, paths: &Paths, force: bool) -> Result<Vec<P
         .into()),
         _ => Ok(traces),
     }
+}
+
+/// Returns a daemon that is running on this node, and its process id.
+pub(super) fn running(paths: &Paths) -> Option<(&'static str, u32)> {
+    let holder = |daemon| {
+        Some((
+            daemon,
+            transport::lock::holder(&paths.lock_file(daemon)).ok()??,
+        ))
+    };
+    ["crmd", "stonithd", supervise::SUPERVISOR]
+        .into_iter()
+        .find_map(holder)
 }
 
 /// Returns whether a file is the initial document or its temporary copy, which is all that an interrupted `init` leaves.
@@ -309,17 +343,21 @@ fn forget_what_ran(paths: &Paths) {
     let _ = std::fs::remove_file(paths.run_dir.join("crmd.journal"));
 }
 
-pub(super) fn first_address() -> Result<IpAddr, Failure> {
-    let usable = |address: &IpAddr| match address {
-        IpAddr::V4(v4) => !v4.is_loopback() && !v4.is_link_local(),
-        IpAddr::V6(v6) => !v6.is_loopback() && !v6.is_unicast_link_local(),
-    };
+pub(super) fn host_addresses() -> Result<Vec<IpAddr>, Failure> {
     let of = |interface: nix::ifaddrs::InterfaceAddress| {
         let storage = interface.address?;
         let v4 = storage.as_sockaddr_in().map(|a| IpAddr::from(a.ip()));
         v4.or_else(|| storage.as_sockaddr_in6().map(|a| IpAddr::from(a.ip())))
     };
-    let mut found: Vec<IpAddr> = getifaddrs()?.filter_map(of).filter(usable).collect();
+    Ok(getifaddrs()?.filter_map(of).collect())
+}
+
+pub(super) fn first_address() -> Result<IpAddr, Failure> {
+    let usable = |address: &IpAddr| match address {
+        IpAddr::V4(v4) => !v4.is_loopback() && !v4.is_link_local(),
+        IpAddr::V6(v6) => !v6.is_loopback() && !v6.is_unicast_link_local(),
+    };
+    let mut found: Vec<IpAddr> = host_addresses()?.into_iter().filter(usable).collect();
     found.sort_by_key(IpAddr::is_ipv6);
     let first = found.first().copied();
     first.ok_or_else(|| "this host has no usable address; specify one with --address".into())

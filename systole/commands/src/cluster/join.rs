@@ -208,6 +208,17 @@ pub(super) struct Join {
 }
 
 impl Join {
+    pub(super) fn of(member: SocketAddr, token: &Token, place: Place) -> Self {
+        Self {
+            member: member.to_string(),
+            token: Some(token.to_string()),
+            token_file: None,
+            witness: false,
+            place,
+            dry_run: false,
+        }
+    }
+
     fn token(&self) -> Result<Token, Failure> {
         let text = match (&self.token_file, self.token.as_deref()) {
             (Some(file), _) => {

@@ -46,6 +46,9 @@ impl Wanted<'_> {
         if let Some(reason) = bad_name(cluster).or_else(|| bad_name(&node)) {
             return Err(format!("the name {reason}").into());
         }
+        if !is_dry {
+            super::destroyed::forget(path, report)?;
+        }
         let is_missing = self.place.force || !path.exists();
         if !is_missing {
             self.refuse_differences(path, report).await?;

@@ -1,6 +1,11 @@
 //! `systole supervise`: the command line of the supervisor, and how its node leaves the cluster.
 
-use super::drain::{self, LeaveError};
+use super::{
+    destroyed,
+    drain::{self, LeaveError},
+    forming,
+};
+use crate::report::Report;
 use clap::Parser;
 use std::{
     ffi::OsString,
@@ -8,8 +13,8 @@ use std::{
     process::ExitCode,
 };
 use supervise::Departure;
-use tracing::error;
-use transport::config::{self, Config};
+use tracing::{error, warn};
+use transport::config::{self, Config, ConfigError};
 
 /// Keep crmd and stonithd running, and answer the witness port.
 #[derive(Debug, Parser)]
@@ -39,6 +44,11 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
     }
     transport::log::to_stderr();
     let path = config::path(arguments.config.as_deref());
+    if let Err(reason) = find_cluster(&path) {
+        error!("no cluster can form: {reason}");
+        // The unit is not restarted after this code.
+        return client::exit::CONFIG.into();
+    }
     match run(&path) {
         Ok(()) => ExitCode::SUCCESS,
         Err(reason) => {
@@ -48,8 +58,22 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
     }
 }
 
+/// Does what automation written for Corosync expects of a start.
+fn find_cluster(path: &Path) -> Result<(), super::Failure> {
+    let was_member = path.exists();
+    destroyed::forget(path, &Report::of_lines())?;
+    forming::form(path)?;
+    if was_member && !path.exists() {
+        return Err(ConfigError::Missing(path.to_owned()).into());
+    }
+    Ok(())
+}
+
 /// Runs the supervisor in this process.
 pub(super) fn run(path: &Path) -> Result<(), super::Failure> {
+    if let Err(reason) = destroyed::watch_for(path) {
+        warn!("{reason}; `pcs cluster destroy` may go unnoticed");
+    }
     crate::drill::guard_again(path);
     supervise::run(path, leave)
 }

@@ -1,20 +1,22 @@
 //! Reads `corosync.conf` of versions 1 to 3, as corosync.conf(5) and votequorum(5) describe it, and reports on every setting.
 
-mod syntax;
-
 use super::{
     found::{Found, Machine},
     report::{self, Fate},
 };
 use cib::value::boolean;
 use std::collections::BTreeMap;
-use syntax::Setting;
+use transport::corosync::syntax::{self, Setting};
 
 /// What each node beyond two adds to `token`, unless `token_coefficient` is set.
 const COEFFICIENT_MS: &str = "650";
 
 pub(super) fn read(text: &str, found: &mut Found) {
-    let settings = syntax::settings(text, &mut found.report);
+    let mut mistakes = Vec::new();
+    let settings = syntax::settings(text, &mut mistakes);
+    for mistake in mistakes {
+        found.report.wrong(format!("corosync.conf, {mistake}"));
+    }
     if settings.is_empty() {
         found.report.wrong("corosync.conf has no settings");
     }
@@ -63,7 +65,7 @@ impl<'s> Gathered<'s> {
             ("totem", "token_coefficient") => &mut self.coefficient,
             ("nodelist.node", name) => {
                 let node = self.nodes.entry(second).or_default();
-                match (name, link(name)) {
+                match (name, setting.link()) {
                     ("name", _) => &mut node.name,
                     ("nodeid", _) => &mut node.id,
                     (_, Some(link)) => node.links.entry(link).or_default(),
@@ -141,12 +143,6 @@ impl<'s> Gathered<'s> {
         };
         found.tolerates(setting, ms);
     }
-}
-
-/// The number in `ring0_addr`.
-fn link(name: &str) -> Option<u8> {
-    let number = name.strip_prefix("ring")?.strip_suffix("_addr")?;
-    number.parse().ok()
 }
 
 /// Makes machines of the members of rings. Nothing but their order says which addresses belong together.

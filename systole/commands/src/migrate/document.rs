@@ -189,14 +189,18 @@ fn counted(configuration: &Element) -> String {
 
 /// Sets the stall tolerance to the time that this setting of the other installation stands for.
 fn tolerate(configuration: &mut Element, ms: u64, setting: &str, report: &mut Report) {
-    let range = scheduler::STALL_TOLERANCE_MS;
-    let used_ms = ms.clamp(*range.start(), *range.end());
+    let used_ms = closest_tolerance_ms(ms);
     let (option, value) = (cluster::STALL_TOLERANCE.name, format!("{used_ms}ms"));
     set_option(configuration, option, &value);
     match used_ms == ms {
         true => report.taken(format!("{setting}, as {option}={value}")),
         false => report.changed(format!("{setting}: {option}={value} comes closest")),
     }
+}
+
+pub(super) fn closest_tolerance_ms(ms: u64) -> u64 {
+    let range = scheduler::STALL_TOLERANCE_MS;
+    ms.clamp(*range.start(), *range.end())
 }
 
 /// Sets an option so that no rule limits it.

@@ -101,7 +101,11 @@ fn all(cluster: &Cluster) -> Vec<Key> {
             "u8",
             "0".to_owned(),
         ),
-        ("totem.cluster_name", "str", cluster.name.clone()),
+        (
+            "totem.cluster_name",
+            "str",
+            cluster.config.cluster.name.clone(),
+        ),
         ("totem.transport", "str", "knet".to_owned()),
         ("totem.version", "u32", "2".to_owned()),
     ] {

@@ -1,0 +1,211 @@
+//! Tests clusters that form from `corosync.conf` and `authkey`. The steps are those of pcs, and of automation that writes the files.
+
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // nothing here but tests
+
+use std::fs;
+use tests::{
+    CommandLab, Ended,
+    cluster::{NODES, eventually},
+    executable,
+};
+
+const ALL: &str = "alpha beta gamma";
+const KEY: &str = "$SYSTOLE_ROOT/etc/corosync/authkey";
+const CONF: &str = "$SYSTOLE_ROOT/etc/corosync/corosync.conf";
+const CIB_DIR: &str = "$SYSTOLE_ROOT/var/lib/pacemaker/cib";
+
+/// Three machines without a cluster.
+struct Machines(CommandLab);
+
+impl Machines {
+    fn boot(test: &str) -> Option<Self> {
+        let machines = Self(CommandLab::up(&executable(test)?, &["--bare"]));
+        machines.0.on(
+            "alpha",
+            "systole corosync-keygen --key-file /run/lab/authkey",
+        );
+        Some(machines)
+    }
+
+    /// Writes the node list, and the key too if the machine has none.
+    fn write(&self, node: &str, listed: &str) {
+        let section = |name: &str| {
+            let id = NODES.iter().position(|it| *it == name).unwrap() + 1;
+            format!("node {{\nring0_addr: 192.0.2.{id}\nname: {name}\nnodeid: {id}\n}}\n")
+        };
+        let nodes = String::from_iter(listed.split(' ').map(section));
+        let text =
+            format!("totem {{\ncluster_name: shop\ntoken: 9000\n}}\nnodelist {{\n{nodes}}}\n");
+        let key = format!("test -e {KEY} || cp /run/lab/authkey {KEY}");
+        self.0.on(
+            node,
+            &format!("mkdir -p {CIB_DIR} $(dirname {CONF}) && echo '{text}' >{CONF} && {key}"),
+        );
+    }
+
+    /// Does what the unit does.
+    fn start(&self, node: &str) {
+        self.0.on(
+            node,
+            "setsid systole supervise >/run/node/supervise.log 2>&1 </dev/null &",
+        );
+    }
+
+    fn fails_to_start(&self, node: &str, words: &str) {
+        self.0.sh(node, "systole supervise").ends(78, &[words]);
+    }
+
+    fn form(&self, listed: &str) {
+        for node in listed.split(' ') {
+            self.write(node, listed);
+            self.start(node);
+        }
+        self.are_online(listed);
+    }
+
+    fn status(&self, node: &str) -> Ended {
+        self.0.sh(node, "crm_mon -1")
+    }
+
+    /// Waits until the tools of a node say this about why it has no cluster.
+    #[track_caller]
+    fn waits(&self, node: &str, words: &str) {
+        eventually(words, || self.status(node).text.contains(words));
+        // pcs keeps waiting only after this code.
+        self.status(node).ends(102, &[]);
+    }
+
+    #[track_caller]
+    fn are_online(&self, nodes: &str) {
+        let line = format!("Online: [ {nodes} ]");
+        eventually(&line, || {
+            nodes
+                .split(' ')
+                .all(|node| self.status(node).text.contains(&line))
+        });
+    }
+
+    /// Does what `pcs cluster destroy` does on one node.
+    fn destroy(&self, node: &str) {
+        self.0.on(
+            node,
+            &format!("systole cluster stop && rm -f {CONF} {KEY} {CIB_DIR}/cib.*"),
+        );
+    }
+
+    fn option(&self, node: &str, name: &str) -> String {
+        let value = self.0.sh(
+            node,
+            &format!("crm_attribute --quiet --query --name {name}"),
+        );
+        value.text.trim().to_owned()
+    }
+
+    fn log(&self, node: &str) -> String {
+        fs::read_to_string(self.0.dir().join(format!("nodes/{node}/supervise.log"))).unwrap()
+    }
+}
+
+#[test]
+fn a_cluster_forms_only_when_every_listed_node_has_the_key_and_the_same_list() {
+    let Some(machines) = Machines::boot("forming") else {
+        return;
+    };
+    let lab = &machines.0;
+    NODES.iter().for_each(|node| machines.write(node, ALL));
+    lab.on("gamma", &format!("rm {KEY}"));
+    machines.fails_to_start("gamma", "authkey: no such file");
+    let of_pacemaker =
+        "<cib><configuration><resources><primitive/></resources></configuration></cib>";
+    lab.on("beta", &format!("echo '{of_pacemaker}' >{CIB_DIR}/cib.xml"));
+    machines.fails_to_start("beta", "systole migrate");
+    lab.on("beta", &format!("rm {CIB_DIR}/cib.xml"));
+
+    machines.start("alpha");
+    machines.start("beta");
+    machines.waits("alpha", "gamma: it has not been started");
+    lab.on("gamma", "systole corosync-keygen");
+    machines.start("gamma");
+    machines.waits("gamma", "alpha: the two nodes have different keys");
+    machines.waits("alpha", "gamma: the two nodes have different keys");
+    machines.write("gamma", "beta gamma");
+    lab.on("gamma", &format!("cp /run/lab/authkey {KEY}"));
+    machines.waits(
+        "alpha",
+        "gamma: its corosync.conf describes shop (beta, gamma)",
+    );
+
+    machines.write("gamma", ALL);
+    machines.are_online(ALL);
+    eventually("the token is the stall tolerance", || {
+        machines.option("gamma", "stall-tolerance") == "9650ms"
+    });
+    let written = lab.on("beta", &format!("cat {CONF}"));
+    assert!(written.contains("token: 9000"), "{written}");
+}
+
+#[test]
+fn a_removed_node_stays_out_until_a_member_reloads_a_list_that_has_it() {
+    let Some(machines) = Machines::boot("forming") else {
+        return;
+    };
+    let lab = &machines.0;
+    machines.form("alpha beta");
+    machines.write("gamma", ALL);
+    machines.start("gamma");
+    machines.waits("gamma", "has no node 'gamma' at 192.0.2.3");
+    machines.write("beta", ALL);
+    machines.are_online(ALL);
+
+    lab.on("gamma", "systole cluster leave");
+    machines.start("gamma");
+    machines.waits("gamma", "beta: a node has been removed");
+    lab.on("beta", "systole cluster restart");
+    machines.are_online("alpha beta");
+    machines.waits("gamma", "beta: a node has been removed");
+    lab.sh("beta", "systole corosync-cfgtool -R")
+        .ends(0, &["gamma may join now"]);
+    machines.are_online(ALL);
+}
+
+#[test]
+fn a_reinstalled_founder_waits_for_its_cluster_and_only_destroy_ends_that() {
+    let Some(machines) = Machines::boot("forming") else {
+        return;
+    };
+    let (lab, pair) = (&machines.0, "alpha beta");
+    machines.form(pair);
+    lab.on("alpha", "crm_attribute --name owner --update shop");
+    lab.on(
+        "alpha",
+        "systole cluster stop && rm -r $SYSTOLE_CONFIG $SYSTOLE_ROOT/etc $SYSTOLE_ROOT/var/lib",
+    );
+    lab.on("beta", "systole cluster stop");
+    machines.write("alpha", pair);
+    machines.start("alpha");
+    machines.waits("alpha", "beta: it has not been started");
+    machines.start("beta");
+    machines.are_online(pair);
+    assert_eq!(machines.option("alpha", "owner"), "shop");
+
+    // Neither sign of a destroyed cluster is enough.
+    for sign in [
+        format!("touch -d tomorrow {KEY}"),
+        format!("rm {CIB_DIR}/cib.*"),
+    ] {
+        lab.on("alpha", &format!("systole cluster stop && {sign}"));
+        machines.start("alpha");
+        machines.are_online(pair);
+        assert!(!machines.log("alpha").contains("destroyed"));
+    }
+
+    machines.destroy("alpha");
+    machines.destroy("beta");
+    machines.fails_to_start("alpha", "does not belong to a cluster");
+    machines.form(pair);
+    assert_ne!(machines.option("alpha", "owner"), "shop");
+    lab.on(
+        "beta",
+        "grep -q owner $SYSTOLE_ROOT/var/lib/systole/earlier/1/cib.xml",
+    );
+}
