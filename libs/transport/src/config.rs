@@ -36,6 +36,9 @@ use std::{
 /// Default path of the file.
 pub const DEFAULT_PATH: &str = "/etc/systole/systole.toml";
 
+/// A link to the file in a node of a lab, for tools whose caller has cleared the environment, as pcs does.
+pub const LAB_PATH: &str = "/run/systole/lab.toml";
+
 /// Environment variable with the path of another file.
 pub const PATH_VARIABLE: &str = "SYSTOLE_CONFIG";
 
@@ -280,12 +283,14 @@ pub enum ConfigError {
     Convert(String),
 }
 
-/// Returns the path of the file: from the command line, else from `SYSTOLE_CONFIG`, else [`DEFAULT_PATH`].
+/// Returns the path of the file: from the command line, else from `SYSTOLE_CONFIG`, else [`LAB_PATH`] in a lab, else
+/// [`DEFAULT_PATH`].
 #[must_use]
 pub fn path(command_line: Option<&Path>) -> PathBuf {
     command_line
         .map(Path::to_owned)
         .or_else(|| std::env::var_os(PATH_VARIABLE).map(PathBuf::from))
+        .or_else(|| std::fs::read_link(LAB_PATH).ok())
         .unwrap_or_else(|| DEFAULT_PATH.into())
 }
 

@@ -425,9 +425,17 @@ const ELSEWHERE: [&str; 5] = [
     "CIB_encrypted",
 ];
 
+/// Returns whether `CIB_user` names hacluster, as pcsd has it. That user may do all that the caller may.
+pub fn is_called_by_pcsd() -> bool {
+    env::var_os("CIB_user").is_some_and(|user| user == "hacluster")
+}
+
 /// Refuses to run if another cluster is meant, so that the local one is not changed by mistake.
 fn refuse_another_cluster() -> Result<(), Failure> {
-    let is_set = |name: &&str| env::var_os(name).is_some_and(|v| !v.is_empty());
+    let is_set = |name: &&str| match *name {
+        "CIB_user" if is_called_by_pcsd() => false,
+        name => env::var_os(name).is_some_and(|v| !v.is_empty()),
+    };
     let set: Vec<&str> = ELSEWHERE.into_iter().filter(is_set).collect();
     if set.is_empty() {
         return Ok(());

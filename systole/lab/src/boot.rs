@@ -17,6 +17,7 @@ use std::{
     path::Path,
     process::{Command, Stdio},
 };
+use transport::config::LAB_PATH;
 use transport::config::LOG_VARIABLE;
 
 /// Boots `node` and waits until it ends.
@@ -100,6 +101,8 @@ fn mounts(layout: &Layout, node: &str) -> Result<(), LabError> {
         isolate::bind(&hosts, Path::new("/etc/hosts"))?;
     }
     isolate::bind(&run, Path::new("/run"))?;
+    std::os::unix::fs::symlink(environment::config(), LAB_PATH)
+        .during(|| format!("make {LAB_PATH}"))?;
     isolate::empty(Path::new("/tmp"))
 }
 

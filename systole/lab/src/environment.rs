@@ -11,11 +11,16 @@ pub(crate) fn of(node: &str) -> [(&'static str, String); 8] {
         ("PATH", format!("{IN_NODE_SHARED}/bin:{}", network::PATH)),
         ("HOME", IN_NODE_OWN.into()),
         ("LANG", "C.UTF-8".into()),
-        ("SYSTOLE_CONFIG", format!("{IN_NODE_OWN}/etc/systole.toml")),
+        ("SYSTOLE_CONFIG", config()),
         // Makes `systole cluster init` and `join` write nothing to the host's own folders.
         ("SYSTOLE_ROOT", IN_NODE_ROOT.into()),
         ("SYSTOLE_AGENTS", format!("{IN_NODE_SHARED}/agents")),
         ("SYSTOLE_LAB_NODE", node.into()),
         ("OCF_ROOT", format!("{IN_NODE_SHARED}/ocf")),
     ]
+}
+
+/// Returns the path of a node's settings.
+pub(crate) fn config() -> String {
+    format!("{IN_NODE_OWN}/etc/systole.toml")
 }

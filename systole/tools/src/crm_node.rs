@@ -82,7 +82,13 @@ impl Tool for Arguments {
     fn run(&self, output: &mut Output) -> Result<u8, Failure> {
         let mut source = Source::from_environment()?;
         if let Some(node) = &self.remove {
-            return remove(&mut source, node, self.force);
+            return match remove(&mut source, node, self.force) {
+                // pcsd has every remaining node remove it, and fails unless all succeed.
+                Err(failure) if failure.code == exit::NO_SUCH && source::is_called_by_pcsd() => {
+                    Ok(exit::OK)
+                }
+                outcome => outcome,
+            };
         }
         if self.name {
             let name = source.own_node();

@@ -140,6 +140,8 @@ fn a_cluster_forms_only_when_every_listed_node_has_the_key_and_the_same_list() {
     eventually("the token is the stall tolerance", || {
         machines.option("gamma", "stall-tolerance") == "9650ms"
     });
+    // pcsd runs the tools as hacluster, and pcs clears their environment.
+    lab.on("beta", "env -i CIB_user=hacluster $(which crm_mon) -1");
     let written = lab.on("beta", &format!("cat {CONF}"));
     assert!(written.contains("token: 9000"), "{written}");
 }
@@ -158,6 +160,9 @@ fn a_removed_node_stays_out_until_a_member_reloads_a_list_that_has_it() {
     machines.are_online(ALL);
 
     lab.on("gamma", "systole cluster leave");
+    let remove_again = "crm_node --force --remove gamma";
+    lab.sh("beta", remove_again).ends(105, &["no node 'gamma'"]);
+    lab.on("beta", &format!("CIB_user=hacluster {remove_again}"));
     machines.start("gamma");
     machines.waits("gamma", "beta: a node has been removed");
     lab.on("beta", "systole cluster restart");

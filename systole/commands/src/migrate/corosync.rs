@@ -254,6 +254,7 @@ fn of_totem(name: &str) -> Option<(Fate, &'static str)> {
             report::TIMING
         }
         "version"
+        | "cluster_uuid"
         | "config_version"
         | "nodeid"
         | "clear_node_high_bit"
