@@ -14,6 +14,7 @@ mod play;
 mod plays;
 mod process;
 mod qemu;
+mod redis;
 mod repeat;
 mod storage;
 mod web;
@@ -22,8 +23,9 @@ use crate::{run, tally::Tally};
 use clap::Args;
 use cluster::Cluster;
 use debs::Debs;
+use guest::Guest;
 use image::Image;
-use play::Play;
+use play::{Ground, Play};
 use std::{fs, io, path::PathBuf, thread};
 use xtask::packages;
 
@@ -84,7 +86,7 @@ fn boot_and_play(args: &MachinesArgs, tally: &mut Tally) -> Result {
         plays.retain(|play| *play != Play::Upgrade);
     }
     let image = Image::get()?;
-    let groups = Vec::from_iter(plays.chunk_by(|_, next| !next.shares_disks()));
+    let groups = Vec::from_iter(plays.chunk_by(|_, next| next.ground() == Ground::Services));
     let mut played = Ok(());
     for (number, group) in (1..).zip(&groups) {
         let is_last = number == groups.len();
@@ -125,13 +127,11 @@ fn on_new_guests(
         args.stall_tolerance.clone(),
         args.timing.clone(),
     )?;
-    let played =
-        cluster
-            .set_up()
-            .and_then(|()| match plays.iter().any(|play| play.shares_disks()) {
-                true => storage::set_up(&cluster),
-                false => cluster.add_bmcs_and_web(),
-            });
+    let played = match plays.first().map(|play| play.ground()) {
+        Some(Ground::Services) => cluster.set_up().and_then(|()| cluster.add_bmcs_and_web()),
+        Some(Ground::SharedDisks) => cluster.set_up().and_then(|()| storage::set_up(&cluster)),
+        Some(Ground::Bare) | None => cluster.on_both(Guest::serves_its_name).map(drop),
+    };
     let played = played.and_then(|()| play::all(plays, &cluster, tally));
     tally.end_group();
     cluster.save_journals();

@@ -73,8 +73,7 @@ impl Cluster {
     pub(super) fn set_up(&self) -> Result {
         let package = self.debs.old.as_ref().unwrap_or(&self.debs.new);
         self.on_both(|node| {
-            node.boot_id()?;
-            node.ask("hostname >/var/www/html/index.html")?;
+            node.serves_its_name()?;
             // Debian enables sbd even without a disk, which keeps earlier releases from starting.
             if self.debs.old.is_some() {
                 node.ask("systemctl disable sbd")?;
@@ -125,14 +124,32 @@ impl Cluster {
         Ok(self.gamma.get_or_init(|| gamma))
     }
 
-    fn join(&self, guest: &Guest, options: &str) -> Result {
+    /// Returns the time for which a silent node is waited for, if the default does not do.
+    pub(super) fn stall_tolerance(&self) -> Option<&str> {
+        self.stall_tolerance.as_deref()
+    }
+
+    /// Returns the parameters of `fence_ipmilan` for a node.
+    pub(super) fn ipmi_parameters(node: &Guest) -> [(&'static str, String); 6] {
+        [
+            ("pcmk_host_list", node.name.to_owned()),
+            ("ip", node.bmc.address.to_string()),
+            ("username", bmc::USER.to_owned()),
+            ("password", bmc::PASSWORD.to_owned()),
+            ("lanplus", "1".to_owned()),
+            ("cipher", "3".to_owned()),
+        ]
+    }
+
+    pub(super) fn join(&self, guest: &Guest, options: &str) -> Result {
         let command = self.alpha().ask("systole cluster token 2>/dev/null")?;
         println!("{}# systole cluster join … {options}", guest.name);
         guest.ask(&format!("{command} {options}"))?;
         self.start(guest)
     }
 
-    fn start(&self, guest: &Guest) -> Result {
+    /// Gives a member the chosen timing, and starts it.
+    pub(super) fn start(&self, guest: &Guest) -> Result {
         if !self.timing.is_empty() {
             let lines = self.timing.join("\n");
             guest.ask(&format!(

@@ -83,11 +83,16 @@ impl Guest {
         self.ask(line).map(drop)
     }
 
-    /// Installs a package, or upgrades to it.
-    pub(super) fn install(&self, package: &Path) -> Result {
+    /// Copies a package to `/tmp/systole.deb`.
+    pub(super) fn fetch(&self, package: &Path) -> Result {
         let mut scp = tied("scp");
         scp.arg("-F").arg(ssh_config()).arg(package);
-        output(scp.arg(format!("{}:/tmp/systole.deb", self.name)), PATIENCE)?;
+        output(scp.arg(format!("{}:/tmp/systole.deb", self.name)), PATIENCE).map(drop)
+    }
+
+    /// Installs a package, or upgrades to it.
+    pub(super) fn install(&self, package: &Path) -> Result {
+        self.fetch(package)?;
         self.types("apt-get -qq --reinstall install /tmp/systole.deb")
     }
 
@@ -96,6 +101,12 @@ impl Guest {
         until(&format!("{} is up", self.name), || {
             self.ask("cat /proc/sys/kernel/random/boot_id")
         })
+    }
+
+    /// Waits until the guest is up, and makes its name the page of its web server.
+    pub(super) fn serves_its_name(&self) -> Result {
+        self.boot_id()?;
+        self.ask("hostname >/var/www/html/index.html").map(drop)
     }
 
     /// Waits until the guest is up in a later boot than this one.

@@ -14,16 +14,22 @@ use std::{
 const DOWNLOAD: Duration = Duration::from_secs(30 * 60);
 const BRIEF: Duration = Duration::from_secs(10 * 60);
 
-/// Runs in the new root. It disables what the cluster starts, and what would only slow down a boot.
+/// Runs in the new root. It disables what the cluster starts, and what would only slow down a boot. Pacemaker's packages
+/// are left in `/root/pacemaker`, with their libraries installed.
 const INSTALL: &str = "\
 export DEBIAN_FRONTEND=noninteractive
 chmod +x /usr/sbin/policy-rc.d
 eatmydata apt-get install -y --no-install-recommends linux-image-amd64 zstd systemd systemd-sysv udev dbus kmod \
   iproute2 iputils-ping iputils-arping procps psmisc curl openssh-server resource-agents ipmitool ipvsadm drbd-utils \
-  nginx-light dovecot-lmtpd dovecot-pop3d sbd fence-agents sg3-utils open-iscsi targetcli-fb nftables
+  nginx-light dovecot-lmtpd dovecot-pop3d sbd fence-agents sg3-utils open-iscsi targetcli-fb nftables pcs redis-server
+old='corosync pacemaker pacemaker-cli-utils pacemaker-common'
+eatmydata apt-get install -y --no-install-recommends $old
+mkdir /root/pacemaker
+(cd /root/pacemaker && apt-get download $old)
+dpkg --purge --force-depends $old
 apt-get clean
 systemctl enable systemd-networkd systemd-networkd-wait-online
-systemctl disable nginx dovecot ipvsadm logd open-iscsi iscsid rtslib-fb-targetctl
+systemctl disable nginx dovecot ipvsadm logd open-iscsi iscsid rtslib-fb-targetctl pcsd pcsd-ruby redis-server
 systemctl mask timers.target getty.target e2scrub_reap.service
 rm -f /usr/sbin/policy-rc.d /var/lib/apt/lists/*_* /etc/hostname /etc/resolv.conf
 : >/etc/machine-id

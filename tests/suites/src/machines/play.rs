@@ -5,7 +5,7 @@ use crate::tally::Tally;
 use clap::ValueEnum;
 use std::fmt::Debug;
 
-/// They run in this order, on the same cluster. Each of those with shared disks gets a new one.
+/// They run in this order, on the same cluster. Each of those on another [`Ground`] gets new guests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(super) enum Play {
     /// Upgrade the package from the last release, one node after the other
@@ -28,6 +28,21 @@ pub(super) enum Play {
     Scsi,
     /// Do the same with SBD, and then take its disks away
     Sbd,
+    /// Replace a serving Pacemaker with the manual's steps, and go back
+    Migration,
+    /// Build a fenced pair with pcs alone, cut a node's power, add and remove a node, and destroy the cluster
+    Pcs,
+}
+
+/// What a play finds when it begins.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Ground {
+    /// A cluster with BMCs, a web server and a mail store.
+    Services,
+    /// A cluster without BMCs, and a disk from a third guest.
+    SharedDisks,
+    /// Guests without a cluster. The play ends with one.
+    Bare,
 }
 
 /// What a play has led to, apart from what it checks itself. Nodes are in alphabetical order.
@@ -56,8 +71,12 @@ impl Play {
             .collect()
     }
 
-    pub(super) fn shares_disks(self) -> bool {
-        matches!(self, Self::Scsi | Self::Sbd)
+    pub(super) fn ground(self) -> Ground {
+        match self {
+            Self::Scsi | Self::Sbd => Ground::SharedDisks,
+            Self::Migration | Self::Pcs => Ground::Bare,
+            _ => Ground::Services,
+        }
     }
 
     fn script(self) -> (&'static str, Script) {
@@ -72,6 +91,8 @@ impl Play {
             Self::Watchdog => ("watchdog", plays::watchdog::play),
             Self::Scsi => ("scsi", plays::scsi::play),
             Self::Sbd => ("sbd", plays::sbd::play),
+            Self::Migration => ("migration", plays::migration::play),
+            Self::Pcs => ("pcs", plays::pcs::play),
         }
     }
 }
@@ -80,9 +101,9 @@ impl Play {
 pub(super) fn all(plays: &[Play], cluster: &Cluster, tally: &mut Tally) -> Result {
     let (mut so_far, mut has_mail) = (Ok(()), false);
     for play in plays {
-        let (name, script) = play.script();
+        let ((name, script), ground) = (play.script(), play.ground());
         // The last release has no template for the mail store.
-        if so_far.is_ok() && *play != Play::Upgrade && !play.shares_disks() && !has_mail {
+        if so_far.is_ok() && *play != Play::Upgrade && ground == Ground::Services && !has_mail {
             tally.group("set-up of the mail store");
             (so_far, has_mail) = (cluster.add_mail_store(), true);
         }
@@ -96,7 +117,7 @@ pub(super) fn all(plays: &[Play], cluster: &Cluster, tally: &mut Tally) -> Resul
             name,
             tally,
         };
-        so_far = stage.run(script, !play.shares_disks(), has_mail);
+        so_far = stage.run(script, ground, has_mail);
         so_far = so_far.map_err(|error| format!("{name}: {error}").into());
     }
     so_far
@@ -116,22 +137,31 @@ impl Stage<'_> {
         self.check(what, found == wanted, found);
     }
 
-    fn run(&mut self, script: Script, has_web: bool, has_mail: bool) -> Result {
-        let before = Record::of(self.cluster)?;
+    fn run(&mut self, script: Script, ground: Ground, has_mail: bool) -> Result {
+        let before = match ground {
+            Ground::Bare => Record::of_machines(self.cluster)?,
+            _ => Record::of(self.cluster)?,
+        };
         let writer = has_mail.then(|| Writer::start(self.name));
         writer.iter().try_for_each(Writer::makes_progress)?;
         let expected = script(self)?;
         self.cluster.settle()?;
-        if has_web {
+        if ground == Ground::Services {
             web::node()?;
         }
         if let Some(writer) = writer {
             self.check_mails(writer)?;
         }
         self.compare(&before, &Record::of(self.cluster)?, expected);
+        if ground != Ground::Bare {
+            self.finds_nothing_wrong();
+        }
+        Ok(())
+    }
+
+    pub(super) fn finds_nothing_wrong(&mut self) {
         let status = self.cluster.alpha().attempt("systole status");
         self.check("status finds nothing wrong", status.ok, &status.output);
-        Ok(())
     }
 
     fn check_mails(&mut self, writer: Writer) -> Result {
@@ -175,9 +205,16 @@ struct Record {
 impl Record {
     fn of(cluster: &Cluster) -> Result<Self> {
         Ok(Self {
+            fenced: cluster.fenced()?,
+            ..Self::of_machines(cluster)?
+        })
+    }
+
+    fn of_machines(cluster: &Cluster) -> Result<Self> {
+        Ok(Self {
             boot_ids: cluster.on_both(Guest::boot_id)?,
             shots: cluster.on_both(|node| node.bmc.shots())?,
-            fenced: cluster.fenced()?,
+            fenced: Vec::new(),
         })
     }
 }

@@ -1,7 +1,9 @@
 //! What is done to the cluster. Each play begins and ends with all services running.
 
 pub(super) mod ipvs;
+pub(super) mod migration;
 pub(super) mod outages;
+pub(super) mod pcs;
 pub(super) mod sbd;
 pub(super) mod scsi;
 pub(super) mod upgrade;
