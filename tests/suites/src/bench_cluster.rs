@@ -1,5 +1,5 @@
 //! `bench cluster`: prints tables with the results of every drill, the speed of a cluster and its resource usage while idle.
-//! `bench sizes`: the same cluster with more resources, and with more nodes.
+//! `bench sizes`: the same cluster with more resources, and with more nodes. `bench age`: a young and an old one.
 //!
 //! It measures nothing itself: every figure comes from a report of `systole drill` or `systole bench`.
 
@@ -146,6 +146,32 @@ pub(crate) fn sizes(runs: u32) -> ExitCode {
         );
     }
     match reports.iter().all(|r| matches!(r, Some((_, true)))) {
+        true => ExitCode::SUCCESS,
+        false => ExitCode::FAILURE,
+    }
+}
+
+/// Runs `systole bench age` in a time namespace, whose clocks pass 2³² ms a little after the start.
+pub(crate) fn age() -> ExitCode {
+    const BEGINS_S: i64 = (1 << 32) / 1_000 - 30;
+    if !programs::build("release") {
+        return ExitCode::FAILURE;
+    }
+    let uptime = fs::read_to_string("/proc/uptime").unwrap_or_default();
+    let uptime_s = uptime.split('.').next().and_then(|s| s.parse::<i64>().ok());
+    let offset = (BEGINS_S - uptime_s.unwrap_or(0)).to_string();
+    let mut command = Command::new("unshare");
+    command.args([
+        "--time",
+        "--boottime",
+        &offset,
+        "--monotonic",
+        &offset,
+        "--fork",
+        "--kill-child",
+    ]);
+    command.arg(executable("release")).args(["bench", "age"]);
+    match run::run(&mut command, Show::Everything, 3 * DEADLINE).ok {
         true => ExitCode::SUCCESS,
         false => ExitCode::FAILURE,
     }

@@ -105,6 +105,8 @@ enum Benchmark {
     Tools,
     /// Forming, status, a change and a failover in labs with 200 and 2,000 resources, and with 32 nodes.
     Sizes,
+    /// Memory, descriptors, disk and times after 10,000 changes and after 100,000, while the uptime passes 2³² ms. It needs root.
+    Age,
 }
 
 fn main() -> ExitCode {
@@ -142,6 +144,7 @@ fn main() -> ExitCode {
                 Benchmark::Idle => beside::stalls::idle(),
                 Benchmark::Tools => bench_tools::tools(runs),
                 Benchmark::Sizes => bench_cluster::sizes(runs),
+                Benchmark::Age => bench_cluster::age(),
             };
         }
         Task::Measure { limit_s, words } => return usage::measure(limit_s, &words),

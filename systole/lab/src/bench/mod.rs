@@ -1,6 +1,7 @@
 //! `systole bench`: measures how many changes per second a cluster in a lab can make, what it uses while idle, and whether it
 //! survives minutes of crashes or load. Every figure is measured from outside the nodes.
 
+mod age;
 mod busy;
 mod crashes;
 mod monitors;
@@ -63,6 +64,8 @@ enum What {
     Monitors(monitors::Options),
     /// Many nodes or resources: how long it takes to form the cluster, show its status, make a change and fail over.
     Size(size::Options),
+    /// Age the cluster with changes, failures and deleted resources while a node is away: does anything grow?
+    Age(age::Options),
 }
 
 impl What {
@@ -77,6 +80,7 @@ impl What {
             Self::Takeovers(_) => "takeovers",
             Self::Monitors(_) => "monitors",
             Self::Size(_) => "size",
+            Self::Age(_) => "age",
         }
     }
 
@@ -91,6 +95,7 @@ impl What {
             Self::Takeovers(options) => takeovers::measure(cluster, options),
             Self::Monitors(options) => monitors::measure(cluster, options),
             Self::Size(options) => size::measure(cluster, options),
+            Self::Age(options) => age::measure(cluster, options),
         }
     }
 }

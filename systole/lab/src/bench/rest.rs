@@ -32,7 +32,7 @@ pub(super) struct Process {
     /// Processor time so far, in nanoseconds.
     pub(super) cpu_ns: u64,
     /// Its proportional share of memory (PSS), in KiB.
-    pss_kib: u64,
+    pub(super) pss_kib: u64,
 }
 
 const SET: &str = "bench-rest";

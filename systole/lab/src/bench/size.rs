@@ -178,13 +178,13 @@ fn fail_over(cluster: &Cluster<'_>, node: &str, figures: &mut Figures) -> Result
 }
 
 /// How long after a moment the first and the last of some events happened.
-struct Delays {
+pub(super) struct Delays {
     first_ms: f64,
-    last_ms: f64,
+    pub(super) last_ms: f64,
 }
 
 /// Waits until each resource has logged this event since `began_ms`, and then until the cluster is idle.
-fn wait_all(
+pub(super) fn wait_all(
     cluster: &Cluster<'_>,
     event: &str,
     ids: &[String],
@@ -210,7 +210,7 @@ fn wait_all(
 }
 
 /// Returns how long a command takes in a node, in milliseconds. Its exit code may be at most `worst_code`.
-fn time(
+pub(super) fn time(
     cluster: &Cluster<'_>,
     node: &str,
     words: &[&str],
@@ -228,6 +228,6 @@ fn time(
     Ok(now_ms() - began)
 }
 
-fn now_ms() -> f64 {
+pub(super) fn now_ms() -> f64 {
     Moment::now().boottime_ms
 }

@@ -40,24 +40,10 @@ pub(super) fn measure(cluster: &Cluster<'_>, options: &Options) -> Result<Figure
         Some(node) => vec![node.clone()],
         None => cluster.lab.spec().nodes.clone(),
     };
-    let sockets: Vec<PathBuf> = nodes.iter().map(|n| layout.crmd_socket(n)).collect();
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .during(|| "start a runtime".into())?;
     let began = Instant::now();
     let until = began + Duration::from_secs(options.seconds);
-    let mut took = runtime.block_on(async {
-        let mut tasks = JoinSet::new();
-        for (number, socket) in (0..options.connections).zip(sockets.iter().cycle()) {
-            tasks.spawn(writer(socket.clone(), u64::from(number), until));
-        }
-        let mut all = Vec::new();
-        while let Some(ended) = tasks.join_next().await {
-            let times = ended.map_err(|e| LabError::Message(e.to_string()))?;
-            all.extend(times?);
-        }
-        Ok::<_, LabError>(all)
+    let mut took = write(cluster, &nodes, options.connections, move |_| {
+        Instant::now() < until
     })?;
     let seconds = began.elapsed().as_secs_f64();
     took.sort_unstable();
@@ -87,15 +73,49 @@ pub(super) fn measure(cluster: &Cluster<'_>, options: &Options) -> Result<Figure
     Ok(figures)
 }
 
+/// Makes changes over connections to these nodes, and returns how long each took. A connection goes on while `goes_on` holds for the
+/// number of its changes.
+pub(super) fn write(
+    cluster: &Cluster<'_>,
+    nodes: &[String],
+    connections: u32,
+    goes_on: impl Fn(usize) -> bool + Copy + Send + 'static,
+) -> Result<Vec<Duration>, LabError> {
+    let sockets: Vec<PathBuf> = nodes
+        .iter()
+        .map(|n| cluster.lab.layout().crmd_socket(n))
+        .collect();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .during(|| "start a runtime".into())?;
+    runtime.block_on(async {
+        let mut tasks = JoinSet::new();
+        for (number, socket) in (0..connections).zip(sockets.iter().cycle()) {
+            tasks.spawn(writer(socket.clone(), u64::from(number), goes_on));
+        }
+        let mut all = Vec::new();
+        while let Some(ended) = tasks.join_next().await {
+            let times = ended.map_err(|e| LabError::Message(e.to_string()))?;
+            all.extend(times?);
+        }
+        Ok::<_, LabError>(all)
+    })
+}
+
 /// Runs one connection and returns how long each change took to be acknowledged.
-async fn writer(socket: PathBuf, number: u64, until: Instant) -> Result<Vec<Duration>, LabError> {
+async fn writer(
+    socket: PathBuf,
+    number: u64,
+    goes_on: impl Fn(usize) -> bool,
+) -> Result<Vec<Duration>, LabError> {
     let refused = |e: String| LabError::Message(format!("{}: {e}", socket.display()));
     let channel = transport::local::connect(&socket, CONNECT_MS)
         .await
         .map_err(|e| refused(e.to_string()))?;
     let mut client = LocalClient::new(channel);
     let mut times = Vec::new();
-    while Instant::now() < until {
+    while goes_on(times.len()) {
         let change = CibChange {
             action: "modify".into(),
             section: Some("crm_config".into()),
