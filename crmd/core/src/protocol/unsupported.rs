@@ -3,7 +3,7 @@
 use cib::{Element, options::resource::REMOTE_NODE};
 use std::fmt;
 
-const REMOTE: &str = "remote and guest nodes are not supported: remove this, install Systole there and let the machine join";
+const REMOTE: &str = "remote and guest nodes are not supported: remove this, install Systole there and run systole cluster join";
 const IN_BUNDLE: &str = "a resource inside a bundle is not supported: let the container's own command start the service";
 const LOCK_MANAGER: &str = "the distributed lock manager works only with Corosync: shared file systems that need it do not work";
 

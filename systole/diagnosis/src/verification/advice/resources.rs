@@ -3,7 +3,7 @@
 use super::problem;
 use cib::{
     Element,
-    options::{Setting, clone, operation, resource},
+    options::{Setting, clone, operation},
     schema::Problem,
     value,
 };
@@ -16,7 +16,6 @@ pub(super) fn find(configuration: &Element, found: &mut Vec<Problem>) {
         match element.name() {
             "operations" => found.extend(never_again(element)),
             "clone" => instances(element, found),
-            "primitive" => found.extend(remote_node(element)),
             _ => {}
         }
     }
@@ -25,23 +24,6 @@ pub(super) fn find(configuration: &Element, found: &mut Vec<Problem>) {
 fn pairs<'e>(owner: &'e Element, sets: &'e str) -> impl Iterator<Item = &'e Element> {
     let sets = owner.children_named(sets);
     sets.flat_map(|set| set.children_named("nvpair"))
-}
-
-/// Reports nodes without their own daemon, as in Pacemaker Remote.
-fn remote_node(primitive: &Element) -> Option<Problem> {
-    let is = |name, value| primitive.attr(name) == Some(value);
-    let is_connection = is("provider", "pacemaker") && is("type", "remote");
-    let mut meta = pairs(primitive, "meta_attributes");
-    let guest = meta.find(|pair| pair.attr("name") == Some(resource::REMOTE_NODE.name));
-    if !is_connection && guest.is_none() {
-        return None;
-    }
-    Some(problem(
-        guest.unwrap_or(primitive),
-        "nodes without their own daemon (Pacemaker Remote) are not supported, and nothing runs there"
-            .to_owned(),
-        "install Systole on that machine and make it a member: systole cluster join".to_owned(),
-    ))
 }
 
 /// Reports two resources with the same address: they would take it from each other.
