@@ -359,9 +359,9 @@ pub(super) fn stays_off(view: &View, cib: &Element) -> Option<Problem> {
     })
 }
 
-/// The first step in an empty cluster.
+/// The first step in an empty cluster. A node without a quorum may not know its latest configuration.
 pub(super) fn first_step(view: &View) -> Option<Problem> {
-    view.resources.is_empty().then(|| {
+    (view.resources.is_empty() && view.summary.quorate).then(|| {
         problem(
             "Nothing is configured yet: there is no fence device and no resource.",
             "start with a fence device, nothing runs without one; installed agents: crm_resource --list-agents stonith",
