@@ -45,7 +45,8 @@ fn writing(file: PathBuf, text: String) -> impl FnOnce() -> Result<(), durable::
 
 fn text(cluster: &str, list: &List) -> String {
     let mut text = format!(
-        "{HEADER}totem {{\n    version: 2\n    cluster_name: {cluster}\n    transport: knet\n}}\n\nnodelist {{\n"
+        "{HEADER}# Beside an authkey, your own changes are kept if you delete the line above.\n\
+         totem {{\n    version: 2\n    cluster_name: {cluster}\n    transport: knet\n}}\n\nnodelist {{\n"
     );
     for (name, member) in &list.members {
         text.push_str("    node {\n");

@@ -1,5 +1,5 @@
 //! How a cluster forms from `corosync.conf` and `authkey`, the two files that pcs and automation written for Corosync hand out
-//! (safety.md, 41).
+//! (safety.md, 42).
 //!
 //! The key only takes the place of the person who carries a join token. A node without a cluster asks the listed nodes
 //! ([`ask`]), which answer through a [`Gate`]: a member with a token, another node without a cluster by saying so.
@@ -152,7 +152,7 @@ impl Files {
         let reason = io::Error::other(fs::read_to_string(file).unwrap_or_default());
         Some(FileError::new(
             &self.conf(),
-            "form a cluster from it yet",
+            "create or join its cluster yet",
             reason,
         ))
     }

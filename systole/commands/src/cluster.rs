@@ -139,7 +139,10 @@ fn act(verb: Verb, path: PathBuf, report: &mut Report) -> Result<(), Failure> {
     runtime.block_on(async {
         match verb {
             Verb::SetupRemote(remote) => remote.run(&path).await,
-            Verb::Init(init) => init.verb.run(&path, report).await,
+            Verb::Init(init) => {
+                forming::refuse_another_cluster()?;
+                init.verb.run(&path, report).await
+            }
             Verb::Join(join) => join.verb.run(&path, report).await,
             Verb::Token(token) => token.verb.run(&config()?, report).await,
             Verb::Start(start) => start.verb.run(&config()?, &path, report).await,

@@ -36,7 +36,7 @@ impl Machines {
         let nodes = String::from_iter(listed.split(' ').map(section));
         let text =
             format!("totem {{\ncluster_name: shop\ntoken: 9000\n}}\nnodelist {{\n{nodes}}}\n");
-        let key = format!("test -e {KEY} || cp /run/lab/authkey {KEY}");
+        let key = format!("test -e {KEY} || cp -a /run/lab/authkey {KEY}");
         self.0.on(
             node,
             &format!("mkdir -p {CIB_DIR} $(dirname {CONF}) && echo '{text}' >{CONF} && {key}"),
@@ -121,9 +121,19 @@ fn a_cluster_forms_only_when_every_listed_node_has_the_key_and_the_same_list() {
     machines.fails_to_start("beta", "systole migrate");
     lab.on("beta", &format!("rm {CIB_DIR}/cib.xml"));
 
+    lab.on("beta", &format!("sed -i 's/192.0.2.2/192.0.2.22/' {CONF}"));
+    machines.start("beta");
+    machines.waits("beta", "this host does not have the address 192.0.2.22");
+    machines.write("beta", ALL);
+    eventually("beta gives up", || {
+        machines.log("beta").contains("start the node again")
+    });
+
     machines.start("alpha");
     machines.start("beta");
     machines.waits("alpha", "gamma: it has not been started");
+    lab.sh("alpha", "systole cluster init")
+        .ends(1, &["systemctl stop"]);
     lab.on("gamma", "systole corosync-keygen");
     machines.start("gamma");
     machines.waits("gamma", "alpha: the two nodes have different keys");
@@ -204,6 +214,16 @@ fn a_reinstalled_founder_waits_for_its_cluster_and_only_destroy_ends_that() {
         assert!(!machines.log("alpha").contains("destroyed"));
     }
 
+    // Nor are both, on a node that runs.
+    lab.on(
+        "alpha",
+        &format!("touch {KEY} && rm {CIB_DIR}/cib.* && systole cluster stop"),
+    );
+    machines.start("alpha");
+    machines.are_online(pair);
+    assert!(!machines.log("alpha").contains("destroyed"));
+
+    lab.on("beta", &format!("cp -a {KEY} /run/lab/authkey"));
     machines.destroy("alpha");
     machines.destroy("beta");
     machines.fails_to_start("alpha", "does not belong to a cluster");

@@ -683,10 +683,11 @@ impl Lead<'_> {
                 return self.reply(&origin, Response::Joined { member, members });
             }
             if known.is_active() || self.local.is_present(&node) {
-                return self.reply(
-                    &origin,
-                    refused(RefusalKind::Exists, format!("{node} is already a member")),
+                let text = format!(
+                    "{node} is already a member; if that machine was reinstalled, first fence it, or confirm that it is down \
+                     (stonith_admin --confirm {node})"
                 );
+                return self.reply(&origin, refused(RefusalKind::Exists, text));
             }
             if let Some(text) = self.runs_on_there(&node) {
                 return self.reply(&origin, refused(RefusalKind::Other, text));

@@ -1,4 +1,4 @@
-//! Decides whether a machine that knows the key gets a join token (safety.md, 41). A removed node still knows it.
+//! Decides whether a machine that knows the key gets a join token (safety.md, 42). A removed node still knows it.
 
 use super::NodeList;
 use crate::members::List;

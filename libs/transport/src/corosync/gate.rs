@@ -221,7 +221,7 @@ impl Member {
                 lists.wait_for(|it| it.iter().any(|list| list.tokens.contains_key(&digest)));
             judged(&*members.await.map_err(|_| "it is stopping")?)
         };
-        let late = "its cluster has not recorded a join token in time: it needs a quorum";
+        let late = "its cluster lets no node in now, probably for want of a quorum: see `systole status` there";
         timeout(limit / 3, recorded).await.map_err(|_| late)??;
         Ok(Answer::Token(token.to_string()))
     }
@@ -234,7 +234,7 @@ impl Formation for Gate {
         let refused = |reason: String| {
             let shown = one_line(&reason, LOGGED_CHARACTERS);
             self.log.warn(&format!(
-                "{from} wants to join with corosync.conf, and is told about this node: {shown}"
+                "the machine at {from} cannot join through this node: {shown}"
             ));
             reason
         };

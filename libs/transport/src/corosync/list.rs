@@ -38,7 +38,7 @@ impl Listed {
     /// A host name has none.
     pub fn addresses(&self) -> Result<Vec<IpAddr>, String> {
         let address = |(written, address): &(String, Option<IpAddr>)| {
-            address.ok_or_else(|| format!("'{written}' has no address other than loopback, in /etc/hosts or the name service"))
+            address.ok_or_else(|| format!("'{written}' is unknown to /etc/hosts and the name service, or has only a loopback address"))
         };
         self.links.iter().map(address).collect()
     }
@@ -236,6 +236,6 @@ pub(super) mod tests {
             assert!(error.contains(words), "{error}");
         }
         let local = listing(&["ring0_addr: alpha"]).unwrap().nodes[0].addresses();
-        assert!(local.unwrap_err().contains("other than loopback"));
+        assert!(local.unwrap_err().contains("only a loopback address"));
     }
 }

@@ -1,7 +1,7 @@
-//! Notices `pcs cluster destroy`, which deletes the files of Corosync and Pacemaker but knows nothing of ours.
+//! Notices `pcs cluster destroy`, which stops the node and deletes the files of Corosync and Pacemaker, but knows nothing of ours.
 //!
-//! It takes two signs: `authkey` is gone or was written anew, and a mark among Pacemaker's files is gone. One alone is a
-//! renewed key, or the purge of Pacemaker's package.
+//! It takes two signs, and both must appear while the node is stopped: `authkey` is gone or was written anew, and a mark among
+//! Pacemaker's files is gone. One alone is a renewed key, or the purge of Pacemaker's package.
 
 use super::{
     Failure,
@@ -10,78 +10,111 @@ use super::{
 use crate::report::Report;
 use std::{
     fs,
+    io::ErrorKind,
     os::unix::fs::MetadataExt as _,
     path::{Path, PathBuf},
+    thread,
+    time::Duration,
 };
-use transport::{config::Config, corosync::Files, durable};
+use tracing::warn;
+use transport::{config::Config, corosync::Files, durable, log::Throttle};
 
-const MARK: &str = "If this file is gone and /etc/corosync/authkey has changed, Systole takes the cluster for destroyed.\n";
+const MARK: &str = "If this file is deleted and /etc/corosync/authkey is replaced while Systole is stopped, it takes the cluster for destroyed.\n";
 
-/// The two signs on one member.
+/// How often a running node records the signs, in case it loses its power.
+const LOOK: Duration = Duration::from_secs(10);
+
+/// Where the two signs are on one member.
 struct Signs {
-    config: Config,
+    key: PathBuf,
+    /// Has the key's stamp from when the node last ran.
+    stamp: PathBuf,
     /// pcs deletes `cib.*`.
     mark: PathBuf,
-    /// When the key was written, and the file that has that from the last start.
-    stamp: String,
-    stamp_file: PathBuf,
 }
 
 impl Signs {
-    fn of(path: &Path) -> Option<Self> {
-        let config = Config::load(path).ok()?;
+    fn of(config: &Config) -> Option<Self> {
         let files = Files::of(&config.paths)?;
-        let stamp = match fs::metadata(files.key()) {
-            Ok(key) => format!("{}\n", key.mtime()),
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => "none\n".to_owned(),
-            Err(_) => return None,
-        };
         Some(Self {
+            key: files.key(),
+            stamp: config.paths.state_dir.join("authkey.stamp"),
             mark: files.pacemaker_cib().with_file_name("cib.member"),
-            stamp,
-            stamp_file: config.paths.state_dir.join("authkey.stamp"),
-            config,
         })
     }
 
+    /// Returns a text that changes whenever the key is written, also with the same content and date.
+    fn present_stamp(&self) -> Option<String> {
+        match fs::metadata(&self.key) {
+            Ok(key) => Some(format!("{}.{}\n", key.ctime(), key.ctime_nsec())),
+            Err(error) if error.kind() == ErrorKind::NotFound => Some("none\n".to_owned()),
+            Err(_) => None,
+        }
+    }
+
     fn has_new_key(&self) -> bool {
-        fs::read_to_string(&self.stamp_file).is_ok_and(|known| known != self.stamp)
+        let known = fs::read_to_string(&self.stamp).ok();
+        known
+            .zip(self.present_stamp())
+            .is_some_and(|(known, present)| known != present)
     }
 
     fn has_no_mark(&self) -> bool {
         matches!(self.mark.try_exists(), Ok(false))
     }
+
+    /// Takes both signs back. There is no stamp until there has been a mark.
+    fn clear(&self) -> Result<(), durable::FileError> {
+        let is_due = self.has_new_key() || (self.mark.exists() && !self.stamp.exists());
+        if let Some(stamp) = self.present_stamp().filter(|_| is_due) {
+            durable::write(&self.stamp, stamp.as_bytes(), 0o600)?;
+        }
+        if self.has_no_mark() && self.mark.parent().is_some_and(Path::is_dir) {
+            durable::write(&self.mark, MARK.as_bytes(), 0o644)?;
+            return self.clear();
+        }
+        Ok(())
+    }
 }
 
 /// Moves the files of this node's membership aside if its cluster was destroyed.
 pub(super) fn forget(path: &Path, report: &Report) -> Result<(), Failure> {
-    match Signs::of(path) {
-        Some(signs)
-            if signs.has_new_key()
-                && signs.has_no_mark()
-                && running(&signs.config.paths).is_none() =>
-        {
-            let cluster = &signs.config.cluster.name;
-            report.line(&format!(
-                "The cluster '{cluster}' was destroyed on this node, as by `pcs cluster destroy`."
-            ));
-            forget_everything(path, &signs.config.paths, report)
-        }
-        _ => Ok(()),
-    }
-}
-
-/// Records both signs as they are on a member that starts.
-pub(super) fn watch_for(path: &Path) -> Result<(), Failure> {
-    let Some(signs) = Signs::of(path).filter(|it| it.mark.parent().is_some_and(Path::is_dir))
-    else {
+    let Ok(config) = Config::load(path) else {
         return Ok(());
     };
-    if signs.has_no_mark() {
-        durable::write(&signs.mark, MARK.as_bytes(), 0o644)?;
+    let has_both =
+        Signs::of(&config).is_some_and(|signs| signs.has_new_key() && signs.has_no_mark());
+    if !has_both || running(&config.paths).is_some() {
+        return Ok(());
     }
-    if signs.has_new_key() || !signs.stamp_file.exists() {
-        durable::write(&signs.stamp_file, signs.stamp.as_bytes(), 0o600)?;
-    }
-    Ok(())
+    let cluster = &config.cluster.name;
+    report.line(&format!(
+        "The cluster '{cluster}' was destroyed on this node, as by `pcs cluster destroy`."
+    ));
+    forget_everything(path, &config.paths, report)
+}
+
+/// Records that the cluster still exists, whatever has become of those files.
+pub(super) fn deny(config: &Config) -> Result<(), durable::FileError> {
+    Signs::of(config).map_or(Ok(()), |signs| signs.clear())
+}
+
+/// Does the same now, and again and again for as long as this process runs.
+pub(super) fn keep_denying(config: Config) -> std::io::Result<()> {
+    let log = Throttle::default();
+    let record = move || {
+        if let Err(error) = deny(&config)
+            && log.allows("")
+        {
+            warn!("{error}; that file helps to notice `pcs cluster destroy`");
+        }
+    };
+    record();
+    let repeat = move || {
+        loop {
+            thread::sleep(LOOK);
+            record();
+        }
+    };
+    thread::Builder::new().spawn(repeat).map(drop)
 }

@@ -48,6 +48,8 @@ pub(crate) async fn leave(
     limit: Option<Duration>,
     tell: impl Fn(&str),
 ) -> Result<(), LeaveError> {
+    // The supervisor reports it if this fails.
+    let _ = super::destroyed::deny(config);
     let limit = match limit {
         Some(limit) => limit,
         None => escalation(config).await,

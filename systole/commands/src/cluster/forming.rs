@@ -1,11 +1,11 @@
-//! Makes a node without a cluster a member of the one in `corosync.conf`, by `init` or `join` (safety.md, 41).
+//! Makes a node without a cluster a member of the one in `corosync.conf`, by `init` or `join` (safety.md, 42).
 
 use super::{
     Failure,
     init::{Init, Place, host_addresses, obstacles},
     join::Join,
 };
-use crate::{migrate, report::Report};
+use crate::{migrate, report::Report, unit::UNIT};
 use cib::{Element, options::cluster};
 use std::{
     net::IpAddr,
@@ -117,6 +117,17 @@ fn refuse_to_replace_pacemaker(files: &Files) -> Result<(), Failure> {
     .into())
 }
 
+/// Fails while this node is waiting for a cluster that it may be needed in.
+pub(super) fn refuse_another_cluster() -> Result<(), Failure> {
+    match Files::here().waiting() {
+        Some(waiting) => Err(format!(
+            "{waiting}\nTo create another cluster instead, first run `systemctl stop {UNIT}`."
+        )
+        .into()),
+        None => Ok(()),
+    }
+}
+
 /// What a round of questions has led to.
 enum Round {
     Formed,
@@ -163,6 +174,13 @@ async fn until_formed(
 
 /// Joins through the first member that allows it. Creates the cluster only if every other node says that it has none.
 async fn round(plan: &Plan, own: &Own, path: &Path, timing: &Timing) -> Result<Round, Failure> {
+    let present = host_addresses()?;
+    let mut addresses = own.addresses.iter();
+    if let Some(lacking) = addresses.find(|it| !it.is_loopback() && !present.contains(it)) {
+        return Ok(Round::Waiting(format!(
+            "this host does not have the address {lacking}, which corosync.conf gives it"
+        )));
+    }
     let mut unknown = Vec::new();
     for other in plan.list.nodes.iter().filter(|it| **it != own.listed) {
         match corosync::ask(plan, other, &own.name, &own.addresses, timing).await {

@@ -13,7 +13,7 @@ use std::{
     process::ExitCode,
 };
 use supervise::Departure;
-use tracing::{error, warn};
+use tracing::error;
 use transport::config::{self, Config, ConfigError};
 
 /// Keep crmd and stonithd running, and answer the witness port.
@@ -71,9 +71,7 @@ fn find_cluster(path: &Path) -> Result<(), super::Failure> {
 
 /// Runs the supervisor in this process.
 pub(super) fn run(path: &Path) -> Result<(), super::Failure> {
-    if let Err(reason) = destroyed::watch_for(path) {
-        warn!("{reason}; `pcs cluster destroy` may go unnoticed");
-    }
+    destroyed::keep_denying(Config::load(path)?)?;
     crate::drill::guard_again(path);
     supervise::run(path, leave)
 }
