@@ -701,6 +701,7 @@ impl Start<'_> {
             // `raft_timers` decides who stands for election and when. Of these timeouts only the second matters: for
             // that long, members that heard the leader refuse to vote for another.
             enable_tick: false,
+            enable_elect: false,
             election_timeout_min: timing.raft_election_min_ms - 1,
             election_timeout_max: timing.raft_election_min_ms,
             enable_pre_vote: Some(true),
@@ -711,7 +712,7 @@ impl Start<'_> {
             max_in_snapshot_log_to_keep: KEPT_BEHIND,
             // A new voter must first catch up with the log; being reachable is not enough.
             replication_lag_threshold: KEPT_UP,
-            backoff: "20ms 40ms 80ms ..200ms".to_owned(),
+            backoff: Some("20ms 40ms 80ms ..200ms".to_owned()),
             ..openraft::Config::default()
         };
         let config = config

@@ -32,6 +32,7 @@ mod peer_link;
 mod peer_server;
 mod properties;
 mod raft_control;
+mod raft_forms;
 mod raft_net;
 mod raft_timers;
 mod raft_types;

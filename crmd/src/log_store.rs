@@ -16,6 +16,7 @@ mod space;
 mod writer;
 
 use crate::{
+    raft_forms::{self, HasForm},
     raft_types::{LogEntry, LogId, Snapshot, TypeConfig, Vote},
     realtime,
 };
@@ -427,8 +428,8 @@ async fn wait(written: oneshot::Receiver<io::Result<()>>) -> io::Result<()> {
         .map_err(|_| io::Error::other("the Raft log writer has stopped"))?
 }
 
-fn to_json<T: serde::Serialize>(value: &T) -> io::Result<Vec<u8>> {
-    serde_json::to_vec(value).map_err(io::Error::other)
+fn to_json<T: HasForm>(value: &T) -> io::Result<Vec<u8>> {
+    raft_forms::encode(value).map_err(io::Error::other)
 }
 
 /// Returns the last committed entry that the log still holds. The leader of another history may have cut committed entries off
@@ -454,7 +455,7 @@ fn load(database: &Database, path: &Path) -> Result<Memory, OpenError> {
         ..Memory::default()
     };
     for (index, json) in entries {
-        let entry = serde_json::from_slice(&json).map_err(|source| OpenError::Damaged {
+        let entry = raft_forms::decode(&json).map_err(|source| OpenError::Damaged {
             path: path.to_owned(),
             what: format!("entry {index}"),
             source,
@@ -491,13 +492,13 @@ fn read_raw(database: &Database) -> Result<(RawValues, RawEntries), redb::Error>
     Ok((values, entries))
 }
 
-fn parse_value<T: serde::de::DeserializeOwned>(
+fn parse_value<T: HasForm>(
     values: &RawValues,
     name: &str,
     path: &Path,
 ) -> Result<Option<T>, OpenError> {
     let parse = |json: &Vec<u8>| {
-        serde_json::from_slice(json).map_err(|source| OpenError::Damaged {
+        raft_forms::decode(json).map_err(|source| OpenError::Damaged {
             path: path.to_owned(),
             what: name.to_owned(),
             source,

@@ -6,9 +6,11 @@ use crate::{
     flight::Tape,
     links::Links,
     raft_control::RaftControl,
-    raft_net::{self, MAX_MESSAGE_BYTES, SnapshotHead},
-    raft_types::{Snapshot, TypeConfig, Vote},
+    raft_forms::{self, AppendReply, HasForm},
+    raft_net::{self, MAX_MESSAGE_BYTES},
+    raft_types::{Snapshot, SnapshotMeta, TypeConfig, Vote},
     state_machine::Raft,
+    takeover,
     tasks::TaskRunner,
     wire,
 };
@@ -21,7 +23,7 @@ use crmd_core::{
 };
 use futures::{Stream, StreamExt};
 use openraft::{
-    raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest, VoteResponse},
+    raft::{AppendEntriesRequest, AppendError, VoteRequest, VoteResponse},
     vote::RaftLeaderId,
 };
 use proto::peer::{
@@ -34,7 +36,6 @@ use proto::tasks::{
     Outcome, Task,
     performer_server::{Performer, PerformerServer},
 };
-use serde::{Serialize, de::DeserializeOwned};
 use std::{
     collections::BTreeSet,
     net::SocketAddr,
@@ -347,15 +348,12 @@ struct RaftCalls {
 }
 
 impl RaftCalls {
-    fn take<Q: DeserializeOwned>(
-        &self,
-        request: Request<RaftMessage>,
-    ) -> Result<(&Raft, Q), Status> {
+    fn take<Q: HasForm>(&self, request: Request<RaftMessage>) -> Result<(&Raft, Q), Status> {
         self.gate.caller(&request)?;
         self.read(&request.into_inner())
     }
 
-    fn read<Q: DeserializeOwned>(&self, message: &RaftMessage) -> Result<(&Raft, Q), Status> {
+    fn read<Q: HasForm>(&self, message: &RaftMessage) -> Result<(&Raft, Q), Status> {
         let raft = self.raft()?;
         check_generation(message)?;
         Ok((raft, decode(&message.body)?))
@@ -369,10 +367,10 @@ impl RaftCalls {
             store.compare(&rpc);
         }
         let result = self.answered(raft.append_entries(rpc)).await?;
-        if !matches!(&result, Err(_) | Ok(AppendEntriesResponse::HigherVote(_))) {
+        if !matches!(&result, Err(_) | Ok(Err(AppendError::HigherVote(_)))) {
             self.raft.pace().heard();
         }
-        encode(result)
+        encode(result.map(|result| AppendReply::of(&result)))
     }
 
     /// Refuses a call from another generation. Its term would depose this one's leader, and its entries would mix two histories.
@@ -420,19 +418,19 @@ fn check_generation(message: &RaftMessage) -> Result<(), Status> {
     )))
 }
 
-fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<T, Status> {
-    serde_json::from_slice(body).map_err(|e| Status::invalid_argument(e.to_string()))
+fn decode<T: HasForm>(body: &[u8]) -> Result<T, Status> {
+    raft_forms::decode(body).map_err(|e| Status::invalid_argument(e.to_string()))
 }
 
-fn answer<T: Serialize, E: std::fmt::Display>(
+fn answer<T: HasForm, E: std::fmt::Display>(
     result: Result<T, E>,
 ) -> Result<Response<RaftMessage>, Status> {
     encode(result).map(Response::new)
 }
 
-fn encode<T: Serialize, E: std::fmt::Display>(result: Result<T, E>) -> Result<RaftMessage, Status> {
+fn encode<T: HasForm, E: std::fmt::Display>(result: Result<T, E>) -> Result<RaftMessage, Status> {
     let value = result.map_err(|e| Status::internal(e.to_string()))?;
-    let body = serde_json::to_vec(&value).map_err(|e| Status::internal(e.to_string()))?;
+    let body = raft_forms::encode(&value).map_err(|e| Status::internal(e.to_string()))?;
     Ok(RaftMessage {
         generation: String::new(),
         body,
@@ -458,7 +456,7 @@ impl RaftService for RaftCalls {
         {
             self.admit(rpc.vote)?;
         }
-        let result = self.answered(raft.vote(rpc)).await?;
+        let result = self.answered(takeover::vote(raft, rpc)).await?;
         self.note_promise(&result);
         answer(result)
     }
@@ -485,10 +483,10 @@ impl RaftService for RaftCalls {
             .await?
             .ok_or_else(|| Status::invalid_argument("the snapshot has no header"))?;
         check_generation(&first)?;
-        let head: SnapshotHead = decode(&first.body)?;
-        self.admit(head.vote)?;
+        let (vote, meta): (Vote, SnapshotMeta) = decode(&first.body)?;
+        self.admit(vote)?;
         let store = self.raft.store().ok_or_else(not_here)?;
-        if store.refuses_snapshot(head.vote, head.meta.last_log_id) {
+        if store.refuses_snapshot(vote, meta.last_log_id) {
             return Err(Status::failed_precondition(
                 "the snapshot contradicts this node's log",
             ));
@@ -500,10 +498,10 @@ impl RaftService for RaftCalls {
         caller.is_member()?;
         Level::of_snapshot(&data).map_err(|e| Status::failed_precondition(e.to_string()))?;
         let snapshot = Snapshot {
-            meta: head.meta,
+            meta,
             snapshot: data,
         };
-        let installed = self.raft()?.install_full_snapshot(head.vote, snapshot);
+        let installed = self.raft()?.install_full_snapshot(vote, snapshot);
         answer(self.answered(installed).await?)
     }
 

@@ -1,4 +1,4 @@
-//! Sends Raft's messages to the other members over their main connections, as JSON of openraft's own types.
+//! Sends Raft's messages to the other members over their main connections, in the forms of `raft_forms`.
 //! Heartbeats travel with the core's beats, as long as those are acknowledged.
 //!
 //! The links do the reconnecting. Without a connection a call fails at once, and openraft retries after its
@@ -10,8 +10,9 @@
 use crate::{
     links::{FailedCalls, Links},
     log_store::LogCopy,
+    raft_forms::{self, AppendReply, HasForm},
     raft_timers::Pace,
-    raft_types::{PeerNode, Snapshot, SnapshotMeta, TypeConfig, Vote},
+    raft_types::{PeerNode, Snapshot, TypeConfig, Vote},
 };
 use crmd_core::ids::RaftId;
 use openraft::{
@@ -19,12 +20,11 @@ use openraft::{
     errors::{RPCError, ReplicationClosed, StreamingError, Unreachable},
     network::RPCOption,
     raft::{
-        AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
+        AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest,
         TransferLeaderResponse, VoteRequest, VoteResponse,
     },
 };
 use proto::peer::{RaftMessage, raft_client::RaftClient};
-use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::{future::Future, sync::atomic::Ordering, time::Duration};
 use tokio::time::{error::Elapsed, timeout};
 use tonic::{Response, Status, transport::Channel};
@@ -35,15 +35,6 @@ pub(crate) const CHUNK_BYTES: usize = 256 * 1024;
 
 /// Largest message between members: an entry may carry a whole configuration.
 pub(crate) const MAX_MESSAGE_BYTES: usize = 64 * 1024 * 1024;
-
-/// Sent before the bytes of a snapshot.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct SnapshotHead {
-    /// The sender's vote.
-    pub(crate) vote: Vote,
-    /// What the snapshot covers.
-    pub(crate) meta: SnapshotMeta,
-}
 
 /// Creates a [`RaftNet`] for each member.
 #[derive(Clone, Debug)]
@@ -142,8 +133,8 @@ impl RaftNet {
         send: impl FnOnce(Client, RaftMessage) -> F,
     ) -> Result<A, RPCError<TypeConfig>>
     where
-        Q: Serialize,
-        A: DeserializeOwned,
+        Q: HasForm,
+        A: HasForm,
         F: Future<Output = Result<Response<RaftMessage>, Status>>,
     {
         let limit = option.hard_ttl();
@@ -159,8 +150,8 @@ impl RaftNet {
         send: impl FnOnce(Client, RaftMessage) -> F,
     ) -> Result<A, CallError>
     where
-        Q: Serialize,
-        A: DeserializeOwned,
+        Q: HasForm,
+        A: HasForm,
         F: Future<Output = Result<Response<RaftMessage>, Status>>,
     {
         let client = self.client(limit).await?;
@@ -171,12 +162,28 @@ impl RaftNet {
         }
     }
 
+    async fn append(
+        &mut self,
+        rpc: &AppendEntriesRequest<TypeConfig>,
+        option: &RPCOption,
+    ) -> Result<AppendReply, RPCError<TypeConfig>> {
+        if let Some(answer) = self.heartbeat(rpc, option.hard_ttl()).await {
+            return answer;
+        }
+        let send = |mut c: Client, m| async move { c.append_entries(m).await };
+        if rpc.entries.is_empty() {
+            return self.call(rpc, option, send).await;
+        }
+        let answer = self.ask(rpc, option.hard_ttl(), send).await;
+        self.counted(Ok(answer), option.hard_ttl())
+    }
+
     /// Sends a heartbeat along with the beats; returns `None` if it needs a call of its own.
     async fn heartbeat(
         &mut self,
         rpc: &AppendEntriesRequest<TypeConfig>,
         limit: Duration,
-    ) -> Option<Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>>> {
+    ) -> Option<Result<AppendReply, RPCError<TypeConfig>>> {
         if !rpc.entries.is_empty() {
             return None;
         }
@@ -238,16 +245,10 @@ impl RaftNetworkV2<TypeConfig> for RaftNet {
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
-        if let Some(answer) = self.heartbeat(&rpc, option.hard_ttl()).await {
-            return answer;
-        }
-        let send = |mut c: Client, m| async move { c.append_entries(m).await };
-        if rpc.entries.is_empty() {
-            return self.call(&rpc, &option, send).await;
-        }
-        let answer = self.ask(&rpc, option.hard_ttl(), send).await;
-        self.counted(Ok(answer), option.hard_ttl())
+    ) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
+        let reply = self.append(&rpc, &option).await?;
+        let senseless = || Unreachable::from_string(format!("{} answered {reply:?}", self.node));
+        Ok(reply.about(&rpc).ok_or_else(senseless)?)
     }
 
     async fn vote(
@@ -308,11 +309,7 @@ impl RaftNetworkV2<TypeConfig> for RaftNet {
 }
 
 fn snapshot_messages(vote: Vote, snapshot: Snapshot) -> Result<Vec<RaftMessage>, CallError> {
-    let head = SnapshotHead {
-        vote,
-        meta: snapshot.meta,
-    };
-    let mut messages = vec![message(encode(&head)?)];
+    let mut messages = vec![message(encode(&(vote, snapshot.meta))?)];
     messages.extend(chunks(&snapshot.snapshot));
     Ok(messages)
 }
@@ -333,17 +330,15 @@ fn message(body: Vec<u8>) -> RaftMessage {
     }
 }
 
-fn encode<T: Serialize>(value: &T) -> Result<Vec<u8>, CallError> {
-    serde_json::to_vec(value).map_err(|e| Unreachable::from_string(e.to_string()))
+fn encode<T: HasForm>(value: &T) -> Result<Vec<u8>, CallError> {
+    raft_forms::encode(value).map_err(|e| Unreachable::from_string(e.to_string()))
 }
 
-fn decode<T: DeserializeOwned>(
-    answer: Result<Response<RaftMessage>, Status>,
-) -> Result<T, CallError> {
+fn decode<T: HasForm>(answer: Result<Response<RaftMessage>, Status>) -> Result<T, CallError> {
     let answer = answer.map_err(|s| Unreachable::from_string(s.to_string()))?;
     read(&answer.into_inner().body)
 }
 
-fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, CallError> {
-    serde_json::from_slice(body).map_err(|e| Unreachable::from_string(e.to_string()))
+fn read<T: HasForm>(body: &[u8]) -> Result<T, CallError> {
+    raft_forms::decode(body).map_err(|e| Unreachable::from_string(e.to_string()))
 }

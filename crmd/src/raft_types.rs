@@ -60,6 +60,8 @@ pub(crate) type LogEntry = alias::EntryOf<TypeConfig>;
 pub(crate) type LogId = alias::LogIdOf<TypeConfig>;
 /// A vote.
 pub(crate) type Vote = alias::VoteOf<TypeConfig>;
+/// Raft's voters and learners.
+pub(crate) type Membership = openraft::Membership<RaftId, PeerNode>;
 /// Raft's members, with the log position where they were set.
 pub(crate) type StoredMembership = alias::StoredMembershipOf<TypeConfig>;
 /// The log position and members that a snapshot covers.

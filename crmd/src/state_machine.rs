@@ -54,7 +54,7 @@ impl StateMachine {
     fn forward_membership(&self) -> io::Result<()> {
         self.forward(Event::Input(Input::RaftMembers {
             voters: self.membership.membership().get_joint_config().clone(),
-            learners: self.membership.membership().learner_ids().collect(),
+            learners: self.membership.membership().non_write_voter_ids().collect(),
         }))
     }
 

@@ -10,7 +10,7 @@
 
 use crate::{
     raft_net::RaftNets,
-    raft_types::{Fact, LogEntry, LogId, PeerNode, TypeConfig, Vote},
+    raft_types::{Fact, LogEntry, LogId, Membership, PeerNode, TypeConfig, Vote},
     state_machine::Raft,
 };
 use crmd_core::{
@@ -19,10 +19,11 @@ use crmd_core::{
     ids::{RaftId, Term},
 };
 use openraft::{
-    Membership, RaftNetworkFactory, RaftNetworkV2,
+    RaftNetworkFactory, RaftNetworkV2,
     entry::RaftEntry,
+    errors::RaftError,
     network::RPCOption,
-    raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest},
+    raft::{AppendEntriesRequest, VoteRequest, VoteResponse},
 };
 use std::{collections::BTreeMap, time::Duration};
 
@@ -41,7 +42,7 @@ struct Held {
     term: Term,
     last: Option<LogId>,
     /// The memberships that may be in force: the last one in the log and the last committed one.
-    memberships: [Membership<RaftId, PeerNode>; 2],
+    memberships: [Membership; 2],
     /// The voters and learners afterwards, if they are not down.
     nodes: BTreeMap<RaftId, PeerNode>,
 }
@@ -111,6 +112,21 @@ pub(crate) async fn found(raft: &Raft, founding: Founding, nets: RaftNets) -> Re
     force(raft, held, founding.into_takeover(*raft.node_id()), nets).await
 }
 
+/// Answers a vote request. One that is sent as a transfer of the leadership overrules whichever leader this node follows: no
+/// read depends on a leader's lease (safety.md, 7).
+///
+/// # Errors
+/// Raft has stopped.
+pub(crate) async fn vote(
+    raft: &Raft,
+    mut request: VoteRequest<TypeConfig>,
+) -> Result<VoteResponse<TypeConfig>, RaftError<TypeConfig>> {
+    if let Some(overruled) = &mut request.leadership_transfer_from {
+        *overruled = raft.with_raft_state(|state| *state.vote_ref()).await?;
+    }
+    raft.vote(request).await
+}
+
 async fn held(raft: &Raft) -> Result<Held, Refused> {
     let held = raft.with_raft_state(|state| {
         let last = state.membership_state.effective().membership();
@@ -141,11 +157,7 @@ async fn force(
     };
     let rpc = entries_of_nobody(*raft.node_id(), term?, &held, takeover)?;
     let answer = raft.append_entries(rpc).await.map_err(refused)?;
-    if !matches!(answer, AppendEntriesResponse::Success) {
-        return Err(refused(format!(
-            "its log has changed in the meantime: {answer}"
-        )));
-    }
+    answer.map_err(|error| refused(format!("its log has changed in the meantime: {error}")))?;
     raft.trigger().elect(false).await.map_err(refused)
 }
 
@@ -186,17 +198,17 @@ async fn win_term(
 }
 
 fn vote_request(held: &Held, term: Term, candidate: RaftId) -> VoteRequest<TypeConfig> {
+    let vote = Vote::new(term, candidate);
     VoteRequest {
-        vote: Vote::new(term, candidate),
+        vote,
         last_log_id: held.last,
         // A leader in this half is still heard, but has no majority.
-        leadership_transfer: true,
+        leadership_transfer_from: Some(vote),
     }
 }
 
 async fn vote_for_nobody(raft: &Raft, held: &Held, term: Term) -> Result<Term, Refused> {
-    let answer = raft
-        .vote(vote_request(held, term, NOBODY))
+    let answer = vote(raft, vote_request(held, term, NOBODY))
         .await
         .map_err(refused)?;
     match answer.vote_granted {

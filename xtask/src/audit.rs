@@ -24,6 +24,9 @@ const RUSTDOC_FLAGS: &str =
 /// The crates that only test or build the product. Their interfaces may change.
 const INTERNAL: [&str; 5] = ["sim", "sim-shell", "suites", "tests", "xtask"];
 
+/// Release 0.2.0 has a stand-in for this dependency of openraft in its workspace. The interface is that crate's, not ours.
+const STAND_IN: &str = "base2histogram.json";
+
 /// Runs all these checks.
 pub fn audit(mut tally: Tally) -> Tally {
     tally.group("dependencies, rustdoc and the public interface");
@@ -56,6 +59,7 @@ fn interfaces(tally: &mut Tally) -> io::Result<()> {
         if file
             .extension()
             .is_some_and(|extension| extension == "json")
+            && file != Path::new(STAND_IN)
         {
             compare(&released.join(&file), &current.join(&file), tally);
         }

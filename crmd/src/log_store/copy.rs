@@ -4,7 +4,10 @@ use super::{
     COMMITTED, LogStore, PURGED, SNAPSHOT_DATA, SNAPSHOT_META, VOTE, snapshot, to_json, wait,
     writer::Write,
 };
-use crate::raft_types::{LogEntry, LogId, Snapshot, SnapshotMeta, Vote};
+use crate::{
+    raft_forms::{self as forms, HasForm},
+    raft_types::{LogEntry, LogId, Snapshot, SnapshotMeta, Vote},
+};
 use crmd_core::{ids::Term, state::Replicated};
 use openraft::EntryPayload;
 use serde::{Deserialize, Serialize};
@@ -12,13 +15,49 @@ use std::{io, sync::atomic::Ordering};
 use tokio::sync::oneshot;
 
 /// Everything in a store.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug)]
 pub(crate) struct LogCopy {
     vote: Vote,
     committed: Option<LogId>,
     purged: Option<LogId>,
     entries: Vec<LogEntry>,
     snapshot: Option<(SnapshotMeta, String)>,
+}
+
+/// A [`LogCopy`] as it is sent.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Sent {
+    vote: forms::Vote,
+    committed: Option<forms::LogId>,
+    purged: Option<forms::LogId>,
+    entries: Vec<forms::LogEntry>,
+    snapshot: Option<(forms::SnapshotMeta, String)>,
+}
+
+impl HasForm for LogCopy {
+    type Form = Sent;
+
+    fn to_form(&self) -> Sent {
+        let snapshot = self.snapshot.as_ref();
+        Sent {
+            vote: self.vote.to_form(),
+            committed: self.committed.to_form(),
+            purged: self.purged.to_form(),
+            entries: self.entries.to_form(),
+            snapshot: snapshot.map(|(meta, data)| (meta.to_form(), data.clone())),
+        }
+    }
+
+    fn from_form(sent: Sent) -> Self {
+        let snapshot = sent.snapshot;
+        Self {
+            vote: HasForm::from_form(sent.vote),
+            committed: HasForm::from_form(sent.committed),
+            purged: HasForm::from_form(sent.purged),
+            entries: HasForm::from_form(sent.entries),
+            snapshot: snapshot.map(|(meta, data)| (HasForm::from_form(meta), data)),
+        }
+    }
 }
 
 impl LogCopy {

@@ -3,7 +3,10 @@
 //! Programs of feature level 1 would ignore the level in a snapshot, and carry on with what they understand of it. So from
 //! level 2 on, its description is stored behind a notice. They cannot parse that, quote it in their error, and do not start.
 
-use crate::raft_types::{Snapshot, SnapshotMeta};
+use crate::{
+    raft_forms::{self, HasForm},
+    raft_types::Snapshot,
+};
 use crmd_core::level::Level;
 use serde::de::{Error as _, IgnoredAny};
 use serde_json::Error;
@@ -11,12 +14,12 @@ use serde_json::Error;
 /// Returns the description of a snapshot as it is stored.
 pub(super) fn stored_meta(snapshot: &Snapshot) -> Result<Vec<u8>, Error> {
     match Level::of_snapshot(&snapshot.snapshot).map_err(Error::custom)? {
-        Level::ONE => serde_json::to_vec(&snapshot.meta),
+        Level::ONE => raft_forms::encode(&snapshot.meta),
         level => {
             let notice = format!(
                 "the cluster uses feature level {level}: install a later version of Systole"
             );
-            serde_json::to_vec(&(notice, &snapshot.meta))
+            serde_json::to_vec(&(notice, snapshot.meta.to_form()))
         }
     }
 }
@@ -25,16 +28,16 @@ pub(super) fn stored_meta(snapshot: &Snapshot) -> Result<Vec<u8>, Error> {
 pub(super) fn read(meta: &[u8], data: &[u8]) -> Result<Snapshot, Error> {
     let meta = match Level::of_snapshot(data).map_err(Error::custom)? {
         Level::ONE => serde_json::from_slice(meta)?,
-        _ => serde_json::from_slice::<(IgnoredAny, SnapshotMeta)>(meta)?.1,
+        _ => serde_json::from_slice::<(IgnoredAny, raft_forms::SnapshotMeta)>(meta)?.1,
     };
-    let snapshot = data.to_vec();
+    let (meta, snapshot) = (HasForm::from_form(meta), data.to_vec());
     Ok(Snapshot { meta, snapshot })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::raft_types::{LogId, StoredMembership};
+    use crate::raft_types::{LogId, SnapshotMeta, StoredMembership};
 
     fn at_level(level: u32) -> Snapshot {
         Snapshot {
@@ -48,7 +51,7 @@ mod tests {
 
     #[test]
     fn a_program_opens_no_snapshot_above_its_level() {
-        let as_level_one_does = |meta: &[u8]| serde_json::from_slice::<SnapshotMeta>(meta);
+        let as_level_one_does = |meta: &[u8]| raft_forms::decode::<SnapshotMeta>(meta);
         for level in [1, 2] {
             let snapshot = at_level(level);
             let meta = stored_meta(&snapshot).unwrap();

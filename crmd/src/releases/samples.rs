@@ -6,13 +6,12 @@ use super::{
 };
 use crate::{
     journal,
-    raft_net::SnapshotHead,
-    raft_types::{LogEntry, TypeConfig},
+    raft_forms::{AppendReply, HasForm},
+    raft_types::{LogEntry, SnapshotMeta, TypeConfig, Vote},
 };
 use crmd_core::{message::Message, state::Snapshot, view::NodeView};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
-    VoteRequest, VoteResponse,
+    AppendEntriesRequest, SnapshotResponse, TransferLeaderRequest, VoteRequest, VoteResponse,
 };
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
@@ -40,21 +39,21 @@ struct Kind {
 
 fn kinds() -> Vec<Kind> {
     vec![
-        kind::<LogEntry>("log"),
+        raft_kind::<LogEntry>("log"),
         kind::<Message>("messages"),
         kind::<Snapshot>("snapshot"),
-        kind::<SnapshotHead>("snapshot-head"),
+        raft_kind::<(Vote, SnapshotMeta)>("snapshot-head"),
         kind::<journal::Line>("journal"),
         kind::<recorder::Occurrence>("record-events"),
         kind::<NodeView>("record-views"),
         kind::<List>("members"),
         kind::<Config>("systole-toml"),
-        kind::<AppendEntriesRequest<TypeConfig>>("raft-append"),
-        kind::<AppendEntriesResponse<TypeConfig>>("raft-append-reply"),
-        kind::<VoteRequest<TypeConfig>>("raft-vote"),
-        kind::<VoteResponse<TypeConfig>>("raft-vote-reply"),
-        kind::<SnapshotResponse<TypeConfig>>("raft-snapshot-reply"),
-        kind::<TransferLeaderRequest<TypeConfig>>("raft-transfer"),
+        raft_kind::<AppendEntriesRequest<TypeConfig>>("raft-append"),
+        raft_kind::<AppendReply>("raft-append-reply"),
+        raft_kind::<VoteRequest<TypeConfig>>("raft-vote"),
+        raft_kind::<VoteResponse<TypeConfig>>("raft-vote-reply"),
+        raft_kind::<SnapshotResponse<TypeConfig>>("raft-snapshot-reply"),
+        raft_kind::<TransferLeaderRequest<TypeConfig>>("raft-transfer"),
     ]
 }
 
@@ -66,6 +65,14 @@ fn kind<T: Serialize + DeserializeOwned>(name: &'static str) -> Kind {
             let values = sampler::values::<T>().into_iter();
             values.map(|(value, new)| (json!(value), new)).collect()
         },
+    }
+}
+
+/// The same for one of openraft's types: a sample also has to survive the way there and back.
+fn raft_kind<T: HasForm>(name: &'static str) -> Kind {
+    Kind {
+        reread: |text| serde_json::to_value(T::from_form(serde_json::from_str(text)?).to_form()),
+        ..kind::<T::Form>(name)
     }
 }
 
@@ -147,7 +154,7 @@ fn every_new_kind_of_entry_or_message_is_behind_a_feature_level() {
 /// The variants that members must be able to decode from each other.
 fn exchanged_variants() -> Vec<Variant> {
     let exchanged = [
-        kind::<LogEntry>(""),
+        raft_kind::<LogEntry>(""),
         kind::<Message>(""),
         kind::<Snapshot>(""),
     ];
