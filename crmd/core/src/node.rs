@@ -86,6 +86,8 @@ impl Node {
         self.local.facts.possible_starts = Default::default();
         self.due_ms = None;
         self.local.quarantine.end();
+        let (facts, out) = (&self.local.facts, &mut self.local.out);
+        self.local.quarantine.report(facts, out);
         self.local.trust();
         self.local.take_tolerance();
         self.local.peers_changed();

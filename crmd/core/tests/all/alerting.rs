@@ -65,6 +65,7 @@ impl Daemon {
         let alerts = r#"<alerts><alert id="all" path="/all"><select><select_attributes/><select_fencing/><select_nodes/><select_resources/></select></alert></alerts>"#;
         let configuration = state.cib.child_mut("configuration").unwrap();
         configuration.push(Element::parse(alerts).unwrap());
+        state.digest = cib::digest::sha256(&state.cib);
         daemon.give(Input::SnapshotInstalled {
             snapshot: state.snapshot(),
             index: 1,

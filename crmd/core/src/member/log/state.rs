@@ -663,7 +663,7 @@ impl Replicated {
         serde_json::to_vec(&snapshot).unwrap_or_default()
     }
 
-    /// Restores the state from a snapshot.
+    /// Restores the state from a snapshot. It is quarantined if its configuration does not have the digest that it names.
     ///
     /// # Errors
     /// If the snapshot cannot be read.
@@ -674,9 +674,15 @@ impl Replicated {
         for request in &s.recent {
             recent.note(request, ());
         }
+        let cib = Element::parse(&s.cib)?;
+        let digest = evaluate::digest(&cib);
+        let damage = (digest != s.digest).then(|| {
+            let (index, named) = (s.applied, &s.digest);
+            format!("the configuration digest is {digest} in the snapshot at log index {index}, but was {named}")
+        });
         Ok(Self {
-            cib: Element::parse(&s.cib)?,
-            digest: s.digest,
+            cib,
+            digest,
             applied: s.applied,
             members: members.map(|m| (m.member.node.clone(), m)).collect(),
             last_raft_id: s.last_raft_id,
@@ -696,7 +702,7 @@ impl Replicated {
             blamed: s.blamed,
             fence_times: s.fence_times,
             recent,
-            quarantined: s.quarantined,
+            quarantined: s.quarantined.or(damage),
             level: s.level,
             tolerance: s.tolerance,
             lineage: s.lineage,
@@ -898,6 +904,17 @@ mod tests {
             },
         );
         assert!(state.members["b"].is_active());
+    }
+
+    #[test]
+    fn a_snapshot_whose_configuration_has_changed_is_quarantined_also_when_it_is_passed_on() {
+        let whole = String::from_utf8(with_member().snapshot()).unwrap();
+        let restored = |text: &str| Replicated::restore(text.as_bytes()).unwrap();
+        assert_eq!(restored(&whole).quarantined, None);
+        let damaged = restored(&whole.replace("<resources", "<sesources"));
+        assert!(damaged.quarantined.is_some());
+        let passed_on = Replicated::restore(&damaged.snapshot()).unwrap();
+        assert_eq!(passed_on.quarantined, damaged.quarantined);
     }
 
     #[test]
