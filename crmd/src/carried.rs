@@ -4,7 +4,7 @@ use std::{
     fs, io,
     path::{Path, PathBuf},
 };
-use transport::durable::{self, FileError};
+use transport::{checked, durable::FileError};
 
 fn beside(log: &Path) -> PathBuf {
     log.with_file_name("carried.json")
@@ -13,7 +13,11 @@ fn beside(log: &Path) -> PathBuf {
 /// Returns its content, given the path of the log. Without it, the holds that wait for this node need a person.
 pub(crate) fn read(log: &Path) -> Option<String> {
     let file = beside(log);
-    let text = fs::read_to_string(&file);
+    let text = fs::read_to_string(&file).and_then(|text| match checked::twin(&file) {
+        // An older release may have written the file since, so neither of the two is believed.
+        Some(twin) if twin != text.as_bytes() => Err(io::Error::other("it differs from its twin")),
+        _ => Ok(text),
+    });
     if let Some(error) = text
         .as_ref()
         .err()
@@ -27,7 +31,22 @@ pub(crate) fn read(log: &Path) -> Option<String> {
 /// Writes it, or removes it if there is nothing to keep.
 pub(crate) fn replace(log: &Path, text: Option<&str>) -> Result<(), FileError> {
     match text {
-        Some(text) => durable::write(&beside(log), text.as_bytes(), 0o600),
-        None => durable::remove(&beside(log)),
+        Some(text) => checked::write(&beside(log), text.as_bytes(), 0o600),
+        None => checked::remove(&beside(log)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn damaged_notes_are_not_passed_on() {
+        let dir = tempfile::tempdir().unwrap();
+        let log = dir.path().join("raft.redb");
+        replace(&log, Some(r#"{"newest":"node1"}"#)).unwrap();
+        assert_eq!(read(&log).unwrap(), r#"{"newest":"node1"}"#);
+        fs::write(beside(&log), r#"{"newest":"node3"}"#).unwrap();
+        assert_eq!(read(&log), None);
     }
 }

@@ -17,8 +17,8 @@ use tokio::{
 };
 use tonic::transport::Channel;
 use transport::{
+    checked,
     config::Config,
-    durable,
     local::LocalConnector,
     members::{List, Members},
 };
@@ -82,6 +82,11 @@ impl Latest {
 /// Loads the last `cib.xml`, which is used until crmd answers.
 pub(crate) fn from_files(config: &Config, latest: &Latest, events: &Events) {
     let path = config.paths.cib();
+    let loaded = cib::store::Store::new(&config.paths.state_dir).load();
+    let findings = loaded.map(|loaded| loaded.findings).unwrap_or_default();
+    if let Some(damage @ cib::store::Finding::Damaged { .. }) = findings.first() {
+        return tracing::warn!("{damage}; fence devices will be loaded once crmd answers");
+    }
     match std::fs::read_to_string(&path) {
         Ok(text) => take(&text, latest, events, &path.display().to_string()),
         Err(e) if e.kind() == ErrorKind::NotFound => {}
@@ -141,11 +146,8 @@ async fn watch_members(
             is_current: false,
             ..list
         };
-        if List::saved(config).is_ok_and(|saved| saved == list) {
-            continue;
-        }
         let json = serde_json::to_vec(&list).map_err(Fault::passing)?;
-        if let Err(error) = durable::write(&config.paths.members_file(), &json, 0o600) {
+        if let Err(error) = checked::write(&config.paths.members_file(), &json, 0o600) {
             tracing::warn!(
                 "{error}; if stonithd restarts while crmd is down, it will use an older member list"
             );

@@ -69,13 +69,17 @@ pub fn check(state_dir: &Path) -> Result<u32, FormatError> {
     }
 }
 
-/// Raises the format whenever the feature level is raised, until the daemon stops. The log refuses an entry of a later
-/// level by itself, so the file may be a moment late.
+/// Raises the format whenever the feature level is raised, and mends a damaged file, until the daemon stops. The log refuses an
+/// entry of a later level by itself, so the file may be a moment late.
 pub async fn keep(state_dir: PathBuf, members: Members) {
     let mut lists = members.lists();
     loop {
         let level = members.feature_level();
-        if check(&state_dir).is_ok_and(|format| format < level)
+        let is_outdated = match check(&state_dir) {
+            Ok(format) => format < level,
+            Err(error) => level > 0 && matches!(error, FormatError::Damaged { .. }),
+        };
+        if is_outdated
             && let Err(error) = durable::write(
                 &state_dir.join(FILE),
                 format!("{level}\n").as_bytes(),

@@ -23,11 +23,13 @@
 //! | [`join`] | how a node joins a cluster: token, service, client |
 //! | [`corosync`] | how a node gets a token by `corosync.conf` and `authkey` |
 //! | [`durable`] | files that survive a power cut |
+//! | [`checked`] | small files that are checked when they are read |
 //! | [`mirror`] | copies of files where other programs look for them |
 //!
 //! It must never decide anything about the cluster. The core decides who is a member, who leads and who is
 //! dead ([`members`] only stores and applies its decision).
 
+pub mod checked;
 pub mod config;
 pub mod corosync;
 pub mod door;

@@ -5,6 +5,8 @@
 //! one run of a daemon within a life. These numbers reveal late messages about an earlier life or incarnation, so they
 //! must never go back while the state directory exists. The run directory may be lost at any time.
 //!
+//! Each counter has a twin with a checksum ([`checked`]), and one whole file of the two is enough.
+//!
 //! ```no_run
 //! use std::path::Path;
 //! let (state, run) = (Path::new("/var/lib/systole"), Path::new("/run/systole"));
@@ -15,6 +17,7 @@
 //! ```
 
 use crate::{
+    checked,
     durable::{self, FileError},
     format::{self, FormatError},
     lock::{self, LockError},
@@ -45,7 +48,7 @@ pub enum LifeError {
     /// The state directory, and with it the counter, is in a format that this program cannot read.
     #[error(transparent)]
     Format(#[from] FormatError),
-    /// The counter is damaged. A guess could make an old life look new.
+    /// The counter and its twin are damaged. A guess could make an old life look new.
     #[error(
         "{}: '{content}' is not 'NUMBER ID': this host's boot counter is lost; remove this node on another member (`systole \
          cluster leave --node NAME`) and join again",
@@ -65,7 +68,13 @@ pub enum LifeError {
 /// A file cannot be read or written, the counter is damaged, or a later version has written the state directory. Every
 /// daemon calls this first, so nothing is changed in that case.
 pub fn begin(state_dir: &Path, run_dir: &Path) -> Result<HostLife, LifeError> {
-    format::check(state_dir)?;
+    match format::check(state_dir) {
+        // The log refuses a later format by itself.
+        Err(FormatError::Damaged { path, .. }) => {
+            tracing::warn!("{} is damaged, and will be written again", path.display());
+        }
+        other => drop(other?),
+    }
     let id = match read(&run_dir.join(SUPPLIED))? {
         Some(supplied) => supplied.trim().to_owned(),
         None => format!("{}:{}", boot_id()?, first_process_started()?),
@@ -78,12 +87,15 @@ fn begin_with(state_dir: &Path, run_dir: &Path, id: &str) -> Result<HostLife, Li
     durable::create_dir(run_dir, 0o755)?;
     let _alone = lock::acquire(&run_dir.join("life.lock"))?;
     let path = state_dir.join("life");
-    let recorded = recorded(&path)?;
-    if let Some(life) = recorded.as_ref().filter(|life| life.id == id) {
-        return Ok(life.clone());
+    let counts = counts(&path)?;
+    // If both know this boot, the one with a checksum is believed.
+    let recorded = counts.iter().find(|count| count.id == id);
+    let last = counts.iter().map(|count| count.number).max().unwrap_or(0);
+    let number = recorded.map_or(last.saturating_add(1), |count| count.number);
+    match store(&path, number, id) {
+        Err(error) if recorded.is_some() => tracing::warn!("{error}"),
+        stored => stored?,
     }
-    let number = recorded.map_or(0, |life| life.number).saturating_add(1);
-    durable::write(&path, format!("{number} {id}\n").as_bytes(), 0o640)?;
     let id = id.to_owned();
     Ok(HostLife { number, id })
 }
@@ -94,8 +106,8 @@ fn begin_with(state_dir: &Path, run_dir: &Path, id: &str) -> Result<HostLife, Li
 /// The counter cannot be read or written.
 pub fn renumber(state_dir: &Path, number: u64) -> Result<(), LifeError> {
     let path = state_dir.join("life");
-    if let Some(HostLife { id, .. }) = recorded(&path)?.filter(|life| life.number < number) {
-        durable::write(&path, format!("{number} {id}\n").as_bytes(), 0o640)?;
+    if let Some(life) = counts(&path)?.first().filter(|life| life.number < number) {
+        store(&path, number, &life.id)?;
     }
     Ok(())
 }
@@ -106,18 +118,15 @@ pub fn renumber(state_dir: &Path, number: u64) -> Result<(), LifeError> {
 /// The file in the state directory cannot be read or written.
 pub fn next_incarnation(state_dir: &Path, daemon: &str, life: &HostLife) -> Result<u64, LifeError> {
     let path = state_dir.join(format!("{daemon}.incarnation"));
-    let last = match read(&path)? {
-        None => 0,
-        Some(content) => match content.trim().split_once(' ') {
-            Some((number, id)) if id == life.id => {
-                number.parse().map_err(|_| damaged(&path, &content))?
-            }
-            // Left from an earlier life.
-            _ => 0,
-        },
+    let counts = match counts(&path) {
+        // What does not name this life is left from an earlier one.
+        Err(LifeError::Damaged { content, .. }) if !content.contains(&life.id) => Vec::new(),
+        counts => counts?,
     };
-    let next = u64::saturating_add(last, 1);
-    durable::write(&path, format!("{next} {}\n", life.id).as_bytes(), 0o640)?;
+    let of_life = counts.iter().filter(|count| count.id == life.id);
+    let last = of_life.map(|count| count.number).max().unwrap_or(0);
+    let next = last.saturating_add(1);
+    store(&path, next, &life.id)?;
     Ok(next)
 }
 
@@ -138,16 +147,24 @@ fn first_process_started() -> Result<String, FileError> {
     Ok(started.unwrap_or_default().to_owned())
 }
 
-fn recorded(path: &Path) -> Result<Option<HostLife>, LifeError> {
-    let Some(content) = read(path)? else {
-        return Ok(None);
-    };
-    let parsed = content.trim().split_once(' ').and_then(|(number, id)| {
-        let number = number.parse().ok()?;
-        let id = id.to_owned();
+/// Returns what the twin of a counter and then the counter itself say, as far as they can be read.
+fn counts(path: &Path) -> Result<Vec<HostLife>, LifeError> {
+    let parse = |content: &str| {
+        let (number, id) = content.trim().split_once(' ')?;
+        let (number, id) = (number.parse().ok()?, id.to_owned());
         Some(HostLife { number, id })
-    });
-    parsed.map(Some).ok_or_else(|| damaged(path, &content))
+    };
+    let twin = checked::twin(path).and_then(|twin| parse(&String::from_utf8_lossy(&twin)));
+    let content = read(path)?;
+    let counts = Vec::from_iter(twin.into_iter().chain(content.as_deref().and_then(parse)));
+    match content {
+        Some(content) if counts.is_empty() => Err(damaged(path, &content)),
+        _ => Ok(counts),
+    }
+}
+
+fn store(path: &Path, number: u64, id: &str) -> Result<(), FileError> {
+    checked::write(path, format!("{number} {id}\n").as_bytes(), 0o640)
 }
 
 fn damaged(path: &Path, content: &str) -> LifeError {
@@ -212,6 +229,39 @@ mod tests {
         std::fs::write(dir.path().join("life"), "\0\0\0\0").unwrap();
         let error = begin_with(dir.path(), dir.path(), "a").unwrap_err();
         assert!(matches!(error, LifeError::Damaged { .. }), "{error}");
+    }
+
+    #[test]
+    fn damage_to_one_file_is_no_boot_and_turns_no_counter_back() {
+        let dir = tempfile::tempdir().unwrap();
+        let dir = dir.path();
+        begin_with(dir, dir, "a").unwrap();
+        let life = begin_with(dir, dir, "b").unwrap();
+        checked::tests::after_each_damage(&dir.join("life"), || {
+            assert_eq!(begin_with(dir, dir, "b").unwrap(), life);
+        });
+        assert_eq!(next_incarnation(dir, "crmd", &life).unwrap(), 1);
+        checked::tests::after_each_damage(&dir.join("crmd.incarnation"), || {
+            assert!(next_incarnation(dir, "crmd", &life).unwrap() > 1);
+        });
+    }
+
+    #[test]
+    fn the_boots_that_an_older_release_has_counted_are_kept() {
+        let dir = tempfile::tempdir().unwrap();
+        let dir = dir.path();
+        begin_with(dir, dir, "a").unwrap();
+        std::fs::write(dir.join("life"), "5 e\n").unwrap();
+        assert_eq!(begin_with(dir, dir, "e").unwrap().number, 5);
+        std::fs::write(dir.join("life"), "7 g\n").unwrap();
+        assert_eq!(begin_with(dir, dir, "h").unwrap().number, 8);
+    }
+
+    #[test]
+    fn a_damaged_format_stops_no_daemon() {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::write(dir.path().join("format"), "\0\0").unwrap();
+        assert_eq!(begin(dir.path(), dir.path()).unwrap().number, 1);
     }
 
     #[test]

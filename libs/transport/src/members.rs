@@ -27,6 +27,7 @@
 pub mod vouching;
 
 use crate::{
+    checked,
     config::{Config, Ports},
     corosync::Files,
     identity::Named,
@@ -148,7 +149,7 @@ impl List {
     }
 
     fn read(path: &Path) -> Result<Self, String> {
-        let list = match std::fs::read(path) {
+        let list = match checked::read(path) {
             Ok(json) => serde_json::from_slice(&json).map_err(|e| e.to_string()),
             Err(e) if e.kind() == std::io::ErrorKind::NotFound => Ok(Self::default()),
             Err(e) => Err(e.to_string()),

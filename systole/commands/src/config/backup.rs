@@ -164,8 +164,7 @@ pub(super) fn verify(root: Element, name: &str) -> Result<(), Failure> {
 
 /// The members' addresses, for whoever builds the machines again.
 fn members(config: &Config) -> Vec<Element> {
-    let list = fs::read(config.paths.members_file()).ok();
-    let list = list.and_then(|json| serde_json::from_slice::<List>(&json).ok());
+    let list = List::saved(config);
     let members = list.into_iter().flat_map(|list| list.members);
     let members = members.map(|(name, member)| {
         let addresses: Vec<String> = member.addresses.iter().map(ToString::to_string).collect();
