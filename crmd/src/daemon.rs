@@ -26,6 +26,7 @@ use crate::{
     raft_net::RaftNets,
     raft_timers::Rhythm,
     raft_types::PeerNode,
+    recovery::Recovery,
     saved_inputs::Inputs,
     search, set_aside,
     state_machine::Raft,
@@ -346,12 +347,12 @@ impl Start<'_> {
         lock: Lock,
     ) -> Result<Daemon, StartError> {
         let log = self.config.paths.state_dir.join("raft.redb");
+        let store = self.store(&log).await?;
         let distrusted = distrust::is_distrusted(&log);
-        let store = LogStore::open(&log, &self.machine.disk)?;
         if let Some(carried) = crate::carried::read(&log) {
             node.take_along(carried);
         }
-        let wire = self.wire()?;
+        let wire = self.wire(self.members.clone())?;
         let links = self.links(wire.clone());
         let control = RaftControl::new(self.events.clone(), self.rhythm());
         let voters = Arc::new(VoterChanges::new());
@@ -507,15 +508,30 @@ impl Start<'_> {
         })
     }
 
+    /// Opens the log. One that is damaged is first replaced with another member's.
+    async fn store(&self, log: &Path) -> Result<LogStore, StartError> {
+        let (config, disk) = (self.config, &self.machine.disk);
+        let reason = match LogStore::open(log, disk) {
+            Err(OpenError::NotWhole { reason, .. }) => reason,
+            opened => return Ok(opened?),
+        };
+        let members = Members::of(config);
+        let recovery = Recovery {
+            config,
+            wire: self.wire(members.clone())?,
+            members,
+        };
+        Ok(recovery.run(log, disk, &reason).await?)
+    }
+
     fn connector(&self) -> Result<Connector, StartError> {
         let connector = Connector::new(&self.identity, &self.config.timing)?;
         Ok(connector.over(self.machine.network.clone()))
     }
 
-    fn wire(&self) -> Result<Wire, StartError> {
+    fn wire(&self, members: Members) -> Result<Wire, StartError> {
         let (hello, own) = (self.hello.clone(), own_member(self.config));
         let greet = Duration::from_millis(self.config.timing.connect_timeout_ms);
-        let members = self.members.clone();
         Ok(Wire::new(self.connector()?, hello, &own, members, greet))
     }
 

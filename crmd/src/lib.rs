@@ -37,6 +37,7 @@ mod raft_net;
 mod raft_timers;
 mod raft_types;
 mod realtime;
+mod recovery;
 mod rejection;
 #[cfg(test)]
 mod releases;

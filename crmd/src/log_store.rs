@@ -4,15 +4,19 @@
 //! The part of the log that is not purged is also kept in memory, so reading never touches the disk.
 //! It is short, because a snapshot is taken every few hundred entries.
 //!
+//! Opening checks every page against its checksum, and the whole against `terms`.
+//!
 //! If the disk is full, writing waits until there is room: nothing unwritten is reported, and nothing fails.
 //!
 //! Must never report something as durable that is not, leave a hole, or reorder two writes.
 
 mod copy;
+mod damage;
 mod disk;
 pub(crate) mod distrust;
 mod snapshot;
 mod space;
+mod terms;
 mod writer;
 
 use crate::{
@@ -44,6 +48,7 @@ use std::{
     },
     thread,
 };
+pub(crate) use terms::Terms;
 use tokio::sync::{
     mpsc::{UnboundedSender, unbounded_channel},
     oneshot,
@@ -75,16 +80,18 @@ pub enum OpenError {
         /// The error.
         source: redb::Error,
     },
-    /// The file is corrupted.
+    /// The file is damaged. The daemon reports this only if it could not get a good copy either.
     #[error(
-        "Raft log {path} is damaged ({reason}); the other members have all of its contents. To restore this node, run \
-         'systole cluster leave --node {{this one}}' on one of them, then 'systole cluster stop' and \
-         'systole cluster join --force' here (the damaged file is kept)"
+        "Raft log {path} is damaged, and there is no good copy ({reason}). This node stays out of the cluster, and asks again \
+         at every start: bring the other members back. If that does not help, remove this node on one of them with 'systole \
+         cluster leave --node NAME', or with 'systole cluster takeover' if they have no quorum, then run 'systole cluster \
+         stop' and 'systole cluster join --force' here. If no member has a log, begin anew with 'systole cluster init \
+         --force' and 'systole config restore BACKUP'. The damaged file is kept"
     )]
     NotWhole {
         /// The file.
         path: PathBuf,
-        /// redb's description.
+        /// What is wrong.
         reason: String,
     },
     /// A value in it cannot be read.
@@ -109,16 +116,24 @@ pub enum OpenError {
 
 impl OpenError {
     fn of(path: &Path, source: redb::Error) -> Self {
-        let path = path.to_owned();
-        let damaged = match &source {
-            redb::Error::Corrupted(reason) => Some(reason.clone()),
-            redb::Error::Io(e) if e.kind() == io::ErrorKind::InvalidData => Some(e.to_string()),
-            redb::Error::UpgradeRequired(_) => Some(source.to_string()),
-            _ => None,
-        };
-        match damaged {
-            Some(reason) => Self::NotWhole { path, reason },
-            None => Self::Database { path, source },
+        match damage::is_damage(&source) {
+            true => damage::not_whole(path, source),
+            false => Self::Database {
+                path: path.to_owned(),
+                source,
+            },
+        }
+    }
+
+    /// What is no JSON at all is damaged. Any other value may be a later version's, and is left alone.
+    fn unreadable(path: &Path, what: String, source: serde_json::Error) -> Self {
+        match source.is_data() {
+            true => Self::Damaged {
+                path: path.to_owned(),
+                what,
+                source,
+            },
+            false => damage::not_whole(path, format!("{what}: {source}")),
         }
     }
 }
@@ -146,6 +161,21 @@ struct Memory {
     rejoins: bool,
 }
 
+impl Memory {
+    fn is_pristine(&self) -> bool {
+        self.vote.is_none() && self.entries.is_empty() && self.snapshot.is_none()
+    }
+
+    fn terms(&self) -> Terms {
+        let last = self.entries.last_key_value().map(|(_, entry)| entry.log_id);
+        let covered = self.snapshot.as_ref().and_then(|s| s.meta.last_log_id);
+        Terms {
+            vote: self.vote.map_or(0, |vote| vote.leader_id.term),
+            entry: term_of(last.max(covered)),
+        }
+    }
+}
+
 impl LogStore {
     /// Opens (or creates) the store and starts its writer.
     ///
@@ -153,10 +183,18 @@ impl LogStore {
     /// The file is locked by another daemon, damaged, or not accessible.
     pub(crate) fn open(path: &Path, disk: &Disk) -> Result<Self, OpenError> {
         let health = Health::default();
-        let space = Space::new(path, disk, health.clone());
-        let mut written_by =
-            Writer::open(path, disk, space).map_err(|source| OpenError::of(path, source))?;
-        let memory = written_by.read(|database| load(database, path))?;
+        let (mut written_by, memory) = damage::surviving(path, || {
+            let writer = Self::writer(path, disk, health.clone());
+            let mut writer = writer.map_err(|source| OpenError::of(path, source))?;
+            let memory = writer.read(|database| load(database, path))?;
+            Ok((writer, memory))
+        })?;
+        damage::check_age(path, &memory)?;
+        let begun = written_by.begin_at(memory.terms());
+        begun.map_err(|source| OpenError::Database {
+            path: path.to_owned(),
+            source,
+        })?;
         let (writer, queue) = mpsc::channel();
         let wake = match disk {
             Disk::Files => {
@@ -179,6 +217,10 @@ impl LogStore {
             health,
             is_replaced: Arc::default(),
         })
+    }
+
+    fn writer(path: &Path, disk: &Disk, health: Health) -> Result<Writer, redb::Error> {
+        Writer::open(path, disk, Space::new(path, disk, health))
     }
 
     /// Notes that this log is already known to have diverged, so that [`Self::compare`] does not report it again.
@@ -245,6 +287,7 @@ impl LogStore {
         self.write(Write::Snapshot {
             meta: snapshot::stored_meta(&snapshot).map_err(io::Error::other)?,
             data: snapshot.snapshot.clone(),
+            term: term_of(snapshot.meta.last_log_id),
             done,
         })?;
         wait(written).await?;
@@ -259,8 +302,7 @@ impl LogStore {
 
     /// Returns whether nothing was ever written here, because the node was never in a cluster.
     pub(crate) fn is_pristine(&self) -> bool {
-        let memory = self.memory();
-        memory.vote.is_none() && memory.entries.is_empty() && memory.snapshot.is_none()
+        self.memory().is_pristine()
     }
 
     fn memory(&self) -> MutexGuard<'_, Memory> {
@@ -279,6 +321,10 @@ impl LogStore {
             None => Ok(()),
         }
     }
+}
+
+fn term_of(id: Option<LogId>) -> u64 {
+    id.map_or(0, |id| id.committed_leader_id().term)
 }
 
 /// Returns whether an entry cannot be in the same log as a committed one.
@@ -350,10 +396,10 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
         let (done, written) = oneshot::channel();
-        self.write(Write::Value {
-            name: VOTE,
+        self.write(Write::Vote {
             json: to_json(vote)?,
-            done: Some(done),
+            term: vote.leader_id.term,
+            done,
         })?;
         wait(written).await?;
         self.memory().vote = Some(*vote);
@@ -364,10 +410,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     /// the leader.
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
         self.memory().committed = committed;
-        self.write(Write::Value {
-            name: COMMITTED,
+        self.write(Write::Committed {
             json: to_json(&committed)?,
-            done: None,
         })
     }
 
@@ -380,17 +424,19 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         I: IntoIterator<Item = LogEntry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
-        let mut written = Vec::new();
+        let (mut written, mut last) = (Vec::new(), None);
         {
             let mut memory = self.memory();
             for entry in entries {
                 let index = entry.log_id().index;
+                last = Some(entry.log_id);
                 written.push((index, to_json(&entry)?));
                 memory.entries.insert(index, entry);
             }
         }
         self.write(Write::Append {
             entries: written,
+            term: term_of(last),
             done,
         })
     }
@@ -455,20 +501,14 @@ fn load(database: &Database, path: &Path) -> Result<Memory, OpenError> {
         ..Memory::default()
     };
     for (index, json) in entries {
-        let entry = raft_forms::decode(&json).map_err(|source| OpenError::Damaged {
-            path: path.to_owned(),
-            what: format!("entry {index}"),
-            source,
-        })?;
+        let entry = raft_forms::decode(&json)
+            .map_err(|source| OpenError::unreadable(path, format!("entry {index}"), source))?;
         memory.entries.insert(index, entry);
     }
     memory.committed = committed_within(&memory);
     if let (Some(meta), Some(data)) = (values.get(SNAPSHOT_META), values.get(SNAPSHOT_DATA)) {
-        let snapshot = snapshot::read(meta, data).map_err(|source| OpenError::Damaged {
-            path: path.to_owned(),
-            what: "the snapshot".to_owned(),
-            source,
-        })?;
+        let snapshot = snapshot::read(meta, data)
+            .map_err(|source| OpenError::unreadable(path, "the snapshot".to_owned(), source))?;
         memory.snapshot = Some(snapshot);
     }
     Ok(memory)
@@ -498,11 +538,8 @@ fn parse_value<T: HasForm>(
     path: &Path,
 ) -> Result<Option<T>, OpenError> {
     let parse = |json: &Vec<u8>| {
-        raft_forms::decode(json).map_err(|source| OpenError::Damaged {
-            path: path.to_owned(),
-            what: name.to_owned(),
-            source,
-        })
+        raft_forms::decode(json)
+            .map_err(|source| OpenError::unreadable(path, name.to_owned(), source))
     };
     values.get(name).map(parse).transpose()
 }
@@ -550,7 +587,7 @@ mod tests {
         Suite::test_all(Builder).await.unwrap();
     }
 
-    fn entry(index: u64) -> LogEntry {
+    pub(super) fn entry(index: u64) -> LogEntry {
         LogEntry {
             log_id: LogId::new_term_index(1, index),
             payload: EntryPayload::Normal(Fact(crmd_core::entry::Entry::MemberRemoved {
@@ -559,7 +596,7 @@ mod tests {
         }
     }
 
-    async fn append(store: &mut LogStore, entries: impl IntoIterator<Item = LogEntry>) {
+    pub(super) async fn append(store: &mut LogStore, entries: impl IntoIterator<Item = LogEntry>) {
         let (sender, written) = TypeConfig::oneshot();
         let entries: Vec<LogEntry> = entries.into_iter().collect();
         store
@@ -690,7 +727,7 @@ mod tests {
     }
 
     /// The previous store's writer may need a moment to release the file.
-    fn reopen(path: &Path) -> LogStore {
+    pub(super) fn reopen(path: &Path) -> LogStore {
         for _ in 0..100 {
             if let Ok(store) = LogStore::open(path, &Disk::Files) {
                 return store;

@@ -515,6 +515,9 @@ impl RaftService for RaftCalls {
         if self.raft.generations().gives_way() {
             return Err(Status::unavailable("this node is giving way itself"));
         }
+        if request.get_ref().body == raft_net::ONLY_IF_TRUSTED && self.raft.pace().is_distrusted() {
+            return Err(Status::unavailable("this node does not trust its own log"));
+        }
         let whole = encode(self.raft.store().ok_or_else(not_here)?.copy())?;
         let chunks = futures::stream::iter(raft_net::chunks(&whole.body));
         Ok(Response::new(Box::pin(chunks.map(Ok))))

@@ -12,7 +12,7 @@ use crate::{
     log_store::LogCopy,
     raft_forms::{self, AppendReply, HasForm},
     raft_timers::Pace,
-    raft_types::{PeerNode, Snapshot, TypeConfig, Vote},
+    raft_types::{NOBODY, PeerNode, Snapshot, TypeConfig, Vote},
 };
 use crmd_core::ids::RaftId;
 use openraft::{
@@ -29,12 +29,22 @@ use std::{future::Future, sync::atomic::Ordering, time::Duration};
 use tokio::time::{error::Elapsed, timeout};
 use tonic::{Response, Status, transport::Channel};
 use tracing::debug;
+use transport::tls::Connection;
 
 /// Bytes of a snapshot in one message.
 pub(crate) const CHUNK_BYTES: usize = 256 * 1024;
 
 /// Largest message between members: an entry may carry a whole configuration.
 pub(crate) const MAX_MESSAGE_BYTES: usize = 64 * 1024 * 1024;
+
+/// Asks for a log only if its owner trusts it. Release 0.2.0 ignores that.
+pub(crate) const ONLY_IF_TRUSTED: &[u8] = b"trusted";
+
+/// How long a member may take to say where it stands.
+const STANDING_LIMIT: Duration = Duration::from_secs(2);
+
+/// How long the copy of a log may make no progress.
+const CHUNK_LIMIT: Duration = Duration::from_secs(30);
 
 /// Creates a [`RaftNet`] for each member.
 #[derive(Clone, Debug)]
@@ -82,17 +92,9 @@ type Client = RaftClient<Channel>;
 impl RaftNet {
     /// Fetches the member's whole log.
     pub(crate) async fn copy_log(&mut self) -> Result<LogCopy, CallError> {
-        let mut client = self.client(Duration::from_secs(1)).await?;
-        let fetch = async {
-            let mut chunks = client.copy_log(message(Vec::new())).await?.into_inner();
-            let mut body = Vec::new();
-            while let Some(chunk) = chunks.message().await? {
-                body.extend(chunk.body);
-            }
-            Ok(Response::new(message(body)))
-        };
+        let client = self.client(Duration::from_secs(1)).await?;
         tokio::select! {
-            answer = fetch => decode(answer),
+            answer = copy_log(client, Vec::new()) => answer,
             error = self.given_up() => Err(error),
         }
     }
@@ -106,9 +108,7 @@ impl RaftNet {
         };
         let connection = connection
             .ok_or_else(|| Unreachable::from_string(format!("no connection to {}", self.node)))?;
-        Ok(RaftClient::new(connection.channel)
-            .max_decoding_message_size(MAX_MESSAGE_BYTES)
-            .max_encoding_message_size(MAX_MESSAGE_BYTES))
+        Ok(client_on(&connection))
     }
 
     /// Waits until the links abandon the current connection. Without this, calls in progress on it would wait
@@ -306,6 +306,44 @@ impl RaftNetworkV2<TypeConfig> for RaftNet {
             answer = send => Ok(answer?),
         }
     }
+}
+
+/// Asks a member for its vote and its last entry, by a pre-vote that nobody grants.
+pub(crate) async fn standing(of: &Connection) -> Result<VoteResponse<TypeConfig>, CallError> {
+    let request = VoteRequest::<TypeConfig>::new(Vote::new(0, NOBODY), None);
+    let mut client = client_on(of);
+    decode(within(STANDING_LIMIT, client.pre_vote(message(encode(&request)?))).await)
+}
+
+/// Fetches a member's whole log, unless that has diverged from the cluster's.
+pub(crate) async fn copy_trusted_log(of: &Connection) -> Result<LogCopy, CallError> {
+    copy_log(client_on(of), ONLY_IF_TRUSTED.to_vec()).await
+}
+
+async fn copy_log(mut client: Client, request: Vec<u8>) -> Result<LogCopy, CallError> {
+    let fetch = async {
+        let chunks = within(CHUNK_LIMIT, client.copy_log(message(request))).await?;
+        let (mut chunks, mut body) = (chunks.into_inner(), Vec::new());
+        while let Some(chunk) = within(CHUNK_LIMIT, chunks.message()).await? {
+            body.extend(chunk.body);
+        }
+        Ok(Response::new(message(body)))
+    };
+    decode(fetch.await)
+}
+
+async fn within<T>(
+    limit: Duration,
+    call: impl Future<Output = Result<T, Status>>,
+) -> Result<T, Status> {
+    let late = |_| Status::deadline_exceeded(format!("no answer within {limit:?}"));
+    timeout(limit, call).await.map_err(late)?
+}
+
+fn client_on(connection: &Connection) -> Client {
+    RaftClient::new(connection.channel.clone())
+        .max_decoding_message_size(MAX_MESSAGE_BYTES)
+        .max_encoding_message_size(MAX_MESSAGE_BYTES)
 }
 
 fn snapshot_messages(vote: Vote, snapshot: Snapshot) -> Result<Vec<RaftMessage>, CallError> {

@@ -119,9 +119,14 @@ impl Pace {
         self.signs.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Returns whether this node's log is not trusted.
+    pub(crate) fn is_distrusted(&self) -> bool {
+        self.distrusted.load(Ordering::Relaxed)
+    }
+
     /// Returns whether another node should be elected.
     pub(crate) fn is_held(&self) -> bool {
-        self.held.load(Ordering::Relaxed) || self.distrusted.load(Ordering::Relaxed)
+        self.held.load(Ordering::Relaxed) || self.is_distrusted()
     }
 
     /// Runs until Raft stops.

@@ -19,6 +19,9 @@ openraft::declare_raft_types!(
         LeaderId = leader_id_std::LeaderId<Self::Term, Self::NodeId>,
 );
 
+/// The leader that does not exist. Raft ids are given from 1 upwards and never reach this one.
+pub(crate) const NOBODY: RaftId = RaftId::MAX;
+
 /// A log entry's content, wrapped because openraft requires `Display`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(transparent)]

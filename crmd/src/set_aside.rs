@@ -1,6 +1,7 @@
 //! Changes of the configuration that went out of force when this node gave way to another generation (safety.md, 35).
 //!
-//! Each time leaves a patch and the whole former configuration. The patch is reported until a person removes it.
+//! Each time leaves a patch and the whole former configuration. The patch is reported until a person removes it. So is a
+//! damaged log that was replaced (safety.md, 41).
 
 use crate::{
     events::{Event, Events},
@@ -16,6 +17,7 @@ use std::{
 use transport::durable::{self, FileError};
 
 const PATCH: &str = "diff";
+const DAMAGED: &str = "damaged";
 /// Pause between two checks whether the patches are still there.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 
@@ -46,6 +48,14 @@ pub(crate) fn save(
     Ok(())
 }
 
+/// Returns where a damaged log is to be kept. Only the first and the latest are, or a failing disk would fill itself.
+pub(crate) fn place_for_damaged(log: &Path) -> Result<PathBuf, FileError> {
+    let dir = beside(log);
+    durable::create_dir(&dir, 0o700)?;
+    let [first, latest] = ["raft", "raft-again"].map(|name| dir.join(name).with_extension(DAMAGED));
+    Ok(if first.exists() { latest } else { first })
+}
+
 /// Tells the core of the patches until none is left. New ones are only saved while the daemon restarts.
 pub(crate) async fn report(dir: PathBuf, work: Work, events: Events) {
     loop {
@@ -72,7 +82,7 @@ fn patches_in(dir: &Path) -> Vec<String> {
         .flatten()
         .flatten()
         .map(|entry| entry.path());
-    let patches = files.filter(|file| file.extension().is_some_and(|e| e == PATCH));
+    let patches = files.filter(|file| file.extension().is_some_and(|e| e == PATCH || e == DAMAGED));
     let mut patches: Vec<String> = patches.map(|file| file.display().to_string()).collect();
     patches.sort();
     patches

@@ -10,7 +10,7 @@
 
 use crate::{
     raft_net::RaftNets,
-    raft_types::{Fact, LogEntry, LogId, Membership, PeerNode, TypeConfig, Vote},
+    raft_types::{Fact, LogEntry, LogId, Membership, NOBODY, PeerNode, TypeConfig, Vote},
     state_machine::Raft,
 };
 use crmd_core::{
@@ -30,9 +30,6 @@ use std::{collections::BTreeMap, time::Duration};
 /// Upper bound of the random jump in terms. Two leaders must never share a term. If both halves of a cluster come to lead
 /// (because each was confirmed to be down), their terms still differ, as each jumps by a different amount.
 const LEAP: Term = 1_000_000;
-
-/// The leader that does not exist. Raft ids are given from 1 upwards and never reach this one.
-const NOBODY: RaftId = RaftId::MAX;
 
 /// How long a vote may take. The core tries again after that.
 const VOTE_LIMIT: Duration = Duration::from_millis(900);

@@ -17,6 +17,7 @@ use tempfile::TempDir;
 use tonic::transport::Channel;
 use transport::identity::{Authority, KeyRequest};
 
+mod damage;
 mod strangers;
 
 /// Returns an address that only this test process uses, so that other tests can run at the same time.
@@ -113,6 +114,12 @@ async fn a_founder_leads_alone_and_again_after_a_restart() {
 
     // Its log is lost: it must not create a second cluster.
     std::fs::remove_file(config.paths.state_dir.join("raft.redb")).unwrap();
+    let refusal = Daemon::start(&config).await.unwrap_err().to_string();
+    assert!(refusal.contains("knows no other member"), "{refusal}");
+    assert!(refusal.contains("systole config restore"), "{refusal}");
+
+    // Nor if nothing else tells of that log.
+    std::fs::remove_file(config.paths.state_dir.join("raft.terms")).unwrap();
     let daemon = Daemon::start(&config).await.unwrap();
     tokio::time::sleep(Duration::from_millis(1_000)).await;
     assert!(!leads(&daemon));

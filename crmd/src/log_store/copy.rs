@@ -1,17 +1,23 @@
-//! A copy of a whole store, with which a member replaces its own when it gives way to another generation (safety.md, 35).
+//! A copy of a whole store, with which a member replaces its own when it gives way to another generation (safety.md, 35), or
+//! when its own is damaged (41).
 
 use super::{
-    COMMITTED, LogStore, PURGED, SNAPSHOT_DATA, SNAPSHOT_META, VOTE, snapshot, to_json, wait,
-    writer::Write,
+    COMMITTED, Disk, LogStore, OpenError, PURGED, SNAPSHOT_DATA, SNAPSHOT_META, Terms, VOTE,
+    distrust, snapshot, term_of, terms, to_json, wait,
+    writer::{Whole, Write},
 };
 use crate::{
     raft_forms::{self as forms, HasForm},
-    raft_types::{LogEntry, LogId, Snapshot, SnapshotMeta, Vote},
+    raft_types::{LogEntry, LogId, NOBODY, Snapshot, SnapshotMeta, Vote},
+    set_aside,
 };
-use crmd_core::{ids::Term, state::Replicated};
+use crmd_core::{
+    ids::{RaftId, Term},
+    state::Replicated,
+};
 use openraft::EntryPayload;
 use serde::{Deserialize, Serialize};
-use std::{io, sync::atomic::Ordering};
+use std::{collections::BTreeSet, io, path::Path, sync::atomic::Ordering};
 use tokio::sync::oneshot;
 
 /// Everything in a store.
@@ -66,17 +72,42 @@ impl LogCopy {
         self.vote.leader_id.term
     }
 
+    /// Returns the id of its last entry.
+    pub(crate) fn last(&self) -> Option<LogId> {
+        let last = self.entries.last().map(|entry| entry.log_id);
+        last.max(self.covered())
+    }
+
+    /// Returns the voters according to the last entry that changes them.
+    pub(crate) fn voters(&self) -> Vec<BTreeSet<RaftId>> {
+        let later = self.entries.iter().rev();
+        let mut later = later.take_while(|entry| Some(entry.log_id) > self.covered());
+        let changed = later.find_map(|entry| match &entry.payload {
+            EntryPayload::Membership(membership) => Some(membership),
+            _ => None,
+        });
+        let before = self.snapshot.as_ref();
+        let last = changed.or(before.map(|(meta, _)| meta.last_membership.membership()));
+        last.map_or_else(Vec::new, |last| last.get_joint_config().clone())
+    }
+
+    /// Returns it for a node that may have voted for anybody up to this term. That node follows the term's leader, but elects none.
+    pub(crate) fn without_vote_in(self, term: Term) -> Self {
+        let vote = Vote::new(term.max(self.term()), NOBODY);
+        Self { vote, ..self }
+    }
+
+    fn covered(&self) -> Option<LogId> {
+        self.snapshot.as_ref()?.0.last_log_id
+    }
+
     /// Returns the state after its last entry. That includes entries that are not known to be committed, because their
     /// authors may have been told that they are.
     ///
     /// # Errors
     /// The snapshot cannot be read, or entries after it are missing.
     pub(crate) fn state(&self) -> io::Result<Replicated> {
-        let covered = self
-            .snapshot
-            .as_ref()
-            .and_then(|(meta, _)| meta.last_log_id);
-        if covered < self.purged {
+        if self.covered() < self.purged {
             return Err(io::Error::other("a snapshot is just being installed"));
         }
         let mut state = match &self.snapshot {
@@ -91,6 +122,38 @@ impl LogCopy {
             }
         }
         Ok(state)
+    }
+
+    fn into_whole(self) -> io::Result<Whole> {
+        let terms = Terms {
+            vote: self.term(),
+            entry: term_of(self.last()),
+        };
+        let mut values = vec![
+            (VOTE, to_json(&self.vote)?),
+            (COMMITTED, to_json(&self.committed)?),
+        ];
+        if let Some(purged) = self.purged {
+            values.push((PURGED, to_json(&purged)?));
+        }
+        if let Some((meta, data)) = self.snapshot {
+            let whole = Snapshot {
+                meta,
+                snapshot: data.into_bytes(),
+            };
+            values.push((SNAPSHOT_META, snapshot::stored_meta(&whole)?));
+            values.push((SNAPSHOT_DATA, whole.snapshot));
+        }
+        let entries = self
+            .entries
+            .iter()
+            .map(|entry| Ok((entry.log_id.index, to_json(entry)?)));
+        let entries = entries.collect::<io::Result<_>>()?;
+        Ok(Whole {
+            entries,
+            values,
+            terms,
+        })
     }
 }
 
@@ -118,37 +181,36 @@ impl LogStore {
         })
     }
 
+    /// Keeps the damaged log at `path` aside, and opens a new one with this content. If that is interrupted, the log is empty
+    /// beside its terms, and so still counts as damaged.
+    ///
+    /// # Errors
+    /// The disk reports one.
+    pub(crate) fn restore(path: &Path, disk: &Disk, copy: LogCopy) -> Result<Self, OpenError> {
+        let write = || -> Result<(), redb::Error> {
+            let whole = copy.into_whole()?;
+            terms::create(path)?;
+            let aside = set_aside::place_for_damaged(path).map_err(|error| error.source)?;
+            disk.move_away(path, &aside)?;
+            // Whichever history the damaged log had, it is gone.
+            distrust::trust(path)?;
+            Self::writer(path, disk, Default::default())?.fill(whole)
+        };
+        write().map_err(|source| OpenError::Database {
+            path: path.to_owned(),
+            source,
+        })?;
+        Self::open(path, disk)
+    }
+
     /// Replaces everything on the disk in one transaction. The store accepts no more writes, and must be opened again.
     ///
     /// # Errors
     /// The disk reports one, and still holds the old log.
     pub(crate) async fn replace(&self, copy: LogCopy) -> io::Result<()> {
-        let mut values = vec![
-            (VOTE, to_json(&copy.vote)?),
-            (COMMITTED, to_json(&copy.committed)?),
-        ];
-        if let Some(purged) = copy.purged {
-            values.push((PURGED, to_json(&purged)?));
-        }
-        if let Some((meta, data)) = copy.snapshot {
-            let whole = Snapshot {
-                meta,
-                snapshot: data.into_bytes(),
-            };
-            values.push((SNAPSHOT_META, snapshot::stored_meta(&whole)?));
-            values.push((SNAPSHOT_DATA, whole.snapshot));
-        }
-        let entries = copy
-            .entries
-            .iter()
-            .map(|entry| Ok((entry.log_id.index, to_json(entry)?)));
-        let entries = entries.collect::<io::Result<_>>()?;
+        let whole = copy.into_whole()?;
         let (done, written) = oneshot::channel();
-        self.write(Write::Replace {
-            entries,
-            values,
-            done,
-        })?;
+        self.write(Write::Replace { whole, done })?;
         self.is_replaced.store(true, Ordering::Relaxed);
         wait(written).await
     }

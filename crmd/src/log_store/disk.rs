@@ -4,6 +4,7 @@
 use redb::{Builder, Database, DatabaseError};
 use std::{
     fmt::Debug,
+    fs::{self, File},
     io,
     path::Path,
     sync::Arc,
@@ -40,9 +41,30 @@ pub trait SimulatedDisk: Debug + Send + Sync {
 
     /// Releases the reserved space. Returns whether there was any.
     fn release(&self) -> bool;
+
+    /// Takes the database off the disk, so that the next [`Self::open`] creates one. Returns its bytes.
+    ///
+    /// # Errors
+    /// The disk reports one, or cannot do that.
+    fn take_out(&self) -> io::Result<Vec<u8>> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
 }
 
 impl Disk {
+    /// Moves the log at `path` to a file. An empty one takes its place.
+    pub(super) fn move_away(&self, path: &Path, to: &Path) -> io::Result<()> {
+        match self {
+            Self::Files => {
+                fs::rename(path, to)?;
+                File::create(path)?;
+                let mut directories = [to, path].into_iter().filter_map(Path::parent);
+                directories.try_for_each(|directory| File::open(directory)?.sync_all())
+            }
+            Self::Simulated(disk) => fs::write(to, disk.take_out()?),
+        }
+    }
+
     pub(super) fn open(
         &self,
         builder: &mut Builder,
@@ -73,7 +95,7 @@ fn open_file(builder: &Builder, path: &Path) -> Result<Database, DatabaseError> 
 mod tests {
     use super::*;
     use rustix::fs::{FlockOperation, flock};
-    use std::{fs::File, thread};
+    use std::thread;
 
     #[test]
     fn a_lock_that_is_freed_in_a_moment_is_waited_for_and_another_is_an_error() {

@@ -2,11 +2,13 @@
 //! them after fsync. If the disk is full, it waits until there is room again; nothing is lost or skipped.
 
 use super::{
-    ENTRIES, PURGED, SNAPSHOT_DATA, SNAPSHOT_META, VALUES,
+    COMMITTED, ENTRIES, PURGED, SNAPSHOT_DATA, SNAPSHOT_META, VALUES, VOTE,
     disk::{Disk, SimulatedDisk},
     space::Space,
+    terms::Terms,
 };
 use crate::raft_types::TypeConfig;
+use crmd_core::ids::Term;
 use openraft::storage::IOFlushed;
 use redb::{Database, WriteTransaction};
 use std::{
@@ -34,19 +36,19 @@ const LOOK: Duration = Duration::from_secs(1);
 pub(super) enum Write {
     Append {
         entries: Vec<(u64, Vec<u8>)>,
+        /// Of the last entry.
+        term: Term,
         done: IOFlushed<TypeConfig>,
     },
-    Value {
-        name: &'static str,
+    Vote {
         json: Vec<u8>,
-        done: Option<Done>,
-    },
-    /// Removes everything, and stores these instead.
-    Replace {
-        entries: Vec<(u64, Vec<u8>)>,
-        values: Vec<(&'static str, Vec<u8>)>,
+        term: Term,
         done: Done,
     },
+    /// The commit position, for which nobody waits.
+    Committed { json: Vec<u8> },
+    /// Removes everything, and stores these instead.
+    Replace { whole: Whole, done: Done },
     /// Removes entries from this index on.
     Truncate { from: u64, done: Done },
     /// Removes entries up to this index, and records the position (JSON of the log id).
@@ -58,8 +60,17 @@ pub(super) enum Write {
     Snapshot {
         meta: Vec<u8>,
         data: Vec<u8>,
+        /// Of the last entry that it covers.
+        term: Term,
         done: Done,
     },
+}
+
+/// Everything in a store, as it is written.
+pub(super) struct Whole {
+    pub(super) entries: Vec<(u64, Vec<u8>)>,
+    pub(super) values: Vec<(&'static str, Vec<u8>)>,
+    pub(super) terms: Terms,
 }
 
 pub(super) type Done = oneshot::Sender<io::Result<()>>;
@@ -71,6 +82,8 @@ pub(super) struct Writer {
     /// `None` after a failed write: redb trusts a file again only after reopening it.
     database: Option<Database>,
     space: Space,
+    /// What the file of the terms says. It is zero while that says nothing.
+    terms: Terms,
 }
 
 impl Writer {
@@ -86,7 +99,23 @@ impl Writer {
             disk: disk.clone(),
             database: Some(database),
             space,
+            terms: Terms::of(path).unwrap_or_default(),
         })
+    }
+
+    /// Brings the file of the terms up to the log that was read: a crash may have come between the two.
+    pub(super) fn begin_at(&mut self, terms: Terms) -> Result<(), redb::Error> {
+        match self.note(terms) {
+            Err(error) if is_full(&error) && self.space.release(&error) => self.note(terms),
+            other => other,
+        }
+    }
+
+    /// Replaces everything at startup.
+    pub(super) fn fill(&mut self, whole: Whole) -> Result<(), redb::Error> {
+        let done = oneshot::channel().0;
+        let written = self.attempt(&[Write::Replace { whole, done }]);
+        written.unwrap_or_else(|| Err(io::Error::from(io::ErrorKind::StorageFull).into()))
     }
 
     /// Reads from the database at startup.
@@ -222,14 +251,40 @@ impl Writer {
             Some(database) => database,
             None => open_database(&self.disk, &self.path)?,
         };
-        let result = commit(&database, batch);
+        let terms = batch.iter().fold(self.terms, terms_after);
+        // The log of another generation may be in an earlier term, and must not be taken for one that has gone back.
+        let lower = (terms.vote < self.terms.vote).then(|| self.note(terms));
+        let result = lower.unwrap_or(Ok(()));
+        let result = result.and_then(|()| commit(&database, batch));
         self.database = Some(database);
-        result
+        result.and_then(|()| self.note(terms))
+    }
+
+    fn note(&mut self, terms: Terms) -> Result<(), redb::Error> {
+        if terms != self.terms {
+            terms.write(&self.path)?;
+            self.terms = terms;
+        }
+        Ok(())
+    }
+}
+
+fn terms_after(terms: Terms, write: &Write) -> Terms {
+    match *write {
+        Write::Append { term, .. } | Write::Snapshot { term, .. } => Terms {
+            entry: terms.entry.max(term),
+            ..terms
+        },
+        Write::Vote { term: vote, .. } => Terms { vote, ..terms },
+        Write::Replace { ref whole, .. } => whole.terms,
+        Write::Committed { .. } | Write::Truncate { .. } | Write::Purge { .. } => terms,
     }
 }
 
 fn open_database(disk: &Disk, path: &Path) -> Result<Database, redb::Error> {
-    let database = disk.open(Database::builder().set_cache_size(CACHE_BYTES), path)?;
+    let mut builder = Database::builder();
+    builder.set_cache_size(CACHE_BYTES);
+    let database = disk.open(builder.set_check_integrity_on_open(true), path)?;
     let transaction = database.begin_write()?;
     transaction.open_table(ENTRIES)?;
     transaction.open_table(VALUES)?;
@@ -248,6 +303,9 @@ fn commit(database: &Database, batch: &[Write]) -> Result<(), redb::Error> {
         put(&transaction, write)?;
     }
     transaction.commit()?;
+    // redb takes a damaged last commit for one that a crash has interrupted, and goes back to the one before. That loses nothing
+    // if the last one is empty. Its own two-phase commit costs as much, but trusts a bit that has no checksum.
+    database.begin_write()?.commit()?;
     Ok(())
 }
 
@@ -260,20 +318,19 @@ fn put(transaction: &WriteTransaction, write: &Write) -> Result<(), redb::Error>
                 table.insert(*index, json.as_slice())?;
             }
         }
-        Write::Value { name, json, .. } => {
-            values.insert(*name, json.as_slice())?;
+        Write::Vote { json, .. } => {
+            values.insert(VOTE, json.as_slice())?;
         }
-        Write::Replace {
-            entries,
-            values: named,
-            ..
-        } => {
+        Write::Committed { json } => {
+            values.insert(COMMITTED, json.as_slice())?;
+        }
+        Write::Replace { whole, .. } => {
             table.retain(|_, _| false)?;
             values.retain(|_, _| false)?;
-            for (index, json) in entries {
+            for (index, json) in &whole.entries {
                 table.insert(*index, json.as_slice())?;
             }
-            for (name, json) in named {
+            for (name, json) in &whole.values {
                 values.insert(*name, json.as_slice())?;
             }
         }
@@ -294,7 +351,7 @@ fn put(transaction: &WriteTransaction, write: &Write) -> Result<(), redb::Error>
 /// something else to write.
 fn waiting(kept: &mut Vec<Write>, queue: &mpsc::Receiver<Write>) -> Option<Vec<Write>> {
     kept.extend(queue.try_iter());
-    let alone = |w: &Write| matches!(w, Write::Value { done: None, .. });
+    let alone = |w: &Write| matches!(w, Write::Committed { .. });
     (!kept.iter().all(alone)).then(|| std::mem::take(kept))
 }
 
@@ -315,10 +372,8 @@ fn report(write: Write, result: &Result<(), String>) {
     };
     match write {
         Write::Append { done, .. } => done.io_completed(outcome),
-        Write::Value { done: None, .. } => {}
-        Write::Value {
-            done: Some(done), ..
-        }
+        Write::Committed { .. } => {}
+        Write::Vote { done, .. }
         | Write::Replace { done, .. }
         | Write::Truncate { done, .. }
         | Write::Purge { done, .. }

@@ -166,11 +166,27 @@ fn damaged_files_are_named_and_mended_from_the_cluster() {
     assert!(copy.with_extension("damaged.xml").exists());
 
     // Damage its Raft log.
-    assert_eq!(cluster.lab.lab("off", &["gamma", "--keep"]).code, Some(0));
     let raft = state(&cluster.lab, "gamma").join("raft.redb");
-    let mut bytes = fs::read(&raft).unwrap();
-    bytes.iter_mut().skip(4096).for_each(|b| *b = !*b);
-    fs::write(&raft, bytes).unwrap();
+    let damage_log = || {
+        assert_eq!(cluster.lab.lab("off", &["gamma", "--keep"]).code, Some(0));
+        let mut bytes = fs::read(&raft).unwrap();
+        bytes.iter_mut().skip(4096).for_each(|b| *b = !*b);
+        fs::write(&raft, bytes).unwrap();
+    };
+    damage_log();
+    assert_eq!(cluster.lab.lab("on", &["gamma"]).code, Some(0));
+    eventually("the status says that the log was replaced", || {
+        let status = cluster.lab.sh("alpha", "systole status").text;
+        status.contains("log was damaged on gamma") && status.contains("raft.damaged")
+    });
+    cluster.wait_all_online("alpha");
+    digests_agree(&cluster);
+
+    // Damage it again, while it can reach no other copy.
+    damage_log();
+    for other in ["alpha", "beta"] {
+        assert_eq!(cluster.lab.lab("cut", &["gamma", other]).code, Some(0));
+    }
     assert_eq!(cluster.lab.lab("on", &["gamma"]).code, Some(0));
     eventually("the damage is named, and the way out", || {
         let said = cluster.lab.log("gamma");
@@ -190,6 +206,7 @@ fn damaged_files_are_named_and_mended_from_the_cluster() {
         let nodes = cluster.on("alpha", "cibadmin --query --scope nodes");
         !nodes.contains("gamma")
     });
+    assert_eq!(cluster.lab.lab("heal", &[]).code, Some(0));
     let shots_before = shots(&cluster.lab);
     eventually("gamma joins again", || {
         join(&cluster.lab, "gamma", "192.0.2.3", "--force").code == Some(0)

@@ -180,9 +180,10 @@ pub enum Input {
         /// Its index.
         index: Index,
     },
-    /// The changes that [`crate::command::Command::AdoptLog`] has saved, and that nobody has removed yet.
+    /// The changes that [`crate::command::Command::AdoptLog`] has saved, and the damaged logs that were replaced, as far as nobody
+    /// has removed them.
     SetAside {
-        /// The paths of their files.
+        /// The paths of their files. That of a log ends with `.damaged`.
         patches: Vec<String>,
     },
     /// The sbd daemon of this host, if one runs. It is reported at the start, and whenever that changes.

@@ -540,7 +540,7 @@ pub mod raft_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Raft between the members. Each message is the JSON of openraft's own type.
+    /// Raft between the members. Each message is JSON, in a form of `crmd/src/raft_forms.rs`.
     #[derive(Debug, Clone)]
     pub struct RaftClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -797,7 +797,7 @@ pub mod raft_server {
             request: tonic::Request<super::RaftMessage>,
         ) -> std::result::Result<tonic::Response<Self::CopyLogStream>, tonic::Status>;
     }
-    /// Raft between the members. Each message is the JSON of openraft's own type.
+    /// Raft between the members. Each message is JSON, in a form of `crmd/src/raft_forms.rs`.
     #[derive(Debug)]
     pub struct RaftServer<T> {
         inner: Arc<T>,

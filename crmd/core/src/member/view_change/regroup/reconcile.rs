@@ -18,7 +18,7 @@ const AGAIN_MS: u64 = 2_000;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Reconciler {
     again_ms: u64,
-    /// The files with changes that went out of force.
+    /// The files with changes that went out of force, and with damaged logs.
     patches: Vec<String>,
 }
 
@@ -64,6 +64,11 @@ impl Reconciler {
     pub(crate) fn concerns(&self, facts: &Facts) -> impl Iterator<Item = Finding> {
         let me = facts.me();
         self.patches.iter().map(move |file| {
+            if file.ends_with(".damaged") {
+                let what = format!("The cluster's log was damaged on {me}, and has been replaced with a good copy; the damaged one is kept there as {file}");
+                let next = format!("check the disk of {me}, then delete that file");
+                return finding("damage", me, CERTAIN_MS, what, next).hidden();
+            }
             let what = format!("Changes of the configuration were made on {me} apart from the other nodes, and are not in force; they are kept there in {file}");
             let next = format!("on {me}, read that file; to put the changes in force, run: cibadmin --patch --xml-file {file}; in either case, delete it afterwards");
             finding("set-aside", me, CERTAIN_MS, what, next).hidden()
