@@ -103,10 +103,11 @@ fn lints(tally: &mut Tally) {
 /// Runs a sample of simulated clusters. `soak` runs more, and proves that their checkers can fail.
 fn simulated(mut tally: Tally) -> Tally {
     tally.group("simulated clusters");
-    for (runs, twice) in [(4, false), (2, true)] {
+    for (runs, twice, damage) in [(4, false, false), (2, true, true)] {
         let shells = ShellArgs {
             runs,
             twice,
+            damage,
             ..ShellArgs::default()
         };
         tally = simulate::sim_shell(&shells, Simulators::Tested, tally);

@@ -118,6 +118,9 @@ pub struct ShellArgs {
     /// Run one seed and show the daemons' logs.
     #[arg(long)]
     pub show: bool,
+    /// Also flip bits in stored files, zero them and cut them short.
+    #[arg(long)]
+    pub damage: bool,
     /// Let disks lose synced data, and expect that this is detected.
     #[arg(long)]
     pub lying_disks: bool,
@@ -136,6 +139,7 @@ impl Default for ShellArgs {
             seed: 1,
             twice: false,
             show: false,
+            damage: false,
             lying_disks: false,
             lying_switches: false,
             unproven_off: false,
@@ -152,6 +156,7 @@ pub fn sim_shell(args: &ShellArgs, built: Simulators, mut tally: Tally) -> Tally
     for (option, wanted) in [
         ("--twice", args.twice),
         ("--show", args.show),
+        ("--damage", args.damage),
         ("--lying-disks", args.lying_disks),
         ("--lying-switches", args.lying_switches),
         ("--unproven-off", args.unproven_off),

@@ -2,7 +2,7 @@
 //! between two sectors, depending on the seed. If only the process is killed, everything written stays, as in a kernel's page
 //! cache.
 //!
-//! Must never lose or change a byte that was synced.
+//! Must never lose or change a byte that was synced, unless it is told to.
 
 use crmd::machine::SimulatedDisk;
 use rand::{Rng, SeedableRng, rngs::StdRng};
@@ -134,6 +134,14 @@ impl Disk {
         self.platter().lies = true;
     }
 
+    /// Changes what is stored, while no daemon has it open.
+    pub(crate) fn damage<T>(&self, spoil: impl FnOnce(&mut Vec<u8>) -> T) -> T {
+        let mut platter = self.platter();
+        let how = spoil(&mut platter.live);
+        platter.settle();
+        how
+    }
+
     /// Returns the counters.
     #[must_use]
     pub fn counts(&self) -> Counts {
@@ -181,9 +189,23 @@ impl SimulatedDisk for Disk {
         }
         std::mem::take(&mut platter.reserved)
     }
+
+    fn take_out(&self) -> io::Result<Vec<u8>> {
+        let mut platter = self.platter();
+        platter.powered()?;
+        let bytes = std::mem::take(&mut platter.live);
+        platter.settle();
+        Ok(bytes)
+    }
 }
 
 impl Platter {
+    /// Makes what is read now survive a power failure.
+    fn settle(&mut self) {
+        self.pending.clear();
+        self.synced = self.live.clone();
+    }
+
     /// How many writes are lost is drawn once per power failure, so that every kind of loss occurs often.
     fn lose_power(&mut self) {
         self.generation += 1;

@@ -115,6 +115,8 @@ pub struct Harness<'a> {
     pub(crate) count: usize,
     /// Whether the faults begin with a majority that lacks its voters.
     loses_last_voter: bool,
+    /// Whether stored files are damaged.
+    damages: bool,
 }
 
 impl<'a> Harness<'a> {
@@ -162,6 +164,7 @@ impl<'a> Harness<'a> {
             cuts: BTreeSet::new(),
             count,
             loses_last_voter: count > 2 && seed.is_multiple_of(3),
+            damages: false,
         })
     }
 
@@ -170,6 +173,11 @@ impl<'a> Harness<'a> {
         for machine in &self.world.lock().machines {
             machine.disk.lie();
         }
+    }
+
+    /// Adds damage to stored files to the faults, on one machine at a time.
+    pub fn damage_files(&mut self) {
+        self.damages = true;
     }
 
     /// Lets the clients use registers with compare-and-set, and records what they see.
@@ -205,7 +213,10 @@ impl<'a> Harness<'a> {
         while self.now() < stop && !self.is_violated() {
             let pause_ms = self.random.random_range(300..6_000);
             self.for_a_while(Duration::from_millis(pause_ms))?;
-            self.fault();
+            // Another fault may follow at once, before the damage has healed.
+            if !(self.damages && self.damage() && self.random.random_bool(0.6)) {
+                self.fault();
+            }
         }
         if self.is_violated() {
             // After a violation it no longer matters whether the cluster would recover.
@@ -547,6 +558,14 @@ impl<'a> Harness<'a> {
             *world.statistics.entry("unsynced writes torn").or_default() += disk.torn;
             *world.statistics.entry("unsynced writes kept").or_default() += disk.kept;
         }
+        let aside = world
+            .machines
+            .iter()
+            .map(|m| m.base.join("lib/set-aside/raft.damaged"));
+        let healed = aside.filter(|file| file.exists()).count() as u64;
+        world
+            .statistics
+            .extend(self.damages.then_some(("nodes that copied a log", healed)));
         Outcome {
             violations: world.violations.clone(),
             simulated: self.now(),

@@ -5,6 +5,7 @@
 //! Not simulated: the supervisor, the command-line tools, and files other than the Raft log (`cib.xml`, journal, identities).
 //! These are in a real directory that survives every fault, except that a reboot empties the run directory.
 
+mod damage;
 pub mod determinism;
 pub mod disk;
 mod faults;

@@ -50,6 +50,9 @@ struct Arguments {
     /// Run each seed twice and require identical logs.
     #[arg(long)]
     twice: bool,
+    /// Also flip bits in stored files, zero them and cut them short.
+    #[arg(long)]
+    damage: bool,
     /// Let disks lose synced data, too. Succeeds if one of the runs detects it.
     #[arg(long)]
     lying_disks: bool,
@@ -144,12 +147,16 @@ fn in_its_universe(arguments: &Arguments) -> Result<Outcome, String> {
         disable_rules(arguments)?;
     }
     let text = |e: Failure| e.to_string();
-    let harness = Harness::new(arguments.seed, count, std::path::Path::new(".")).map_err(text)?;
+    let mut harness =
+        Harness::new(arguments.seed, count, std::path::Path::new(".")).map_err(text)?;
     if arguments.seed % 8 == 7 {
         harness.world().lock().wires.narrow(NARROW);
     }
     if arguments.histories.is_some() {
         harness.record_history();
+    }
+    if arguments.damage {
+        harness.damage_files();
     }
     if arguments.lying_disks {
         harness.let_disks_lie();
@@ -228,7 +235,8 @@ fn all(arguments: &Arguments) -> ExitCode {
     let broken = arguments.broken();
     for seed in &failed {
         let broken = broken.map(|b| format!(" {b}")).unwrap_or_default();
-        println!("repeat: cargo xtask sim-shell --seed {seed} --show{broken}");
+        let damage = if arguments.damage { " --damage" } else { "" };
+        println!("repeat: cargo xtask sim-shell --seed {seed} --show{damage}{broken}");
     }
     match failed.is_empty() != broken.is_some() {
         true => ExitCode::SUCCESS,
@@ -273,6 +281,7 @@ fn start(arguments: &Arguments, seed: u64) -> std::io::Result<Child> {
         .args(["--child", "--seed", &seed.to_string()])
         .args(["--faults-s", &arguments.faults_s.to_string()]);
     command.args(arguments.broken());
+    command.args(arguments.damage.then_some("--damage"));
     command.args(arguments.early_answers.then_some("--early-answers"));
     if let Some(dir) = &arguments.histories {
         command.arg("--histories").arg(dir);

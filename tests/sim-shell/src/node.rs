@@ -30,6 +30,7 @@ pub(crate) async fn crmd(world: World, own: MachineId) -> turmoil::Result {
             let client = daemon.client();
             if let Some(machine) = world.lock().machines.get_mut(own) {
                 machine.client = Some(client);
+                machine.is_damaged = false;
             }
             let ending = daemon.run().await;
             format!("{ending:?}")
@@ -89,12 +90,14 @@ async fn ended(world: &World, machine: MachineId, program: Program, reason: Stri
     pending().await
 }
 
-/// Reports a failed start as a violation, unless the disk is full or has just lost power.
+/// Reports a failed start as a violation, unless the disk is full or has just lost power, or the node waits for a copy of a
+/// log that was damaged. In the end it has to be back all the same.
 fn judge(world: &World, own: MachineId, error: &StartError) {
     let excused = {
         let world = world.lock();
-        let disk = world.machines.get(own).map(|m| m.disk.clone());
-        disk.is_some_and(|d| d.is_out() || d.is_full())
+        let waits = error.to_string().contains("there is no good copy");
+        let machine = world.machines.get(own);
+        machine.is_some_and(|m| m.disk.is_out() || m.disk.is_full() || m.is_damaged && waits)
     };
     if !excused {
         world.violated(format!("node{} did not start: {error}", own + 1));

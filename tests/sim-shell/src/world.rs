@@ -105,6 +105,8 @@ pub struct Machine {
     pub base: PathBuf,
     /// The disk with the Raft log.
     pub disk: Disk,
+    /// Whether its log was damaged, and crmd has not started since.
+    pub is_damaged: bool,
     /// Whether it has power.
     pub on: bool,
     /// Whether its processes are running or the supervisor will start them. False after all of them were killed.
@@ -249,6 +251,7 @@ impl Machine {
             name,
             config: None,
             disk: Disk::new(random.random()),
+            is_damaged: false,
             on: false,
             alive: false,
             crmd_starts: None,
