@@ -79,7 +79,7 @@ impl Recovery<'_> {
             }
         };
         let store = LogStore::restore(log, disk, copy)?;
-        tracing::warn!("Raft log {path} was replaced with the copy of {from}; nothing is lost");
+        tracing::warn!("Raft log {path} was replaced with the copy of {from}");
         Ok(store)
     }
 

@@ -178,6 +178,8 @@ impl<'a> Harness<'a> {
     /// Adds damage to stored files to the faults, on one machine at a time.
     pub fn damage_files(&mut self) {
         self.damages = true;
+        // After that, the cluster is not whole again before the faults end.
+        self.loses_last_voter = false;
     }
 
     /// Lets the clients use registers with compare-and-set, and records what they see.
