@@ -2,11 +2,11 @@
 
 use crate::{
     raft_control::RaftControl,
-    raft_types::{PeerNode, StoredMembership},
+    raft_types::{Membership, PeerNode, StoredMembership},
     state_machine::Raft,
 };
 use crmd_core::{entry::Member, ids::RaftId};
-use openraft::{ChangeMembers, async_runtime::watch::WatchReceiver};
+use openraft::{ChangeMembers, EntryPayload, Precondition, async_runtime::watch::WatchReceiver};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, PoisonError},
@@ -164,11 +164,15 @@ async fn gather(
 /// Sets the voters, and removes members that are in neither set.
 async fn set(raft: &Raft, wish: &Wish) -> Result<(), String> {
     let present = raft.metrics().borrow_watched().membership_config.clone();
-    if voters_now(raft) != wish.voters || present.get_joint_config().len() > 1 {
-        let voters = ChangeMembers::ReplaceAllVoters(wish.voters.clone());
-        raft.change_membership(voters, true)
-            .await
-            .map_err(|e| e.to_string())?;
+    let nodes = present.nodes().map(|(id, node)| (*id, node.clone()));
+    let (nodes, mut last_membership_log_id) = (BTreeMap::from_iter(nodes), *present.log_id());
+    for sets in steps(present.get_joint_config(), &wish.voters) {
+        let next = Membership::new(sets, nodes.clone()).map_err(|e| e.to_string())?;
+        let unchanged = Precondition::LastMembershipLogId {
+            last_membership_log_id,
+        };
+        let appended = raft.append_membership(next, EntryPayload::Blank, [unchanged]);
+        last_membership_log_id = Some(appended.await.map_err(|e| e.to_string())?.log_id);
     }
     let stays = |id: &RaftId| wish.voters.contains(id) || wish.learners.contains(id);
     let gone: BTreeSet<RaftId> = raft
@@ -185,6 +189,15 @@ async fn set(raft: &Raft, wish: &Wish) -> Result<(), String> {
             .map_err(|e| e.to_string())?;
     }
     Ok(())
+}
+
+/// Returns the memberships that lead to these voters. The old voters have to commit the first, so their logs show that they may
+/// no longer vote (safety.md, 15 and 41). openraft would skip that step where any two majorities overlap, as from two voters to one.
+fn steps(present: &[BTreeSet<RaftId>], voters: &BTreeSet<RaftId>) -> Vec<Vec<BTreeSet<RaftId>>> {
+    let last = present.last().filter(|_| !present.contains(voters));
+    let joint = last.map(|last| vec![last.clone(), voters.clone()]);
+    let end = Some(vec![voters.clone()]).filter(|end| end != present);
+    joint.into_iter().chain(end).collect()
 }
 
 /// Adds `id`; waits for a future voter until it has caught up.
@@ -209,6 +222,17 @@ async fn add(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn every_change_passes_through_both_sets() {
+        let [one, two, three] = [1, 2, 3].map(|count| BTreeSet::from_iter(1..=count));
+        let (pair, joint) = ([two.clone()], [two.clone(), one.clone()]);
+        assert_eq!(steps(&pair, &one), [joint.to_vec(), vec![one.clone()]]);
+        assert_eq!(steps(&joint, &one), [[one.clone()]]);
+        assert_eq!(steps(&joint, &two), [[two.clone()]]);
+        assert_eq!(steps(&joint, &three)[0], [one, three]);
+        assert!(steps(&pair, &two).is_empty());
+    }
 
     #[test]
     fn who_leaves_does_not_wait_for_who_comes() {

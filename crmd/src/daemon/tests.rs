@@ -280,9 +280,31 @@ async fn grow(cluster: &Cluster) -> Vec<Process> {
             other => panic!("{other:?}"),
         }
         daemons.push(Process::start(&config));
+        settled(&daemons, daemons.len()).await;
     }
-    settled(&daemons, 3).await;
     daemons
+}
+
+/// openraft would go from one voter to two, and back, in a single entry. A voter could then lose its vote without having that in
+/// its log, and take its log for complete.
+#[tokio::test]
+async fn the_voters_change_only_with_a_majority_of_the_old_ones() {
+    use openraft::{EntryPayload, RaftLogReader};
+    let cluster = Cluster::new();
+    let mut daemons = grow(&cluster).await;
+    daemons[0].kill();
+    let log = daemons[0].config.paths.state_dir.join("raft.redb");
+    let mut store = LogStore::open(&log, &crate::machine::Disk::Files).unwrap();
+    let entries = store.try_get_log_entries(..).await.unwrap();
+    let voters = Vec::from_iter(entries.iter().filter_map(|entry| match &entry.payload {
+        EntryPayload::Membership(membership) => Some(membership.get_joint_config()),
+        _ => None,
+    }));
+    assert_ne!(voters.first(), voters.last());
+    for pair in voters.windows(2) {
+        let shares_a_set = pair[0].iter().any(|set| pair[1].contains(set));
+        assert!(shares_a_set, "{voters:?}");
+    }
 }
 
 /// Covers tokens, joins, a change from a follower, `kill -9` of the coordinator, another change right after, and
