@@ -8,7 +8,7 @@ mod choice;
 use crate::{
     join,
     log_store::{Disk, LogCopy, LogStore, OpenError, Terms},
-    raft_net,
+    raft_net, set_aside,
     wire::Wire,
 };
 use choice::{Lack, Standing};
@@ -78,7 +78,7 @@ impl Recovery<'_> {
                 Err(_) => sleep(PAUSE).await,
             }
         };
-        let store = LogStore::restore(log, disk, copy)?;
+        let store = LogStore::restore(log, &set_aside::place_for_damaged(log), disk, copy)?;
         tracing::warn!("Raft log {path} was replaced with the copy of {from}");
         Ok(store)
     }

@@ -49,11 +49,10 @@ pub(crate) fn save(
 }
 
 /// Returns where a damaged log is to be kept. Only the first and the latest are, or a failing disk would fill itself.
-pub(crate) fn place_for_damaged(log: &Path) -> Result<PathBuf, FileError> {
+pub(crate) fn place_for_damaged(log: &Path) -> PathBuf {
     let dir = beside(log);
-    durable::create_dir(&dir, 0o700)?;
     let [first, latest] = ["raft", "raft-again"].map(|name| dir.join(name).with_extension(DAMAGED));
-    Ok(if first.exists() { latest } else { first })
+    if first.exists() { latest } else { first }
 }
 
 /// Tells the core of the patches until none is left. New ones are only saved while the daemon restarts.

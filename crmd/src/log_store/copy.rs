@@ -9,7 +9,6 @@ use super::{
 use crate::{
     raft_forms::{self as forms, HasForm},
     raft_types::{LogEntry, LogId, NOBODY, Snapshot, SnapshotMeta, Vote},
-    set_aside,
 };
 use crmd_core::{
     ids::{RaftId, Term},
@@ -181,17 +180,21 @@ impl LogStore {
         })
     }
 
-    /// Keeps the damaged log at `path` aside, and opens a new one with this content. If that is interrupted, the log is empty
+    /// Moves the damaged log at `path` to `aside`, and opens a new one with this content. If that is interrupted, the log is empty
     /// beside its terms, and so still counts as damaged.
     ///
     /// # Errors
     /// The disk reports one.
-    pub(crate) fn restore(path: &Path, disk: &Disk, copy: LogCopy) -> Result<Self, OpenError> {
+    pub(crate) fn restore(
+        path: &Path,
+        aside: &Path,
+        disk: &Disk,
+        copy: LogCopy,
+    ) -> Result<Self, OpenError> {
         let write = || -> Result<(), redb::Error> {
             let whole = copy.into_whole()?;
             terms::create(path)?;
-            let aside = set_aside::place_for_damaged(path).map_err(|error| error.source)?;
-            disk.move_away(path, &aside)?;
+            disk.move_away(path, aside)?;
             // Whichever history the damaged log had, it is gone.
             distrust::trust(path)?;
             Self::writer(path, disk, Default::default())?.fill(whole)

@@ -11,7 +11,7 @@ use std::{
     thread::sleep,
     time::{Duration, Instant},
 };
-use transport::lock::PATIENCE;
+use transport::{durable, lock::PATIENCE};
 
 /// Where the log is stored.
 #[derive(Clone, Debug)]
@@ -54,6 +54,9 @@ pub trait SimulatedDisk: Debug + Send + Sync {
 impl Disk {
     /// Moves the log at `path` to a file. An empty one takes its place.
     pub(super) fn move_away(&self, path: &Path, to: &Path) -> io::Result<()> {
+        if let Some(folder) = to.parent() {
+            durable::create_dir(folder, 0o700).map_err(|error| error.source)?;
+        }
         match self {
             Self::Files => {
                 fs::rename(path, to)?;
