@@ -67,6 +67,10 @@ fn prepare(cluster: &Cluster, node: &Guest) -> Result {
     node.install(&cluster.debs.new)?;
     // By default, pcsd starts ten processes, which takes an emulated processor minutes.
     node.ask("echo PCSD_WORKER_COUNT=1 >>/etc/default/pcsd")?;
+    // It also answers later than pcs waits, and `cluster setup` has no option for that.
+    node.ask(
+        "echo 'default_request_timeout = 600' >>/usr/lib/python3/dist-packages/pcs/settings.py",
+    )?;
     let drop_in = "/etc/systemd/system/pcsd.service.d/slow.conf";
     node.ask(&format!(
         "printf '[Service]\\nTimeoutStartSec=600\\n' | install -D -m 644 /dev/stdin {drop_in}"
@@ -75,10 +79,7 @@ fn prepare(cluster: &Cluster, node: &Guest) -> Result {
 }
 
 fn pcs(cluster: &Cluster, words: &str) -> Result {
-    // An emulated pcsd takes longer than pcs waits.
-    let talks = words.starts_with("cluster") && !words.starts_with("cluster setup");
-    let patience = if talks { " --request-timeout=600" } else { "" };
-    cluster.alpha().types(&format!("pcs {words}{patience}"))
+    cluster.alpha().types(&format!("pcs {words}"))
 }
 
 fn set_up(cluster: &Cluster) -> Result {
