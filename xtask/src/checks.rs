@@ -103,7 +103,7 @@ fn lints(tally: &mut Tally) {
 /// Runs a sample of simulated clusters. `soak` runs more, and proves that their checkers can fail.
 fn simulated(mut tally: Tally) -> Tally {
     tally.group("simulated clusters");
-    for (runs, twice, damage) in [(4, false, false), (2, true, true)] {
+    for (runs, twice, damage) in [(4, false, false), (2, true, false), (1, false, true)] {
         let shells = ShellArgs {
             runs,
             twice,
