@@ -19,7 +19,8 @@ pub(super) fn judge(
     confirmed: u64,
 ) -> Result<(), String> {
     let listed = list.nodes.iter().find(|listed| listed.has(from));
-    if !listed.is_some_and(|it| it.name.as_ref().is_none_or(|name| name == node)) {
+    let is_listed = listed.is_some_and(|it| it.name.as_ref().is_none_or(|name| name == node));
+    if !is_listed {
         return Err(format!("its corosync.conf has no node '{node}' at {from}"));
     }
     match members.members.get(node) {
