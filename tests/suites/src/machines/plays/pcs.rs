@@ -19,7 +19,9 @@ pub(in crate::machines) fn play(stage: &mut Stage) -> Result<Expected> {
         let (name, pairs) = (node.name, pairs.join(" "));
         pcs(
             cluster,
-            &format!("stonith create fence-{name} fence_ipmilan {pairs} op monitor timeout=180s"),
+            &format!(
+                "stonith create fence-{name} fence_ipmilan {pairs} op monitor timeout=180s start timeout=180s"
+            ),
         )?;
     }
     let (address, times) = (
