@@ -307,8 +307,11 @@ impl Lead<'_> {
             Purpose::Intent(intent) => self.intent_failed(&intent, error),
             Purpose::Result(intent) => self.c.fencing.result_failed(self.local, &intent),
             Purpose::Join(node) => {
-                let origin = self.c.work.joining.remove(&node);
-                if let (Some(origin), false) = (origin, lost) {
+                let Some(origin) = self.c.work.joining.remove(&node) else {
+                    return;
+                };
+                self.forget_accepted(&origin.request_id);
+                if !lost {
                     self.reply(&origin, refused(RefusalKind::NoQuorum, text));
                 }
             }

@@ -7,7 +7,7 @@ use crmd_core::{
     command::Command,
     entry::{Entry, Keys, Member, Ports},
     ids::{Life, Now},
-    input::Input,
+    input::{Input, ProposeError},
     record::RecordKind,
     request::{CibChange, RefusalKind, Request, Response},
     settings::Settings,
@@ -25,6 +25,8 @@ struct Founder {
     index: u64,
     clients: u64,
     now: Now,
+    /// The log takes nothing, as when the leader has not heard from a quorum for a moment.
+    lacks_lease: bool,
 }
 
 impl Founder {
@@ -49,6 +51,7 @@ impl Founder {
             index: 0,
             clients: 0,
             now: NOW,
+            lacks_lease: false,
         };
         let (term, leader) = (1, Some("a".into()));
         let (voters, learners) = (vec![[1].into()], [].into());
@@ -64,6 +67,11 @@ impl Founder {
         self.node.handle(self.now, input);
         while let Some(command) = self.node.poll_command() {
             match command {
+                Command::Propose { proposal, .. } if self.lacks_lease => {
+                    let result = Err(ProposeError::NotLeader(None));
+                    self.node
+                        .handle(self.now, Input::Proposed { proposal, result });
+                }
                 Command::Propose { proposal, entry } => {
                     self.commit(entry);
                     let result = Ok(self.index);
@@ -99,15 +107,7 @@ impl Founder {
     }
 
     fn join(&mut self, node: &str, digest: &str, key: &str) -> Result<u64, RefusalKind> {
-        let answer = self.ask(Request::Join {
-            digest: digest.to_owned(),
-            key: key.to_owned(),
-            node: node.into(),
-            addresses: vec!["192.0.2.2".to_owned()],
-            ports: Ports::default(),
-            witness: false,
-        });
-        match answer {
+        match self.ask(joining(node, digest, key)) {
             Response::Joined { member, .. } => Ok(member.raft_id),
             Response::Refused(refusal) => Err(refusal.kind),
             other => panic!("{other:?}"),
@@ -122,6 +122,36 @@ impl Founder {
     fn key(&self, node: &str) -> Option<&str> {
         self.node.replicated().keys.get(node).map(String::as_str)
     }
+}
+
+fn joining(node: &str, digest: &str, key: &str) -> Request {
+    Request::Join {
+        digest: digest.to_owned(),
+        key: key.to_owned(),
+        node: node.into(),
+        addresses: vec!["192.0.2.2".to_owned()],
+        ports: Ports::default(),
+        witness: false,
+    }
+}
+
+#[test]
+fn a_join_that_the_log_has_not_taken_is_tried_again() {
+    let mut a = Founder::new();
+    a.token("t1");
+    a.lacks_lease = true;
+    let (client, request) = (100, joining("b", "t1", "key"));
+    assert_eq!(a.give(Input::Client { client, request }), None);
+    a.lacks_lease = false;
+    let answer = (0..100).find_map(|_| {
+        a.now.mono_ms += 100;
+        a.give(Input::Tick)
+    });
+    assert!(
+        matches!(answer, Some(Response::Joined { .. })),
+        "{answer:?}"
+    );
+    assert_eq!(a.key("b"), Some("key"));
 }
 
 #[test]
