@@ -275,6 +275,28 @@ impl Store {
         self.fall_back(Finding::Damaged { file, reason })
     }
 
+    /// Returns the document and its older versions in any order, and a finding in the place of each damaged one.
+    ///
+    /// While another process saves, the files that it is replacing can seem damaged for a moment.
+    pub fn versions(&self) -> Vec<Result<Element, Finding>> {
+        let older = self.older_numbers().into_iter().map(|n| self.older_path(n));
+        let version = |file: PathBuf| {
+            let reason = match read(&file) {
+                Ok(Found::Good(document) | Found::WithoutDigest(document)) => {
+                    return Some(Ok(document));
+                }
+                Ok(Found::Missing) => return None,
+                Ok(Found::Damaged(reason)) => reason,
+                Err(error) => error.to_string(),
+            };
+            Some(Err(Finding::Damaged { file, reason }))
+        };
+        older
+            .chain([self.document_path()])
+            .filter_map(version)
+            .collect()
+    }
+
     fn fall_back(&self, first: Finding) -> Result<Loaded, StoreError> {
         let mut findings = vec![first];
         let newest = self.newest_older(&mut findings);

@@ -450,3 +450,27 @@ fn the_notes_of_an_agent_do_not_bury_a_persons_change() {
     let configuration = cluster.run("cibadmin --query --scope configuration");
     assert!(!configuration.contains("second") && configuration.contains(r#"value="24""#));
 }
+
+#[test]
+#[ignore = "needs a lab"]
+fn a_rollback_neither_spreads_a_damaged_version_nor_skips_it() {
+    let Some(lab) = frail_lab() else {
+        return;
+    };
+    let says = |node, line: &str, code, words| expect(&lab, node, line, code, words);
+    for disk in ["sda1", "sdb1", "sdd1"] {
+        says("alpha", &format!("crm_attribute -n disk -v {disk}"), 0, "");
+        wait_until_saved(&lab, disk);
+    }
+    let flip = "sed -i s/sdb1/sdc1/ /run/node/root/var/lib/systole/cib-*.raw";
+    says("alpha", flip, 0, "");
+    says("alpha", "systole config rollback", 74, "on another node");
+    says("alpha", "crm_attribute -n disk -G", 0, "sdd1");
+    let listed = says(
+        "alpha",
+        "systole config rollback --list",
+        0,
+        ".raw is not used",
+    );
+    assert!(!listed.contains("sdc1"), "{listed}");
+}

@@ -2,14 +2,17 @@
 
 use super::change::{self, Change, Consent, Origin, Reach};
 use crate::{compare::survey, report::Report};
-use cib::{Element, Version, marks};
-use clap::Args;
-use client::{
-    Failure, exit,
-    source::{self, Source},
+use cib::{
+    Element, Version, marks,
+    store::{Finding, Store},
 };
+use clap::Args;
+use client::{Failure, exit, source::Source};
 use serde_json::json;
-use std::{cmp::Reverse, fs, io, path::Path};
+use std::{cmp::Reverse, fs, io, path::Path, thread, time::Duration};
+
+/// The time that the daemon is given to replace a file and then its digest.
+const SAVING: Duration = Duration::from_millis(50);
 
 #[derive(Debug, Args)]
 pub(super) struct Rollback {
@@ -29,7 +32,10 @@ impl Rollback {
         let mut source = Source::from_environment()?;
         let dir = source.live()?.config().paths.state_dir.clone();
         let present = source.document()?;
-        let earlier = stored(&dir, &present)?;
+        let (earlier, damage) = stored(&dir, &present)?;
+        for finding in &damage {
+            report.line(&format!("{finding}."));
+        }
         if self.list {
             list(&present, &earlier, report);
             return Ok(exit::OK);
@@ -53,6 +59,13 @@ impl Rollback {
                 "this node has no earlier version {which}; another node may\nTo see what it has: systole config rollback --list"
             )));
         };
+        if self.to.is_none() && !damage.is_empty() && has_gap_after(old, &present, &earlier) {
+            return Err(Failure::new(
+                exit::IO,
+                "nothing was changed, because the version before the last change may be in a damaged file: run this command on \
+                 another node, or choose a version with --list and --to",
+            ));
+        }
         if self.to.is_none() && between(&present, old, reach).is_empty() {
             let further = earlier
                 .iter()
@@ -82,11 +95,18 @@ fn at<'e>(version: &str, present: &Element, earlier: &'e [Element]) -> Option<&'
     (number(old) == wanted || wanted < number(next) && marks::are_alike(old, next)).then_some(old)
 }
 
+/// Whether this node lacks the version that came right after `old`.
+fn has_gap_after(old: &Element, present: &Element, earlier: &[Element]) -> bool {
+    let (admin_epoch, epoch) = number(old);
+    let next = (admin_epoch, epoch.saturating_add(1));
+    !earlier.iter().chain([present]).any(|v| number(v) == next)
+}
+
 /// Whether the configuration is still that of a version, but for what agents and drills have written since.
 pub(super) fn is_unchanged_since(version: &str, source: &mut Source) -> bool {
     let mut is_unchanged = || {
         let present = source.document().ok()?;
-        let earlier = stored(&source.live().ok()?.config().paths.state_dir, &present).ok()?;
+        let (earlier, _) = stored(&source.live().ok()?.config().paths.state_dir, &present).ok()?;
         Some(marks::are_alike(at(version, &present, &earlier)?, &present))
     };
     is_unchanged().unwrap_or(false)
@@ -132,7 +152,7 @@ pub(super) fn original_of(
     if is_it(present) {
         return present.child("configuration").cloned();
     }
-    let earlier = stored(&source.live().ok()?.config().paths.state_dir, present).ok()?;
+    let (earlier, _) = stored(&source.live().ok()?.config().paths.state_dir, present).ok()?;
     earlier
         .into_iter()
         .find(is_it)?
@@ -140,9 +160,9 @@ pub(super) fn original_of(
         .cloned()
 }
 
-/// The versions before the present one, newest first.
-fn stored(dir: &Path, present: &Element) -> Result<Vec<Element>, Failure> {
-    let entries = fs::read_dir(dir).map_err(|error| {
+/// The versions before the present one, newest first, and the damaged files among them.
+fn stored(dir: &Path, present: &Element) -> Result<(Vec<Element>, Vec<Finding>), Failure> {
+    fs::read_dir(dir).map_err(|error| {
         let code = match error.kind() {
             io::ErrorKind::PermissionDenied => exit::INSUFFICIENT_PRIVILEGE,
             _ => exit::IO,
@@ -153,13 +173,19 @@ fn stored(dir: &Path, present: &Element) -> Result<Vec<Element>, Failure> {
         );
         Failure::new(code, text)
     })?;
-    // `cib.xml` is written a moment after a change.
-    let is_version =
-        |name: &str| name == "cib.xml" || name.starts_with("cib-") && name.ends_with(".raw");
-    let files = entries.flatten();
-    let files = files.filter(|entry| entry.file_name().to_str().is_some_and(is_version));
-    let mut all: Vec<Element> = files
-        .filter_map(|entry| source::read_file(&entry.path()).ok())
+    let store = Store::new(dir);
+    let mut versions = store.versions();
+    if versions.iter().any(Result::is_err) {
+        thread::sleep(SAVING);
+        versions = store.versions();
+    }
+    let damage = versions
+        .iter()
+        .filter_map(|v| v.as_ref().err().cloned())
+        .collect();
+    let mut all: Vec<Element> = versions
+        .into_iter()
+        .flatten()
         .filter(|old| number(old) < number(present) && old.child("configuration").is_some())
         .collect();
     for old in &mut all {
@@ -167,7 +193,7 @@ fn stored(dir: &Path, present: &Element) -> Result<Vec<Element>, Failure> {
     }
     all.sort_by_key(|old| Reverse(number(old)));
     all.dedup_by_key(|old| number(old));
-    Ok(all)
+    Ok((all, damage))
 }
 
 fn heading(document: &Element) -> String {
