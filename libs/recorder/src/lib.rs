@@ -8,6 +8,7 @@
 
 pub mod causes;
 mod change;
+mod checksum;
 mod compat;
 mod deed;
 pub mod event;

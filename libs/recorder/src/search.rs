@@ -92,8 +92,9 @@ pub struct Findings {
 /// # Errors
 /// The directory cannot be read.
 pub fn find(directory: &Path, query: &Query) -> Result<Findings, ReadError> {
-    let (mut open, mut sealed) = segment::snapshot(directory)?;
-    let (mut damaged, mut steps_ms) = (Vec::new(), Vec::new());
+    let (open, mut sealed) = segment::snapshot(directory)?;
+    let mut damaged = Vec::from_iter(open.damaged_file(directory));
+    let (mut open, mut steps_ms) = (open.lines, Vec::new());
     if let Some(from_ms) = reach_of_steps(&open, &sealed, query) {
         // Which lines are of the period is known only after all that may be have been converted together.
         let (mut all, mut lines) = (Vec::new(), Vec::new());

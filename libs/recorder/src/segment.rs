@@ -1,7 +1,7 @@
 //! The files of a record. New lines go into `open`. When that is full it is sealed: `NUMBER.lz4` has one line of JSON that says
 //! what is in it, then the compressed lines.
 
-use crate::{ReadError, line, steps, store::Holdings};
+use crate::{ReadError, checksum, line, steps, store::Holdings};
 use serde::{Deserialize, Serialize};
 use std::{
     fs::{self, File, OpenOptions},
@@ -13,6 +13,12 @@ use std::{
 /// The file that is being written.
 pub(crate) const OPEN: &str = "open";
 
+/// A file that gets its name once it is complete.
+pub(crate) const NEW: &str = "new";
+
+/// A copy of the open file from when it was found damaged. Readers report it until a person deletes it.
+pub(crate) const DAMAGED: &str = "open.damaged";
+
 /// LZ4 cannot compress more than this, so a header that claims more is damaged.
 const BEST_RATIO: usize = 255;
 
@@ -23,6 +29,8 @@ pub(crate) struct Header {
     pub(crate) to_ms: i64,
     /// The size of its lines.
     bytes: usize,
+    /// The CRC-32 of its compressed lines; release 0.2.0 has none.
+    crc: Option<u32>,
     pub(crate) holdings: Holdings,
     /// When its lines say that the clock was set, and by how much.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -44,10 +52,12 @@ pub(crate) struct Segment {
 impl Segment {
     /// Writes the file completely or not at all.
     pub(crate) fn write(directory: &Path, number: u64, lines: &[u8]) -> io::Result<Self> {
+        let packed = lz4_flex::compress(lines);
         let mut header = Header {
             from_ms: i64::MAX,
             to_ms: i64::MIN,
             bytes: lines.len(),
+            crc: Some(crc32fast::hash(&packed)),
             holdings: Holdings::default(),
             steps_ms: steps_ms(lines).collect(),
         };
@@ -56,11 +66,10 @@ impl Segment {
             header.to_ms = header.to_ms.max(line.at_ms);
             header.holdings.note(line.tape, line.number);
         }
-        let mut content = serde_json::to_vec(&header)?;
-        content.push(b'\n');
-        content.extend(lz4_flex::compress(lines));
+        let mut content = checksum::add_to_header(&serde_json::to_vec(&header)?);
+        content.extend(packed);
         let (new, path) = (
-            directory.join("new"),
+            directory.join(NEW),
             directory.join(format!("{number:08}.lz4")),
         );
         let mut file = private().write(true).truncate(true).open(&new)?;
@@ -80,7 +89,9 @@ impl Segment {
             path,
             number,
             file_bytes,
-            header: serde_json::from_slice(&first).ok(),
+            header: serde_json::from_slice(&first)
+                .ok()
+                .filter(|_| checksum::is_header_whole(&first)),
             header_bytes: first.len() as u64,
         })
     }
@@ -103,7 +114,13 @@ impl Segment {
         let mut packed = Vec::new();
         file.seek(SeekFrom::Start(self.header_bytes))?;
         file.read_to_end(&mut packed)?;
-        let bytes = self.header.as_ref().map(|header| header.bytes);
+        let matches =
+            |header: &&Header| header.crc.is_none_or(|crc| crc == crc32fast::hash(&packed));
+        let bytes = self
+            .header
+            .as_ref()
+            .filter(matches)
+            .map(|header| header.bytes);
         let bytes = bytes.filter(|bytes| bytes / BEST_RATIO <= packed.len());
         lines.resize(bytes.ok_or(io::ErrorKind::InvalidData)?, 0);
         match lz4_flex::decompress_into(&packed, lines) {
@@ -145,16 +162,32 @@ pub(crate) fn list(directory: &Path) -> io::Result<Vec<Segment>> {
 }
 
 /// The lines that are not sealed yet.
-pub(crate) fn open_lines(directory: &Path) -> io::Result<Vec<u8>> {
-    match fs::read(directory.join(OPEN)) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
-        lines => lines,
+pub(crate) struct Open {
+    pub(crate) lines: Vec<u8>,
+    /// Whether the file has damaged lines too.
+    pub(crate) is_damaged: bool,
+}
+
+impl Open {
+    pub(crate) fn read(directory: &Path) -> io::Result<Self> {
+        let stored = match fs::read(directory.join(OPEN)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
+            stored => stored?,
+        };
+        let (lines, is_damaged) = checksum::check_lines(&stored);
+        Ok(Self { lines, is_damaged })
+    }
+
+    /// Returns the file with the lines that were lost to damage, now or before the daemon started.
+    pub(crate) fn damaged_file(&self, directory: &Path) -> Option<PathBuf> {
+        let file = directory.join(if self.is_damaged { OPEN } else { DAMAGED });
+        file.exists().then_some(file)
     }
 }
 
 /// Everything, for a reader. The open lines come first, so that if they are sealed meanwhile they are found twice, not missed.
-pub(crate) fn snapshot(directory: &Path) -> Result<(Vec<u8>, Vec<Segment>), ReadError> {
-    let read = || Ok((open_lines(directory)?, list(directory)?));
+pub(crate) fn snapshot(directory: &Path) -> Result<(Open, Vec<Segment>), ReadError> {
+    let read = || Ok((Open::read(directory)?, list(directory)?));
     read().map_err(|source| ReadError::File {
         path: directory.to_owned(),
         source,

@@ -165,7 +165,10 @@ impl Files {
 /// The directory cannot be read, or that state is not in it.
 pub fn at(directory: &Path, at_ms: i64) -> Result<Moment, ReadError> {
     let (open, sealed) = segment::snapshot(directory)?;
-    let files = Files { open, sealed };
+    let files = Files {
+        open: open.lines,
+        sealed,
+    };
     let marks = files.marks();
     let wholes = marks.values().flat_map(BTreeMap::values);
     let oldest_ms = wholes.filter(|m| m.is_whole).map(|m| m.at_ms).min();

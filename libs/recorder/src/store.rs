@@ -5,10 +5,11 @@
 
 pub use crate::compat::write_event;
 use crate::{
+    checksum,
     compat::AnyEvent,
     event::{Details, Occurrence, Operation, What},
     line::{self, Kind, Line},
-    segment::{self, OPEN, Segment},
+    segment::{self, DAMAGED, NEW, OPEN, Open, Segment},
 };
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -106,14 +107,16 @@ pub struct Store {
     sealed: VecDeque<Segment>,
     holdings: Holdings,
     file: File,
-    /// The content of the open file.
+    /// The size of the open file, which has checksums too.
+    file_bytes: u64,
+    /// The entries of the open file.
     open: Vec<u8>,
     /// For each tape, the number and the place of its lines in `open`.
     places: BTreeMap<String, Vec<(u64, Range<usize>)>>,
 }
 
 impl Store {
-    /// Opens or creates the store. What a crash has left of a last line is dropped.
+    /// Opens or creates the store. What a crash has left of a last line is dropped, and so are damaged lines.
     ///
     /// # Errors
     /// The directory cannot be read or written.
@@ -125,19 +128,25 @@ impl Store {
         for header in sealed.iter().filter_map(|segment| segment.header.as_ref()) {
             holdings.merge(&header.holdings);
         }
-        let mut left = segment::open_lines(directory)?;
-        left.truncate(memchr::memchr(0, &left).unwrap_or(left.len()));
+        let left = Open::read(directory)?;
+        if left.is_damaged {
+            fs::copy(directory.join(OPEN), directory.join(DAMAGED))?;
+        }
         let mut store = Self {
             directory: directory.to_owned(),
             limit_bytes,
             sealed: sealed.into(),
             holdings,
-            file: segment::private().write(true).open(directory.join(OPEN))?,
+            file: segment::private().write(true).open(directory.join(NEW))?,
+            file_bytes: 0,
             open: Vec::new(),
             places: BTreeMap::new(),
         };
-        store.add(&left)?;
-        store.file.set_len(store.open.len() as u64)?;
+        // The checksums make the file of an earlier release longer, and a full disk must not cost its lines.
+        store.file.set_len(0)?;
+        store.add(&left.lines)?;
+        store.sync()?;
+        fs::rename(directory.join(NEW), directory.join(OPEN))?;
         Ok(store)
     }
 
@@ -168,12 +177,14 @@ impl Store {
         let is_new = |line: &Line<'_>| line.number > self.holdings.last(line.tape);
         let new: Vec<Line<'_>> = line::all(lines).filter(is_new).collect();
         let text = new.iter().map(|l| l.text).collect::<Vec<_>>().concat();
-        let mut end = self.open.len();
-        if let Err(error) = self.file.write_all_at(&text, end as u64) {
+        let stored = checksum::add_to_lines(&text);
+        if let Err(error) = self.file.write_all_at(&stored, self.file_bytes) {
             // If this fails too, the next lines overwrite the rest.
-            let _ = self.file.set_len(end as u64);
+            let _ = self.file.set_len(self.file_bytes);
             return Err(error);
         }
+        self.file_bytes += stored.len() as u64;
+        let mut end = self.open.len();
         self.open.extend(text);
         for line in new {
             let place = end..end + line.text.len();
@@ -241,6 +252,7 @@ impl Store {
         let number = self.sealed.back().map_or(0, |last| last.number + 1);
         let segment = Segment::write(&self.directory, number, &self.open)?;
         self.sealed.push_back(segment);
+        self.file_bytes = 0;
         self.open.clear();
         self.places.clear();
         self.file.set_len(0)?;

@@ -334,3 +334,51 @@ fn deeds_are_found_without_the_changes_around_them() {
     assert_eq!(Vec::from_iter(found.iter().map(|e| e.at_ms)), [2, 3]);
     assert!(found.iter().all(|e| e.details.deed == details.deed));
 }
+
+#[test]
+fn a_flipped_bit_is_neither_shown_nor_passed_on() {
+    let dir = tempfile::tempdir().unwrap();
+    let open = || Store::open(dir.path(), 1_024).unwrap();
+    let offered = || {
+        let lines = open().missing(&Default::default(), |_| true, usize::MAX);
+        String::from_utf8_lossy(&lines).into_owned()
+    };
+    let found = || search::events(dir.path(), &Query::since(0)).unwrap();
+    write(&mut open(), "alpha/1", 1..=5);
+    let (true_lines, true_events) = (offered(), found().events);
+    assert_eq!(true_events.len(), 5);
+    let files = ["open", "00000000.lz4"].map(|name| dir.path().join(name));
+    let whole = files.each_ref().map(|file| fs::read(file).unwrap());
+    for (file, bytes) in files.iter().zip(&whole) {
+        // This reaches every byte, and every place within a byte.
+        for bit in (0..8 * bytes.len()).step_by(7) {
+            let mut damaged = bytes.clone();
+            damaged[bit / 8] ^= 1 << (bit % 8);
+            fs::write(file, damaged).unwrap();
+            let shown = found();
+            assert!(
+                shown.events.iter().all(|e| true_events.contains(e)),
+                "bit {bit}"
+            );
+            assert!(
+                shown.events == true_events || !shown.damaged.is_empty(),
+                "bit {bit}"
+            );
+            assert!(
+                offered().lines().all(|l| true_lines.contains(l)),
+                "bit {bit}"
+            );
+            assert!(open().holdings().last("alpha/1") <= 5, "bit {bit}");
+            assert_eq!(
+                found().damaged.len(),
+                shown.damaged.len(),
+                "a restart hides nothing"
+            );
+            let _ = fs::remove_file(dir.path().join("open.damaged"));
+            files
+                .iter()
+                .zip(&whole)
+                .for_each(|(f, b)| fs::write(f, b).unwrap());
+        }
+    }
+}
