@@ -184,6 +184,7 @@ impl Daemon {
             events,
             members,
         };
+        transport::members::check_own_id(config, start.identity.named())?;
         start.run(node, queue, lock).await
     }
 
@@ -781,9 +782,9 @@ impl Start<'_> {
 }
 
 fn mark(path: &Path, text: &str) -> Result<(), StartError> {
-    std::fs::write(path, text).map_err(|source| StartError::File {
-        path: path.to_owned(),
-        source,
+    transport::durable::write(path, text.as_bytes(), 0o644).map_err(|error| StartError::File {
+        path: error.path,
+        source: error.source,
     })
 }
 

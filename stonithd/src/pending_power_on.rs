@@ -10,7 +10,7 @@ use std::{
     path::{Path, PathBuf},
     time::{Duration, SystemTime},
 };
-use transport::{config::Paths, durable};
+use transport::{checked, config::Paths};
 
 const FILE: &str = "stonithd.owed";
 
@@ -86,7 +86,7 @@ impl LeftOff {
 
 fn read(path: &Path) -> Option<LeftOff> {
     let at = fs::metadata(path).ok()?.modified().ok()?;
-    let text = fs::read_to_string(path).ok()?;
+    let text = String::from_utf8(checked::read(path).ok()?).ok()?;
     let lines = text.lines().map(str::to_owned).collect();
     Some(LeftOff { lines, at })
 }
@@ -104,8 +104,8 @@ fn replace_at_once(path: &Path, text: &str) {
 
 fn replace_durably(path: &Path, text: &str) {
     let written = match text {
-        "" => durable::remove(path),
-        text => durable::write(path, text.as_bytes(), 0o640),
+        "" => checked::remove(path),
+        text => checked::write(path, text.as_bytes(), 0o640),
     };
     written.unwrap_or_else(|error| discard(path, &error.source));
 }
@@ -149,5 +149,22 @@ mod tests {
         assert!(pending.read().is_none());
         DISK.run(|| ()).await.unwrap();
         assert!(!pending.on_disk.exists());
+    }
+
+    #[test]
+    fn a_flipped_bit_switches_no_other_node_on() {
+        let [run, state] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let paths = Paths {
+            run_dir: run.path().into(),
+            state_dir: state.path().into(),
+            ..Paths::default()
+        };
+        let pending = PendingPowerOn::new(&paths, None);
+        pending.write(&["n2".to_owned()].into());
+        fs::remove_file(&pending.in_memory).unwrap();
+        fs::write(&pending.on_disk, "n3\n").unwrap();
+        assert_eq!(pending.read().unwrap().lines, ["n2"]);
+        pending.write(&BTreeSet::new());
+        assert_eq!(fs::read_dir(state.path()).unwrap().count(), 0);
     }
 }

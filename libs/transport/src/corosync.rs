@@ -16,6 +16,7 @@ pub use list::{Listed, NodeList};
 pub use question::{Reply, ask};
 
 use crate::{
+    checked,
     config::Paths,
     durable::{self, FileError},
     lock::{self, Lock, LockError},
@@ -113,13 +114,13 @@ impl Files {
     /// The kernel refuses.
     pub fn confirm(&self, members: &List) -> Result<(), FileError> {
         let text = format!("{}\n", members.removals());
-        durable::write(&self.confirmation(), text.as_bytes(), 0o600)
+        checked::write(&self.confirmation(), text.as_bytes(), 0o600)
     }
 
     /// Returns how many members had been removed when the node list was last confirmed.
     fn confirmed(&self) -> u64 {
-        let text = fs::read_to_string(self.confirmation()).unwrap_or_default();
-        text.trim().parse().unwrap_or(0)
+        let text = checked::read(&self.confirmation()).unwrap_or_default();
+        String::from_utf8_lossy(&text).trim().parse().unwrap_or(0)
     }
 
     fn confirmation(&self) -> PathBuf {
@@ -188,5 +189,24 @@ mod tests {
             Some("/lab/etc/corosync/authkey".into())
         );
         assert_eq!(key("/srv/second-node"), None);
+    }
+
+    #[test]
+    fn damage_confirms_no_later_removal() {
+        let root = tempfile::tempdir().unwrap();
+        let paths = Paths {
+            state_dir: below(root.path(), &Paths::default().state_dir),
+            ..Paths::default()
+        };
+        fs::create_dir_all(&paths.state_dir).unwrap();
+        let files = Files::of(&paths).unwrap();
+        let members = List {
+            last_raft_id: 2,
+            ..List::default()
+        };
+        files.confirm(&members).unwrap();
+        crate::checked::tests::after_each_damage(&files.confirmation(), || {
+            assert_eq!(files.confirmed(), 2);
+        });
     }
 }

@@ -26,7 +26,7 @@ pub enum FormatError {
     /// A later version has written the data.
     #[error(
         "{}: this node's data has format {found}, and this version of Systole reads formats 1 to {LATEST}: install the version \
-         that ran here last, or a later one; nothing was changed",
+         that ran here last, or a later one; nothing was changed. If no later version has ever run here, the file is damaged: delete it",
         path.display()
     )]
     Later {

@@ -30,7 +30,7 @@ use crate::{
     checked,
     config::{Config, Ports},
     corosync::Files,
-    identity::Named,
+    identity::{IdentityError, Named, files},
 };
 use serde::{Deserialize, Serialize};
 use std::{
@@ -173,6 +173,28 @@ impl List {
     fn shows(&self, named: &Named) -> bool {
         let member = self.members.get(&named.node);
         member.is_some_and(|m| m.shows(named))
+    }
+}
+
+/// Checks the Raft id in this node's settings, which have no checksum, against its certificate or else the saved list.
+///
+/// # Errors
+/// They differ, so this node would vote in the place of another.
+pub fn check_own_id(config: &Config, own: &Named) -> Result<(), IdentityError> {
+    let saved = || {
+        let member = List::saved(config).ok()?.members.remove(&own.node)?;
+        (member.key? == own.key).then_some(member.raft_id)
+    };
+    let configured = config.node.raft_id;
+    match own.raft_id.or_else(saved) {
+        Some(id) if id != configured => Err(IdentityError::Unusable {
+            path: config.paths.identity_dir.join(files::NODE_CERTIFICATE),
+            reason: format!(
+                "belongs to member {id}, but systole.toml has raft_id = {configured}: set raft_id = {id} under [node], and \
+                 check that file for other damage"
+            ),
+        }),
+        _ => Ok(()),
     }
 }
 

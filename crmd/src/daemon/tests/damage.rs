@@ -77,3 +77,25 @@ async fn a_node_that_has_forgotten_a_change_makes_no_majority_with_one_that_neve
         assert!(daemon.document().await.contains("options-precious"));
     }
 }
+
+/// Under the id of another member, a node would vote in that member's place.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_flipped_bit_in_the_settings_gives_a_node_no_other_id() {
+    let cluster = Cluster::new();
+    let mut config = cluster.founder();
+    let own = Identity::load(&config.paths.identity_dir, "node1", "c1").unwrap();
+    let member = transport::members::Member {
+        raft_id: 1,
+        key: Some(own.named().key.clone()),
+        ..Default::default()
+    };
+    let list = transport::members::List {
+        members: [("node1".to_owned(), member)].into(),
+        ..Default::default()
+    };
+    let json = serde_json::to_vec(&list).unwrap();
+    std::fs::write(config.paths.members_file(), json).unwrap();
+    config.node.raft_id = 3;
+    let refusal = Daemon::start(&config).await.unwrap_err().to_string();
+    assert!(refusal.contains("set raft_id = 1"), "{refusal}");
+}

@@ -4,8 +4,8 @@
 
 use super::{List, Member, Members};
 use crate::{
+    checked,
     config::Config,
-    durable,
     log::Throttle,
     tls::{Connector, Target},
 };
@@ -76,7 +76,7 @@ pub async fn save_first_list(config: &Config, key: &str) -> Result<(), String> {
     let list = timeout(LIMIT, first).await;
     let list = list.map_err(|_| "the member has not sent its list".to_owned())?;
     let json = serde_json::to_vec(&list).map_err(|error| error.to_string())?;
-    durable::write(&super::first_list_file(config), &json, 0o600).map_err(|e| e.to_string())
+    checked::write(&super::first_list_file(config), &json, 0o600).map_err(|e| e.to_string())
 }
 
 fn ask_all(
@@ -239,6 +239,7 @@ mod tests {
             ports: a.serve(list(&[&a, &c, &d], Ports::default())),
         }];
         save_first_list(&d.config, &a.named.key).await.unwrap();
+        std::fs::write(crate::members::first_list_file(&d.config), "damaged").unwrap();
         let members = Members::of(&d.config);
         members.learn(List::default());
         assert_eq!(members.check(&a.named), Ok(()));

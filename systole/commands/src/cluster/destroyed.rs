@@ -17,7 +17,7 @@ use std::{
     time::Duration,
 };
 use tracing::warn;
-use transport::{config::Config, corosync::Files, durable, log::Throttle};
+use transport::{checked, config::Config, corosync::Files, durable, log::Throttle};
 
 const MARK: &str = "If this file is deleted and /etc/corosync/authkey is replaced while Systole is stopped, it takes the cluster for destroyed.\n";
 
@@ -53,10 +53,10 @@ impl Signs {
     }
 
     fn has_new_key(&self) -> bool {
-        let known = fs::read_to_string(&self.stamp).ok();
+        let known = checked::read(&self.stamp).ok();
         known
             .zip(self.present_stamp())
-            .is_some_and(|(known, present)| known != present)
+            .is_some_and(|(known, present)| known != present.as_bytes())
     }
 
     fn has_no_mark(&self) -> bool {
@@ -67,7 +67,7 @@ impl Signs {
     fn clear(&self) -> Result<(), durable::FileError> {
         let is_due = self.has_new_key() || (self.mark.exists() && !self.stamp.exists());
         if let Some(stamp) = self.present_stamp().filter(|_| is_due) {
-            durable::write(&self.stamp, stamp.as_bytes(), 0o600)?;
+            checked::write(&self.stamp, stamp.as_bytes(), 0o600)?;
         }
         if self.has_no_mark() && self.mark.parent().is_some_and(Path::is_dir) {
             durable::write(&self.mark, MARK.as_bytes(), 0o644)?;

@@ -35,15 +35,15 @@ use scheduler::view::View;
 use serde::{Deserialize, Serialize};
 use std::{
     fmt::Display,
-    fs, io,
+    io,
     path::PathBuf,
     process::Stdio,
     thread,
     time::{Duration, Instant},
 };
 use transport::{
+    checked,
     config::{self, Config},
-    durable,
     lock::{self, Lock, LockError},
 };
 
@@ -202,7 +202,7 @@ impl Traces {
             return Ok(());
         }
         let file = file(source.live()?.config());
-        fs::remove_file(&file).map_err(|e| io_failure(format!("remove {}", file.display()), e))
+        checked::remove(&file).map_err(|e| Failure::new(exit::IO, e.to_string()))
     }
 
     fn lift_once(&self, source: &mut Source) -> Result<(), Failure> {
@@ -242,13 +242,13 @@ impl Traces {
             return Ok(());
         }
         guard::start(&config::path(None), Stdio::null()).map_err(no_guard)?;
-        durable::write(&file(config), &text, 0o600)
+        checked::write(&file(config), &text, 0o600)
             .map_err(|e| Failure::new(exit::IO, e.to_string()))
     }
 
     pub(super) fn read(config: &Config) -> Result<Option<Self>, Failure> {
         let file = file(config);
-        match fs::read(&file).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?)) {
+        match checked::read(&file).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             read => read.map_err(|error| io_failure(format!("read {}", file.display()), error)),
         }
