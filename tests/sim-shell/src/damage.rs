@@ -1,4 +1,4 @@
-//! Damages what a machine has stored: flips a bit, zeroes a part, or cuts the end off.
+//! Damages what a machine has stored: flips a bit, zeroes a part, cuts the end off, or loses the last write.
 //!
 //! Must never damage the only copy of a change, because nothing could bring that back.
 
@@ -8,14 +8,45 @@ use crate::{
     world::Program,
 };
 use rand::{Rng, rngs::StdRng, seq::IndexedRandom};
-use std::{fs, path::PathBuf, time::Duration};
+use std::{
+    collections::BTreeMap,
+    fs, io,
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 /// The unit in which a disk loses data.
 const BLOCK: usize = 4_096;
 
+/// The different contents that each file was seen to have, oldest first.
+#[derive(Default)]
+pub(crate) struct EarlierFiles(BTreeMap<PathBuf, Vec<Vec<u8>>>);
+
+impl EarlierFiles {
+    fn note(&mut self, file: PathBuf) {
+        let content = fs::read(&file).unwrap_or_default();
+        let seen = self.0.entry(file).or_default();
+        seen.push(content);
+        seen.dedup();
+    }
+
+    /// Gives a file the content that it had before, or removes it if none is known.
+    fn lose_write(&self, file: &Path) -> io::Result<()> {
+        match self.0.get(file).and_then(|seen| seen.iter().nth_back(1)) {
+            Some(content) => fs::write(file, content),
+            None => fs::remove_file(file),
+        }
+    }
+}
+
 impl Harness<'_> {
     /// Ends a machine or its crmd, and damages its log, another of its files, or both. Returns whether it could.
     pub(crate) fn damage(&mut self) -> bool {
+        for machine in 0..self.count {
+            for file in self.files(machine) {
+                self.earlier.note(file);
+            }
+        }
         let one = self.random.random_range(0..self.count);
         if !self.may_lose_log(one) {
             return false;
@@ -54,21 +85,31 @@ impl Harness<'_> {
         is_whole && world.views.iter().all(|v| v.as_ref().is_some_and(serves))
     }
 
-    /// Damages one of the files in a machine's state directory.
-    fn damage_file(&mut self, one: MachineId, with_log: bool) {
+    /// Returns the files in a machine's state directory.
+    fn files(&self, one: MachineId) -> Vec<PathBuf> {
         let directory = self.world.lock().machines[one].base.join("lib");
         let entries = fs::read_dir(directory).into_iter().flatten().flatten();
         let mut files: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
+        // The earlier versions of the configuration are many, and no daemon goes by them.
+        files.retain(|file| file.is_file() && !file.to_string_lossy().contains(".raw"));
+        files.sort();
+        files
+    }
+
+    /// Damages one of these files.
+    fn damage_file(&mut self, one: MachineId, with_log: bool) {
+        let mut files = self.files(one);
         // With both of these gone, one of two nodes cannot know whether it has gone on alone (safety.md, 41).
         let is_needed =
             |file: &PathBuf| with_log && self.count == 2 && file.ends_with("raft.terms");
-        // The earlier versions of the configuration are many, and no daemon goes by them.
-        let is_version = |file: &PathBuf| file.to_string_lossy().contains(".raw");
-        files.retain(|file| file.is_file() && !is_needed(file) && !is_version(file));
-        files.sort();
+        files.retain(|file| !is_needed(file));
         let Some(file) = files.choose(&mut self.random) else {
             return;
         };
+        if !with_log && self.random.random_bool(0.4) && self.earlier.lose_write(file).is_ok() {
+            self.world.lock().count("writes of other files lost");
+            return tracing::info!("harness: {} has lost its last write", file.display());
+        }
         let mut bytes = fs::read(file).unwrap_or_default();
         let how = spoil(&mut bytes, &mut self.random);
         // This is what a later version writes, and is refused as documented.

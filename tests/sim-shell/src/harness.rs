@@ -5,6 +5,7 @@
 mod power;
 
 use crate::{
+    damage::EarlierFiles,
     determinism,
     network::{MachineId, address, addresses, stonithd_address, supervisor_address},
     node, trace,
@@ -117,6 +118,7 @@ pub struct Harness<'a> {
     loses_last_voter: bool,
     /// Whether stored files are damaged.
     damages: bool,
+    pub(crate) earlier: EarlierFiles,
 }
 
 impl<'a> Harness<'a> {
@@ -165,6 +167,7 @@ impl<'a> Harness<'a> {
             count,
             loses_last_voter: count > 2 && seed.is_multiple_of(3),
             damages: false,
+            earlier: EarlierFiles::default(),
         })
     }
 
