@@ -310,7 +310,7 @@ fn package(at: &Path, program: &Path) {
         symlink("systole", sbin.join(tool)).unwrap();
     }
     // On Debian these belong to systemd-sysv, which the machine need not have.
-    for command in ["poweroff", "reboot"] {
+    for command in ["poweroff", "reboot", "shutdown"] {
         symlink("../bin/systemctl", sbin.join(command)).unwrap();
     }
     let parts = [

@@ -126,8 +126,17 @@ impl Sshd {
         fs::write(dir.path().join("config"), config).unwrap();
         // Debian's sshd needs this directory, however it is started.
         let _ = fs::create_dir_all("/run/sshd");
+        // From OpenSSH 9.8 on, an address is shut out after a few failed logins, and tests fail them on purpose.
+        let no_penalties = Some("-oPerSourcePenalties=no").filter(|option| {
+            let mut check = Command::new(program());
+            check
+                .args([option, "-t", "-f"])
+                .arg(dir.path().join("config"));
+            check.output().unwrap().status.success()
+        });
         let log = File::create(dir.path().join("log")).unwrap();
         let child = Command::new(program())
+            .args(no_penalties)
             .args(["-D", "-e", "-f"])
             .arg(dir.path().join("config"))
             .stdin(Stdio::null())
