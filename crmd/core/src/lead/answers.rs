@@ -77,6 +77,15 @@ impl Lead<'_> {
         if member.is_some_and(|m| status.stamp.life.number <= m.ended) {
             return;
         }
+        // A boot that is not counted higher does not prove that the admitted life is over, so the node is fenced (safety.md, 17).
+        let admitted = member.and_then(|m| m.admitted.as_ref().filter(|_| m.is_active()));
+        let life = &status.stamp.life;
+        if admitted.is_some_and(|old| old != life && old.number >= life.number) {
+            let text = format!(
+                "the boot counter of {from} has gone back: its answers do not count until it has been fenced"
+            );
+            return self.c.admissions.warn_once(from, text, &mut self.local.out);
+        }
         let identity = PeerIdentity {
             life: status.stamp.life.clone(),
             incarnation: status.stamp.incarnation,
