@@ -90,13 +90,17 @@ fn shown_without_quorum(text: &str, silent_ms: [u64; 2]) -> String {
 }
 
 fn shown_beside(text: &str, others: [MemberView; 2]) -> String {
+    shown_on(member("alpha", 0), text, others)
+}
+
+fn shown_on(alpha: MemberView, text: &str, others: [MemberView; 2]) -> String {
     let cib = Element::parse(text).unwrap();
     let mut view = View::of(&cib, 0);
     let [beta, gamma] = [0, 1].map(|at: usize| others[at].silent_ms);
     let live = NodeView {
         node: "alpha".to_owned(),
         version: "1".to_owned(),
-        members: std::iter::once(member("alpha", 0)).chain(others).collect(),
+        members: std::iter::once(alpha).chain(others).collect(),
         ..NodeView::default()
     };
     let links = network::others(&live).flat_map(network::addresses);
@@ -148,6 +152,17 @@ fn who_was_stopped_in_order_is_missed() {
         "{output}"
     );
     assert!(!output.contains("Nothing monitors"), "{output}");
+}
+
+#[test]
+fn a_node_that_was_shut_down_is_not_told_to_start_itself() {
+    let text = three(&primitive("web", "Dummy"), "", &[]);
+    let alpha = MemberView {
+        state: "left".to_owned(),
+        ..member("alpha", 0)
+    };
+    let output = shown_on(alpha, &text, ["beta", "gamma"].map(|n| member(n, 90_000)));
+    assert!(output.contains("on the node that ran last"), "{output}");
 }
 
 #[test]
