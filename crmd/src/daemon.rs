@@ -17,6 +17,7 @@ use crate::{
     link_status,
     links::Links,
     local_server::{self, Client},
+    log_mark::LogMark,
     log_store::{LogStore, OpenError, distrust},
     machine::Machine,
     metrics,
@@ -434,6 +435,8 @@ impl Start<'_> {
         let state_dir = self.config.paths.state_dir.clone();
         let marking = transport::format::keep(state_dir, self.members.clone());
         servers.push(tokio::spawn(marking));
+        let remembering = LogMark::of(self.config).set_when_used(log.clone(), self.machine.work);
+        servers.push(tokio::spawn(remembering));
         let reporting = set_aside::report(
             set_aside::beside(&log),
             self.machine.work,
@@ -512,6 +515,9 @@ impl Start<'_> {
     /// Opens the log. One that is damaged is first replaced with another member's.
     async fn store(&self, log: &Path) -> Result<LogStore, StartError> {
         let (config, disk) = (self.config, &self.machine.disk);
+        if LogMark::of(config).is_set() {
+            LogStore::expect_content(log)?;
+        }
         let reason = match LogStore::open(log, disk) {
             Err(OpenError::NotWhole { reason, .. }) => reason,
             opened => return Ok(opened?),

@@ -25,6 +25,7 @@ mod journal;
 mod link_status;
 mod links;
 mod local_server;
+mod log_mark;
 mod log_store;
 pub mod machine;
 mod metrics;
@@ -69,7 +70,10 @@ use tokio::{
     sync::oneshot,
     time::{sleep, timeout},
 };
-use transport::config::{self, Config};
+use transport::{
+    config::{self, Config},
+    failed_start,
+};
 
 /// The node daemon: keeps the configuration in sync, watches the members, decides where
 /// resources run and runs them. Started by `systole supervise` or systemd.
@@ -132,7 +136,14 @@ async fn run(arguments: Arguments) -> ExitCode {
 }
 
 async fn start(config: &Config) -> Result<Daemon, StartError> {
-    let daemon = Daemon::start(config).await?;
+    let (started, socket) = (Daemon::start(config).await, config.paths.crmd_socket());
+    match &started {
+        // Another crmd runs.
+        Err(StartError::Lock(_)) => {}
+        Err(error) => failed_start::record(&socket, &error.to_string()),
+        Ok(_) => failed_start::clear(&socket),
+    }
+    let daemon = started?;
     sbd::hold(config);
     sbd::watch(config, daemon.events());
     ocf_runner::keep_files_private();

@@ -86,7 +86,7 @@ pub enum OpenError {
          at every start: bring the other members back. If that does not help, remove this node on one of them with 'systole \
          cluster leave --node NAME', or with 'systole cluster takeover' if they have no quorum, then run 'systole cluster \
          stop' and 'systole cluster join --force' here. If no member has a log, begin anew with 'systole cluster init \
-         --force' and 'systole config restore BACKUP'. The damaged file is kept"
+         --force --name CLUSTER' and 'systole config restore BACKUP'. The damaged file is kept"
     )]
     NotWhole {
         /// The file.
@@ -217,6 +217,19 @@ impl LogStore {
             health,
             is_replaced: Arc::default(),
         })
+    }
+
+    /// Makes an empty log at this path count as damaged.
+    ///
+    /// # Errors
+    /// The disk reports one.
+    pub(crate) fn expect_content(path: &Path) -> Result<(), OpenError> {
+        terms::create(path)
+            .map(drop)
+            .map_err(|error| OpenError::Database {
+                path: path.to_owned(),
+                source: error.into(),
+            })
     }
 
     fn writer(path: &Path, disk: &Disk, health: Health) -> Result<Writer, redb::Error> {

@@ -104,6 +104,7 @@ async fn a_founder_leads_alone_and_again_after_a_restart() {
     let config = cluster.founder();
     let daemon = Daemon::start(&config).await.unwrap();
     eventually("it leads", || leads(&daemon)).await;
+    eventually("it has noted its log", || LogMark::of(&config).is_set()).await;
     daemon.stop();
     assert_eq!(daemon.run().await, Ending::Asked);
 
@@ -120,6 +121,7 @@ async fn a_founder_leads_alone_and_again_after_a_restart() {
 
     // Nor if nothing else tells of that log.
     std::fs::remove_file(config.paths.state_dir.join("raft.terms")).unwrap();
+    std::fs::remove_file(config.paths.identity_dir.join("has-log")).unwrap();
     let daemon = Daemon::start(&config).await.unwrap();
     tokio::time::sleep(Duration::from_millis(1_000)).await;
     assert!(!leads(&daemon));

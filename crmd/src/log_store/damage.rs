@@ -51,6 +51,13 @@ pub(super) fn check_age(path: &Path, memory: &Memory) -> Result<(), OpenError> {
             path,
             format!("it is back in term {found}, and raft.terms beside it says {reached}"),
         )),
+        None if terms::was_used(path) => {
+            tracing::warn!(
+                "raft.terms beside {} is damaged, and will be written again",
+                path.display()
+            );
+            Ok(())
+        }
         _ => Ok(()),
     }
 }

@@ -47,10 +47,17 @@ pub fn remove(path: &Path) -> Result<(), FileError> {
     durable::remove(&twin_of(path))
 }
 
-/// Returns the content of a file according to its twin, if that is whole.
+/// Returns the content of a file according to its twin, if that is whole. A difference between the two is logged.
 #[must_use]
 pub fn twin(path: &Path) -> Option<Vec<u8>> {
-    unseal(&fs::read(twin_of(path)).ok()?).map(<[u8]>::to_vec)
+    let content = unseal(&fs::read(twin_of(path)).ok()?).map(<[u8]>::to_vec);
+    if fs::read(path).is_ok_and(|own| Some(own) != content) {
+        tracing::warn!(
+            "{} differs from its twin: check the disk, unless a write was interrupted or an older release has run here",
+            path.display()
+        );
+    }
+    content
 }
 
 /// Reads a file whose older content does no harm: from its twin if that is whole.

@@ -55,6 +55,8 @@ pub mod files {
     pub const NODE_CERTIFICATE: &str = "node.crt";
     /// Key of this node.
     pub const NODE_KEY: &str = "node.key";
+    /// Exists once the member with this identity has had a log.
+    pub const HAS_LOG: &str = "has-log";
 }
 
 /// Why an identity cannot be created or used.
@@ -528,7 +530,14 @@ impl Identity {
             keys_in(&key_path, &read_secret(&key_path)?)?,
             certificates_in(&ca_path, &read(&ca_path)?)?,
             &path,
-        )?;
+        )
+        .map_err(|error| match error {
+            IdentityError::Unusable { path, reason } => unusable(
+                &path,
+                format!("{reason}; if this file, {} or {} is damaged, restore it, or join the cluster again", files::NODE_KEY, files::CA_CERTIFICATE),
+            ),
+            other => other,
+        })?;
         identity.origin = Some((dir.to_owned(), stamp));
         let named = &identity.named;
         if named.node != node || named.cluster_id != cluster_id {

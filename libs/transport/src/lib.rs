@@ -34,6 +34,7 @@ pub mod config;
 pub mod corosync;
 pub mod door;
 pub mod durable;
+pub mod failed_start;
 pub mod format;
 pub mod hello;
 pub mod identity;

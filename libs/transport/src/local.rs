@@ -56,7 +56,7 @@ pub enum LocalError {
     #[error(transparent)]
     File(#[from] FileError),
     /// Nobody listens on it.
-    #[error("{daemon} is not running on this node: start it with `systole cluster start` ({})", path.display())]
+    #[error("{daemon} is not running on this node: start it with `systole cluster start` ({}){}", path.display(), last_start(path))]
     NotRunning {
         /// `crmd` or `stonithd`.
         daemon: String,
@@ -336,6 +336,13 @@ impl AsyncWrite for LocalStream {
 fn daemon_of(path: &Path) -> String {
     let stem = path.file_stem().unwrap_or_default();
     stem.to_string_lossy().into_owned()
+}
+
+fn last_start(socket: &Path) -> String {
+    let reason = crate::failed_start::reason(socket);
+    reason.map_or_else(String::new, |reason| {
+        format!("\nIts last start failed: {reason}")
+    })
 }
 
 fn local_error(path: &Path, error: io::Error) -> LocalError {

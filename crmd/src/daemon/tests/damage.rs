@@ -42,11 +42,30 @@ async fn a_damaged_log_is_kept_aside_replaced_and_reported() {
 /// With an empty log, or with that of node 3, node 2 would elect node 3, and an acknowledged change would be lost.
 #[tokio::test]
 async fn a_node_that_has_forgotten_a_change_makes_no_majority_with_one_that_never_had_it() {
+    forget_a_change(damage, "not all other voters answer").await;
+}
+
+#[tokio::test]
+async fn a_node_without_its_log_and_its_terms_does_not_pass_for_a_new_one() {
+    let delete = |daemon: &mut Process| {
+        daemon.kill();
+        for file in ["raft.redb", "raft.terms"] {
+            std::fs::remove_file(daemon.config.paths.state_dir.join(file)).unwrap();
+        }
+    };
+    forget_a_change(delete, "no other member leads").await;
+}
+
+async fn forget_a_change(damage: fn(&mut Process), lack: &str) {
     let cluster = Cluster::new();
     let mut daemons = grow(&cluster).await;
     while daemons[0].view().await.members.iter().any(|m| !m.votes) {
         settled(&daemons, 3).await;
     }
+    eventually("node 2 has noted its log", || {
+        LogMark::of(&daemons[1].config).is_set()
+    })
+    .await;
     daemons[2].kill();
     let answer = daemons[0].call(set_property("precious")).await;
     assert!(matches!(answer, Response::Cib { .. }), "{answer:?}");
@@ -62,7 +81,7 @@ async fn a_node_that_has_forgotten_a_change_makes_no_majority_with_one_that_neve
 
     let refusal = Daemon::start(&daemons[1].config).await.unwrap_err();
     let refusal = refusal.to_string();
-    assert!(refusal.contains("not all other voters answer"), "{refusal}");
+    assert!(refusal.contains(lack), "{refusal}");
     assert!(
         refusal.contains("bring the other members back"),
         "{refusal}"
