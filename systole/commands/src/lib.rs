@@ -18,6 +18,7 @@ mod forecast;
 mod instances;
 mod interruption;
 mod junit;
+mod last_copy;
 mod merge;
 pub mod migrate;
 pub mod node;

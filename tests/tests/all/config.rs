@@ -474,3 +474,24 @@ fn a_rollback_neither_spreads_a_damaged_version_nor_skips_it() {
     );
     assert!(!listed.contains("sdc1"), "{listed}");
 }
+
+#[test]
+#[ignore = "needs a lab"]
+fn the_version_to_undo_a_change_is_kept_while_an_agent_writes() {
+    let Some(lab) = frail_lab() else {
+        return;
+    };
+    let says = |line: &str, words| expect(&lab, "alpha", line, 0, words);
+    says("crm_attribute -n disk -v sda1", "");
+    wait_until_saved(&lab, "sda1");
+    let agent =
+        "for i in $(seq 30); do crm_attribute -N alpha -n lpa_ha1_lpt -v $i; sleep 0.05; done";
+    let applied = says(
+        &format!("{agent} & sleep 0.5; {} && wait", apply("s/sda1/sdb1/")),
+        "Applied",
+    );
+    let undo = applied
+        .lines()
+        .find_map(|line| line.strip_prefix("To undo it: "));
+    says(undo.unwrap(), "disk sda1");
+}

@@ -6,6 +6,7 @@ mod alerts;
 mod bad_days;
 mod booth;
 mod config;
+mod damage;
 mod data;
 mod demo;
 mod drills;

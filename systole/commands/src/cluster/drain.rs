@@ -10,7 +10,7 @@ use cib::{Element, options::cluster};
 use crmd_core::request::Request;
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
-use transport::{config::Config, local::LocalError, lock};
+use transport::{config::Config, failed_start, local::LocalError, lock};
 
 /// How long a node may take to leave if the configuration does not set `shutdown-escalation`.
 const ESCALATION: Duration = Duration::from_secs(20 * 60);
@@ -26,6 +26,9 @@ const ALONE: Duration = Duration::from_secs(10);
 
 /// The time in which a crmd that has crashed is back.
 const RETURN: Duration = Duration::from_secs(3);
+
+const NOTHING_STOPPED: &str = "crmd cannot start, so NO resource was stopped. If any has run here since the last boot, reboot this \
+                               node before you confirm that it is down or take over from it.";
 
 /// Why the node has not left.
 #[derive(Debug, thiserror::Error)]
@@ -73,6 +76,9 @@ pub(crate) async fn leave(
             // It has exited as requested, or it has crashed and is asked again when it is back.
             Err(CallError::Local(LocalError::NotRunning { .. }) | CallError::Gone(_)) => {
                 if !returns(config).await {
+                    if failed_start::reason(&config.paths.crmd_socket()).is_some() {
+                        tell(NOTHING_STOPPED);
+                    }
                     return Ok(());
                 }
                 if left.is_zero() {

@@ -288,6 +288,8 @@ fn is_of_unfinished_init(file: &Path, paths: &Paths) -> bool {
 /// Ends an earlier membership: moves its files to a numbered directory under the state directory.
 pub(super) fn put_aside(files: &[PathBuf], paths: &Paths, report: &Report) -> Result<(), Failure> {
     forget_what_ran(paths);
+    transport::failed_start::clear(&paths.crmd_socket());
+    durable::remove(&paths.identity_dir.join(transport::identity::files::HAS_LOG))?;
     if files.is_empty() {
         return Ok(());
     }

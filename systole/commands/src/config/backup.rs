@@ -121,7 +121,7 @@ fn document(config: &Config, report: &Report) -> Result<Element, Failure> {
     let mut document = match Source::from_environment().and_then(whole_document) {
         Err(failure) if failure.code == exit::DISCONNECTED => {
             report.line("The cluster does not run here: using this node's last copy, which may be outdated.");
-            source::read_file(&config.paths.cib())?
+            crate::last_copy::read(&config.paths)?
         }
         read => read?,
     };

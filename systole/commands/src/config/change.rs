@@ -265,12 +265,11 @@ impl Change {
         report: &mut Report,
     ) -> Result<(), Failure> {
         let write = |source: &mut Source, report: &mut Report| {
+            let undo =
+                super::earlier::kept_as(&self.before, source).unwrap_or_else(|| self.version());
             self.write(source)?;
             if !source.is_file() {
-                report.line(&format!(
-                    "To undo it: systole config rollback --to {}",
-                    self.version()
-                ));
+                report.line(&format!("To undo it: systole config rollback --to {undo}"));
             }
             Ok(())
         };

@@ -112,6 +112,12 @@ pub(super) fn is_unchanged_since(version: &str, source: &mut Source) -> bool {
     is_unchanged().unwrap_or(false)
 }
 
+/// Returns the version under which this node keeps the present configuration. Not every version that an agent writes is stored.
+pub(super) fn kept_as(present: &Element, source: &mut Source) -> Option<String> {
+    let kept = crate::last_copy::read(&source.live().ok()?.config().paths).ok()?;
+    marks::are_alike(&kept, present).then(|| change::version(&kept))
+}
+
 fn number(document: &Element) -> (u32, u32) {
     let version = Version::of(document);
     (version.admin_epoch, version.epoch)

@@ -141,8 +141,11 @@ fn at_hand() -> Result<Element, Failure> {
         return source.document_to_upgrade();
     }
     let own = transport::config::Config::load(&transport::config::path(None));
-    let own = own.map(|config| config.paths.cib()).ok();
-    let usual = own.into_iter().chain(USUAL.map(PathBuf::from));
+    let own = own.map(|config| config.paths).ok();
+    let usual = own
+        .iter()
+        .map(|paths| paths.cib())
+        .chain(USUAL.map(PathBuf::from));
     let Some(file) = usual.into_iter().find(|file| file.exists()) else {
         return Err(Failure::no_such(format!(
             "no cluster is running on this machine, and none has stored its configuration here ({}): give a copy with --cib \
@@ -151,7 +154,10 @@ fn at_hand() -> Result<Element, Failure> {
         )));
     };
     eprintln!("ocf-runner: using the configuration {}", file.display());
-    source::read_file(&file)
+    match own.filter(|paths| paths.cib() == file) {
+        Some(paths) => crate::last_copy::read(&paths),
+        None => source::read_file(&file),
+    }
 }
 
 fn node(document: &Element, wanted: Option<&str>) -> Result<String, Failure> {
