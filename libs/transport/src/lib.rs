@@ -23,6 +23,7 @@
 //! | [`join`] | how a node joins a cluster: token, service, client |
 //! | [`corosync`] | how a node gets a token by `corosync.conf` and `authkey` |
 //! | [`durable`] | files that survive a power cut |
+//! | [`failed_start`] | why a daemon could not start, for the tools |
 //! | [`checked`] | small files that are checked when they are read |
 //! | [`mirror`] | copies of files where other programs look for them |
 //!

@@ -65,7 +65,7 @@ impl Signs {
 
     /// Takes both signs back. There is no stamp until there has been a mark.
     fn clear(&self) -> Result<(), durable::FileError> {
-        let is_due = self.has_new_key() || (self.mark.exists() && !self.stamp.exists());
+        let is_due = self.stamp.exists() || self.mark.exists();
         if let Some(stamp) = self.present_stamp().filter(|_| is_due) {
             checked::write(&self.stamp, stamp.as_bytes(), 0o600)?;
         }

@@ -114,7 +114,8 @@ pub(super) fn is_unchanged_since(version: &str, source: &mut Source) -> bool {
 
 /// Returns the version under which this node keeps the present configuration. Not every version that an agent writes is stored.
 pub(super) fn kept_as(present: &Element, source: &mut Source) -> Option<String> {
-    let kept = crate::last_copy::read(&source.live().ok()?.config().paths).ok()?;
+    let store = Store::new(&source.live().ok()?.config().paths.state_dir);
+    let kept = store.load().ok()?.document?;
     marks::are_alike(&kept, present).then(|| change::version(&kept))
 }
 
