@@ -273,7 +273,7 @@ fn quorum(view: &View, cluster: &Cluster) -> Option<Problem> {
     if cluster.hears_nobody && cluster.stopped.iter().any(|node| node == own) {
         return Some(problem(
             format!(
-                "{own} hears no other node. The cluster went on after {own} was shut down, so {own} starts nothing alone."
+                "{own} is alone and has no quorum. The cluster went on after {own} was shut down, so {own} starts nothing alone."
             ),
             "run systole status on the node that ran last, and start it or repair the network; if it is gone for good: \
              docs/missing-node.md, \"A node is gone for good\"",
