@@ -96,7 +96,7 @@ fn lints(tally: &mut Tally) {
     tally.group("lints");
     let mut clippy = cargo(&["clippy", "--workspace", "--all-targets", "--locked"]);
     clippy.args(["--quiet", "--", "-D", "warnings"]);
-    let clippy = run::run(&mut run::politely(&clippy), Show::OnlyFailure, BUILD);
+    let clippy = run::run(&mut clippy, Show::OnlyFailure, BUILD);
     tally.check("lints", clippy.ok);
 }
 

@@ -43,6 +43,8 @@ impl Simulators {
             // Cargo has printed the error. An executable of an earlier build must not be used instead.
             Self::Optimised => "false".into(),
         };
-        run::politely(&Command::new(path))
+        let mut nice = Command::new("nice");
+        nice.args(["-n", "19"]).arg(path);
+        nice
     }
 }

@@ -92,14 +92,6 @@ pub(crate) fn output(command: &mut Command) -> io::Result<String> {
     )))
 }
 
-/// Returns the same program and arguments, to be run with the lowest priority.
-pub fn politely(command: &Command) -> Command {
-    let mut nice = Command::new("nice");
-    nice.args(["-n", "19"]).arg(command.get_program());
-    nice.args(command.get_args());
-    nice
-}
-
 fn start(command: &mut Command, show: Show, deadline: Duration) -> Outcome {
     let child = command
         .stdin(Stdio::null())
