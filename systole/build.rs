@@ -18,6 +18,10 @@ fn main() -> Result<(), Box<dyn Error>> {
     if let Some(commit) = env::var("SYSTOLE_COMMIT").ok().or_else(commit) {
         println!("cargo::rustc-env=SYSTOLE_COMMIT={commit}");
     }
+    // The tests start the executable many thousands of times, and an unoptimised one spends most of a start on its relocation.
+    if env::var("PROFILE")? == "debug" && env::var("CARGO_CFG_TARGET_ENV")? == "gnu" {
+        println!("cargo::rustc-link-arg-bins=-no-pie");
+    }
     let mut lines = Vec::new();
     for &(folder, place, mode) in FOLDERS {
         println!("cargo::rerun-if-changed=../{folder}");

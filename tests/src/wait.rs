@@ -5,7 +5,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// A time limit, and the pause between two looks at the condition.
+/// The longest pause that the cost of a look can cause.
+const LONGEST_REST: Duration = Duration::from_millis(400);
+
+/// A time limit, and the shortest pause between two looks at the condition.
 #[derive(Clone, Copy, Debug)]
 pub struct Wait {
     limit: Duration,
@@ -16,13 +19,13 @@ impl Wait {
     /// Waits for up to half a minute.
     pub const USUAL: Self = Self::up_to(Duration::from_secs(30));
 
-    /// Waits for up to this time, and looks every 20 ms.
+    /// Waits for up to this time, and pauses at least 20 ms between looks.
     pub const fn up_to(limit: Duration) -> Self {
         let pause = Duration::from_millis(20);
         Self { limit, pause }
     }
 
-    /// Sets another pause, for a look that is expensive or a wait that is timed.
+    /// Sets another shortest pause.
     pub const fn every_ms(self, pause_ms: u64) -> Self {
         let pause = Duration::from_millis(pause_ms);
         Self { pause, ..self }
@@ -60,11 +63,21 @@ impl Wait {
     ) -> T {
         let began = Instant::now();
         loop {
+            let look_began = Instant::now();
             if let Some(found) = look() {
                 return found;
             }
             assert!(began.elapsed() < self.limit, "never: {what}\n{}", logs());
-            sleep(self.pause);
+            sleep(self.pause_after(look_began.elapsed(), began.elapsed()));
         }
+    }
+
+    /// A look that runs a command in a node costs as much as an idle lab does in half a second. Such looks become rarer as the
+    /// wait goes on, which leaves the processors to other labs.
+    fn pause_after(self, look: Duration, waited: Duration) -> Duration {
+        (look * 10)
+            .min(waited / 5)
+            .min(LONGEST_REST)
+            .max(self.pause)
     }
 }

@@ -45,12 +45,12 @@ impl Kind {
         known.map(|(_, kind)| *kind)
     }
 
-    /// How many run side by side. Labs mostly wait.
+    /// How many run side by side. Labs wait about half of the time, so more would only compete for the processors.
     fn at_once(self) -> usize {
+        let cores = thread::available_parallelism().map_or(1, |cores| cores.get());
         match self {
-            Self::Needy | Self::Long => {
-                thread::available_parallelism().map_or(2, |cores| cores.get() + 1)
-            }
+            Self::Needy => cores + 2,
+            Self::Long => cores + 1,
             Self::Measuring | Self::NoTest => 1,
         }
     }

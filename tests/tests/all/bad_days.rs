@@ -319,12 +319,17 @@ fn a_node_that_comes_back_late_catches_up_by_snapshot() {
             .contains("OFFLINE: [ gamma ]")
     });
     // Make more changes than the log keeps for nodes that are behind.
-    cluster.on(
-        "alpha",
-        "for i in $(seq 1 1300); do echo \"<nvpair id='bad-days-option' name='bad-days' value='$i'/>\"; done > /run/node/changes; \
-         cibadmin --create --scope crm_config --xml-text '<cluster_property_set id=\"bad-days\"><nvpair id=\"bad-days-option\" name=\"bad-days\" value=\"0\"/></cluster_property_set>'; \
-         while read change; do cibadmin --modify --scope crm_config --xml-text \"$change\" || exit 1; done < /run/node/changes",
+    cluster.run(
+        r#"cibadmin --create --scope crm_config --xml-text '<cluster_property_set id="bad-days"><nvpair id="bad-days-option" name="bad-days" value="0"/></cluster_property_set>'"#,
     );
+    let change = r#"cibadmin --modify --scope crm_config --xml-text "<nvpair id='bad-days-option' name='bad-days' value='$i'/>""#;
+    // On a busy machine, all of them take longer than one command may.
+    for last in (100..=1300).step_by(100) {
+        let first = last - 99;
+        cluster.run(&format!(
+            "for i in $(seq {first} {last}); do {change} || exit 1; done"
+        ));
+    }
     assert_eq!(cluster.lab.lab("on", &["gamma"]).code, Some(0));
     cluster.wait_all_online("alpha");
     digests_agree(&cluster);
