@@ -47,11 +47,15 @@ enum End {
 /// The exit code of a daemon that was told to exit but has not left the cluster (`EX_TEMPFAIL`).
 const START_AGAIN: i32 = 75;
 
+/// The exit code of a daemon that has logged why it cannot start (`EX_CONFIG`).
+const CANNOT_START: i32 = 78;
+
 impl End {
     fn of(status: ExitStatus) -> Self {
         match status.code() {
             Some(0) => Self::InOrder,
             Some(START_AGAIN) => Self::Again,
+            Some(CANNOT_START) => Self::Crash(format!("could not start: {status}")),
             _ => Self::Crash(format!("crashed: {status}")),
         }
     }

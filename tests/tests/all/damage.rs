@@ -65,6 +65,9 @@ fn the_tools_name_the_damage_and_do_no_harm_with_it() {
     eventually("the status names the damage", || {
         sh("systole status").text.contains("raft.redb is damaged")
     });
+    eventually("the log tells a refusal from a crash", || {
+        cluster.lab.log("alpha").contains("crmd could not start")
+    });
     sh("systole cluster stop").ends(0, &["NO resource was stopped"]);
 
     cluster.run(&format!("sed -i s/Audited/Audiued/ {STATE}/cib.xml"));
