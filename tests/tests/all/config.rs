@@ -484,12 +484,12 @@ fn the_version_to_undo_a_change_is_kept_while_an_agent_writes() {
     let says = |line: &str, words| expect(&lab, "alpha", line, 0, words);
     says("crm_attribute -n disk -v sda1", "");
     wait_until_saved(&lab, "sda1");
-    let agent =
-        "for i in $(seq 30); do crm_attribute -N alpha -n lpa_ha1_lpt -v $i; sleep 0.05; done";
-    let applied = says(
-        &format!("{agent} & sleep 0.5; {} && wait", apply("s/sda1/sdb1/")),
-        "Applied",
-    );
+    // No version can be saved meanwhile, as if the agent's and the person's had come in the same moment.
+    let obstacle = "/run/node/root/var/lib/systole/cib.xml.new";
+    says(&format!("until mkdir {obstacle}; do sleep 0.1; done"), "");
+    says("crm_attribute -N alpha -n lpa_ha1_lpt -v 1", "");
+    let applied = says(&apply("s/sda1/sdb1/"), "Applied");
+    says(&format!("rmdir {obstacle}"), "");
     let undo = applied
         .lines()
         .find_map(|line| line.strip_prefix("To undo it: "));
