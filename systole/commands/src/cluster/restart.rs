@@ -15,7 +15,7 @@ use std::{
 };
 use supervise::SUPERVISOR;
 use tokio::time::sleep;
-use transport::{config::Config, identity::Identity, local, lock, members};
+use transport::{config::Config, local, lock, members};
 
 /// The pause between two checks.
 const LOOK: Duration = Duration::from_millis(20);
@@ -80,15 +80,12 @@ impl Restart {
 
 /// Refuses if the new daemons could not use this node's keys, because the node would then be fenced.
 fn has_identity(config: &Config) -> Result<(), Failure> {
-    Identity::load(
-        &config.paths.identity_dir,
-        &config.node.name,
-        &config.cluster.id,
-    )
-    .and_then(|own| members::check_own_id(config, own.named()))
-    .map_err(|error| {
-        format!("nothing was restarted, because the new daemons could not start: {error}").into()
-    })
+    let own = config.identity_files().identity();
+    own.and_then(|own| members::check_own_id(config, own.named()))
+        .map_err(|error| {
+            format!("nothing was restarted, because the new daemons could not start: {error}")
+                .into()
+        })
 }
 
 /// Refuses if the watchdog is running and the new daemon would not feed it.
