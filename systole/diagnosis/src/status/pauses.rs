@@ -42,7 +42,12 @@ pub fn with_pending(pauses: &[PauseView], view: &View) -> Vec<Problem> {
             ),
             format!("fencing resumes automatically; if the work is done earlier: {enable}"),
         );
-        pending::announced(calm, &pending::behind(pause, view), &enable)
+        let pending = pending::behind(pause, view);
+        let mut told = pending::announced(calm, &pending, &enable);
+        if !view.summary.quorate && !pending.is_empty() {
+            told.what.push_str(" But this node has no quorum: if it is the one that is cut off, the others may fence it instead.");
+        }
+        told
     });
     problems.collect()
 }
@@ -85,6 +90,20 @@ pub(super) fn resting_problem(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_node_without_a_quorum_may_be_the_one_that_is_fenced() {
+        let pauses = [PauseView {
+            held: ["beta".into()].into(),
+            ..PauseView::default()
+        }];
+        for has_quorum in [true, false] {
+            let mut view = View::default();
+            view.summary.quorate = has_quorum;
+            let what = &with_pending(&pauses, &view)[0].what;
+            assert_eq!(what.contains("may fence it instead"), !has_quorum, "{what}");
+        }
+    }
 
     #[test]
     fn a_pause_of_one_node_is_none_of_the_others() {
