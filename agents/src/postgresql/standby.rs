@@ -390,8 +390,10 @@ impl Instance<'_> {
             .ok()
             .and_then(|f| f.last_commit.as_deref());
         let is_candidate = score != NEVER || is_replaying && record.is_some_and(|r| r.holds(&me));
+        let remembered = self.directory().remembered().filter(|_| record.is_none());
         let own = Hints {
             is_candidate,
+            remembered: remembered.map(|last| (last.serial, last.primary == me)),
             data: database.filter(|_| !is_candidate).map(|(copy, control)| {
                 let time = last_commit.unwrap_or(control.checkpoint_time());
                 (copy.timeline, copy.position, time.to_owned())

@@ -18,6 +18,9 @@ pub(crate) struct Hints {
     /// Of a copy without a primary: its timeline, its position, and the time up to which it has all commits.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) data: Option<(u32, u64, String)>,
+    /// While the cluster has no record: the serial of the last one that this copy has seen, and whether it was the primary then.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) remembered: Option<(u64, bool)>,
 }
 
 impl Hints {
@@ -37,7 +40,15 @@ pub(crate) fn without_primary(
     }
     let copies = present.iter().rev();
     let copies = copies.filter_map(|(node, hints)| Some((hints.data.as_ref()?, node)));
-    let newest = copies.max_by_key(|((timeline, position, _), _)| (timeline, position));
+    // The position of a primary that does not run is that of its last checkpoint, although its log goes further than any other.
+    let last = present
+        .iter()
+        .filter_map(|(node, hints)| Some((hints.remembered?, node)))
+        .max();
+    let last_primary = last.and_then(|((_, was_primary), node)| was_primary.then_some(node));
+    let newest = copies.max_by_key(|((timeline, position, _), node)| {
+        (Some(*node) == last_primary, timeline, position)
+    });
     let (why, remedy) = match record {
         None => (
             "nobody has chosen the copy that counts".to_owned(),
@@ -81,6 +92,23 @@ mod tests {
         super::record::tests::{nodes, record},
         *,
     };
+
+    #[test]
+    fn without_a_record_the_last_primary_is_the_newest_unless_it_has_missed_one() {
+        let copy = |position, remembered| Hints {
+            data: Some((1, position, String::new())),
+            remembered: Some(remembered),
+            ..Hints::default()
+        };
+        for (serial, newest) in [(6, "a"), (7, "a"), (8, "b")] {
+            let present = BTreeMap::from([
+                ("a".to_owned(), copy(100, (7, true))),
+                ("b".to_owned(), copy(900, (serial, false))),
+            ]);
+            let next = without_primary("db", None, &present).unwrap().next;
+            assert!(next.ends_with(&format!("promote db {newest}")), "{next}");
+        }
+    }
 
     #[test]
     fn the_absent_complete_copy_and_the_newest_other_one_are_named() {
