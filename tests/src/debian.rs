@@ -7,7 +7,23 @@ use std::{
     time::Duration,
 };
 
-/// Returns the file at this absolute path if it is installed, or else unpacks its package in `scratch`.
+/// Returns the newest version of PostgreSQL that is installed, or else that of Debian 12.
+pub fn postgresql_version() -> u32 {
+    let folders = Path::new("/usr/lib/postgresql")
+        .read_dir()
+        .into_iter()
+        .flatten();
+    let versions = folders.filter_map(|folder| folder.ok()?.file_name().to_str()?.parse().ok());
+    versions.max().unwrap_or(15)
+}
+
+/// Returns the folder with the programs of that version.
+pub fn postgresql_programs() -> String {
+    format!("/usr/lib/postgresql/{}/bin", postgresql_version())
+}
+
+/// Returns the file at this absolute path if it is installed, or else unpacks its package in `scratch`. Of several
+/// names with spaces between them, the first that this release of Debian has is taken.
 /// Prints the reason and returns `None` if that fails.
 pub fn file(test: &str, package: &str, path: &str, scratch: &Path) -> Option<PathBuf> {
     if Path::new(path).exists() {
@@ -16,7 +32,7 @@ pub fn file(test: &str, package: &str, path: &str, scratch: &Path) -> Option<Pat
     let mut fetch = Command::new("sh");
     fetch.args([
         "-c",
-        r#"apt-get -qq download "$0" && dpkg-deb --extract "$0"_*.deb ."#,
+        r#"for p in $0; do apt-get -qq download "$p" && dpkg-deb --extract "$p"_*.deb . && break; done"#,
         package,
     ]);
     let fetched = run(fetch.current_dir(scratch), Duration::from_secs(300));

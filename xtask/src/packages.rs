@@ -12,6 +12,7 @@ const DEADLINE: Duration = Duration::from_secs(20 * 60);
 pub const TOOLS: &[&str] = &[
     "ansible-lint",
     "curl",
+    "e2fsprogs",
     "faketime",
     "fence-agents",
     "ipmitool",

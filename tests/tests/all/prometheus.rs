@@ -14,7 +14,12 @@ const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/promethe
 #[ignore = "needs a lab"]
 fn the_rules_report_the_first_fencing() {
     let (test, scratch) = ("rules for Prometheus", tempfile::tempdir().unwrap());
-    let promtool = debian::file(test, "prometheus", "/usr/bin/promtool", scratch.path());
+    let promtool = debian::file(
+        test,
+        "promtool prometheus",
+        "/usr/bin/promtool",
+        scratch.path(),
+    );
     let Some((program, promtool)) = executable(test).zip(promtool) else {
         return;
     };

@@ -20,17 +20,17 @@ const AGENTS: &str = "/usr/lib/ocf/resource.d/heartbeat/Dummy";
 const CLUSTER: &str = include_str!("../../../examples/three-nodes/cib.xml");
 
 /// A page with four steps: prepare, add, kill the node, remove.
-struct Example {
+struct Example<'a> {
     page: &'static str,
     service: &'static str,
-    needs: &'static [&'static str],
+    needs: &'a [&'a str],
     /// What a client sees after the second step, and after the third.
     seen: [&'static str; 2],
     /// A part of the command line of its processes, or of its address.
     sign: &'static str,
 }
 
-impl Example {
+impl Example<'_> {
     fn play(&self) {
         let Some(program) = executable(self.page) else {
             return;
@@ -156,7 +156,10 @@ fn postgresql() {
     Example {
         page: "examples/postgresql/service.md",
         service: "db",
-        needs: &[AGENTS, "/usr/lib/postgresql/15/bin/pg_ctl"],
+        needs: &[
+            AGENTS,
+            &format!("{}/pg_ctl", tests::debian::postgresql_programs()),
+        ],
         seen: ["SELECT 1", "hello"],
         sign: "postgres",
     }
