@@ -32,7 +32,7 @@ pub(crate) struct Forecast {
     pub(crate) stops: BTreeSet<String>,
     /// The primitives that are started, restarted, moved or promoted.
     pub(crate) starts: BTreeSet<String>,
-    /// The primitives that keep running with changed operations. A new monitor can fail as a start can.
+    /// The primitives that keep running with changed operations or parameters. A new monitor or a reload can fail as a start can.
     pub(crate) rechecked: BTreeSet<String>,
     /// The primitives whose primary is demoted, stopped or restarted.
     pub(crate) demotes: BTreeSet<String>,
@@ -50,15 +50,16 @@ impl Forecast {
             .iter()
             .flat_map(|end| instances::started(&view, end).into_keys());
         let stops = end.as_ref().map(|end| &present - &in_service(end));
+        let edited = |child| instances::edited(&view, before, after, child);
         Self {
-            actions: diagnosis::explain::new_actions(before, after, now_s),
+            actions: with_own_roles(diagnosis::explain::new_actions(before, after, now_s), &view),
             stops: stops.unwrap_or_default(),
             starts: started.map(|(name, _)| name).collect(),
             demotes: end
                 .as_ref()
                 .map(|end| instances::demoted(&view, end))
                 .unwrap_or_default(),
-            rechecked: instances::edited(&view, before, after, "operations"),
+            rechecked: &edited("operations") | &edited("instance_attributes"),
             end,
         }
     }
@@ -182,6 +183,21 @@ impl Forecast {
             thread::sleep(PAUSE);
         }
     }
+}
+
+/// To the scheduler, a deleted clone is one resource with one role, so its summary calls every instance promoted.
+fn with_own_roles(mut actions: Vec<String>, before: &View) -> Vec<String> {
+    let instances = instances::of(before);
+    for action in &mut actions {
+        let words = Vec::from_iter(action.split_whitespace());
+        if let ["Stop", name, "(", "Promoted", node, ..] = words[..]
+            && let Some(instance) = instances.get(&(name.to_owned(), node.to_owned()))
+            && !instance.is_promoted
+        {
+            *action = action.replacen(" Promoted ", " Unpromoted ", 1);
+        }
+    }
+    actions
 }
 
 /// Whether a change has had the effect for which it was made.

@@ -76,6 +76,15 @@ pub(crate) fn demoted(before: &View, after: &View) -> BTreeSet<String> {
     ended.map(|((name, _), _)| name).collect()
 }
 
+/// Whether every primary is on the same node in both states.
+pub(crate) fn keep_primaries(before: &View, after: &View) -> bool {
+    let primaries = |view| {
+        let promoted = of(view).into_iter().filter(|(_, it)| it.is_promoted);
+        promoted.map(|(place, _)| place)
+    };
+    primaries(before).eq(primaries(after))
+}
+
 /// The primitives in service whose children of this name, such as `operations`, differ between two documents.
 pub(crate) fn edited(
     view: &View,

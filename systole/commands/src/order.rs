@@ -4,6 +4,7 @@
 //! Nothing may be changed before [`Order::is_agreed`], and nothing is predicted from a partial view.
 
 mod checks;
+pub(crate) mod copies;
 mod holding;
 mod recovery;
 
@@ -211,6 +212,9 @@ impl Order {
     ) -> Result<bool, Failure> {
         if !manner.no_undo {
             self.refuse_repeated_harm()?;
+            if let Some(end) = self.forecast.as_ref().and_then(|f| f.end.as_ref()) {
+                copies::refuse_blocking(&self.before, end)?;
+            }
         }
         match question {
             _ if manner.dry_run => report.line("Nothing was changed (--dry-run)."),
@@ -339,7 +343,19 @@ impl Order {
             manner.hold.map_or(usual, Duration::from_millis),
             || false,
         )? {
-            None => Ok((document, view)),
+            None if manner.hold == Some(0) => Ok((document, view)),
+            None => match copies::new_problems(source, &self.before, &view, &started)? {
+                None => Ok((document, view)),
+                Some(problems) => Err(Setback {
+                    // A former primary that does not follow lacks the newest commits, so there is no way back to it.
+                    needs_undo: problems.has_cost_a_standby
+                        && instances::keep_primaries(&before, &view),
+                    failure: Failure::new(
+                        exit::ERROR,
+                        format!("after the change, this is WRONG:{}", problems.lines),
+                    ),
+                }),
+            },
             Some(((name, _), then)) => Err(Setback {
                 needs_undo: forecast::in_service(&before).contains(&name),
                 failure: forecast::not_in_service(&then, &BTreeSet::from([name])),

@@ -3,9 +3,10 @@
 use crate::view::in_service;
 use cib::Element;
 use crmd_core::copies::{self, Report, State};
+use ocf_agents::postgresql;
 use scheduler::view::{Role, View};
 use serde::{Serialize, Serializer, ser::SerializeMap as _};
-use std::fmt;
+use std::{collections::BTreeMap, fmt};
 
 /// One node's copy of a resource's data.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,6 +46,44 @@ pub fn all(document: &Element, view: &View) -> Vec<Copy> {
     let mut all: Vec<Copy> = known.collect();
     all.sort_by_key(|copy| (copy.resource.clone(), copy.report.state != State::Primary));
     all
+}
+
+/// Returns the outermost resources whose commits wait for standbys that do not run, each with the nodes of those standbys.
+///
+/// Only a primary that is looked after drops a standby. Its agent cannot report this, because it is not called.
+pub fn blocked(document: &Element, view: &View) -> BTreeMap<String, Vec<String>> {
+    let servers = || {
+        view.resources
+            .iter()
+            .filter(|it| it.agent == postgresql::AGENT)
+    };
+    let left_alone = servers().filter(|it| {
+        let mut nodes = in_service::serves_on(view, it);
+        in_service::role_of(it) == Role::Promoted
+            && nodes.any(|node| node.maintenance || it.maintenance || !it.managed)
+    });
+    let blocked = left_alone.filter_map(|primary| {
+        let record = property(document, &format!("{}{}", primary.name, postgresql::RECORD))?;
+        let mut missing = postgresql::complete_copies(record);
+        let instances = servers().filter(|it| it.name == primary.name);
+        for node in instances.flat_map(|it| in_service::serves_on(view, it)) {
+            missing.retain(|name| *name != node.name);
+        }
+        let top = view.resources.get(view.top_of(primary.parent?))?;
+        (!missing.is_empty()).then(|| (top.name.clone(), missing))
+    });
+    blocked.collect()
+}
+
+/// Returns a cluster property in which an agent keeps what it knows about the copies.
+pub(crate) fn property<'d>(document: &'d Element, name: &str) -> Option<&'d str> {
+    let mut pairs = document
+        .child("configuration")?
+        .child("crm_config")?
+        .descendants();
+    pairs
+        .find(|pair| pair.attr("name") == Some(name))?
+        .attr("value")
 }
 
 impl fmt::Display for Copy {

@@ -91,14 +91,7 @@ impl Server<'_> {
     }
 
     pub(crate) fn last_primary<'d>(&self, document: &'d Element) -> Option<&'d str> {
-        let name = self.last_primary_property();
-        let mut pairs = document
-            .child("configuration")?
-            .child("crm_config")?
-            .descendants();
-        pairs
-            .find(|pair| pair.attr("name") == Some(&name))?
-            .attr("value")
+        crate::copies::property(document, &self.last_primary_property())
     }
 }
 

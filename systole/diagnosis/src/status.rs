@@ -537,6 +537,7 @@ impl Answer {
             false => Vec::new(),
         };
         problems.extend(copies::without_primary(&reported));
+        problems.extend(copies::blocked(cib, view).filter(|_| cluster.quorum));
         problems.extend(services.down);
         problems.extend(copies::incomplete(&reported));
         if !is_limited {

@@ -1,6 +1,11 @@
 //! Waits until the standbys of a service that has just been set up have their copies.
 
-use crate::{parts::PAUSE, progress::Progress, report::Report};
+use crate::{
+    order::copies::{LASTING, in_lines},
+    parts::PAUSE,
+    progress::Progress,
+    report::Report,
+};
 use client::{Failure, exit, source::Source, time};
 use crmd_core::copies::State;
 use diagnosis::copies::{self, Copy};
@@ -9,9 +14,6 @@ use std::{
     thread,
     time::{Duration, Instant},
 };
-
-/// A standby's problem that lasts this long will not end by itself.
-const LASTING: Duration = Duration::from_secs(8);
 
 /// Shows their progress. A large database takes longer than `limit`, which is no failure.
 ///
@@ -34,9 +36,7 @@ pub(super) fn wait(
             .filter(|c| !c.report.state.is_current())
             .collect();
         let states = Vec::from_iter(late.iter().map(ToString::to_string)).join("; ");
-        let problems = late.iter().filter_map(|copy| copy.report.problem.as_ref());
-        let problems =
-            String::from_iter(problems.map(|p| format!("\n{}.\n   -> {}", p.what, p.next)));
+        let problems = in_lines(late.iter().filter_map(|copy| copy.report.problem.as_ref()));
         if problems.is_empty() {
             untroubled = Instant::now();
         } else if untroubled.elapsed() >= LASTING || Instant::now() >= until {

@@ -30,6 +30,20 @@ pub(super) fn without_primary(copies: &[Copy]) -> Vec<Problem> {
         .collect()
 }
 
+/// The databases that acknowledge nothing until a standby is back or their maintenance ends.
+pub(super) fn blocked(cib: &Element, view: &View) -> impl Iterator<Item = Problem> {
+    crate::copies::blocked(cib, view).into_iter().map(|(resource, nodes)| {
+        let nodes = nodes.join(", ");
+        problem(
+            format!(
+                "The primary of {resource} is in maintenance or unmanaged, so it cannot drop a standby: COMMITS WAIT for {nodes}, \
+                 unless you have released them by hand."
+            ),
+            format!("let the cluster manage the primary again, or let {resource} run on {nodes}"),
+        )
+    })
+}
+
 /// The copies of services with a primary that do not get every write.
 pub(super) fn incomplete(copies: &[Copy]) -> impl Iterator<Item = Problem> {
     let has_primary = |copy: &&Copy| {

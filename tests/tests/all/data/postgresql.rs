@@ -1,16 +1,18 @@
 //! Tests the agent `ocf:systole:postgresql` with Debian's server.
 
+mod changes;
+
 use super::{ADDRESS, Site, WAIT};
 use std::time::Duration;
 use tests::{
     assert_has,
     cluster::{Cluster, NODES, other},
+    debian::{postgresql_programs, postgresql_version},
     executable, is_root,
     reader::steps,
     run,
 };
 
-const PROGRAMS: &str = "/usr/lib/postgresql/15/bin";
 const FIRST_DATA: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
     "/../examples/postgresql/first-data"
@@ -24,7 +26,8 @@ struct Database {
 }
 
 fn lab(test: &str) -> Option<Cluster> {
-    Site::empty(test, [&format!("{PROGRAMS}/pg_ctl"), "/usr/bin/psql"])
+    let programs = postgresql_programs();
+    Site::empty(test, [&format!("{programs}/pg_ctl"), "/usr/bin/psql"])
 }
 
 impl Database {
@@ -38,8 +41,9 @@ impl Database {
 
     /// A service of Debian's agent.
     fn with_pgsql(test: &str) -> Option<Self> {
+        let programs = postgresql_programs();
         let agent = "/usr/lib/ocf/resource.d/heartbeat/pgsql";
-        let cluster = Site::empty(test, [&format!("{PROGRAMS}/pg_ctl"), agent])?;
+        let cluster = Site::empty(test, [&format!("{programs}/pg_ctl"), agent])?;
         cluster.run(&format!(
             "{FIRST_DATA} && tar -C /run/node -cf /run/lab/data.tar postgresql"
         ));
@@ -195,6 +199,7 @@ fn every_copy_follows_after_planned_work_and_a_loss() {
 #[test]
 #[ignore = "needs a lab"]
 fn an_old_copy_is_promoted_only_by_a_person() {
+    let programs = postgresql_programs();
     let Some(mut database) = Database::up("PostgreSQL without its newest copy", "") else {
         return;
     };
@@ -232,7 +237,7 @@ fn an_old_copy_is_promoted_only_by_a_person() {
     // The commits that were given up can still be read.
     let kept = format!("/run/node/postgresql/{}", database.set_aside("alpha")[0]);
     let read = format!(
-        "cd /; rm -f {kept}/standby.signal && echo 'select count(*) from written' | runuser -u postgres -- {PROGRAMS}/postgres --single -D {kept} postgres"
+        "cd /; rm -f {kept}/standby.signal && echo 'select count(*) from written' | runuser -u postgres -- {programs}/postgres --single -D {kept} postgres"
     );
     database.site.cluster.tells(&read, &[r#"count = "200""#]);
 }
@@ -244,13 +249,17 @@ fn the_manual_leads_from_a_database_to_a_drill() {
         return;
     };
     // Each node gets what Debian's package would have set up there. A lab has no systemd.
-    let install = "for dir in /etc/postgresql /var/lib/postgresql /var/log/postgresql; do mount -t tmpfs -o uid=postgres,mode=755 none $dir; done; \
-                   pg_createcluster --start 15 main -- --no-sync";
+    let version = postgresql_version();
+    let install = &format!(
+        "for dir in /etc/postgresql /var/lib/postgresql /var/log/postgresql; do mount -t tmpfs -o uid=postgres,mode=755 none $dir; done; \
+                   pg_createcluster --start {version} main -- --no-sync"
+    );
     let types = |node: &str, commands: &str| {
         let commands = commands.replace(
             "systemctl disable --now postgresql",
-            "pg_ctlcluster 15 main stop",
+            &format!("pg_ctlcluster {version} main stop"),
         );
+        let commands = commands.replace("/15/", &format!("/{version}/"));
         cluster.on(node, &format!("set -e; cd /; {commands}"))
     };
     let [role, prepare, add, list, drill]: [String; 5] =
@@ -284,16 +293,17 @@ fn the_manual_leads_from_a_database_to_a_drill() {
 #[test]
 #[ignore = "soak: slow"]
 fn the_agent_passes_the_conformance_test() {
+    let programs = postgresql_programs();
     let test = "conformance of the agent for PostgreSQL";
     let Some(program) = executable(test) else {
         return;
     };
-    if !is_root() || !std::path::Path::new(PROGRAMS).exists() {
-        return println!("skipped: {test}: needs root and {PROGRAMS}");
+    if !is_root() || !std::path::Path::new(&programs).exists() {
+        return println!("skipped: {test}: needs root and {programs}");
     }
     let dir = tempfile::tempdir().unwrap();
     let script = format!(
-        "chown postgres \"$1\" && runuser -u postgres -- {PROGRAMS}/initdb -N \"$1/data\" && \
+        "chown postgres \"$1\" && runuser -u postgres -- {programs}/initdb -N \"$1/data\" && \
          \"$0\" ocf-runner test ocf:systole:postgresql -p pgdata=\"$1/data\" --agents \"$2\" --isolated"
     );
     let mut command = std::process::Command::new("sh");
@@ -383,6 +393,7 @@ fn a_standby_that_is_locked_out_is_reported_and_returns() {
 #[test]
 #[ignore = "soak: slow"]
 fn nothing_is_overwritten_and_a_full_disk_is_named() {
+    let programs = postgresql_programs();
     let Some(mut database) = Database::up("PostgreSQL beside other data", "") else {
         return;
     };
@@ -391,7 +402,7 @@ fn nothing_is_overwritten_and_a_full_disk_is_named() {
     let cluster = &database.site.cluster;
     let disk = "/run/node/postgresql";
     cluster.on("beta", &format!("mount -t tmpfs -o size=110m none {disk} && cd / && {FIRST_DATA} && \
-         runuser -u postgres -- sh -c '{PROGRAMS}/pg_ctl -D {DATA} -l {disk}/log start && createdb other && {PROGRAMS}/pg_ctl -D {DATA} stop'"));
+         runuser -u postgres -- sh -c '{programs}/pg_ctl -D {DATA} -l {disk}/log start && createdb other && {programs}/pg_ctl -D {DATA} stop'"));
     let sums = format!("find {DATA} -type f | sort | xargs cat | cksum");
     let before = cluster.on("beta", &sums);
     database.standby(&["beta"], "off");
@@ -441,12 +452,13 @@ fn an_absent_standby_does_not_fill_the_disk() {
 #[test]
 #[ignore = "needs a lab"]
 fn a_backup_on_one_node_does_not_replace_the_other_copies() {
+    let programs = postgresql_programs();
     let Some(mut database) = Database::up("PostgreSQL with a restored copy", "") else {
         return;
     };
     let backup = "/run/node/postgresql/backup";
     database.site.cluster.run(&format!(
-        "cd /; runuser -u postgres -- {PROGRAMS}/pg_basebackup -c fast -N -D {backup}"
+        "cd /; runuser -u postgres -- {programs}/pg_basebackup -c fast -N -D {backup}"
     ));
     database.write();
     database.service("stop db");
@@ -465,12 +477,13 @@ fn a_backup_on_one_node_does_not_replace_the_other_copies() {
 #[test]
 #[ignore = "soak: slow"]
 fn commits_that_were_unblocked_by_hand_in_maintenance_are_kept() {
+    let programs = postgresql_programs();
     let Some(mut database) = Database::up("PostgreSQL in maintenance", "") else {
         return;
     };
     let pg_ctl = |database: &Database, nodes: &[&str], action: &str| {
         let command = format!(
-            "cd /; runuser -u postgres -- {PROGRAMS}/pg_ctl -D {DATA} -l /run/node/postgresql/by-hand.log {action}"
+            "cd /; runuser -u postgres -- {programs}/pg_ctl -D {DATA} -l /run/node/postgresql/by-hand.log {action}"
         );
         for node in nodes {
             database.site.cluster.on(node, &command);

@@ -1,0 +1,99 @@
+//! Finds what a change does to a database whose instances all keep running, so that no monitor fails.
+
+use crate::{
+    instances::{Instance, Place},
+    parts::PAUSE,
+};
+use cib::Element;
+use client::{Failure, exit, source::Source, time};
+use crmd_core::copies::{Advice, State};
+use diagnosis::copies::{self, Copy};
+use ocf_agents::postgresql::AGENT;
+use scheduler::view::View;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    thread,
+    time::{Duration, Instant},
+};
+
+/// A copy's problem that lasts this long will not end by itself.
+pub(crate) const LASTING: Duration = Duration::from_secs(8);
+
+/// Puts each problem and its remedy on new lines.
+pub(crate) fn in_lines<'a>(problems: impl Iterator<Item = &'a Advice>) -> String {
+    let lines = problems.map(|p| format!("\n{}.\n   -> {}", p.what, p.next));
+    String::from_iter(BTreeSet::from_iter(lines))
+}
+
+/// Refuses a change after which commits would wait without end. `end` is the state that is predicted.
+pub(super) fn refuse_blocking(before: &Element, end: &View) -> Result<(), Failure> {
+    let known = copies::blocked(before, &View::of(before, time::now_s()));
+    let mut all = copies::blocked(before, end).into_iter();
+    let Some((resource, nodes)) = all.find(|(resource, _)| !known.contains_key(resource)) else {
+        return Ok(());
+    };
+    let text = format!(
+        "nothing was changed: all commits of {resource} would wait for {}, because a primary that is in maintenance or unmanaged \
+         cannot drop a standby\nStop the standby before the maintenance, or after it.\nTo accept the outage: --no-undo",
+        nodes.join(", ")
+    );
+    Err(Failure::new(exit::UNSAFE, text))
+}
+
+/// What is wrong with databases after a change.
+pub(super) struct Problems {
+    pub(super) lines: String,
+    /// Whether a copy that was current no longer follows. Otherwise, a database has been started and gets no primary.
+    pub(super) has_cost_a_standby: bool,
+}
+
+/// Returns the lasting problems that are new since `before`, of the databases that have one of these instances.
+///
+/// Only our own agent reports often enough to tell a lasting problem from a passing one.
+pub(super) fn new_problems(
+    source: &mut Source,
+    before: &Element,
+    view: &View,
+    touched: &BTreeMap<Place, Instance>,
+) -> Result<Option<Problems>, Failure> {
+    let is_ours = |name: &str| {
+        view.resources
+            .iter()
+            .any(|r| r.name == name && r.agent == AGENT)
+    };
+    let ours = touched.iter().filter(|((name, _), _)| is_ours(name));
+    let tops = BTreeSet::from_iter(ours.map(|(_, instance)| &instance.top));
+    if tops.is_empty() {
+        return Ok(None);
+    }
+    let read = |document: &Element| copies::all(document, &View::of(document, time::now_s()));
+    let (old, began) = (read(before), Instant::now());
+    loop {
+        let mut new = read(&source.document()?);
+        new.retain(|copy| tops.contains(&copy.resource) && is_worse(copy, &old));
+        let lines = in_lines(new.iter().filter_map(|copy| copy.report.problem.as_ref()));
+        if lines.is_empty() {
+            return Ok(None);
+        }
+        if began.elapsed() >= LASTING {
+            return Ok(Some(Problems {
+                lines,
+                has_cost_a_standby: new
+                    .iter()
+                    .any(|copy| copy.report.state == State::Disconnected),
+            }));
+        }
+        thread::sleep(PAUSE);
+    }
+}
+
+fn is_worse(copy: &Copy, before: &[Copy]) -> bool {
+    let mut old = before.iter().filter(|old| old.resource == copy.resource);
+    match copy.report.state {
+        State::Disconnected => {
+            old.any(|old| old.node == copy.node && old.report.state.is_current())
+        }
+        State::Waiting => old.all(|old| old.report.state != State::Waiting),
+        _ => false,
+    }
+}
