@@ -7,13 +7,16 @@ use std::{
     time::Duration,
 };
 
-/// Returns the newest version of PostgreSQL that is installed, or else that of Debian 12.
+/// Returns the newest version of PostgreSQL whose server is installed, or else that of Debian 12.
 pub fn postgresql_version() -> u32 {
     let folders = Path::new("/usr/lib/postgresql")
         .read_dir()
         .into_iter()
         .flatten();
-    let versions = folders.filter_map(|folder| folder.ok()?.file_name().to_str()?.parse().ok());
+    let servers = folders
+        .flatten()
+        .filter(|folder| folder.path().join("bin/pg_ctl").exists());
+    let versions = servers.filter_map(|folder| folder.file_name().to_str()?.parse().ok());
     versions.max().unwrap_or(15)
 }
 
