@@ -11,7 +11,12 @@ use crate::{
     raft_types::PeerNode,
     wire::Wire,
 };
-use crmd_core::{entry::Member, ids::NodeName, input::Input, message::Message};
+use crmd_core::{
+    entry::Member,
+    ids::{NodeName, RaftId},
+    input::Input,
+    message::Message,
+};
 use prost::bytes::Bytes;
 use std::{
     collections::BTreeMap,
@@ -137,9 +142,14 @@ impl Links {
         self.peers().values().all(PeerLink::is_acknowledged)
     }
 
-    /// Sends Raft's heartbeat along with the beats; `None` if it needs a call of its own.
-    pub(crate) fn heartbeat(&self, to: &str, body: Vec<u8>) -> Option<Answer> {
-        self.peers().get(to)?.heartbeat(body)
+    /// Sends Raft's heartbeat along with the beats; `None` if it needs a call of its own, or the peer's id is not the one meant.
+    pub(crate) fn heartbeat(
+        &self,
+        to: &str,
+        body: Vec<u8>,
+        is_meant: impl Fn(Option<RaftId>) -> bool,
+    ) -> Option<Answer> {
+        self.peers().get(to)?.heartbeat(body, is_meant)
     }
 
     /// Returns the count of Raft's calls to other members that failed or got no answer.

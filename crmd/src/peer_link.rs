@@ -9,6 +9,7 @@ mod keeper;
 mod outbox;
 
 use crate::{raft_types::PeerNode, wire::Wire};
+use crmd_core::ids::RaftId;
 use health::Health;
 pub(crate) use heartbeat_channel::Answer;
 use heartbeat_channel::HeartbeatChannel;
@@ -181,10 +182,14 @@ impl PeerLink {
     }
 
     /// Sends Raft's heartbeat over the first link whose beats are acknowledged; `None` if it needs a call of its own.
-    pub(crate) fn heartbeat(&self, body: Vec<u8>) -> Option<Answer> {
+    pub(crate) fn heartbeat(
+        &self,
+        body: Vec<u8>,
+        is_meant: impl Fn(Option<RaftId>) -> bool,
+    ) -> Option<Answer> {
         let mut links = self.health.iter().zip(&self.channels);
         let (_, channel) = links.find(|(health, _)| health.fresh(self.patience.stale))?;
-        channel.call(body)
+        channel.call(body, is_meant)
     }
 
     /// Sends a message over the main connection, in order.

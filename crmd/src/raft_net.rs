@@ -6,6 +6,9 @@
 //!
 //! Entries and snapshots have no time limit: they take as long as the link and the other member's disk need, and sending them
 //! again over the same connection could only take longer. Such a call ends with its answer or with its connection.
+//!
+//! Links go by name, and a reinstalled machine has the name of its predecessor. A call must never reach another Raft id than the
+//! one that it is meant for, or an empty disk would vote in the place of a full one (safety.md, 17).
 
 use crate::{
     links::{FailedCalls, Links},
@@ -59,11 +62,12 @@ impl RaftNets {
         Self { links, pace }
     }
 
-    /// Returns the connection to a member that the links know.
+    /// Returns the connection to whichever member has this name now.
     pub(crate) fn to(&self, node: &str) -> RaftNet {
         RaftNet {
             links: self.links.clone(),
             node: node.to_owned(),
+            id: None,
             pace: self.pace.clone(),
         }
     }
@@ -72,9 +76,12 @@ impl RaftNets {
 impl RaftNetworkFactory<TypeConfig> for RaftNets {
     type Network = RaftNet;
 
-    async fn new_client(&mut self, _target: RaftId, node: &PeerNode) -> RaftNet {
+    async fn new_client(&mut self, target: RaftId, node: &PeerNode) -> RaftNet {
         self.links.ensure(node);
-        self.to(&node.node)
+        RaftNet {
+            id: Some(target),
+            ..self.to(&node.node)
+        }
     }
 }
 
@@ -83,6 +90,8 @@ impl RaftNetworkFactory<TypeConfig> for RaftNets {
 pub(crate) struct RaftNet {
     links: Links,
     node: String,
+    /// The Raft id that the calls are meant for.
+    id: Option<RaftId>,
     pace: Pace,
 }
 
@@ -108,7 +117,17 @@ impl RaftNet {
         };
         let connection = connection
             .ok_or_else(|| Unreachable::from_string(format!("no connection to {}", self.node)))?;
+        if !self.is_meant(connection.peer.raft_id) {
+            let text = format!("{} is another machine now, with another id", self.node);
+            return Err(Unreachable::from_string(text));
+        }
         Ok(client_on(&connection))
+    }
+
+    /// Returns whether the calls are meant for a peer with this id in its certificate. Those of the first releases have none, and
+    /// no later machine has replaced their holder.
+    fn is_meant(&self, certified: Option<RaftId>) -> bool {
+        self.id.zip(certified).is_none_or(|(id, found)| id == found)
     }
 
     /// Waits until the links abandon the current connection. Without this, calls in progress on it would wait
@@ -187,7 +206,9 @@ impl RaftNet {
         if !rpc.entries.is_empty() {
             return None;
         }
-        let answer = self.links.heartbeat(&self.node, encode(rpc).ok()?)?;
+        let answer = self
+            .links
+            .heartbeat(&self.node, encode(rpc).ok()?, |id| self.is_meant(id))?;
         let given_up = self.given_up();
         let whole = async {
             tokio::select! {

@@ -1,6 +1,7 @@
 //! Sends Raft's heartbeats over the same stream as a link's beats, and returns their answers. A separate call for
 //! each heartbeat would cost an idle member more than everything else it does.
 
+use crmd_core::ids::RaftId;
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -26,6 +27,8 @@ struct Inner {
 
 #[derive(Debug, Default)]
 struct Calls {
+    /// The id in the certificate at the other end of the connection.
+    peer: Option<RaftId>,
     /// The number of the last call.
     last: u64,
     /// The next heartbeat, not sent yet.
@@ -34,10 +37,14 @@ struct Calls {
 }
 
 impl HeartbeatChannel {
-    /// Sends a heartbeat at the next opportunity; `None` if another one is waiting for that.
-    pub(super) fn call(&self, body: Vec<u8>) -> Option<Answer> {
+    /// Sends a heartbeat at the next opportunity; `None` if another one is waiting for that, or the peer is not the one meant.
+    pub(super) fn call(
+        &self,
+        body: Vec<u8>,
+        is_meant: impl Fn(Option<RaftId>) -> bool,
+    ) -> Option<Answer> {
         let mut calls = self.calls();
-        if calls.next.is_some() {
+        if calls.next.is_some() || !is_meant(calls.peer) {
             return None;
         }
         let (sender, answer) = oneshot::channel();
@@ -84,8 +91,9 @@ impl HeartbeatChannel {
     }
 
     /// Starts over after the connection was replaced or lost; calls in progress get no answer.
-    pub(super) fn begin(&self) {
+    pub(super) fn begin(&self, peer: Option<RaftId>) {
         let mut calls = self.calls();
+        calls.peer = peer;
         calls.next = None;
         calls.waiting.clear();
     }
@@ -102,10 +110,10 @@ mod tests {
     #[tokio::test]
     async fn each_caller_gets_the_answer_to_its_own_call() {
         let channel = HeartbeatChannel::default();
-        let first = channel.call(b"1".to_vec()).unwrap();
+        let first = channel.call(b"1".to_vec(), |_| true).unwrap();
         let (one, body) = channel.next().await;
         assert_eq!(body, b"1");
-        let second = channel.call(b"2".to_vec()).unwrap();
+        let second = channel.call(b"2".to_vec(), |_| true).unwrap();
         let (two, _) = channel.next().await;
         channel.answered(two, b"second".to_vec());
         channel.answered(one, b"first".to_vec());
@@ -116,9 +124,9 @@ mod tests {
     #[tokio::test]
     async fn what_a_connection_took_along_is_an_error() {
         let channel = HeartbeatChannel::default();
-        let answer = channel.call(Vec::new()).unwrap();
+        let answer = channel.call(Vec::new(), |_| true).unwrap();
         let (number, _) = channel.next().await;
-        channel.begin();
+        channel.begin(None);
         channel.answered(number, Vec::new());
         assert!(answer.await.is_err());
     }
@@ -126,8 +134,8 @@ mod tests {
     #[tokio::test]
     async fn a_second_heartbeat_does_not_make_the_first_one_fail() {
         let channel = HeartbeatChannel::default();
-        let first = channel.call(b"first".to_vec()).unwrap();
-        assert!(channel.call(b"second".to_vec()).is_none());
+        let first = channel.call(b"first".to_vec(), |_| true).unwrap();
+        assert!(channel.call(b"second".to_vec(), |_| true).is_none());
         let (number, body) = channel.next().await;
         channel.answered(number, body);
         assert_eq!(first.await.as_deref(), Ok(&b"first"[..]));
@@ -137,7 +145,7 @@ mod tests {
     fn calls_that_nobody_answers_do_not_pile_up() {
         let channel = HeartbeatChannel::default();
         for _ in 0..100 {
-            drop(channel.call(Vec::new()));
+            drop(channel.call(Vec::new(), |_| true));
             channel.calls().next = None;
         }
         assert_eq!(channel.calls().waiting.len(), MOST);

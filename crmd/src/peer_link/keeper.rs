@@ -208,7 +208,7 @@ impl Keeper {
                 match end {
                     End::Ended(how) => {
                         health.closed();
-                        channel.begin();
+                        channel.begin(None);
                         self.reporter.ended(&how);
                         break;
                     }
@@ -387,7 +387,7 @@ async fn beat_until_end(
     health: &Health,
     channel: &HeartbeatChannel,
 ) -> Ending {
-    channel.begin();
+    channel.begin(connection.peer.raft_id);
     let (sender, receiver) = mpsc::channel(1);
     let mut client = PeerClient::new(connection.channel.clone());
     let stream = async {
