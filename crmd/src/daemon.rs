@@ -729,7 +729,8 @@ impl Start<'_> {
             election_timeout_max: timing.raft_election_min_ms,
             enable_pre_vote: Some(true),
             enable_leader_restore: Some(false),
-            // A member may come back with an old copy of its disk (safety.md, 17); that must not end the leader.
+            // Without this, a member that comes back with an old copy of its disk would stop the leader. It only lets the leader
+            // send the entries again, and does not make that member's vote safe (safety.md, 17).
             allow_log_reversion: Some(true),
             snapshot_policy: SnapshotPolicy::LogsSinceLast(SNAPSHOT_EVERY),
             max_in_snapshot_log_to_keep: KEPT_BEHIND,

@@ -117,19 +117,20 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, data: Vec<u8>) -> io::Result<()> {
-        self.forward(Event::Input(Input::SnapshotInstalled {
-            snapshot: data.clone(),
-            index: meta.last_log_id.map_or(0, |id| id.index),
-        }))?;
         let snapshot = Snapshot {
             meta: meta.clone(),
-            snapshot: data,
+            snapshot: data.clone(),
         };
         let mut installations = self.installations.lock().await;
         *installations += 1;
         if self.store.snapshot().map(|s| s.meta) != Some(meta.clone()) {
             self.store.save_snapshot(snapshot).await?;
         }
+        // The core must not act on a state that a crash would take back.
+        self.forward(Event::Input(Input::SnapshotInstalled {
+            snapshot: data,
+            index: meta.last_log_id.map_or(0, |id| id.index),
+        }))?;
         self.applied = meta.last_log_id;
         self.membership = meta.last_membership.clone();
         self.forward_membership()
@@ -173,5 +174,26 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
         }
         self.store.save_snapshot(snapshot.clone()).await?;
         Ok(snapshot)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::log_store::Disk;
+
+    #[tokio::test]
+    async fn the_core_gets_no_snapshot_that_could_not_be_saved() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = LogStore::open(&dir.path().join("raft.redb"), &Disk::Files).unwrap();
+        let (events, mut queue) = tokio::sync::mpsc::unbounded_channel();
+        let mut machine = StateMachine::new(events, store);
+        let meta = SnapshotMeta {
+            last_log_id: Some(LogId::new_term_index(1, 9)),
+            last_membership: StoredMembership::default(),
+        };
+        let unstorable = br#"{"level":99}"#.to_vec();
+        assert!(machine.install_snapshot(&meta, unstorable).await.is_err());
+        assert!(queue.try_recv().is_err());
     }
 }
