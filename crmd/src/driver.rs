@@ -178,6 +178,11 @@ impl Driver {
         let address_changes = self.node.address_changes();
         let carried = self.node.carries();
         self.node.handle(now, input);
+        if let Some((wanted, store)) = self.node.wanted_entries().zip(self.effects.raft.store()) {
+            self.node.read_ahead(now, &store.facts_in(wanted));
+        }
+        let pace = self.effects.raft.pace();
+        pace.allow(self.node.may_stand_for_election());
         if carried && !self.node.carries() {
             self.discard_carried();
         }

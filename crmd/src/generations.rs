@@ -1,4 +1,5 @@
-//! Keeps the Rafts of different generations apart, and replaces this node's log when the core gives way (safety.md, 33 and 35).
+//! Keeps the Rafts of different generations apart, and replaces this node's log when the core gives way to another
+//! generation or to a longer log (safety.md, 33 to 35).
 //!
 //! Must never let a Raft message of another generation through, except the vote request of a founder that the core supports.
 
@@ -80,13 +81,25 @@ impl Generations {
         let Some(copy) = self.shared().fetched.take() else {
             return Ok(());
         };
-        let (own, theirs) = (store.copy()?.state()?, copy.state()?);
+        let own = store.copy()?;
+        let is_foreign = generation::is_foreign(own.term(), copy.term());
+        // Within a generation, a leader may have brought this log up to date since the copy was fetched.
+        let Some(copy) = (if is_foreign {
+            Some(copy)
+        } else {
+            copy.in_place_of(&own)
+        }) else {
+            return Ok(());
+        };
+        let (own, theirs) = (own.state()?, copy.state()?);
         if let Some(changes) = own.changes_missing_from(&theirs) {
             set_aside::save(&set_aside::beside(log), &own.cib, &changes)
                 .map_err(io::Error::other)?;
         }
-        let carried = own.carried_into(&theirs, carried::read(log).as_deref());
-        carried::replace(log, carried.as_deref()).map_err(io::Error::other)?;
+        if is_foreign {
+            let carried = own.carried_into(&theirs, carried::read(log).as_deref());
+            carried::replace(log, carried.as_deref()).map_err(io::Error::other)?;
+        }
         let number = generation::of(copy.term());
         store.replace(copy).await?;
         tracing::info!(

@@ -25,9 +25,10 @@ use crate::{
     realtime,
 };
 pub(crate) use copy::LogCopy;
+use crmd_core::entry::Entry;
 pub use disk::{Disk, SimulatedDisk};
 use openraft::{
-    LogState, OptionalSend, RaftLogReader,
+    EntryPayload, LogState, OptionalSend, RaftLogReader,
     entry::RaftEntry,
     raft::AppendEntriesRequest,
     storage::{IOFlushed, RaftLogStorage},
@@ -39,7 +40,7 @@ use std::{
     collections::BTreeMap,
     fmt::Debug,
     io,
-    ops::RangeBounds,
+    ops::{RangeBounds, RangeInclusive},
     path::{Path, PathBuf},
     sync::{
         Arc, Mutex, MutexGuard, PoisonError,
@@ -281,6 +282,19 @@ impl LogStore {
         last.map_or((0, 0), |id| (id.committed_leader_id().term, id.index))
     }
 
+    /// Returns the core's entries among those at these indexes, committed or not.
+    pub(crate) fn facts_in(&self, indexes: RangeInclusive<u64>) -> Vec<Entry> {
+        let fact = |(_, entry): (_, &LogEntry)| match &entry.payload {
+            EntryPayload::Normal(fact) => Some(fact.0.clone()),
+            _ => None,
+        };
+        self.memory()
+            .entries
+            .range(indexes)
+            .filter_map(fact)
+            .collect()
+    }
+
     /// Returns the term of the last vote, or 0.
     pub(crate) fn term(&self) -> u64 {
         self.memory().vote.map_or(0, |vote| vote.leader_id.term)
@@ -419,8 +433,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         Ok(())
     }
 
-    /// Written together with the next durable write. If a crash loses it, the node learns it again from
-    /// the leader.
+    /// Nobody waits for this write. If a crash loses it, the node learns it again from a leader, and until then the core reads
+    /// the entries after it as ones that may be committed.
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
         self.memory().committed = committed;
         self.write(Write::Committed {
@@ -566,7 +580,7 @@ mod tests {
         state_machine::StateMachine,
     };
     use openraft::{
-        EntryPayload, StorageError,
+        StorageError,
         testing::log::{StoreBuilder, Suite},
         type_config::TypeConfigExt,
     };
@@ -737,6 +751,28 @@ mod tests {
         drop(store);
         let committed = reopen(&path).read_committed().await.unwrap();
         assert_eq!(committed, Some(entry(4).log_id));
+    }
+
+    #[tokio::test]
+    async fn a_commit_position_reaches_the_disk_without_a_later_entry() {
+        let dir = tempfile::tempdir().unwrap();
+        let (path, left) = (dir.path().join("raft.redb"), dir.path().join("left.redb"));
+        let mut store = LogStore::open(&path, &Disk::Files).unwrap();
+        store.save_vote(&Vote::new_committed(1, 1)).await.unwrap();
+        append(&mut store, (0..3).map(entry)).await;
+        store.save_committed(Some(entry(2).log_id)).await.unwrap();
+        // A copy of the file is what a crash would leave. One that is taken during a write may not open.
+        let after_a_crash = || {
+            std::fs::copy(&path, &left).unwrap();
+            load(&Database::open(&left).ok()?, &left).ok()?.committed
+        };
+        for _ in 0..200 {
+            if after_a_crash() == Some(entry(2).log_id) {
+                return;
+            }
+            thread::sleep(std::time::Duration::from_millis(100));
+        }
+        panic!("the commit position was never written");
     }
 
     /// The previous store's writer may need a moment to release the file.

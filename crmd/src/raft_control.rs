@@ -197,7 +197,7 @@ impl RaftControl {
     /// still valid, so the request is sent as a leadership transfer, which overrules the lease.
     /// (No reads depend on the lease here, so this is safe: safety.md, 7.)
     pub(crate) fn campaign(&self) {
-        let Some(raft) = self.raft.get().filter(|_| !self.pace.is_held()).cloned() else {
+        let Some(raft) = self.raft.get().filter(|_| self.pace.may_stand()).cloned() else {
             return;
         };
         self.spawn(async move {
@@ -241,8 +241,9 @@ impl RaftControl {
         let Some(raft) = self.raft.get().cloned() else {
             return;
         };
+        let pace = self.pace.clone();
         self.spawn(async move {
-            if let Err(error) = raft.trigger().transfer_leader(to).await {
+            if let Err(error) = pace.transfer(&raft, to).await {
                 tracing::warn!(%error, to, "cannot transfer the leadership");
             }
         });

@@ -7,9 +7,10 @@
 //! was refused once asks again soon. So when two members stand at the same moment, or one notices the loss of the
 //! leader slightly before the other, it costs only a fraction of an election time-out.
 //!
-//! Must never stand for election without asking first, or while the disk is in trouble.
+//! Must never stand for election without asking first, while the disk is in trouble, or before the core allows it.
 
 use crate::{raft_types::TypeConfig, state_machine::Raft};
+use crmd_core::ids::RaftId;
 use openraft::{RaftMetrics, ServerState, async_runtime::watch::WatchReceiver, errors::Fatal};
 use rand::Rng as _;
 use std::{
@@ -20,8 +21,8 @@ use std::{
     time::Duration,
 };
 use tokio::{
-    sync::Notify,
-    time::{Instant, sleep_until, timeout_at},
+    sync::{Notify, watch},
+    time::{Instant, sleep_until, timeout, timeout_at},
 };
 use tracing::{debug, info};
 
@@ -64,6 +65,8 @@ pub(crate) struct Pace {
     signs: Arc<Mutex<Signs>>,
     held: Arc<AtomicBool>,
     distrusted: Arc<AtomicBool>,
+    /// What the core has last answered to [`crmd_core::Node::may_stand_for_election`].
+    allowed: watch::Sender<bool>,
     beaten: Arc<Notify>,
     hurried: Arc<Notify>,
     heard: Arc<Notify>,
@@ -77,6 +80,7 @@ impl Pace {
             signs: Arc::default(),
             held: Arc::default(),
             distrusted: Arc::default(),
+            allowed: watch::Sender::new(false),
             beaten: Arc::default(),
             hurried: Arc::default(),
             heard: Arc::default(),
@@ -112,6 +116,41 @@ impl Pace {
     /// Does the same while this node's log is not trusted: if it led, the others would copy that log.
     pub(crate) fn distrust(&self, distrusted: bool) {
         self.distrusted.store(distrusted, Ordering::Relaxed);
+    }
+
+    /// Notes whether the core lets this node stand for election.
+    pub(crate) fn allow(&self, allowed: bool) {
+        self.allowed
+            .send_if_modified(|known| std::mem::replace(known, allowed) != allowed);
+    }
+
+    /// Returns whether this node may stand for election now.
+    pub(crate) fn may_stand(&self) -> bool {
+        *self.allowed.borrow() && !self.is_held()
+    }
+
+    /// Transfers the leadership. From then on openraft's leader accepts no entry, and only its own election timer brings it out of
+    /// that state. So the timer is switched on if nobody takes over, as when this node has the only complete log.
+    ///
+    /// # Errors
+    /// Raft has stopped.
+    pub(crate) async fn transfer(&self, raft: &Raft, to: RaftId) -> Result<(), Fatal<TypeConfig>> {
+        let mut server = raft.server_metrics();
+        let vote = server.borrow_watched().vote;
+        raft.trigger().transfer_leader(to).await?;
+        let others_had_their_turn = Instant::now() + 2 * self.rhythm.patience_max;
+        while raft.is_leader() && server.borrow_watched().vote == vote {
+            if Instant::now() >= others_had_their_turn {
+                raft.runtime_config().elect(self.may_stand());
+                // Raft reads the switch when it next wakes up.
+                raft.trigger().heartbeat().await?;
+            }
+            if let Ok(Err(_)) = timeout(self.rhythm.heartbeat, server.changed()).await {
+                break;
+            }
+        }
+        raft.runtime_config().elect(false);
+        Ok(())
     }
 
     fn signs(&self) -> MutexGuard<'_, Signs> {
@@ -179,14 +218,17 @@ impl Pace {
             grace: self.rhythm.again(),
             repeated: false,
         };
+        let mut allowed = self.allowed.subscribe();
         loop {
+            // This cannot fail, because we hold the sender.
+            drop(allowed.wait_for(|allowed| *allowed).await);
             let due = wait.due(*self.signs());
             if due > Instant::now() {
                 // Moving the timer while the thread is awake costs less than letting it expire.
                 let _ = timeout_at(due, self.heard.notified()).await;
                 continue;
             }
-            if !self.is_held() {
+            if self.may_stand() {
                 wait.tell(*self.signs());
                 raft.trigger().elect(true).await?;
             }

@@ -106,6 +106,10 @@ breakages! {
     NotesAreSetAside,
     /// A member that is still running shows that nobody has served without it, although it may only have lost its storage.
     UptimeVouches,
+    /// The only voter leads after a boot without having compared its log with another.
+    OwnDiskIsBelieved,
+    /// Members without a quorum ignore the entries that they do not know to be committed.
+    PendingIsIgnored,
 }
 
 #[cfg(any(test, feature = "breakages"))]

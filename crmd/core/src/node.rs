@@ -15,7 +15,7 @@ use crate::{
     journal::JournalRecord,
     lead::{Coordinator, Lead},
     level::Level,
-    member::{Identity, Local},
+    member::{Identity, Local, view_change::pending::Pending},
     membership::{Event, Reach},
     message::{Beat, Message, OrderKind},
     metrics::Figures,
@@ -26,7 +26,7 @@ use crate::{
 };
 use cib::{Element, fencing::Action};
 use scheduler::Decision;
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, ops::RangeInclusive};
 
 /// Limits the rounds in which a node's orders and messages to itself are processed at once.
 const ROUNDS: usize = 1_000;
@@ -869,6 +869,25 @@ impl Node {
     #[must_use]
     pub fn supported_founder(&self) -> Option<RaftId> {
         self.local.regroup.ballot.founder(&self.local)
+    }
+
+    /// Whether Raft may stand for election on its own. Ask after every input.
+    #[must_use]
+    pub fn may_stand_for_election(&self) -> bool {
+        !self.local.raft.in_log.is_empty() && !self.local.doubts_own_log()
+    }
+
+    /// The indexes of the entries that the core needs although they are not known to be committed. Ask after every input, and
+    /// answer with [`Node::read_ahead`].
+    #[must_use]
+    pub fn wanted_entries(&self) -> Option<RangeInclusive<Index>> {
+        self.local.unread_entries()
+    }
+
+    /// Takes the entries that [`Node::wanted_entries`] has named, without applying them.
+    pub fn read_ahead(&mut self, now: Now, entries: &[Entry]) {
+        self.local.facts.pending = Pending::read(&self.local, entries);
+        self.handle(now, Input::Tick);
     }
 
     /// The replicated state, serialised for a snapshot.

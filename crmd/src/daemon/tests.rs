@@ -18,6 +18,7 @@ use tonic::transport::Channel;
 use transport::identity::{Authority, KeyRequest};
 
 mod damage;
+mod raft_calls;
 mod strangers;
 
 /// Returns an address that only this test process uses, so that other tests can run at the same time.
@@ -258,29 +259,34 @@ async fn settled(daemons: &[Process], online: usize) -> NodeView {
     }
 }
 
+/// Makes a node a member, and returns its Raft id.
+async fn admit(member: &Process, config: &Config) -> u64 {
+    let digest = format!("{:064x}", config.node.raft_id);
+    let token = Request::MakeToken {
+        digest: digest.clone(),
+        valid_s: 60,
+    };
+    assert_eq!(member.call(token).await, Response::Done);
+    let join = Request::Join {
+        digest,
+        key: String::new(),
+        node: config.node.name.as_str().into(),
+        addresses: vec![config.node.addresses[0].to_string()],
+        ports: join::to_core(config.ports),
+        witness: false,
+    };
+    match member.call(join).await {
+        Response::Joined { member, .. } => member.raft_id,
+        other => panic!("{other:?}"),
+    }
+}
+
 async fn grow(cluster: &Cluster) -> Vec<Process> {
     let mut daemons = vec![Process::start(&cluster.founder())];
     settled(&daemons, 1).await;
     for number in [2, 3] {
         let mut config = cluster.config(number);
-        let digest = format!("{number:064x}");
-        let token = Request::MakeToken {
-            digest: digest.clone(),
-            valid_s: 60,
-        };
-        assert_eq!(daemons[0].call(token).await, Response::Done);
-        let join = Request::Join {
-            digest,
-            key: String::new(),
-            node: config.node.name.as_str().into(),
-            addresses: vec![config.node.addresses[0].to_string()],
-            ports: join::to_core(config.ports),
-            witness: false,
-        };
-        match daemons[0].call(join).await {
-            Response::Joined { member, .. } => config.node.raft_id = member.raft_id,
-            other => panic!("{other:?}"),
-        }
+        config.node.raft_id = admit(&daemons[0], &config).await;
         daemons.push(Process::start(&config));
         settled(&daemons, daemons.len()).await;
     }

@@ -96,6 +96,16 @@ impl LogCopy {
         Self { vote, ..self }
     }
 
+    /// Returns it for the owner of a log in the same generation, unless that log is as long. The owner's vote never goes back.
+    pub(crate) fn in_place_of(self, own: &Self) -> Option<Self> {
+        let vote = if self.vote > own.vote {
+            self.vote
+        } else {
+            own.vote
+        };
+        (self.last() > own.last()).then_some(Self { vote, ..self })
+    }
+
     fn covered(&self) -> Option<LogId> {
         self.snapshot.as_ref()?.0.last_log_id
     }

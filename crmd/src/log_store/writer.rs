@@ -32,6 +32,9 @@ const RETRY: Duration = Duration::from_millis(200);
 /// Pause between two checks whether a disk that was full has room again.
 const LOOK: Duration = Duration::from_secs(1);
 
+/// How long a commit position waits for another write to go with. Writing it at once would hold up the next entry of a failover.
+const COMMIT_DELAY: Duration = Duration::from_millis(500);
+
 /// Something to write; `Done` is notified after fsync.
 pub(super) enum Write {
     Append {
@@ -140,12 +143,18 @@ impl Writer {
     pub(super) fn work(&mut self, queue: &mpsc::Receiver<Write>) {
         let mut kept: Vec<Write> = Vec::new();
         loop {
-            match self.next(queue) {
-                Ok(Some(first)) => kept.push(first),
-                Ok(None) => continue,
-                Err(_) => break,
+            let batch = match queue.recv_timeout(self.patience(&kept)) {
+                Ok(first) => {
+                    kept.push(first);
+                    waiting(&mut kept, queue)
+                }
+                Err(RecvTimeoutError::Timeout) => self.overdue(&mut kept),
+                Err(RecvTimeoutError::Disconnected) => break,
+            };
+            if let Some(batch) = batch {
+                let result = self.write(&batch);
+                report_all(batch, &result);
             }
-            self.write_waiting(&mut kept, queue);
         }
         // A clean shutdown: write the commit position, so that it need not be learnt again.
         if !kept.is_empty()
@@ -164,17 +173,17 @@ impl Writer {
     ) {
         let mut kept: Vec<Write> = Vec::new();
         loop {
-            match tokio::time::timeout(self.patience(), wake.recv()).await {
-                Ok(Some(())) => {}
+            let overdue = match tokio::time::timeout(self.patience(&kept), wake.recv()).await {
+                Ok(Some(())) => None,
                 Ok(None) => return,
-                Err(_) => {
-                    self.space.set_aside();
-                    continue;
-                }
-            }
+                Err(_) => match self.overdue(&mut kept) {
+                    None => continue,
+                    overdue => overdue,
+                },
+            };
             self.space.begin();
             tokio::time::sleep(disk.delay()).await;
-            if let Some(batch) = waiting(&mut kept, &queue) {
+            if let Some(batch) = overdue.or_else(|| waiting(&mut kept, &queue)) {
                 let result = loop {
                     match self.attempt(&batch) {
                         Some(result) => break result,
@@ -187,35 +196,21 @@ impl Writer {
         }
     }
 
-    /// Returns how long to wait for a write before checking the disk.
-    fn patience(&self) -> Duration {
-        match self.space.is_short() {
-            true => LOOK,
-            false => Duration::MAX,
+    /// Returns how long to wait for a write before doing what is [`Self::overdue`].
+    fn patience(&self, kept: &[Write]) -> Duration {
+        match (kept.is_empty(), self.space.is_short()) {
+            (false, _) => COMMIT_DELAY,
+            (true, true) => LOOK,
+            (true, false) => Duration::MAX,
         }
     }
 
-    /// Writes and reports everything kept and queued, in one transaction.
-    fn write_waiting(&mut self, kept: &mut Vec<Write>, queue: &mpsc::Receiver<Write>) {
-        if let Some(batch) = waiting(kept, queue) {
-            let result = self.write(&batch);
-            report_all(batch, &result);
+    /// Checks whether a disk that was full has room again, and returns the commit position that no other write has taken along.
+    fn overdue(&mut self, kept: &mut Vec<Write>) -> Option<Vec<Write>> {
+        if self.space.is_short() {
+            self.space.set_aside();
         }
-    }
-
-    /// Waits for the next write. While the disk is short of space, returns `None` from time to time so that it is checked.
-    fn next(&mut self, queue: &mpsc::Receiver<Write>) -> Result<Option<Write>, mpsc::RecvError> {
-        if !self.space.is_short() {
-            return queue.recv().map(Some);
-        }
-        match queue.recv_timeout(LOOK) {
-            Ok(write) => Ok(Some(write)),
-            Err(RecvTimeoutError::Timeout) => {
-                self.space.set_aside();
-                Ok(None)
-            }
-            Err(RecvTimeoutError::Disconnected) => Err(mpsc::RecvError),
-        }
+        (!kept.is_empty()).then(|| std::mem::take(kept))
     }
 
     /// Writes, however long the disk stays full; any other failure is final.
@@ -347,8 +342,7 @@ fn put(transaction: &WriteTransaction, write: &Write) -> Result<(), redb::Error>
     Ok(())
 }
 
-/// Returns everything kept and queued. A commit position alone is not worth an fsync, so it is kept until there is
-/// something else to write.
+/// Returns everything kept and queued. A commit position alone is kept for [`COMMIT_DELAY`].
 fn waiting(kept: &mut Vec<Write>, queue: &mpsc::Receiver<Write>) -> Option<Vec<Write>> {
     kept.extend(queue.try_iter());
     let alone = |w: &Write| matches!(w, Write::Committed { .. });

@@ -67,9 +67,27 @@ impl World<'_> {
             core.handle(now, input);
             assert_eq!(core.check_invariants(), Ok(()), "an invariant is broken");
         });
+        self.read_ahead(node);
         let host = &mut self.hosts[node];
         if host.daemon.as_ref().is_some_and(|d| !d.core.carries()) {
             host.carried = None;
+        }
+        if let Some(daemon) = host.daemon.as_mut() {
+            daemon
+                .raft
+                .allow_elections(daemon.core.may_stand_for_election());
+        }
+    }
+
+    /// Shows a core the entries that it asks for.
+    fn read_ahead(&mut self, node: usize) {
+        let daemon = self.hosts[node].daemon.as_ref();
+        if let Some(entries) =
+            daemon.and_then(|d| Some(d.raft.store().facts_in(d.core.wanted_entries()?)))
+        {
+            self.guarded(node, "read ahead", |core, now| {
+                core.read_ahead(now, &entries)
+            });
         }
     }
 

@@ -143,20 +143,28 @@ impl World<'_> {
         let source = self
             .index(from)
             .filter(|from| self.hears(node, *from) && !self.hosts[*from].deaf);
-        let Some(copy) = source
+        let Some(mut copy) = source
             .map(|from| self.hosts[from].log().clone())
             .filter(|log| log.term == term)
         else {
             return;
         };
+        let own = self.hosts[node].log();
+        let is_foreign = generation::is_foreign(own.term, copy.term);
+        if !is_foreign && copy.last() <= own.last() {
+            return;
+        }
+        if !is_foreign && copy.term <= own.term {
+            (copy.term, copy.voted) = (own.term, own.voted);
+        }
         self.set_aside(node, &copy);
         self.note(Some(node), format_args!("adopts the log of {from}"));
         self.end_daemon(node, true);
         let host = &mut self.hosts[node];
-        host.carried = host
-            .store
-            .state()
-            .carried_into(&copy.state(), host.carried.as_deref());
+        if is_foreign {
+            let own = host.store.state();
+            host.carried = own.carried_into(&copy.state(), host.carried.as_deref());
+        }
         host.store = copy;
     }
 

@@ -164,7 +164,7 @@ impl World<'_> {
         let Some(daemon) = self.hosts[node].daemon.take() else {
             return;
         };
-        self.hosts[node].store = daemon.raft.into_store();
+        self.hosts[node].store = daemon.raft.into_store(self.now);
         self.hosts[node].mute = false;
         self.hosts[node].planned_crash = None;
         self.forget_clients(node);

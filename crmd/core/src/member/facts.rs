@@ -19,7 +19,10 @@ use super::{
         membership::{BeatContent, Membership, Reach},
         raft_view::Raft,
     },
-    view_change::{holds::Holds, regroup::BootGuard, spared::Unmanaged, split_brain::SplitBrain},
+    view_change::{
+        holds::Holds, pending::Pending, regroup::BootGuard, spared::Unmanaged,
+        split_brain::SplitBrain,
+    },
 };
 use crate::{
     attributes::UNHEARD,
@@ -68,6 +71,7 @@ pub(crate) struct Facts {
     pub(crate) hearsay: Hearsay,
     pub(crate) split_brain: SplitBrain,
     pub(crate) boot_guard: BootGuard,
+    pub(crate) pending: Pending,
     /// The cluster options, as of the last configuration change or the start of the last decision.
     pub(crate) options: Options,
     pub(crate) exiting: bool,
@@ -112,6 +116,7 @@ impl Facts {
             hearsay: Hearsay::default(),
             split_brain: SplitBrain::default(),
             boot_guard: BootGuard::default(),
+            pending: Pending::default(),
             own_access: OwnAccess::default(),
             options: Options::of(&Element::new("cib"), now.wall_s),
             clocks: Clocks::new(now),

@@ -177,7 +177,7 @@ impl Local {
             self.own_access_said(said);
             return None;
         }
-        self.regroup.power_said(&self.facts, node, said);
+        self.outsider_power_said(node, said);
         let (facts, out) = (&self.facts, &mut self.out);
         self.wiring.check_reports(facts, node, said, out);
         let off = self.power.take_answers(facts, &self.wiring, node, said);

@@ -109,6 +109,10 @@ impl Local {
 
     /// Follows `no-quorum-policy` while this node has no quorum.
     pub(crate) fn isolated_step(&mut self) {
+        if let Some(number) = self.next_life_of_coordinator() {
+            let (facts, out) = (&self.facts, &mut self.out);
+            return self.isolated.renumber_life(facts, number, out);
+        }
         if self.has_lease() {
             self.isolated.end(&self.facts, &mut self.out);
             self.settle_unseen(self.probes.due(&self.facts));

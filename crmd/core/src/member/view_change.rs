@@ -7,6 +7,7 @@
 pub(crate) mod holds;
 pub(super) mod hung_disk;
 pub(super) mod lineage;
+pub(crate) mod pending;
 pub(super) mod regroup;
 pub(super) mod spared;
 pub(super) mod split_brain;
@@ -54,6 +55,9 @@ pub(crate) struct Progress {
 impl Local {
     /// Takes the next steps, if this node has a ground.
     pub(crate) fn view_change_step(&mut self) {
+        if self.unread_entries().is_some() {
+            return;
+        }
         let Some(ground) = self.gather() else {
             return;
         };

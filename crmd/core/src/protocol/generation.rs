@@ -75,6 +75,15 @@ pub struct Position {
     /// The members against which it knows of an open fencing order.
     #[serde(default)]
     pub(crate) under_order: BTreeSet<NodeName>,
+    /// Its Raft id, which is not the one in an old log if the machine was reinstalled; `None` up to release 0.3.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) raft_id: Option<RaftId>,
+    /// The digest of its configuration; likewise.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) digest: Option<String>,
+    /// Its log has diverged from the cluster's, so its length means nothing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_diverged: bool,
 }
 
 /// Why the cluster does not fence an absent member on its own.
@@ -86,6 +95,8 @@ pub(crate) enum Spared {
     Maintenance,
     /// Unmanaged resources may be running there.
     Unmanaged,
+    /// A change of the fence devices may or may not be committed. Release 0.3.0 skips a position with this, and so joins no group.
+    DevicesChange,
 }
 
 /// How a side that serves compares with another. The greater one prevails.
@@ -107,6 +118,9 @@ pub(crate) struct Proposal {
     pub(crate) group: Group,
     /// The member with the longest log.
     pub(crate) founder: NodeName,
+    /// Its [`Position::raft_id`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) founder_id: Option<RaftId>,
     pub(crate) generation: u64,
     /// What the devices were told to do.
     pub(crate) action: String,

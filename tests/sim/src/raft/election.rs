@@ -101,7 +101,7 @@ impl Raft {
             self.store.append(Payload::Fact(Arc::new(fact)));
         }
         if takeover.with.is_empty() {
-            self.commit(self.store.last().1);
+            self.commit(now_ms, self.store.last().1);
         }
         self.stand(now_ms, false, true);
     }

@@ -159,7 +159,7 @@ impl Raft {
         };
         let lowest = first.max(self.committed + 1);
         if let Some(index) = (lowest..=last).rev().find(|i| holds(*i)) {
-            self.commit(index);
+            self.commit(now_ms, index);
             self.removed_itself(now_ms);
         }
     }

@@ -28,6 +28,8 @@ use std::{
 pub(crate) const HEARTBEAT_MS: u64 = 300;
 /// Minimum silence after which a follower stands for election. The maximum is twice that.
 pub(crate) const ELECTION_MS: u64 = 1_000;
+/// A commit position reaches the disk after this time, or with the next entry, as in `crmd/src/log_store/writer.rs`.
+const COMMIT_DELAY_MS: u64 = 500;
 
 /// A message between the Rafts of two nodes.
 #[derive(Clone, Debug)]
@@ -152,6 +154,16 @@ struct Leading {
     beat_at_ms: u64,
 }
 
+/// The commit position that is on the disk while a later one waits to be written.
+#[derive(Clone, Copy, Debug)]
+struct Stored {
+    committed: Index,
+    /// When the later one is written.
+    until_ms: u64,
+    /// The end of the log. The later one is also written when that changes.
+    last: (Term, Index),
+}
+
 /// One node's Raft.
 #[derive(Clone, Debug)]
 pub(crate) struct Raft {
@@ -165,6 +177,9 @@ pub(crate) struct Raft {
     election_ms: u64,
     applied: Index,
     committed: Index,
+    stored: Option<Stored>,
+    /// Whether the core lets it stand for election on its own.
+    may_stand: bool,
     reported_leader: Option<(Term, Option<RaftId>)>,
     rng: Rng,
     out: Vec<Output>,
@@ -182,6 +197,8 @@ impl Raft {
             leader: None,
             heard_ms: None,
             election_ms: 0,
+            stored: None,
+            may_stand: true,
             reported_leader: None,
             rng,
             out: Vec::new(),
@@ -197,8 +214,21 @@ impl Raft {
     }
 
     /// Returns what survives on disk.
-    pub(crate) fn into_store(self) -> Store {
+    pub(crate) fn into_store(mut self, now_ms: u64) -> Store {
+        self.store.committed = self.committed_on_disk(now_ms);
         self.store
+    }
+
+    fn committed_on_disk(&self, now_ms: u64) -> Index {
+        let waits = |stored: &Stored| now_ms < stored.until_ms && stored.last == self.store.last();
+        self.stored
+            .filter(waits)
+            .map_or(self.committed, |stored| stored.committed)
+    }
+
+    /// Notes whether it may stand for election on its own.
+    pub(crate) fn allow_elections(&mut self, may_stand: bool) {
+        self.may_stand = may_stand;
     }
 
     /// Returns the state on disk.
@@ -241,13 +271,16 @@ impl Raft {
         }
         match &self.role {
             Role::Leader(_) => self.beat(now_ms),
-            _ => self.stand(now_ms, true, false),
+            _ if self.may_stand => self.stand(now_ms, true, false),
+            _ => self.rest(now_ms),
         }
     }
 
     /// Stands for election at once, because the leader is known to be gone.
     pub(crate) fn campaign(&mut self, now_ms: u64) {
-        self.stand(now_ms, false, true);
+        if self.may_stand {
+            self.stand(now_ms, false, true);
+        }
     }
 
     /// Appends an entry if this node leads in the term that the core was told.
@@ -289,7 +322,7 @@ impl Raft {
                 }
                 let result = self.store.take(prev, records, self.committed);
                 if let Ok(matched) = result {
-                    self.commit(committed.min(matched));
+                    self.commit(now_ms, committed.min(matched));
                 }
                 let term = self.store.term;
                 self.send(from, Wire::AppendReply { term, result });
@@ -301,7 +334,7 @@ impl Raft {
                 let index = snapshot.index;
                 if self.store.term_of(index) == Some(snapshot.term) {
                     // Entries after the snapshot may already have been counted for a majority.
-                    self.commit(index);
+                    self.commit(now_ms, index);
                 } else if index > self.committed {
                     self.store.install(snapshot.clone());
                     (self.applied, self.committed) = (index, index);
@@ -362,8 +395,13 @@ impl Raft {
         self.tell();
     }
 
-    fn commit(&mut self, index: Index) {
+    fn commit(&mut self, now_ms: u64, index: Index) {
         if index > self.committed {
+            self.stored = Some(Stored {
+                committed: self.committed_on_disk(now_ms),
+                until_ms: now_ms + COMMIT_DELAY_MS,
+                last: self.store.last(),
+            });
             self.committed = index;
             self.store.committed = index;
             self.apply();

@@ -5,7 +5,7 @@ use crmd_core::{
     ids::{Index, RaftId, Term},
     state::Replicated,
 };
-use std::{collections::BTreeSet, sync::Arc};
+use std::{collections::BTreeSet, ops::RangeInclusive, sync::Arc};
 
 /// The voters and learners.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -116,6 +116,15 @@ impl Store {
             }
         }
         state
+    }
+
+    /// Returns the core's entries among those at these indexes.
+    pub(crate) fn facts_in(&self, indexes: RangeInclusive<Index>) -> Vec<Entry> {
+        let fact = |index| match &self.get(index)?.payload {
+            Payload::Fact(entry) => Some((**entry).clone()),
+            _ => None,
+        };
+        indexes.filter_map(fact).collect()
     }
 
     /// Returns an entry.

@@ -101,7 +101,7 @@ impl Cluster {
         let id = one as u64 + 1;
         let rng = Rng::new(self.rng.next());
         let empty = Raft::new(0, id, Store::default(), rng.clone());
-        let store = std::mem::replace(&mut self.rafts[one], empty).into_store();
+        let store = std::mem::replace(&mut self.rafts[one], empty).into_store(self.now_ms);
         self.rafts[one] = Raft::new(self.now_ms, id, store, rng);
     }
 

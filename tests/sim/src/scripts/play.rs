@@ -18,6 +18,7 @@ use crate::{
     world::{Event, Schedule, World},
 };
 use crmd_core::{request::Request, view::NodeView};
+use std::collections::BTreeMap;
 
 /// The ordinary service.
 const SERVICE: &str = "web";
@@ -47,6 +48,8 @@ pub(super) struct Play<'a> {
     pub(super) has_changed: bool,
     has_set: bool,
     pub(super) cut: Vec<usize>,
+    /// The machines as they were at their last snapshots.
+    snapshots: BTreeMap<usize, Host>,
 }
 
 impl<'a> Play<'a> {
@@ -75,6 +78,7 @@ impl<'a> Play<'a> {
             has_changed: false,
             has_set: false,
             cut: Vec::new(),
+            snapshots: BTreeMap::new(),
         };
         play.settle();
         play
@@ -93,6 +97,11 @@ impl<'a> Play<'a> {
             Step::Stop(node) => self.stop(*node),
             Step::Crash(nodes) => nodes.iter().for_each(|node| self.switch_off(*node)),
             Step::Boot(nodes) => nodes.iter().for_each(|node| self.boot(*node)),
+            Step::Snapshot(node) => {
+                self.snapshots
+                    .insert(*node, self.world.hosts[*node].clone());
+            }
+            Step::Rollback(node) => self.roll_back(*node),
             Step::Cut(nodes) => self.set_cut(nodes.clone()),
             Step::Heal => self.set_cut(Vec::new()),
             Step::Standby(node, on) => self.set_standby(*node, *on),
@@ -207,6 +216,20 @@ impl<'a> Play<'a> {
             Power::On => self.world.start_soon(node, 500),
             Power::Off => self.world.switch_on(node),
         }
+    }
+
+    fn roll_back(&mut self, node: usize) {
+        let host = &mut self.world.hosts[node];
+        let Some(then) = self
+            .snapshots
+            .get(&node)
+            .filter(|_| host.power == Power::Off)
+        else {
+            let text = "a rollback needs a snapshot, and a machine that is off";
+            return self.fail("expectation", text.to_owned());
+        };
+        (host.store, host.carried, host.life) =
+            (then.log().clone(), then.carried.clone(), then.life.clone());
     }
 
     fn set_cut(&mut self, nodes: Vec<usize>) {

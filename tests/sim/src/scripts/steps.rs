@@ -9,6 +9,7 @@
 //! | `stop n1` | it stops the cluster, and the machine stays up |
 //! | `crash n1 n2` | these lose their power at once. A machine stays off until `boot`, whatever a fence device is told. |
 //! | `boot n1 n2` | these boot, or start the cluster again |
+//! | `snapshot n1`, `rollback n1` | the cluster's files on this machine are copied; that copy is put back while the machine is off |
 //! | `cut n1 n2`, `heal` | these reach only each other; all reach each other again |
 //! | `standby n1`, `online n1` | a node's standby begins or ends |
 //! | `maintain`, `resume` | maintenance mode begins or ends |
@@ -62,6 +63,8 @@ pub(super) enum Step {
     Stop(usize),
     Crash(Vec<usize>),
     Boot(Vec<usize>),
+    Snapshot(usize),
+    Rollback(usize),
     Cut(Vec<usize>),
     Heal,
     Standby(usize, bool),
@@ -88,6 +91,8 @@ impl Step {
             Self::Stop(_) => "stop",
             Self::Crash(_) => "crash",
             Self::Boot(_) => "boot",
+            Self::Snapshot(_) => "snapshot",
+            Self::Rollback(_) => "rollback",
             Self::Cut(_) => "cut",
             Self::Heal => "heal",
             Self::Standby(_, true) => "standby",
@@ -119,6 +124,8 @@ impl Step {
             ["crash", names @ ..] => Self::Crash(nodes(names)?),
             ["boot", names @ ..] => Self::Boot(nodes(names)?),
             ["cut", names @ ..] => Self::Cut(nodes(names)?),
+            ["snapshot", name] => Self::Snapshot(node(name)?),
+            ["rollback", name] => Self::Rollback(node(name)?),
             ["heal"] => Self::Heal,
             ["standby", name] => Self::Standby(node(name)?, true),
             ["online", name] => Self::Standby(node(name)?, false),
@@ -154,7 +161,10 @@ impl fmt::Display for Step {
                     .iter()
                     .try_for_each(|n| write!(f, " {}", node_name(*n)))
             }
-            Self::Stop(node) | Self::Standby(node, _) => write!(f, " {}", node_name(*node)),
+            Self::Stop(node)
+            | Self::Snapshot(node)
+            | Self::Rollback(node)
+            | Self::Standby(node, _) => write!(f, " {}", node_name(*node)),
             Self::ExpectPrimary(is) => write!(f, "{} primary", no(is)),
             Self::ExpectService(is) => write!(f, "{} service", no(is)),
             Self::ExpectShots(count) => write!(f, " shots {count}"),

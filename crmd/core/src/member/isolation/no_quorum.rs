@@ -242,6 +242,15 @@ impl Facts {
             .then(|| member.ended.max(admitted.number) + 1)
     }
 
+    /// The same for a coordinator whose other boot is still admitted. Any other node would be fenced for that.
+    pub(crate) fn next_life_of_coordinator(&self) -> Option<u64> {
+        self.leads?;
+        let (member, own) = (self.state.members.get(self.me())?, &self.identity.life);
+        let admitted = member.admitted.as_ref().filter(|_| member.is_active())?;
+        let is_other = admitted.id != own.id && admitted.number >= own.number;
+        (is_other && !self.may_run_here()).then(|| admitted.number + 1)
+    }
+
     /// Whether the policy lets the resources run on without a quorum.
     pub(crate) fn runs_on_by_policy(&self) -> bool {
         // A host that is shutting down stops its services in any case.

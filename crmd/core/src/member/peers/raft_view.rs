@@ -33,6 +33,11 @@ impl Raft {
         self.voters.iter().any(|set| set.contains(&id))
     }
 
+    /// Whether the end of the log names this member as the only voter.
+    pub(crate) fn has_only_voter(&self, id: RaftId) -> bool {
+        !self.in_log.is_empty() && self.in_log.iter().all(|set| set.iter().eq([&id]))
+    }
+
     /// Whether the voters can be parted into two halves.
     pub(crate) fn is_even(&self) -> bool {
         self.voters.iter().any(|set| set.len().is_multiple_of(2))

@@ -67,6 +67,11 @@ impl Regroup {
             && self.positions.present(facts).len() == facts.state.members.len()
     }
 
+    /// Whether this node is ready to go on with those that it hears.
+    pub(super) fn is_gathered(&self) -> bool {
+        self.ballot.ready_since_ms().is_some()
+    }
+
     /// Whether a member without a quorum tells of an open fencing order against a node.
     pub(crate) fn tells_of_order(&self, node: &NodeName) -> bool {
         self.positions
@@ -152,26 +157,16 @@ impl Regroup {
         over
     }
 
-    /// Takes the answers of a node's devices.
-    pub(crate) fn power_said(&mut self, facts: &Facts, node: &NodeName, said: &[DeviceSays]) {
-        let guards =
-            |says: &DeviceSays| facts.devices.has_cut_off(&says.device, Grade::VerifiedOff);
-        let power = match said.iter().max_by_key(|says| (says.is_on, !guards(says))) {
-            Some(says) if guards(says) => Power::Access(says.is_on),
-            Some(says) if says.is_on => Power::On,
-            Some(says) if facts.devices.is_delegated(&says.device) => Power::OffOrMoved,
-            Some(_) => Power::Off,
-            None => Power::Unknown,
-        };
-        self.round.power_said(facts.ms(), node, power);
-    }
-
     /// Returns whether this node waits for a person's word that a node is off, and then notes that no coordinator hears it.
     pub(super) fn awaits_word(&mut self, facts: &Facts, node: &NodeName) -> bool {
         let present = self.positions.present(facts);
         let waits = self.ballot.ready_since_ms().is_some() && facts.is_most_members(&present)
             || facts.is_held_back() && facts.raft.leader.is_some();
-        let is_awaited = waits && facts.is_gone(node) && !present.contains(node);
+        let is_unheard = facts.doubts_own_log()
+            && facts.has_listened()
+            && !facts.is_present(node)
+            && facts.state.members.contains_key(node);
+        let is_awaited = (waits && facts.is_gone(node) || is_unheard) && !present.contains(node);
         self.untold.extend(is_awaited.then(|| node.clone()));
         is_awaited
     }
@@ -225,6 +220,9 @@ impl Regroup {
             proposal: self.ballot.own_proposal().cloned(),
             spares: Some(facts.spared()),
             under_order: facts.under_order(),
+            raft_id: Some(facts.identity.member.raft_id),
+            digest: Some(facts.state.digest.clone()),
+            has_diverged: facts.split_brain.distrusts_log(),
         }
     }
 }
@@ -237,12 +235,7 @@ impl Local {
         }
         self.pass_on_words();
         self.regroup.positions.expire(&self.facts);
-        if self
-            .boot_guard
-            .may_lift(&self.facts, &self.regroup.positions)
-        {
-            self.facts.boot_guard.lift();
-        }
+        self.boot_guard_step();
         if self.has_delivered() {
             self.set_attribute(CARRIED, None);
         }
@@ -259,12 +252,52 @@ impl Local {
         if voted_for.is_none() {
             let own = parts.position(facts);
             parts.reconciler.step(facts, &parts.positions, &own, out);
+            let is_in_group = parts.is_gathered();
+            parts
+                .reconciler
+                .catch_up(facts, &parts.positions, is_in_group, out);
         }
         let own = parts.position(facts);
         parts.positions.tell(facts, own, receivers, out);
         if let Some(generation) = voted_for {
             self.facts.boot_guard.note_vote(generation);
         }
+    }
+
+    fn boot_guard_step(&mut self) {
+        let (facts, positions) = (&mut self.facts, &self.regroup.positions);
+        if facts.boot_guard.is_log_confirmed(facts, positions) {
+            facts.boot_guard.note_comparison();
+        }
+        if facts.boot_guard.may_lift(facts, positions) {
+            facts.boot_guard.lift();
+        }
+        if let Some(target) = facts.boot_guard.due_question(facts) {
+            facts.boot_guard.note_question(facts.now.mono_ms);
+            self.out.push(Command::AskPower {
+                target,
+                in_doubt: true,
+                timeout_ms: facts.settings.power_timeout_ms,
+            });
+        }
+    }
+
+    /// Takes the answers of a node's devices.
+    pub(crate) fn outsider_power_said(&mut self, node: &NodeName, said: &[DeviceSays]) {
+        let (facts, ms) = (&self.facts, self.ms());
+        let guards =
+            |says: &DeviceSays| facts.devices.has_cut_off(&says.device, Grade::VerifiedOff);
+        let power = match said.iter().max_by_key(|says| (says.is_on, !guards(says))) {
+            Some(says) if guards(says) => Power::Access(says.is_on),
+            Some(says) if says.is_on => Power::On,
+            Some(says) if facts.devices.is_delegated(&says.device) => Power::OffOrMoved,
+            Some(_) => Power::Off,
+            None => Power::Unknown,
+        };
+        self.regroup.round.power_said(ms, node, power);
+        let is_blamed = |says: &DeviceSays| self.wiring.is_miswired(facts, &says.device, node);
+        let is_off = power == Power::Off && !said.iter().any(is_blamed);
+        self.facts.boot_guard.power_said(ms, node, is_off);
     }
 
     /// Hands the confirmations to the coordinator if the quorum has returned without a new generation, which would have
@@ -310,6 +343,9 @@ impl Facts {
     pub(crate) fn ignores_quorum(&self) -> bool {
         !self.options.fencing
             && self.options.no_quorum == NoQuorum::Ignore
+            && !self
+                .pending_change()
+                .is_some_and(|change| change.heeds_quorum)
             && self.state.continues()
             && self
                 .state
@@ -388,7 +424,10 @@ impl Facts {
 
     /// Whether these members must be proven off. Witnesses run nothing, but could give another absent node a quorum.
     fn needs_proofs(&self, absent: &BTreeSet<NodeName>) -> bool {
-        !self.ignores_quorum() && absent.iter().any(|node| !self.is_witness(node))
+        !self.ignores_quorum()
+            && absent
+                .iter()
+                .any(|node| !self.is_witness(node) && !self.is_reported_off(node))
     }
 
     /// What the devices of the members outside a group are told to do. Several are left off until the group has voted.

@@ -11,6 +11,7 @@ use cib::{
     fencing::Action,
     options::resource::{IS_MANAGED, MAINTENANCE},
 };
+use scheduler::Options;
 use std::collections::BTreeMap;
 
 /// How many of the resources the cluster must leave alone.
@@ -36,6 +37,11 @@ impl Unmanaged {
             .into_iter()
             .reduce(Self::or_else)
             .unwrap_or_default()
+    }
+
+    /// Whether a cluster with these options fences anybody on its own.
+    pub(super) fn lets_fence(self, options: &Options) -> bool {
+        options.fencing && !options.maintenance && self != Self::All
     }
 
     /// What holds if it is not known which of the two applies.
@@ -95,33 +101,57 @@ impl Spared {
                 "nobody is fenced in maintenance mode, or while every resource is unmanaged"
             }
             Self::Unmanaged => "it may be running unmanaged resources, so it is not fenced",
+            Self::DevicesChange => {
+                "the fence devices were just being changed, so they are not used"
+            }
         }
     }
+}
+
+/// Why a configuration spares a node that runs resources.
+pub(super) fn spared_by(
+    cib: &Element,
+    options: &Options,
+    unmanaged: Unmanaged,
+    node: &NodeName,
+) -> Option<Spared> {
+    if !options.fencing {
+        return Some(Spared::FencingIsDisabled);
+    }
+    if !unmanaged.lets_fence(options) {
+        return Some(Spared::Maintenance);
+    }
+    let is_maintained = evaluate::listed(cib, node)
+        .is_some_and(|entry| said(cib, entry.children(), Unmanaged::None) != Unmanaged::None);
+    (unmanaged == Unmanaged::Some || is_maintained).then_some(Spared::Unmanaged)
 }
 
 impl Facts {
     /// Whether this node may fence without a quorum.
     pub(crate) fn may_shoot(&self) -> bool {
-        self.options.fencing && !self.options.maintenance && self.unmanaged != Unmanaged::All
+        self.unmanaged.lets_fence(&self.options)
+            && self
+                .pending_change()
+                .is_none_or(|change| change.allows_shots)
     }
 
     /// The members that this node's log spares if they are not known to be lost, each with the reason. One with unmanaged
     /// resources may have left in order, and a coordinator would not fence it then.
     pub(crate) fn spared(&self) -> BTreeMap<NodeName, Spared> {
         let reason = |node: &NodeName| {
-            if self.is_witness(node) {
-                Some(Spared::Witness)
-            } else if !self.options.fencing || self.is_paused(node, Action::Off) {
-                Some(Spared::FencingIsDisabled)
-            } else if !self.may_shoot() {
-                Some(Spared::Maintenance)
-            } else {
-                let entry = evaluate::listed(&self.state.cib, node);
-                let is_maintained = entry.is_some_and(|entry| {
-                    said(&self.state.cib, entry.children(), Unmanaged::None) != Unmanaged::None
-                });
-                (self.unmanaged == Unmanaged::Some || is_maintained).then_some(Spared::Unmanaged)
-            }
+            let reasons = [
+                self.is_witness(node).then_some(Spared::Witness),
+                self.is_paused(node, Action::Off)
+                    .then_some(Spared::FencingIsDisabled),
+                spared_by(&self.state.cib, &self.options, self.unmanaged, node),
+                self.pending()
+                    .and_then(|pending| pending.spares(self.ms(), node)),
+            ];
+            // Only unmanaged resources allow a node to be fenced that is off already, so any other reason comes first.
+            reasons
+                .into_iter()
+                .flatten()
+                .min_by_key(|reason| *reason == Spared::Unmanaged)
         };
         let members = self.state.members.keys();
         members

@@ -99,7 +99,10 @@ impl Facts {
         }
         let in_log = &self.raft.in_log;
         let own = self.identity.member.raft_id;
-        let votes_alone = self.votes_alone() && in_log.iter().all(|set| set.iter().eq([&own]));
+        // A disk that was restored has an earlier part of the same history.
+        let may_be_behind = self.doubts_own_log() && beat.term > self.raft.log_end.0;
+        let votes_alone =
+            self.votes_alone() && in_log.iter().all(|set| set.iter().eq([&own])) && !may_be_behind;
         let is_other = beat.stamp.life.number <= ended_life || votes_alone;
         if !leads || !is_other || self.gives_way() {
             return None;

@@ -1,6 +1,6 @@
 //! Finds the group that goes on without its voters, and votes with it for a new generation (safety.md, 33).
 
-use super::positions::Positions;
+use super::{positions::Positions, reconcile};
 use crate::{
     broken::{self, Omission},
     command::{Command, Severity},
@@ -83,7 +83,12 @@ impl Ballot {
             .vote
             .as_ref()
             .filter(|vote| facts.ms() < vote.until_ms)?;
-        facts.raft_id_of(&vote.proposal.founder)
+        let Proposal {
+            founder,
+            founder_id,
+            ..
+        } = &vote.proposal;
+        founder_id.or_else(|| facts.raft_id_of(founder))
     }
 
     /// Whether a member is ignored. One that boots during the vote must not count on this node, which is about to leave
@@ -118,7 +123,10 @@ impl Ballot {
         let present = positions.present(facts);
         let mut members = facts.state.members.keys();
         if members.all(|node| {
-            present.contains(node) || facts.is_given_up(node) || facts.is_deaf(node, positions)
+            present.contains(node)
+                || facts.is_given_up(node)
+                || facts.is_deaf(node, positions)
+                || facts.doubts_own_log() && facts.word_about(node).is_some()
         }) {
             let same =
                 before.filter(|(with, since_ms)| *with == present && *since_ms >= facts.woke_ms);
@@ -150,17 +158,19 @@ impl Ballot {
             && all
                 .clone()
                 .all(|(_, p)| !p.is_unbooted && p.service.is_none())
-            && facts.may_have_gone_on(&absent, positions);
+            && (facts.may_have_gone_on(&absent, positions)
+                || facts.doubts_own_log() && present.len() == 1);
         let is_needed = !founder.can_elect || !is_united || is_unsure;
-        let is_confirmed = absent
-            .iter()
-            .all(|node| positions.confirmed_by(facts, node).is_some());
+        let is_confirmed = absent.iter().all(|node| {
+            positions.confirmed_by(facts, node).is_some() || facts.is_reported_off(node)
+        });
         let is_enough = facts.state.continues() && facts.is_most_members(present)
             || facts.ignores_quorum()
             || founder.can_elect && is_unsure && is_confirmed;
         let has_settled =
             present.len() == 1 || since_ms + facts.settings.failure_timeout_ms <= facts.ms();
-        if fencer != facts.me() || !is_needed || !is_enough || !has_settled {
+        let is_ready = has_settled && reconcile::longer(facts, positions, true).is_none();
+        if fencer != facts.me() || !is_needed || !is_enough || !is_ready {
             return None;
         }
         let agreed = all.map(|(node, p)| {
@@ -188,9 +198,8 @@ impl Ballot {
         proofs: Vec<Proof>,
     ) {
         let all = positions.all().chain([(facts.me(), own)]);
-        let founder = longest(all.clone())
-            .map_or(facts.me(), |(node, _)| node)
-            .clone();
+        let (founder, position) = longest(all.clone()).unwrap_or((facts.me(), own));
+        let (founder, founder_id) = (founder.clone(), position.raft_id);
         let highest = all.map(|(_, p)| p.term).max().unwrap_or(own.term);
         let generation = facts.generation_after(highest, &founder);
         let action = action.to_owned();
@@ -199,6 +208,7 @@ impl Ballot {
             Proposal {
                 group,
                 founder,
+                founder_id,
                 generation,
                 action,
                 proofs,

@@ -2,19 +2,29 @@
 //!
 //! Whoever goes on proves every other member off first. So once this is known, it holds until the next boot. Where it cannot be
 //! known, the node waits until it has begun a generation itself.
+//!
+//! The only voter of a log could elect itself, although its disk may have been restored. Its first entry would then make the old log
+//! look like the newest. So it does not even stand for election until it has compared its log with another member's.
 
 use super::{positions::Positions, reconcile};
 use crate::{
-    broken::{self, Breakage},
+    broken::{self, Breakage, Omission},
     generation::{self, ABSENT, Position, is_foreign},
     ids::NodeName,
+    level::Level,
     member::{
         Facts,
         reports::concerns::{Finding, LASTING_MS, finding},
         view_change::takeover::names,
     },
 };
+use cib::fencing::Action;
 use std::collections::BTreeSet;
+
+/// The pause between two questions about the power of the other node of a pair.
+const ASK_AGAIN_MS: u64 = 3_000;
+/// How long the answer "off" counts. No machine boots and begins to serve in that time.
+const OFF_MS: u64 = 5_000;
 
 /// Whether this run of the daemon knows that its generation is the present one.
 #[derive(Clone, Debug, Default)]
@@ -22,6 +32,12 @@ pub(crate) struct BootGuard {
     is_lifted: bool,
     /// The generation that this run has last voted for.
     voted_for: Option<u64>,
+    /// This run has found no longer log than its own, or has been elected.
+    has_compared: bool,
+    /// When the devices may next be asked about the other node of a pair.
+    ask_ms: u64,
+    /// The node that they have last reported as off, and when.
+    off: Option<(NodeName, u64)>,
 }
 
 impl BootGuard {
@@ -33,8 +49,45 @@ impl BootGuard {
         self.voted_for = Some(generation);
     }
 
+    pub(super) fn note_comparison(&mut self) {
+        self.has_compared = true;
+    }
+
+    /// Whether this node has just found that its log is as good as those of the others.
+    pub(super) fn is_log_confirmed(&self, facts: &Facts, positions: &Positions) -> bool {
+        if self.has_compared {
+            return false;
+        }
+        let hears_all = || positions.present(facts).len() == facts.state.members.len();
+        facts.leads.is_some()
+            || facts.doubts_own_log()
+                && positions.all().any(|(_, p)| vouches(facts, p))
+                && positions.all().all(|(_, p)| p.service.is_none())
+                && !positions.awaits_foreigner()
+                && reconcile::prevailing(facts, positions, None).is_none()
+                && reconcile::longer(facts, positions, false).is_none()
+                && (hears_all() || facts.has_listened())
+    }
+
+    /// The other node of a pair, if its devices are to be asked whether it is off. It is never fenced to find that out.
+    pub(super) fn due_question(&self, facts: &Facts) -> Option<NodeName> {
+        facts
+            .missing_partner()
+            .filter(|_| self.ask_ms <= facts.ms())
+            .cloned()
+    }
+
+    pub(super) fn note_question(&mut self, now_ms: u64) {
+        self.ask_ms = now_ms + ASK_AGAIN_MS;
+    }
+
+    /// Takes the answer of a node's devices. `is_off`: a verified device says so, and none contradicts it.
+    pub(super) fn power_said(&mut self, now_ms: u64, node: &NodeName, is_off: bool) {
+        self.off = is_off.then(|| (node.clone(), now_ms));
+    }
+
     pub(super) fn may_lift(&self, facts: &Facts, positions: &Positions) -> bool {
-        if self.is_lifted {
+        if self.is_lifted || facts.doubts_own_log() {
             return false;
         }
         let has_founded = self.voted_for == Some(generation::of(facts.raft.log_end.0));
@@ -60,9 +113,9 @@ impl BootGuard {
                 .any(|(_, p)| vouches(facts, p) && p.is_unbooted)
     }
 
-    /// Says for whom a leader waits.
+    /// Says for whom a leader or the only voter waits.
     pub(super) fn concern(&self, facts: &Facts, positions: &Positions) -> Option<Finding> {
-        if !facts.is_held_back() || facts.leads.is_none() {
+        if !facts.doubts_own_log() && (!facts.is_held_back() || facts.leads.is_none()) {
             return None;
         }
         let (me, unknown) = (facts.me(), unknown(facts, positions));
@@ -70,9 +123,11 @@ impl BootGuard {
         if facts.is_most_members(&positions.present(facts)) && facts.state.continues() {
             return None;
         }
-        let node = unknown
-            .iter()
-            .find(|node| facts.is_gone(node) && positions.confirmed_by(facts, node).is_none())?;
+        let is_overdue = facts.doubts_own_log() && facts.woke_ms + facts.grace_ms() <= facts.ms();
+        let node = unknown.iter().find(|node| {
+            (facts.is_gone(node) || is_overdue && positions.of(node).is_none())
+                && positions.confirmed_by(facts, node).is_none()
+        })?;
         let what = format!(
             "{me} has booted, and starts nothing because {} may have gone on without it",
             names(&unknown)
@@ -106,9 +161,39 @@ fn unknown(facts: &Facts, positions: &Positions) -> BTreeSet<NodeName> {
 impl Facts {
     /// Whether this node must not serve, because the others may have begun a generation without it.
     pub(crate) fn is_held_back(&self) -> bool {
-        !self.boot_guard.is_lifted
-            && self.state.lineage.may_continue()
+        self.doubts_own_log()
+            || !self.boot_guard.is_lifted
+                && self.state.lineage.may_continue()
+                && !broken::is(Breakage::MinorityServesAfterABoot)
+    }
+
+    /// Whether this node has booted as the only voter, and nothing but its own disk says that its log is the newest.
+    pub(crate) fn doubts_own_log(&self) -> bool {
+        let mut others = self.state.members.keys().filter(|node| *node != self.me());
+        !self.boot_guard.has_compared
+            && self.raft.has_only_voter(self.identity.member.raft_id)
+            && !self.is_unbooted()
+            && others.any(|node| self.was_ever_admitted(node))
+            && self.state.level() >= Level::THREE
+            && !self.ignores_quorum()
+            && !self.split_brain.distrusts_log()
+            && !broken::omits(Omission::OwnDiskIsBelieved)
             && !broken::is(Breakage::MinorityServesAfterABoot)
+    }
+
+    /// Whether the other node of a pair has just been reported as off, while this one doubts its own log.
+    pub(super) fn is_reported_off(&self, node: &NodeName) -> bool {
+        let off = self.boot_guard.off.as_ref();
+        off.is_some_and(|(of, at_ms)| of == node && self.ms() < at_ms + OFF_MS)
+            && self.missing_partner() == Some(node)
+    }
+
+    /// The other node of a pair, if this one waits for it after a boot, and its devices may be believed.
+    fn missing_partner(&self) -> Option<&NodeName> {
+        let members = &self.state.members;
+        let other = members.keys().find(|node| *node != self.me())?;
+        let is_missing = members.len() == 2 && self.doubts_own_log() && self.is_gone(other);
+        (is_missing && self.options.fencing && !self.is_paused(other, Action::Off)).then_some(other)
     }
 
     /// The members that this log has left out. Theirs may give them a quorum, so a person may have let them go on. One of two

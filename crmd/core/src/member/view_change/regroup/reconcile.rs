@@ -1,4 +1,5 @@
-//! Decides which of two generations gives way, and reports the changes that this node has set aside for it (safety.md, 35).
+//! Decides when this node copies another member's log: because another generation prevails (safety.md, 35), or because that log is
+//! longer and no leader can send it (33 and 34). It also reports the changes that this node has set aside.
 
 use super::positions::Positions;
 use crate::{
@@ -20,6 +21,8 @@ pub(crate) struct Reconciler {
     again_ms: u64,
     /// The files with changes that went out of force, and with damaged logs.
     patches: Vec<String>,
+    /// Since when a member of this generation has had a log that this node needs.
+    behind_since_ms: Option<u64>,
 }
 
 impl Reconciler {
@@ -51,6 +54,35 @@ impl Reconciler {
         self.again_ms = facts.ms() + AGAIN_MS;
         let (me, number) = (facts.me(), generation::of(other.term));
         out.log(Severity::Warning, format!("{from} is in generation {number}, without {me}: {me} gives way and copies the log of {from}"));
+        out.push(Command::AdoptLog {
+            from: from.clone(),
+            term: other.term,
+        });
+    }
+
+    /// Has this node's log replaced with a longer one of its generation. A coordinator first gets the time to send its entries.
+    pub(super) fn catch_up(
+        &mut self,
+        facts: &Facts,
+        positions: &Positions,
+        is_in_group: bool,
+        out: &mut Outbox,
+    ) {
+        let Some((from, other)) = longer(facts, positions, is_in_group) else {
+            self.behind_since_ms = None;
+            return;
+        };
+        let since_ms = *self.behind_since_ms.get_or_insert(facts.ms());
+        let wait_ms = other.service.map_or(0, |_| LASTING_MS);
+        if facts.ms() < self.again_ms.max(since_ms + wait_ms) || facts.is_leaving(facts.me()) {
+            return;
+        }
+        self.again_ms = facts.ms() + AGAIN_MS;
+        let text = format!(
+            "{from} has entries that {} lacks: copying the log of {from}",
+            facts.me()
+        );
+        out.log(Severity::Warning, text);
         out.push(Command::AdoptLog {
             from: from.clone(),
             term: other.term,
@@ -95,4 +127,27 @@ pub(super) fn prevailing<'a>(
     foreign
         .filter(|(_, p)| rank(p) > own)
         .max_by_key(|(_, p)| (rank(p), p.coordinates))
+}
+
+/// The member of this generation whose longer log this node needs. The only voter needs it after a boot, because its own disk has
+/// then gone back in time. A node in a group needs that of a witness with another configuration, because a witness fences nobody.
+pub(super) fn longer<'a>(
+    facts: &Facts,
+    positions: &'a Positions,
+    is_in_group: bool,
+) -> Option<(&'a NodeName, &'a Position)> {
+    let (term, end) = (facts.raft.term, facts.raft.log_end);
+    let comparable = positions.all().filter(|(_, p)| {
+        !p.has_diverged
+            && !generation::is_foreign(term, p.term)
+            && !generation::is_foreign(end.0, p.log_end.0)
+    });
+    let (node, longest) =
+        comparable.max_by_key(|(node, p)| (p.log_end, !facts.is_witness(node)))?;
+    let differs = longest
+        .digest
+        .as_ref()
+        .is_some_and(|digest| *digest != facts.state.digest);
+    let fences_for_it = is_in_group && facts.is_witness(node) && !longest.can_elect && differs;
+    (longest.log_end > end && (facts.doubts_own_log() || fences_for_it)).then_some((node, longest))
 }
