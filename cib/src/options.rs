@@ -295,6 +295,7 @@ options! {
     FENCING_TIMEOUT = "fencing-timeout" or "stonith-timeout", Duration, "60s": "How long one fencing attempt may take";
     FENCING_WATCHDOG_TIMEOUT = "fencing-watchdog-timeout" or "stonith-watchdog-timeout", DurationOrAutomatic, "0": "How long at least until a node with a watchdog counts as reset; negative: as long as that node says; 0: watchdogs prove nothing";
     HAVE_WATCHDOG = "have-watchdog", Boolean, "false", advanced: "Whether nodes have a watchdog (detected by the cluster)";
+    LAST_MAN_STANDING = "last-man-standing", Boolean, "false": "Whether nodes that stop lose their votes, so that the last one can serve alone. Removing the option changes nothing, and a cluster that was created before it existed keeps true until it is set";
     LOAD_THRESHOLD = "load-threshold", Percentage, "80%": "Load above which a node runs fewer actions at once",
         unread: "node-action-limit and batch-limit limit how many actions run at once";
     LOST_VOTER_POLICY = "lost-voter-policy", OneOf(&["continue", "wait"]), "continue": "Whether members go on by themselves without a voter that they would need: continue or wait. A cluster that was created before this option existed waits until it is set";

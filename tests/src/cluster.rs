@@ -35,6 +35,11 @@ impl Cluster {
         cluster
     }
 
+    /// Lets nodes that stop lose their votes, so that the last one serves alone.
+    pub fn let_last_man_stand(&self) {
+        self.run("crm_attribute -n last-man-standing -v true");
+    }
+
     /// Adds a resource.
     pub fn add(&self, resource: &str) {
         self.on(

@@ -78,8 +78,18 @@ pub fn sim(args: &SimArgs, built: Simulators, mut tally: Tally) -> Tally {
 
 /// Plays scripts on clusters of several sizes.
 fn scripts(args: &SimArgs, built: Simulators, mut tally: Tally) -> Tally {
-    let sizes = ["2", "2 --witness", "3", "4", "5"];
-    for size in &sizes[..if args.sample.is_some() { 5 } else { 3 }] {
+    let small = [
+        "2",
+        "2 --witness",
+        "3",
+        "2 --witness --majority",
+        "3 --majority",
+    ];
+    let large = ["4", "5", "4 --majority"];
+    for size in small
+        .iter()
+        .chain(large.iter().filter(|_| args.sample.is_some()))
+    {
         let mut command = built.command("sim");
         command.arg("--nodes").args(size.split(' '));
         for (option, value) in [

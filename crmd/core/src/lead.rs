@@ -92,12 +92,16 @@ impl Lead<'_> {
         self.local.ask_lost_hosts();
         self.settle();
         self.hand_over_if_better();
+        if self.c.full_stop.step(self.local) {
+            self.note_end_of_quorum();
+        }
         self.lives();
-        self.c.full_stop.step(self.local);
         if !self.c.full_stop.is_on(self.local) {
+            let local = &mut *self.local;
+            let asks = |node: &NodeName| local.regroup.hears_position_of(node);
             self.c
                 .voters
-                .step(&self.local.facts, &self.local.power, &mut self.local.out);
+                .step(&local.facts, &local.power, asks, &mut local.out);
         }
         self.raise_level();
         self.record_addresses();

@@ -9,6 +9,7 @@ pub(crate) mod isolation;
 pub(crate) mod log;
 mod outbox;
 pub(crate) mod peers;
+pub(crate) mod quorum;
 pub(crate) mod reports;
 mod steps;
 pub(crate) mod view_change;
@@ -92,6 +93,7 @@ pub(crate) struct Local {
     pub(crate) concerns: Concerns,
     pub(crate) counters: Counters,
     journal_records: usize,
+    told_plain_majority: Option<bool>,
     pub(crate) showing: Showing,
     pub(crate) startup: Startup,
     pub(crate) probes: ProbeTimer,
@@ -132,6 +134,7 @@ impl Local {
             concerns: Concerns::default(),
             counters: Counters::default(),
             journal_records: 0,
+            told_plain_majority: None,
             showing: Showing::default(),
             startup: Startup::default(),
             probes: ProbeTimer::default(),
@@ -290,7 +293,7 @@ impl Local {
         };
         let reach = peer.map(|p| p.reach);
         let text = match reach {
-            _ if state.left => "left",
+            _ if state.left && !self.awaits_quorum(name) => "left",
             None | Some(Reach::Up) if state.is_active() => "online",
             None | Some(Reach::Up) => "joining",
             Some(Reach::DaemonDown { .. }) => "daemon-down",

@@ -422,6 +422,7 @@ impl Node {
         let (stamp, first_echo) = (beat.stamp.clone(), beat.echo_ms.is_none());
         let ms = self.local.ms();
         self.local.facts.clocks.hear(ms, from, &beat);
+        let ended = ended.max(self.local.renumbered_from(from, &stamp.life).unwrap_or(0));
         let (facts, out) = (&mut self.local.facts, &mut self.local.out);
         let events = facts.membership.beat(ms, from, beat, ended, out);
         if first_echo || !events.is_empty() {
@@ -522,7 +523,7 @@ impl Node {
                 self.local.note_left_promoted(detached);
                 self.local.rehearse_if_affected();
                 let is_news = self.local.leads.is_none() && self.local.raft.has_started();
-                if is_news && self.local.is_present(node) {
+                if is_news && self.local.is_present(node) && !self.local.awaits_quorum(node) {
                     let text = format!("{node} has stopped all resources and is leaving");
                     self.local.out.log(Severity::Info, text);
                 }
@@ -762,6 +763,7 @@ impl Node {
         self.local.note_catching_up();
         self.local.tell_supported_level();
         self.local.tell_tolerance();
+        self.local.tell_quorum();
         self.local.wiring_step();
         self.local
             .greetings

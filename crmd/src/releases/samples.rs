@@ -22,6 +22,7 @@ use transport::{config::Config, members::List};
 /// allows it (`crmd_core::level`), or in a new field, which that release skips.
 const BEHIND_A_LEVEL: &[Variant] = &[
     // In `Position::spares`.
+    ("Spared", "DevicesChange"),
     ("Spared", "FencingIsDisabled"),
     ("Spared", "Maintenance"),
     ("Spared", "Unmanaged"),

@@ -9,6 +9,7 @@ mod init;
 mod join;
 mod keys;
 mod leave;
+mod majority;
 mod membership;
 mod output;
 mod restart;

@@ -109,17 +109,25 @@ fn look_up(name: &str) -> Vec<IpAddr> {
 pub(crate) struct CorosyncSettings {
     /// The settings that have no equivalent.
     pub(crate) lost: Vec<String>,
-    pub(crate) stall_tolerance_ms: Option<u64>,
+    /// The cluster options that stand for the others, each with its value.
+    pub(crate) options: Vec<(&'static str, String)>,
 }
 
 pub(crate) fn corosync_conf(text: &str) -> CorosyncSettings {
     let mut found = found::Found::default();
     corosync::read(text, &mut found);
+    let tolerance_ms = found
+        .tolerance
+        .map(|(ms, _)| document::closest_tolerance_ms(ms));
+    let options = [
+        found
+            .last_man_standing
+            .then(|| (cluster::LAST_MAN_STANDING.name, "true".to_owned())),
+        tolerance_ms.map(|ms| (cluster::STALL_TOLERANCE.name, format!("{ms}ms"))),
+    ];
     CorosyncSettings {
         lost: found.report.lines(Fate::Open),
-        stall_tolerance_ms: found
-            .tolerance
-            .map(|(ms, _)| document::closest_tolerance_ms(ms)),
+        options: options.into_iter().flatten().collect(),
     }
 }
 

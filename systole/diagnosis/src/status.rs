@@ -45,6 +45,7 @@ use fencing::Fencing;
 pub use fencing::{Fenceable, Now, cost_of_losing, wiring};
 use loss::Loss;
 pub use loss::proves_too_little;
+pub use lost_voters::has_plain_majority;
 pub use network::is_cut;
 use network::{Cut, DownLink, Link};
 pub(crate) use problems::can_fence;
@@ -190,9 +191,18 @@ fn mark_offline(view: &mut View, live: &NodeView, links: &[Link]) {
 }
 
 /// The nodes that count towards quorum now.
-fn votes(view: &View, live: Option<&NodeView>, fencing: &Fencing) -> Votes {
+fn votes(
+    view: &View,
+    live: Option<&NodeView>,
+    fencing: &Fencing,
+    has_plain_majority: Option<bool>,
+) -> Votes {
     let is_paused = live.is_some_and(|live| !live.pauses.is_empty());
-    Votes::of(view, live, fencing.parts_halves() && !is_paused)
+    let votes = Votes::of(view, live, fencing.parts_halves() && !is_paused);
+    match has_plain_majority {
+        Some(true) => votes.with_plain_majority(),
+        _ => votes,
+    }
 }
 
 /// The same, for callers that have not asked the cluster yet.
@@ -205,7 +215,12 @@ pub fn votes_now(cib: &Element, source: Option<&mut Source>, now_s: i64) -> Vote
     let mut fencing = Fencing::of(&view);
     fencing.ask(&view, source);
     fencing.settle(&view);
-    votes(&view, live.as_ref(), &fencing)
+    votes(
+        &view,
+        live.as_ref(),
+        &fencing,
+        lost_voters::has_plain_majority(source),
+    )
 }
 
 /// Returns what would block recovery if `node` failed and cannot be read from the document: no working fence device.
@@ -243,6 +258,8 @@ struct Asked {
     links: Vec<Link>,
     /// Links that other nodes report as down.
     down_links: Vec<DownLink>,
+    /// Whether `last-man-standing` is false, if that is known.
+    has_plain_majority: Option<bool>,
     /// `None`: only what the document says is known.
     fencing: Option<Fencing>,
     /// Configuration changes made before something failed.
@@ -306,6 +323,9 @@ struct Cluster {
     /// A majority of the members goes on without them, once they are fenced.
     #[serde(skip)]
     continues: bool,
+    /// Only a majority of all members is a quorum.
+    #[serde(skip)]
+    keeps_votes: bool,
     /// A daemon says in its own words whose absence keeps the cluster from a quorum.
     #[serde(skip)]
     is_absence_explained: bool,
@@ -357,6 +377,7 @@ impl Cluster {
             is_limited: false,
             missed: live.map_or_else(Vec::new, |l| network::missed(l, links)),
             continues: live.is_some_and(|l| l.continues_without_voters == Some(true)),
+            keeps_votes: false,
             is_absence_explained: live.is_some_and(|l| {
                 l.concerns
                     .iter()
@@ -450,6 +471,7 @@ impl Answer {
         let asked = Asked {
             is_limited,
             down_links: network::reported_down_links(&mut source),
+            has_plain_majority: lost_voters::has_plain_majority(&mut source),
             links,
             revisions: match live {
                 Some(_) => history::before_failures(source.live()?, &view),
@@ -493,6 +515,7 @@ impl Answer {
             live,
             links,
             down_links,
+            has_plain_majority,
             fencing,
             revisions,
             in_file,
@@ -501,7 +524,10 @@ impl Answer {
         let mut fencing = fencing.unwrap_or_else(|| Fencing::of(view));
         let live = live.as_ref();
         let rolling = by_hand::rolling(cib, now_s);
+        let keeps_votes =
+            has_plain_majority == Some(true) && live.is_some_and(|live| live.members.len() > 2);
         let cluster = Cluster {
+            keeps_votes,
             is_rolling: rolling.is_some(),
             is_limited,
             ..Cluster::of(view, live, &links)
@@ -571,7 +597,7 @@ impl Answer {
         problems.extend(problems::unmanaged(view));
         problems.extend(by_hand::stops(view));
         problems.extend(by_hand::bans(cib, view));
-        let votes = self::votes(view, live, &fencing);
+        let votes = self::votes(view, live, &fencing, has_plain_majority);
         let loss = loss::find(cib, view, cluster.quorum, &votes, &can_fence, limit)
             .filter(|_| !is_limited);
         let is_paused = !paused.is_empty() || !fencing.resting.is_empty();
@@ -605,6 +631,11 @@ impl Answer {
         let runs_twice = live.and_then(|live| lost_voters::runs_twice(view, live));
         notes.extend(runs_twice.or_else(|| problems::ignores_quorum(view)));
         notes.extend(live.and_then(|live| lost_voters::waits_unasked(cib, live, now_s)));
+        notes.extend(
+            live.and_then(|live| {
+                lost_voters::shrinks_unasked(cib, live, has_plain_majority, now_s)
+            }),
+        );
         notes.extend(problems::stays_off(view, cib));
         notes.extend(problems::first_step(view));
         if cluster.quorum {

@@ -235,6 +235,26 @@ impl<'a> Cluster<'a> {
         })
     }
 
+    /// Lets the cluster go on without a majority, for faults that leave none. Says so if that changes the lab.
+    pub(crate) fn let_last_man_stand(&self) -> Result<(), LabError> {
+        let (name, document) = (
+            cib::options::cluster::LAST_MAN_STANDING.name,
+            self.document()?,
+        );
+        let is_set =
+            |pair: &Element| pair.attr("name") == Some(name) && pair.attr("value") == Some("true");
+        if self.lab.spec().members().count() <= 2 || document.descendants().any(is_set) {
+            return Ok(());
+        }
+        self.wait_members()?;
+        println!("Setting {name}=true in the lab, because no majority will be left.");
+        self.tool(
+            &self.view()?.node,
+            &["crm_attribute", "--name", name, "--update", "true"],
+        )
+        .map(drop)
+    }
+
     /// Waits until every node votes, so that half of them can be lost.
     pub(crate) fn wait_voters(&self) -> Result<(), LabError> {
         wait_for("a vote for every node", SETTLE_LIMIT, POLL, || {

@@ -37,6 +37,7 @@ const OF_CONTROLD: &[Setting] = &[
     cluster::FENCING_WATCHDOG_TIMEOUT,
     cluster::FENCING_MAX_ATTEMPTS,
     cluster::STALL_TOLERANCE,
+    cluster::LAST_MAN_STANDING,
     cluster::LOST_VOTER_POLICY,
 ];
 

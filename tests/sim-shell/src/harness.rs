@@ -154,6 +154,7 @@ impl<'a> Harness<'a> {
                 node::supervisor(of.clone(), machine)
             });
         }
+        world.lock().last_man_standing = seed.is_multiple_of(3);
         let of = world.clone();
         let here: IpAddr = Ipv4Addr::new(10, 0, 2, 1).into();
         sim.host(here, move || users::all(of.clone()));

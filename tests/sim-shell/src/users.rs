@@ -68,6 +68,7 @@ async fn administer(world: &World) {
     tracing::info!("harness: {wiring:?}");
     for request in first_requests(count, &wiring)
         .into_iter()
+        .chain(last_man_standing(world))
         .chain(bulk(world))
     {
         while !matches!(
@@ -319,6 +320,13 @@ fn bulk(world: &World) -> Vec<Request> {
         change("modify", "op_defaults", set)
     };
     vec![set(noise.collect()), set("none".to_owned())]
+}
+
+fn last_man_standing(world: &World) -> Option<Request> {
+    let pair = r#"<nvpair id="quorum-option" name="last-man-standing" value="true"/>"#;
+    let set = format!(r#"<cluster_property_set id="quorum">{pair}</cluster_property_set>"#);
+    let is_wanted = world.lock().last_man_standing;
+    is_wanted.then(|| change("modify", "crm_config", set))
 }
 
 fn first_requests(machines: usize, wiring: &Wiring) -> Vec<Request> {

@@ -52,6 +52,8 @@ pub struct Inner {
     pub acknowledged: BTreeSet<String>,
     /// What the clients of the registers have seen; `None`: there are none.
     pub history: Option<Vec<String>>,
+    /// Whether the cluster gets `last-man-standing=true`.
+    pub last_man_standing: bool,
     /// The view of each node at the last check.
     pub views: Vec<Option<NodeView>>,
     /// Counters for people.
@@ -172,6 +174,7 @@ impl World {
             formed: false,
             acknowledged: BTreeSet::new(),
             history: None,
+            last_man_standing: false,
             views,
             statistics: BTreeMap::new(),
         })))

@@ -194,6 +194,8 @@ pub(crate) struct Universe {
     pub witness: bool,
     /// Whether the cluster goes on without lost voters. Otherwise an earlier release has created it.
     pub continues: bool,
+    /// Whether it was created with `last-man-standing=false`.
+    pub plain_majority: bool,
     /// Whether the nodes' times follow the option `stall-tolerance`.
     pub follows_tolerance: bool,
     /// Number of primitives besides the fence device.
@@ -352,6 +354,9 @@ impl Universe {
                 && matches!(course, Course::Storm | Course::Lasting),
             continues: matches!(twist, Twist::LastVoters | Twist::HungDisk | Twist::Ignored)
                 || !seed.is_multiple_of(7),
+            plain_majority: !matches!(twist, Twist::LastVoters | Twist::Halves)
+                && !seed.is_multiple_of(7)
+                && seed / 8 % 2 == 1,
             follows_tolerance: twist == Twist::Stalls || seed % 3 == 1,
             resources: if is_large {
                 special.range(10, 30) as usize

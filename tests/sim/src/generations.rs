@@ -157,7 +157,9 @@ impl World<'_> {
         if !is_foreign && copy.term <= own.term {
             (copy.term, copy.voted) = (own.term, own.voted);
         }
-        self.set_aside(node, &copy);
+        if is_foreign {
+            self.set_aside(node, &copy);
+        }
         self.note(Some(node), format_args!("adopts the log of {from}"));
         self.end_daemon(node, true);
         let host = &mut self.hosts[node];

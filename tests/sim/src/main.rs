@@ -54,6 +54,7 @@ sim: clusters of crmd's core under seeded faults
   --enumerate DEPTH        play every script of up to so many steps, for --nodes (default 3)
   --sample DEPTH           play a random script of so many steps for each seed
   --witness                with these two: add a witness
+  --majority               with these two: last-man-standing=false
   --verbs WORD,WORD        with these two: use only the steps that begin so";
 
 /// Command-line options.
@@ -71,6 +72,7 @@ struct Options {
     /// The depth of a search for scripts, and whether it only samples them.
     search: Option<(usize, bool)>,
     witness: bool,
+    plain_majority: bool,
     verbs: Vec<String>,
 }
 
@@ -121,7 +123,11 @@ fn main() -> ExitCode {
     if let Some((depth, samples)) = options.search {
         let (nodes, witness) = (options.wish.nodes.unwrap_or(3), options.witness);
         let search = Search {
-            size: Size { nodes, witness },
+            size: Size {
+                nodes,
+                witness,
+                plain_majority: options.plain_majority,
+            },
             depth,
             verbs: options.verbs,
             jobs: options.jobs,
@@ -152,6 +158,7 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Options, String>
         script: None,
         search: None,
         witness: false,
+        plain_majority: false,
         verbs: Vec::new(),
     };
     while let Some(argument) = arguments.next() {
@@ -173,6 +180,7 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Options, String>
                 ));
             }
             "--witness" => options.witness = true,
+            "--majority" => options.plain_majority = true,
             "--verbs" => options.verbs = value()?.split(',').map(str::to_owned).collect(),
             "--trace" => options.trace = true,
             "--keep-going" => options.keep_going = true,

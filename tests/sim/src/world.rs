@@ -552,7 +552,11 @@ fn machine(index: usize, universe: &Universe, rng: &mut Rng) -> Host {
     });
     let members = (0..count).map(|i| Entry::MemberAdded(member(i)));
     let level = universe.continues.then_some(Entry::FeatureLevel {
-        level: Level::THREE,
+        level: if universe.plain_majority {
+            Level::FOUR
+        } else {
+            Level::THREE
+        },
     });
     let facts = level.into_iter().chain(witness).chain(members);
     let mut host = Host::new(member(index), Store::with(config, facts));

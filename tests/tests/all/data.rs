@@ -145,6 +145,7 @@ fn redis_keeps_the_writes_of_a_last_node_that_boots_late() {
         return;
     };
     let (site, first) = (&redis.0, redis.0.primary());
+    site.cluster.let_last_man_stand();
     let (second, last) = (
         other(first),
         NODES.into_iter().rfind(|n| *n != first).unwrap(),

@@ -14,12 +14,14 @@ const DATABASE: &str = r#"<clone id="db-clone"><meta_attributes id="db-meta"><nv
 const PAIR: [&str; 2] = ["alpha", "beta"];
 
 fn three() -> Option<Cluster> {
-    Some(Cluster::with(
+    let cluster = Cluster::with(
         &executable("lost voters")?,
         &[],
         &format!("{WEB}{DATABASE}"),
         "",
-    ))
+    );
+    cluster.let_last_man_stand();
+    Some(cluster)
 }
 
 fn pair_without_fencing() -> Option<Cluster> {
@@ -298,6 +300,7 @@ fn a_device_that_has_gone_silent_does_not_prove_its_node_still_off() {
         return;
     };
     let cluster = Cluster::with(&program, &["--nodes", "5"], WEB, "");
+    cluster.let_last_man_stand();
     // delta has power, and would get minutes to boot.
     cluster.run("crm_attribute -n dc-deadtime -v 10s");
     leave(&cluster, &NODES, &["delta", "epsilon"]);
@@ -384,6 +387,38 @@ fn a_takeover_by_a_node_that_was_away_holds_promotions_until_a_person_allows_the
     let advice = status.split("which may lose that data: ").nth(1).unwrap();
     cluster.run(advice.lines().next().unwrap());
     shows(&cluster, "alpha", "crm_mon -1", "Promoted: [ alpha ]");
+}
+
+#[test]
+#[ignore = "needs a lab"]
+fn the_last_node_does_nothing_that_the_absent_majority_would_not_know() {
+    let Some(cluster) = three() else { return };
+    leave(&cluster, &["beta", "gamma"], &[]);
+    shows(
+        &cluster,
+        "alpha",
+        "cibadmin -Q -o constraints",
+        "systole-old-copies",
+    );
+    // Without a primary, the cluster would not write the hold again.
+    cluster.run("crm_resource -r db-clone --meta -p target-role -v Stopped && crm_resource --wait");
+    cluster.run("cibadmin --replace -o constraints --xml-text '<constraints/>'");
+    cluster.tells("cibadmin -Q -o constraints", &["systole-old-copies"]);
+    for (command, why) in [
+        ("systole cluster renew-keys", "while most members are away"),
+        ("systole cluster leave", "no other member runs"),
+        (
+            "crm_attribute -n last-man-standing -v false",
+            "beta is not online",
+        ),
+    ] {
+        let refused = cluster.lab.sh("alpha", command);
+        assert!(
+            refused.code != Some(0) && refused.text.contains(why),
+            "{refused:?}"
+        );
+    }
+    assert_eq!(cluster.place("web"), "alpha");
 }
 
 #[test]

@@ -22,6 +22,7 @@ mod ipmi;
 mod lab;
 mod live_drills;
 mod lost_voters;
+mod majority;
 mod migrate;
 mod no_harm;
 mod orderly;

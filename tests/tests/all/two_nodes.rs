@@ -120,6 +120,7 @@ fn a_takeover_switches_off_only_the_nodes_that_it_removes() {
     };
     let cluster = Cluster::with(&program, &[], WEB, "");
     cluster.on("alpha", WAIT);
+    cluster.let_last_man_stand();
     for node in NODES {
         cluster.on(node, "systole cluster stop");
     }
@@ -198,6 +199,7 @@ fn with_a_witness_the_larger_of_two_rooms_can_be_lost() {
     };
     let on_gamma = r#"<rsc_location id="web-on-gamma" rsc="web" node="gamma" score="INFINITY"/>"#;
     let cluster = Cluster::with(&program, &["--guests", "1", "--witness"], WEB, on_gamma);
+    cluster.let_last_man_stand();
     for (node, room) in NODES.into_iter().zip(["east", "east", "west"]) {
         cluster.run(&format!(
             "crm_attribute --node {node} --name site --update {room}"

@@ -186,6 +186,8 @@ impl Lead<'_> {
             || self.local.is_under_order(name)
             || !self.is_ready(name)
             || self.local.is_leaving(name)
+            || self.c.full_stop.ends_quorum()
+            || self.local.may_yet_drop_promise(name, life)
         {
             return;
         }

@@ -10,7 +10,7 @@ use crate::{
     entry::Entry,
     evaluate,
     ids::{NodeName, RequestId},
-    member::view_change::holds::Hold,
+    member::view_change::holds::{self, Hold},
     record::{self, Record, RecordKind},
     request::{CibChange, Refusal, RefusalKind, Response, User},
     state::MemberState,
@@ -259,10 +259,19 @@ impl Lead<'_> {
                 text,
             });
         }
+        if next.change.action == "replace" && !is_restored {
+            holds::keep(cib, &mut new);
+        }
         if let Some(unsupported) = crate::unsupported::added(cib, &new) {
             return Err(Refusal {
                 kind: RefusalKind::Invalid,
                 text: unsupported.to_string(),
+            });
+        }
+        if let Some(text) = self.local.obstacle_to_switch(cib, &new) {
+            return Err(Refusal {
+                kind: RefusalKind::Invalid,
+                text,
             });
         }
         let listed = self.listable_members();

@@ -154,7 +154,8 @@ impl Lead<'_> {
             .map(|n| (n.clone(), self.local.standing(n)))
             .collect();
         let dc = self.local.node_id(&me);
-        let mut cib = self.local.assembled(&standings, Some(&dc), true);
+        let is_quorate = !self.c.full_stop.anticipates_loss(self.local);
+        let mut cib = self.local.assembled(&standings, Some(&dc), is_quorate);
         self.revoke_expired_tickets(&mut cib);
         let cib = document::before_the_end_of_what_is_under_way(cib);
         let is_futile = self.local.is_last() || self.local.all_loop(&standings);

@@ -1,17 +1,38 @@
-//! When all nodes stop together, they keep their votes, so that any majority of them can start the cluster (safety.md, 14).
+//! Notices that the whole cluster is about to stop (safety.md, 14).
+//!
+//! Where votes are kept, that is so when the nodes that stay are no majority. The leaving nodes then lend their votes until the others
+//! have followed `no-quorum-policy`. Elsewhere it is so when all nodes stop together. They then keep their votes, so that any majority
+//! of them can start the cluster.
 
-use crate::{generation::FULL_STOP, ids::NodeName, member::Facts};
+use crate::{
+    generation::FULL_STOP,
+    ids::{NodeName, RaftId},
+    member::Facts,
+};
+use scheduler::NoQuorum;
 
 /// How long nodes that have left wait for the others. After that they leave one at a time.
 const PATIENCE_MS: u64 = 30_000;
 
-/// Since when all nodes have been about to leave.
+/// Whether the cluster is about to stop.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct FullStop(Option<u64>);
+pub(crate) struct FullStop {
+    /// Since when all nodes have been about to leave, where votes are not kept.
+    since_ms: Option<u64>,
+    ends_quorum: bool,
+}
 
 impl FullStop {
-    pub(super) fn step(&mut self, facts: &Facts) {
+    /// Returns whether [`Self::ends_quorum`] has changed.
+    pub(super) fn step(&mut self, facts: &Facts) -> bool {
         let members = &facts.state.members;
+        let keeps_votes = facts.keeps_votes();
+        let ends_quorum = keeps_votes
+            && (self.ends_quorum
+                || members
+                    .keys()
+                    .any(|node| facts.is_present(node) && facts.is_leaving(node)))
+            && !majority_stays(facts);
         let here = members
             .iter()
             .filter(|(node, m)| m.is_active() || facts.is_present(node));
@@ -20,15 +41,28 @@ impl FullStop {
             .filter(|node| !facts.is_witness(node));
         // The last of two nodes can start alone, which is better.
         let is_meant = members.len() > 2
+            && !keeps_votes
             && facts.state.lineage.may_continue()
             && (nodes.clone().all(|node| facts.is_leaving(node))
                 || nodes.any(|node| announces(facts, node)));
-        self.0 = is_meant.then(|| self.0.unwrap_or(facts.ms()));
+        self.since_ms = is_meant.then(|| self.since_ms.unwrap_or(facts.ms()));
+        std::mem::replace(&mut self.ends_quorum, ends_quorum) != ends_quorum
+    }
+
+    /// Whether nodes are leaving, or have just left, without which the others have no quorum.
+    pub(super) fn ends_quorum(&self) -> bool {
+        self.ends_quorum
+    }
+
+    /// Whether the scheduler is to decide as if the quorum were gone already. Resources that the policy leaves running are better
+    /// moved to the nodes that stay, and `fence` would ask for the nodes to be fenced.
+    pub(super) fn anticipates_loss(&self, facts: &Facts) -> bool {
+        self.ends_quorum && matches!(facts.options.no_quorum, NoQuorum::Stop | NoQuorum::Demote)
     }
 
     /// Whether the voters stay as they are.
     pub(super) fn is_on(&self, facts: &Facts) -> bool {
-        self.0
+        self.since_ms
             .is_some_and(|since_ms| facts.ms() < since_ms + PATIENCE_MS)
     }
 
@@ -37,6 +71,19 @@ impl FullStop {
         let mut members = facts.state.members.iter();
         self.is_on(facts) && members.any(|(node, m)| m.is_active() && !facts.is_witness(node))
     }
+}
+
+/// Whether most voters stay. A daemon that is away for a moment counts, unless it has left.
+fn majority_stays(facts: &Facts) -> bool {
+    let stays = |id: &&RaftId| {
+        facts.state.name_of(**id).is_some_and(|node| {
+            let has_left = facts.state.members.get(node).is_some_and(|m| m.left);
+            !facts.is_leaving(node)
+                && (facts.is_present(node) || facts.may_return(node) && !has_left)
+        })
+    };
+    let mut sets = facts.raft.voters.iter();
+    sets.all(|set| 2 * set.iter().filter(stays).count() > set.len())
 }
 
 fn announces(facts: &Facts, node: &NodeName) -> bool {

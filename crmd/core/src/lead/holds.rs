@@ -99,7 +99,8 @@ impl Coordinator {
     /// Describes the cluster, unless nothing is held or has to be.
     fn cluster_to_hold<'a>(&self, facts: &'a Facts, is_needed: bool) -> Option<Cluster<'a>> {
         let (cib, holds) = (&facts.state.cib, &facts.holds);
-        let is_exposed = !holds.promotables.is_empty() && may_be_left_out(facts);
+        let is_exposed =
+            !holds.promotables.is_empty() && (facts.is_one_of_two_away() || may_be_left_out(facts));
         if !is_needed
             && !is_exposed
             && holds.all.is_empty()
@@ -146,7 +147,7 @@ impl Coordinator {
 fn may_be_left_out(facts: &Facts) -> bool {
     let members = facts.state.members.iter();
     let idle = members.filter(|(node, m)| !m.is_active() || facts.is_witness(node));
-    facts.state.lineage.may_continue()
+    facts.may_be_left_out()
         && (facts.could_go_on(idle.map(|(node, _)| node)) || facts.suspects().next().is_some())
 }
 

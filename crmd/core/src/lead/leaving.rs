@@ -1,4 +1,7 @@
 //! How a member leaves: its resources are stopped, the log records that it left, then its daemon exits (safety.md, 14).
+//!
+//! If the others have no quorum without it, it stays until the log records the same about them. Their daemons run on, and are
+//! admitted again when a majority is back. Until then they can be switched off, and nobody has to fence them.
 
 use super::{Lead, proposals::Purpose};
 use crate::{
@@ -28,8 +31,74 @@ impl Lead<'_> {
             .filter(|n| self.local.is_leaving(n))
             .cloned()
             .collect();
+        let ends_quorum = self.c.full_stop.ends_quorum();
         for name in leaving {
-            self.leaver(&name, quiet);
+            match ends_quorum {
+                true => self.last_leaver(&name, quiet),
+                false => self.leaver(&name, quiet),
+            }
+        }
+        if ends_quorum && quiet {
+            for name in self.idle_minority() {
+                self.record_leave(&name, "waits for a quorum");
+            }
+        }
+    }
+
+    /// Decides again, because the quorum is about to end, or no longer.
+    pub(super) fn note_end_of_quorum(&mut self) {
+        let text = match self.c.full_stop.ends_quorum() {
+            true => format!(
+                "the nodes that stay are no majority: following no-quorum-policy={} before the others leave",
+                self.local.options.no_quorum
+            ),
+            false => "a majority of the nodes is staying again".to_owned(),
+        };
+        self.log(Severity::Warning, text);
+        self.c.dirty("a leave decides on the quorum");
+    }
+
+    /// The active nodes that stay, and on which nothing runs that the cluster manages. Nodes that ignore the quorum go on instead.
+    fn idle_minority(&self) -> Vec<NodeName> {
+        let members = self.local.state.members.iter();
+        let idle = members.filter(|(name, m)| {
+            m.is_active()
+                && !self.local.is_leaving(name)
+                && !self.local.is_witness(name)
+                && !self.local.ignores_quorum()
+                && self.has_finished(name)
+        });
+        idle.map(|(name, _)| name.clone()).collect()
+    }
+
+    /// Lets a member leave that takes the quorum along. It exits only when nothing more is to be committed.
+    fn last_leaver(&mut self, name: &NodeName, quiet: bool) {
+        let (is_me, members) = (name == self.local.me(), &self.local.state.members);
+        let is_active = |node: &NodeName| members.get(node).is_some_and(|m| m.is_active());
+        let mut leavers = members
+            .keys()
+            .filter(|node| self.local.is_present(node) && self.local.is_leaving(node));
+        if is_active(name) {
+            // A coordinator that stays can tell the others what was committed last.
+            if quiet && self.has_finished(name) && (!is_me || self.successors().is_empty()) {
+                self.record_leave(name, "is leaving");
+            }
+        } else if !quiet || leavers.clone().any(is_active) || !self.idle_minority().is_empty() {
+            // Its vote is still needed.
+        } else if is_me {
+            self.local.facts.exiting |= leavers.all(|node| node == name);
+        } else {
+            self.dismiss(name);
+        }
+    }
+
+    /// Lets the daemon of a member exit whose leave is committed.
+    fn dismiss(&mut self, name: &NodeName) {
+        if !self.c.proposals.is_being_admitted(name)
+            && self.local.membership.is_up(name)
+            && self.once(name, "leave order")
+        {
+            self.order_leave(name);
         }
     }
 
@@ -53,29 +122,31 @@ impl Lead<'_> {
                 let is_last =
                     together && !concerned && !self.local.state.members.keys().any(is_here);
                 self.local.facts.exiting |= alone || is_last;
-            } else if !concerned
-                && !self.c.proposals.is_being_admitted(name)
-                && self.local.membership.is_up(name)
-                && self.once(name, "leave order")
-            {
-                self.order_leave(name);
+            } else if !concerned {
+                self.dismiss(name);
             }
             return;
         }
-        let Some(life) = member.admitted.clone().filter(|_| member.is_active()) else {
+        let must_hand_over =
+            name == self.local.me() && !alone && !(together && self.local.is_last());
+        if quiet && !must_hand_over && self.has_finished(name) {
+            self.record_leave(name, "is leaving");
+        }
+    }
+
+    /// Commits that a member runs nothing that the cluster manages. `next` is what it does then, for people.
+    fn record_leave(&mut self, name: &NodeName, next: &str) {
+        let member = self.local.state.members.get(name);
+        let Some(life) = member.and_then(|m| m.admitted.clone()) else {
             return;
         };
-        if !quiet
-            || (name == self.local.me() && !alone && !(together && self.local.is_last()))
-            || !self.has_finished(name)
-            || !self.once(name, "left")
-        {
+        if !self.once(name, "left") {
             return;
         }
         let detached = self.still_running(name);
         self.log(
             Severity::Info,
-            format!("{name} has stopped all resources and is leaving"),
+            format!("{name} has stopped all resources and {next}"),
         );
         let proposal = self.propose(Entry::Left {
             node: name.clone(),

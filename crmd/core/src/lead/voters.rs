@@ -58,8 +58,15 @@ impl Voters {
         changing.is_some_and(|c| c.may_vote.contains(&id) || facts.raft.may_vote(id))
     }
 
-    /// Changes the Raft voters to the wanted set.
-    pub(super) fn step(&mut self, facts: &Facts, power: &Power, out: &mut Outbox) {
+    /// Changes the Raft voters to the wanted set. A member that has left gets the log again if it `asks` for a quorum: its
+    /// heartbeats may be ignored until it has read there that its boot counter has gone back.
+    pub(super) fn step(
+        &mut self,
+        facts: &Facts,
+        power: &Power,
+        asks: impl Fn(&NodeName) -> bool,
+        out: &mut Outbox,
+    ) {
         self.note_cuts(facts, out);
         let voters = self.wanted(facts, power);
         // A change counts as soon as it is in the log. If the new voters cannot commit it, nothing can be undone either.
@@ -68,7 +75,8 @@ impl Voters {
             return;
         }
         let follow = facts.state.members.iter().filter(|(name, m)| {
-            !voters.contains(&m.member.raft_id) && (!m.left || self.may_vote(facts, name, false))
+            !voters.contains(&m.member.raft_id)
+                && (!m.left || self.may_vote(facts, name, false) || asks(name))
         });
         let learners: BTreeSet<RaftId> = follow.map(|(_, m)| m.member.raft_id).collect();
         let ms = facts.ms();
@@ -101,6 +109,9 @@ impl Voters {
 
     /// The voters that there should be.
     pub(super) fn wanted(&self, facts: &Facts, power: &Power) -> BTreeSet<RaftId> {
+        if facts.keeps_votes() {
+            return self.every_member(facts);
+        }
         let voters = self.whatever_their_rooms(facts, power);
         let state = &facts.state;
         if voters.len() >= state.members.len() {
@@ -126,6 +137,15 @@ impl Voters {
             }
         });
         rooms::spread(voters, &members.collect::<Vec<_>>())
+    }
+
+    /// Every member keeps its vote. One that has none gets it once it runs, because it must catch up first.
+    fn every_member(&self, facts: &Facts) -> BTreeSet<RaftId> {
+        let voters = facts.state.members.iter().filter(|(name, m)| {
+            facts.raft.may_vote(m.member.raft_id)
+                || facts.is_present(name) && self.may_vote(facts, name, m.is_active())
+        });
+        voters.map(|(_, m)| m.member.raft_id).collect()
     }
 
     /// The voters without regard to rooms: members that are present or may be running resources, at most seven. If that is

@@ -602,6 +602,10 @@ impl Lead<'_> {
         match self.local.state.keys_of(&node) {
             // An earlier coordinator did it, but failed before it could answer.
             Some(keys) if keys == to => self.reply(&origin, Response::Done),
+            Some(keys) if keys == from && self.is_majority_away(&node) => {
+                let text = "no key can be renewed while most members are away, because they would not accept it: start them, or remove those that are gone for good: systole cluster leave --node NAME";
+                self.reply(&origin, refused(RefusalKind::Other, text));
+            }
             Some(keys) if keys == from => {
                 self.propose_for(origin, Entry::KeysChanged { node, from, to })
             }
@@ -651,6 +655,13 @@ impl Lead<'_> {
         ))
     }
 
+    /// Whether so many members besides this one are away that they could go on by themselves (safety.md, 33).
+    fn is_majority_away(&self, besides: &NodeName) -> bool {
+        let members = self.local.state.members.keys();
+        let away = members.filter(|n| *n != besides && !self.local.may_return(n));
+        self.local.may_be_left_out() && self.local.could_go_on(away)
+    }
+
     /// Makes a node a member. A token is good for one node with one key; a node that got no answer may retry with both.
     fn join(
         &mut self,
@@ -698,10 +709,8 @@ impl Lead<'_> {
         } else if let Some(text) = self.local.state.would_change_keys(&node) {
             return self.reply(&origin, refused(RefusalKind::Other, text));
         }
-        let members = self.local.state.members.keys();
-        let away = members.filter(|n| **n != node && !self.local.may_return(n));
-        // They could go on by themselves, and would not know that they have to fence the newcomer (safety.md, 33).
-        if self.local.state.lineage.may_continue() && self.local.could_go_on(away) {
+        // They would not know that they have to fence the newcomer.
+        if self.is_majority_away(&node) {
             let text = "no node can join while most members are away: start them, or remove those that are gone for good: systole cluster leave --node NAME";
             return self.reply(&origin, refused(RefusalKind::Other, text));
         }

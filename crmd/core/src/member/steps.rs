@@ -109,7 +109,7 @@ impl Local {
 
     /// Follows `no-quorum-policy` while this node has no quorum.
     pub(crate) fn isolated_step(&mut self) {
-        if let Some(number) = self.next_life_of_coordinator() {
+        if let Some(number) = self.next_life_after_restore() {
             let (facts, out) = (&self.facts, &mut self.out);
             return self.isolated.renumber_life(facts, number, out);
         }
@@ -254,10 +254,14 @@ impl Local {
     /// Feeds the watchdog if that is due and allowed. A run of the daemon that has had no lease yet does not touch it: a
     /// daemon that crashes again and again would keep its host alive.
     pub(crate) fn watchdog_step(&mut self) {
+        let is_released = self.is_released_from_promise(self.me(), &self.identity.life);
+        if is_released {
+            self.set_attribute(WATCHDOG, None);
+        }
         if self.settings.watchdog_timeout_ms == 0 || self.exiting || self.lease_until().is_none() {
             return;
         }
-        if self.watchdog.is_promised(&self.facts) {
+        if self.watchdog.is_promised(&self.facts) && !is_released {
             let promise = Some(self.watchdog_promise_ms().to_string());
             self.set_attribute(WATCHDOG, promise);
         }

@@ -72,6 +72,9 @@ pub struct NodeView {
 /// The private attribute, without [`crate::request::PRIVATE`], in which a daemon names the secrets that its node lacks.
 pub const MISSING_SECRETS: &str = "systole-missing-secrets";
 
+/// The private attribute, likewise, that a daemon sets while `last-man-standing` is false.
+pub const PLAIN_MAJORITY: &str = "systole-plain-majority";
+
 /// The kind of the [`Concern`] of a node that runs with other addresses than the log has for it.
 pub const ADDRESSES_WAIT: &str = "addresses";
 

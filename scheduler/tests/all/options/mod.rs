@@ -59,6 +59,11 @@ const ELSEWHERE: &[(Setting, &str, &str)] = &[
         "dc_deadtime_is_the_wait_for_a_node_on_every_path",
     ),
     (
+        cluster::LAST_MAN_STANDING,
+        "crmd/core/src/member/quorum.rs",
+        "only_the_option_switches_and_only_while_every_member_is_active",
+    ),
+    (
         cluster::LOST_VOTER_POLICY,
         "crmd/core/src/member/view_change/lineage.rs",
         "an_upgraded_cluster_waits_until_it_is_told_otherwise",

@@ -6,7 +6,7 @@ use super::{
     join::Join,
 };
 use crate::{migrate, report::Report, unit::UNIT};
-use cib::{Element, options::cluster};
+use cib::Element;
 use std::{
     net::IpAddr,
     path::Path,
@@ -214,25 +214,24 @@ async fn create(plan: &Plan, own: &Own, path: &Path) -> Result<Round, Failure> {
     Init::of(cluster, place(own))
         .run(path, &mut Report::silent())
         .await?;
-    if let Some(ms) = migrate::corosync_conf(&plan.text).stall_tolerance_ms {
+    for (option, value) in migrate::corosync_conf(&plan.text).options {
         let path = path.to_owned();
-        thread::Builder::new().spawn(move || set_stall_tolerance(&path, ms))?;
+        thread::Builder::new().spawn(move || set_option(&path, option, &value))?;
     }
     info!("created the cluster '{cluster}', because no listed node has one");
     Ok(Round::Formed)
 }
 
-/// Sets the option as soon as the daemons of the new cluster take changes.
-fn set_stall_tolerance(path: &Path, ms: u64) {
-    let (option, value) = (cluster::STALL_TOLERANCE.name, format!("{ms}ms"));
+/// Sets an option as soon as the daemons of the new cluster take changes.
+fn set_option(path: &Path, option: &str, value: &str) {
     let mut set = Command::new("/proc/self/exe");
-    set.args(["crm_attribute", "--name", option, "--update", &value]);
+    set.args(["crm_attribute", "--name", option, "--update", value]);
     set.env(config::PATH_VARIABLE, path);
     let until = Instant::now() + FIRST_START;
     while !set.output().is_ok_and(|ended| ended.status.success()) {
         if Instant::now() >= until {
             return warn!(
-                "the token of corosync.conf has no effect: set the cluster option {option} to {value}"
+                "a setting of corosync.conf has no effect: set the cluster option {option} to {value}"
             );
         }
         thread::sleep(ROUND / 4);

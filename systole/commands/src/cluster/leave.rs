@@ -4,6 +4,7 @@ use super::{
     Failure,
     call::{self, call},
     init::forget_everything,
+    majority,
     output::say,
     stop,
     waiting::Active,
@@ -72,10 +73,15 @@ async fn remove_self(
     report: &Report,
 ) -> Result<(), Failure> {
     let own = &config.node.name;
+    if let Some(why) = majority::ends_with_this_node(config).await {
+        return Err(format!("'{own}' stays a member, because the others could not record its removal: {why}; first start the \
+             members that are away, or remove them: systole cluster leave --node NAME").into());
+    }
     let others = others(config).await;
     let identity = Identity::load(&config.paths.identity_dir, own, &config.cluster.id)?;
-    if !others.is_empty() {
-        leaves_nothing_running(config).await?;
+    match others.is_empty() {
+        true => is_not_the_last(config).await?,
+        false => leaves_nothing_running(config).await?,
     }
     stop::stop(config, Some(limit)).await?;
     struck_off(config, &identity, &others).await?;
@@ -85,6 +91,21 @@ async fn remove_self(
         config.cluster.name
     ));
     Ok(())
+}
+
+/// The last running member has the only current log, and nobody could record its removal. One without a quorum may leave,
+/// because the others may have removed it already.
+async fn is_not_the_last(config: &Config) -> Result<(), Failure> {
+    let Some(view) = call::state(config).await.ok().filter(|view| view.quorate) else {
+        return Ok(());
+    };
+    let others = view.members.iter().filter(|m| *m.node != *view.node);
+    let names = Vec::from_iter(others.map(|m| &*m.node)).join(", ");
+    if names.is_empty() {
+        return Ok(());
+    }
+    Err(format!("'{}' stays a member, because no other member runs that could record its removal: first start {names}, or \
+         remove them: systole cluster leave --node NAME", view.node).into())
 }
 
 /// The others do not remove a node that has left something running. That is better said while its daemons still run.

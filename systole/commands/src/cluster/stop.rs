@@ -3,6 +3,7 @@
 use super::{
     Failure,
     drain::{escalation_of, leave},
+    majority,
     output::say,
 };
 use crate::rolling::full_stop;
@@ -52,6 +53,11 @@ impl Stop {
     pub(super) async fn run(&self, config: &Config) -> Result<(), Failure> {
         if self.force {
             return end(config).await;
+        }
+        if let Some(why) = majority::ends_with_this_node(config).await {
+            say(format_args!(
+                "The cluster loses its quorum: {why}. The other nodes follow no-quorum-policy."
+            ));
         }
         stop(config, self.timeout.map(Duration::from_secs)).await
     }

@@ -180,6 +180,9 @@ fn account_for(setting: &Setting<'_>, found: &mut Found) {
     if (section, name) == ("totem", "ip_version") {
         found.prefers_ipv6 = Some(setting.value.starts_with("ipv6"));
     }
+    if (section, name) == ("quorum", "last_man_standing") {
+        found.last_man_standing = boolean(setting.value) == Some(true);
+    }
     let path = [section, name].join(".");
     let path = path.trim_start_matches('.');
     match fate(section, name, setting.value) {
@@ -299,10 +302,16 @@ fn of_quorum(name: &str, value: &str) -> Option<(Fate, &'static str)> {
         "auto_tie_breaker" | "last_man_standing" | "allow_downscale" | "wait_for_all" if is_off => {
             (Fate::Changed, MAJORITY)
         }
+        "last_man_standing" if boolean(value) == Some(true) => {
+            (Fate::Taken, "as the cluster option last-man-standing=true")
+        }
+        "last_man_standing_window" => (
+            Fate::Changed,
+            "with last-man-standing, a node loses its vote once it has left or is fenced",
+        ),
         "auto_tie_breaker"
         | "auto_tie_breaker_node"
         | "last_man_standing"
-        | "last_man_standing_window"
         | "allow_downscale"
         | "wait_for_all" => (Fate::Open, MAJORITY),
         _ => return None,

@@ -46,6 +46,9 @@ pub(super) fn taken_over(old: &Element, scripts: &Scripts, found: &mut Found) ->
     if let Some((ms, setting)) = found.tolerance.take() {
         tolerate(configuration, ms, &setting, &mut found.report);
     }
+    if found.last_man_standing {
+        set_option(configuration, cluster::LAST_MAN_STANDING.name, "true");
+    }
     // Nothing is started or stopped before an administrator has seen what is running.
     let option = cluster::MAINTENANCE_MODE.name;
     set_option(configuration, option, "true");

@@ -45,6 +45,8 @@ pub(super) struct Found {
     pub(super) prefers_ipv6: Option<bool>,
     /// The silence that it rode out, in milliseconds, and the setting that says so.
     pub(super) tolerance: Option<(u64, String)>,
+    /// Corosync's `last_man_standing` is on.
+    pub(super) last_man_standing: bool,
     /// `ha.cf` says that the resources are in a CIB, not in `haresources`.
     pub(super) uses_cib: bool,
     /// Whether groups return to their home nodes, and the directive that says so.

@@ -72,11 +72,15 @@ pub(crate) fn others(source: &mut Source, limit: Duration) -> Result<(), Failure
         .state()
         .map_err(of_daemon)?
         .continues_without_voters;
-    print(&match continues == Some(true) && members.len() > 2 {
+    let takes_any_majority =
+        continues == Some(true) || diagnosis::status::has_plain_majority(source) == Some(true);
+    print(&match takes_any_majority && members.len() > 2 {
         true => {
             "The resources start again when more than half of the nodes are started.\n".to_owned()
         }
-        false => format!("'{own}' stops last, so start it first, or all together.\n"),
+        false => format!(
+            "'{own}' stops last, so start it first, or all together. After a boot, it waits for another member.\n"
+        ),
     });
     Ok(())
 }

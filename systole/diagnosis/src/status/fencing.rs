@@ -490,7 +490,8 @@ pub fn cost_of_losing(source: &mut Source, node: &str) -> Result<Vec<String>, Fa
         return Ok(fencing.resting.iter().map(pauses::resting_line).collect());
     }
     let can_fence = |node: &str| fencing.can(node);
-    let votes = super::votes(&view, Some(&live), &fencing);
+    let has_plain_majority = super::has_plain_majority(source);
+    let votes = super::votes(&view, Some(&live), &fencing, has_plain_majority);
     let limit = Limit::new(time::now_s());
     let loss = loss::find(&cib, &view, true, &votes, &can_fence, limit);
     Ok(loss.map_or_else(Vec::new, |loss| loss.costs(node)))

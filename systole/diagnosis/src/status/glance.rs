@@ -61,6 +61,7 @@ impl Watcher {
             is_limited: source.is_partial(),
             links: self.blocked.clone(),
             down_links: network::reported_down_links(source),
+            has_plain_majority: super::lost_voters::has_plain_majority(source),
             ..Asked::of_view(live)
         };
         of(document, asked, now_s)

@@ -1,9 +1,40 @@
-//! What `lost-voter-policy` means for this cluster.
+//! What `last-man-standing` and `lost-voter-policy` mean for this cluster.
 
-use super::{Problem, problem};
-use cib::{Element, options::cluster::LOST_VOTER_POLICY};
-use crmd_core::view::NodeView;
+use super::{Problem, network, problem};
+use cib::{
+    Element,
+    options::cluster::{LAST_MAN_STANDING, LOST_VOTER_POLICY},
+};
+use client::source::Source;
+use crmd_core::view::{NodeView, PLAIN_MAJORITY};
 use scheduler::{Options, view::View};
+
+/// Whether `last-man-standing` is false. `None` if the daemon cannot be asked.
+pub fn has_plain_majority(source: &mut Source) -> Option<bool> {
+    let all = network::private_attributes(source)?;
+    Some(
+        all.iter()
+            .any(|(node, name, _)| name == PLAIN_MAJORITY && **node == *source.own_node()),
+    )
+}
+
+/// The note on a cluster whose quorum shrinks although nobody has chosen that.
+pub(super) fn shrinks_unasked(
+    cib: &Element,
+    live: &NodeView,
+    has_plain_majority: Option<bool>,
+    now_s: i64,
+) -> Option<Problem> {
+    let name = LAST_MAN_STANDING.name;
+    let is_unasked =
+        has_plain_majority == Some(false) && !Options::of(cib, now_s).values().contains_key(name);
+    (is_unasked && live.members.len() > 2).then(|| {
+        problem(
+            "An earlier release created this cluster, so nodes that stop lose their votes, and the last one can serve alone. A plain majority is safer, but needs more than half of the members to run.",
+            format!("once all nodes are upgraded and online, switch to it: crm_attribute -n {name} -v false; or keep it as it is: crm_attribute -n {name} -v true"),
+        )
+    })
+}
 
 /// Whether nodes that lose each other all go on, and nobody is fenced.
 pub(super) fn every_side_serves(view: &View, live: &NodeView) -> bool {
@@ -39,6 +70,29 @@ pub(super) fn waits_unasked(cib: &Element, live: &NodeView, now_s: i64) -> Optio
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_cluster_that_was_not_asked_is_told_of_the_plain_majority() {
+        let is_noted = |members, has_plain_majority, pair: &str| {
+            let xml = format!(
+                r#"<cib><configuration><crm_config><cluster_property_set id="s">{pair}</cluster_property_set></crm_config></configuration></cib>"#
+            );
+            let live = NodeView {
+                members: vec![Default::default(); members],
+                ..NodeView::default()
+            };
+            shrinks_unasked(&Element::parse(&xml).unwrap(), &live, has_plain_majority, 0).is_some()
+        };
+        assert!(is_noted(3, Some(false), ""));
+        assert!(!is_noted(2, Some(false), ""));
+        assert!(!is_noted(3, Some(true), ""));
+        assert!(!is_noted(3, None, ""));
+        assert!(!is_noted(
+            3,
+            Some(false),
+            r#"<nvpair id="p" name="last-man-standing" value="true"/>"#
+        ));
+    }
 
     #[test]
     fn only_a_cluster_that_was_not_asked_is_told_that_it_waits() {

@@ -6,6 +6,7 @@ use crate::status::{
 };
 use client::{source::Source, time::lasting};
 use crmd_core::{
+    ids::NodeName,
     request::{Request, Response},
     view::{ADDRESSES_WAIT, MemberView, NodeView},
 };
@@ -178,14 +179,7 @@ pub(super) struct DownLink {
 
 /// The links that members report as down.
 pub(super) fn reported_down_links(source: &mut Source) -> Vec<DownLink> {
-    if source.is_file() {
-        return Vec::new();
-    }
-    let live = source.live().ok();
-    let answer = live.and_then(|daemon| daemon.call(&Request::PrivateAttributes, Some(LIMIT)).ok());
-    let Some(Response::PrivateAttributes(all)) = answer else {
-        return Vec::new();
-    };
+    let all = private_attributes(source).unwrap_or_default();
     let attributes = all
         .iter()
         .filter(|(_, name, _)| name == links_down::ATTRIBUTE);
@@ -197,6 +191,21 @@ pub(super) fn reported_down_links(source: &mut Source) -> Vec<DownLink> {
         })
     });
     links.collect()
+}
+
+/// The private attributes of all nodes: node, name and value. `None` for a file, and if the daemon does not tell.
+pub(super) fn private_attributes(source: &mut Source) -> Option<Vec<(NodeName, String, String)>> {
+    if source.is_file() {
+        return None;
+    }
+    match source
+        .live()
+        .ok()?
+        .call(&Request::PrivateAttributes, Some(LIMIT))
+    {
+        Ok(Response::PrivateAttributes(all)) => Some(all),
+        _ => None,
+    }
 }
 
 /// Keeps the reported links between two other nodes, once for each pair.

@@ -249,6 +249,26 @@ fn witnesses(cluster: &Cluster) -> Option<Problem> {
     ))
 }
 
+/// The problem of a node whose majority was shut down, where only a majority of all members is a quorum.
+fn no_majority(view: &View, cluster: &Cluster, own: &str) -> Option<Problem> {
+    let all = cluster.members.as_ref()?.len();
+    let (needed, stopped) = (all / 2 + 1, &cluster.stopped);
+    (cluster.keeps_votes && !cluster.quorum && all < needed + stopped.len()).then(|| {
+        let (policy, names) = (view.summary.options.no_quorum_policy, stopped.join(", "));
+        problem(
+            format!(
+                "{own} has no quorum: {needed} of the {all} members must run, and these were shut down: {names}. {own} starts \
+                 nothing, and follows no-quorum-policy={policy}."
+            ),
+            format!(
+                "start {} of them (on that node: systole cluster start), or repair the network if they run; only if they are \
+                 gone for good: systole cluster takeover",
+                needed + stopped.len() - all
+            ),
+        )
+    })
+}
+
 /// The problem of a cluster without quorum or coordinator. What to do depends on which nodes are missing.
 fn quorum(view: &View, cluster: &Cluster) -> Option<Problem> {
     let policy = view.summary.options.no_quorum_policy;
@@ -260,6 +280,9 @@ fn quorum(view: &View, cluster: &Cluster) -> Option<Problem> {
                 "bring that node back; if it is gone for good, on {own}: systole cluster takeover"
             ),
         ));
+    }
+    if let Some(finding) = no_majority(view, cluster, own) {
+        return Some(finding);
     }
     if let (Some(alone), true) = (cluster.alone, cluster.hears_nobody) {
         return Some(problem_when_alone(view, cluster, own, alone));
@@ -301,11 +324,11 @@ fn quorum(view: &View, cluster: &Cluster) -> Option<Problem> {
             ),
         ));
     }
-    if !cluster.missed.is_empty() && cluster.continues {
+    if !cluster.missed.is_empty() && cluster.continues && !cluster.keeps_votes {
         let missed = cluster.missed.join(" and ");
         return Some(problem(
             format!(
-                "Most nodes are online, but not the one that ran last. They will fence {missed}, and then go on by themselves."
+                "Most nodes are online, but not the one that ran last. They go on once a fence device or a person has confirmed that {missed} is off; its watchdog proves nothing here."
             ),
             format!(
                 "wait, or start {missed} (on that node: systole cluster start); if nothing happens, run systole status on the other \
@@ -313,7 +336,7 @@ fn quorum(view: &View, cluster: &Cluster) -> Option<Problem> {
             ),
         ));
     }
-    if !cluster.missed.is_empty() {
+    if !cluster.missed.is_empty() && !cluster.keeps_votes {
         let missed = cluster.missed.join(" or ");
         return Some(problem(
             format!(

@@ -9,7 +9,7 @@ use crmd_core::view::{MemberView, NodeView};
 use scheduler::view::View;
 use std::{collections::BTreeSet, fmt};
 
-/// At most seven nodes vote, so no cluster survives the loss of any four.
+/// With `last-man-standing`, at most seven nodes vote, so no cluster survives the loss of any four.
 const MOST_AT_ONCE: usize = 3;
 
 /// The nodes that vote, witnesses included.
@@ -27,6 +27,8 @@ pub struct Votes {
     can_fence: bool,
     /// Any node goes on alone: fencing is disabled, and `no-quorum-policy` is `ignore`.
     ignores_quorum: bool,
+    /// A node that is away keeps its vote.
+    are_kept: bool,
 }
 
 /// The votes of remaining nodes that have no quorum.
@@ -57,6 +59,17 @@ impl Votes {
             cuts: live.map_or_else(Vec::new, network::cuts),
             can_fence,
             ignores_quorum: live.is_some_and(|live| lost_voters::every_side_serves(view, live)),
+            are_kept: false,
+        }
+    }
+
+    /// Returns the same votes in a cluster with `last-man-standing=false`. A pair is like any other.
+    pub(super) fn with_plain_majority(self) -> Self {
+        let are_kept = self.all() > 2;
+        Self {
+            are_kept,
+            can_fence: self.can_fence && !are_kept,
+            ..self
         }
     }
 
@@ -72,9 +85,12 @@ impl Votes {
         }
     }
 
-    /// The node is shut down cleanly, or is known to be down. The others become the voters. If their number is even, one
+    /// The node is shut down cleanly, or is known to be down. Unless votes are kept, the others become the voters. If their number is even, one
     /// absent node keeps its vote, unless half of them could take over (`wanted_voters` in crmd-core).
     pub(crate) fn leaves(&mut self, node: &str) {
+        if self.are_kept {
+            return self.fails(node);
+        }
         let mut left: Vec<String> = self.away.iter().cloned().collect();
         left.retain(|name| name != node);
         self.here.append(&mut self.spare);
@@ -131,6 +147,14 @@ impl Votes {
     /// Says how many nodes can be lost at the same time as far as quorum goes. `None` for fewer than three.
     pub(crate) fn at_once(&self) -> Option<String> {
         let nodes: Vec<&String> = self.here.iter().chain(&self.spare).collect();
+        let says = |most: usize, more: String| {
+            (most > 0)
+                .then(|| format!("at once, any {most} of {} can be lost; {more}", nodes.len()))
+        };
+        if self.are_kept && self.cuts.is_empty() && !self.ignores_quorum {
+            let most = self.here.len().saturating_sub(self.all() / 2 + 1);
+            return says(most, format!("{} together cannot", most + 1));
+        }
         let without = |lost: &[&String]| {
             let mut rest = self.clone();
             lost.iter().for_each(|node| rest.fails(node));
@@ -151,13 +175,7 @@ impl Votes {
                 true => format!("{size} together cannot"),
                 false => format!("{first} together, for example, cannot"),
             };
-            return (size > 1).then(|| {
-                format!(
-                    "at once, any {} of {} can be lost; {more}",
-                    size - 1,
-                    nodes.len()
-                )
-            });
+            return says(size - 1, more);
         }
         None
     }
@@ -292,6 +310,20 @@ mod tests {
             "QUORUM WOULD BE LOST: only 1 of 3 voting nodes would be left (alpha), which is no majority."
         ]
         .assert_eq(&outcome_of(without_fencing, &["<beta", "-gamma"]));
+    }
+
+    #[test]
+    fn a_plain_majority_counts_the_nodes_that_have_left() {
+        let of = |count: u8| {
+            let here = (0..count).map(|n| n.to_string()).collect();
+            Votes { here, ..three() }.with_plain_majority()
+        };
+        expect!["QUORUM WOULD BE LOST: only 1 of 3 voting nodes would be left (0), which is no majority."]
+            .assert_eq(&outcome_of(of(3), &["<1", "<2"]));
+        assert_eq!(outcome_of(of(2), &["-1"]), "", "a pair fences");
+        expect!["at once, any 1 of 4 can be lost; 2 together cannot"].assert_eq(&of(4).survives());
+        expect!["at once, any 15 of 32 can be lost; 16 together cannot"]
+            .assert_eq(&of(32).survives());
     }
 
     #[test]

@@ -47,6 +47,7 @@ pub(super) fn measure(cluster: &Cluster<'_>, options: &Options) -> Result<Figure
     if !spec.nodes.len().is_multiple_of(2) || spec.witness {
         return said("this needs two halves: use --nodes 2, 4 or 6");
     }
+    cluster.let_last_man_stand()?;
     let mut figures = Figures::default();
     let (mut acknowledged, mut whole, mut writing) = (0, 0, Duration::ZERO);
     for run in 1..=options.runs {

@@ -179,6 +179,9 @@ impl Drill {
         number: u32,
         half: bool,
     ) -> Result<Run, LabError> {
+        if self == Self::OneByOne || half && !cluster.lab.spec().witness {
+            cluster.let_last_man_stand()?;
+        }
         self.play_on(Baseline::look(cluster, number, half, None)?, number)
     }
 

@@ -138,8 +138,12 @@ impl Raft {
                 }
             }
             Err(hint) => {
-                let known = leading.matched.get(&from).copied().unwrap_or(0);
-                leading.next.insert(from, hint.max(known) + 1);
+                // Its disk may have been restored, as openraft's `allow_log_reversion` permits.
+                leading
+                    .matched
+                    .entry(from)
+                    .and_modify(|known| *known = hint.min(*known));
+                leading.next.insert(from, hint + 1);
                 self.append_to(from, false);
             }
         }

@@ -391,6 +391,7 @@ fn universe(&Script { size, device, .. }: &Script, rng: &mut Rng) -> Universe {
     let mut universe = Universe {
         witness: size.witness,
         continues: true,
+        plain_majority: size.plain_majority,
         follows_tolerance: false,
         start: START,
         device,

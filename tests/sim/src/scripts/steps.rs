@@ -3,6 +3,7 @@
 //! | step | meaning |
 //! |---|---|
 //! | `nodes 3`, `nodes 2 witness` | the first step: the size of the cluster. The machines are called n1, n2 and so on. |
+//! | `nodes 3 majority`, `nodes 2 witness majority` | the same with `last-man-standing=false` |
 //! | `seed 7` | other delays than usual |
 //! | `device agent`, `device storage` | the fence device is an outside agent, or only takes a machine's storage away |
 //! | `shutdown n1 n2` | these stop the cluster and switch off, one after the other |
@@ -39,6 +40,8 @@ pub struct Size {
     pub nodes: usize,
     /// Whether there is a witness after them.
     pub witness: bool,
+    /// Whether `last-man-standing` is false.
+    pub plain_majority: bool,
 }
 
 impl Size {
@@ -182,7 +185,12 @@ impl fmt::Display for Step {
 impl fmt::Display for Script {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let witness = if self.size.witness { " witness" } else { "" };
-        write!(f, "nodes {}{witness}", self.size.nodes)?;
+        let majority = if self.size.plain_majority {
+            " majority"
+        } else {
+            ""
+        };
+        write!(f, "nodes {}{witness}{majority}", self.size.nodes)?;
         if self.seed > 0 {
             write!(f, "; seed {}", self.seed)?;
         }
@@ -204,16 +212,22 @@ impl FromStr for Script {
         let lines = lines.flat_map(|line| line.split(';'));
         let lines = lines.map(|line| Vec::from_iter(line.split_whitespace()));
         let mut lines = lines.filter(|words| !words.is_empty());
-        let size = lines.next().and_then(|words| match words[..] {
-            ["nodes", count] => Some((count.parse().ok()?, false)),
-            ["nodes", count, "witness"] => Some((count.parse().ok()?, true)),
+        let mut first = lines.next().unwrap_or_default();
+        let plain_majority = first.pop_if(|word| *word == "majority").is_some();
+        let size = match first[..] {
+            ["nodes", count] => count.parse().ok().zip(Some(false)),
+            ["nodes", count, "witness"] => count.parse().ok().zip(Some(true)),
             _ => None,
-        });
+        };
         let (nodes, witness) = size
             .filter(|(nodes, _)| (2..=7).contains(nodes))
             .ok_or("a script begins with 'nodes' and a number from 2 to 7")?;
         let mut script = Self {
-            size: Size { nodes, witness },
+            size: Size {
+                nodes,
+                witness,
+                plain_majority,
+            },
             seed: 0,
             device: Device::Sure,
             steps: Vec::new(),
@@ -244,7 +258,7 @@ mod tests {
 
     #[test]
     fn a_script_is_printed_as_it_is_read() {
-        let text = "nodes 2 witness; seed 4; device agent; shutdown n2 n1; boot n3 +200; online n1; expect no primary";
+        let text = "nodes 2 witness majority; seed 4; device agent; shutdown n2 n1; boot n3 +200; online n1; expect no primary";
         assert_eq!(text.parse::<Script>().unwrap().to_string(), text);
         let commented = "# why\nnodes 2\n\ncrash n1 # the first\n".parse::<Script>();
         assert_eq!(commented.unwrap().to_string(), "nodes 2; crash n1");

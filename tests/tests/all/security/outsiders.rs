@@ -88,6 +88,10 @@ fn a_member_that_was_away_believes_a_newcomer_but_not_a_removed_node() {
         "alpha",
         "crm_attribute --name stonith-enabled --update false",
     );
+    site.on(
+        "alpha",
+        "crm_attribute --name last-man-standing --update true",
+    );
     site.remove("gamma");
     join(GUEST);
     has_quorum(GUEST);

@@ -18,7 +18,7 @@ pub(super) struct Cluster<'a> {
     pub(super) generation: u64,
     /// The members that can run resources.
     pub(super) members: BTreeMap<NodeName, Member<'a>>,
-    /// Those that serve could be left out of a later generation, or have left others out.
+    /// One of two nodes is away; or those that serve could be left out of a later generation, or have left others out.
     pub(super) is_exposed: bool,
     /// The resources for which everything that was decided is done, so every instance has been started and monitored.
     pub(super) at_rest: BTreeSet<&'a str>,

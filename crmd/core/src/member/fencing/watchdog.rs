@@ -8,6 +8,7 @@ use crate::{
     attributes::WATCHDOG,
     broken::{self, Breakage},
     command::{Command, Severity},
+    ids::{Life, NodeName},
     invariant::{Checked, ensure},
     member::{Facts, Outbox},
 };
@@ -105,6 +106,20 @@ impl Facts {
         self.options.fencing && self.options.watchdog_timeout_ms != 0
     }
 
+    /// Whether a node promises nothing, because the log has what it keeps running without a quorum. Nobody starts that elsewhere.
+    pub(crate) fn is_released_from_promise(&self, node: &NodeName, life: &Life) -> bool {
+        let runs_on = |left: crate::status::HeldStatus| left.resources.running().next().is_some();
+        self.has_left_for_quorum(node, life) && self.state.left_running(node).is_some_and(runs_on)
+    }
+
+    /// Whether such a node still publishes its promise. It must not be admitted then: it may read of its release, but not of the
+    /// admission, and would feed its watchdog although the others rely on it again.
+    pub(crate) fn may_yet_drop_promise(&self, node: &NodeName, life: &Life) -> bool {
+        let status = self.status_of(node);
+        status.is_some_and(|status| status.attributes.contains_key(WATCHDOG))
+            && self.is_released_from_promise(node, life)
+    }
+
     /// How long after this node was last heard it runs nothing any more, without the stall tolerance.
     pub(crate) fn watchdog_promise_ms(&self) -> u64 {
         let s = &self.settings;
@@ -146,6 +161,7 @@ impl Facts {
         self.ms() >= fed_until_ms
             && self.may_run_here()
             && !self.votes_alone()
+            && !self.is_released_from_promise(self.me(), &self.identity.life)
             && !self.half().is_some_and(|half| half.with.is_empty())
     }
 }

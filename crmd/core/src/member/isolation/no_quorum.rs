@@ -7,7 +7,7 @@ use crate::{
     command::{AgentAction, Command, RunId, Severity},
     document::{self, Standing},
     history,
-    ids::NodeName,
+    ids::{Life, NodeName},
     invariant::{Checked, ensure},
     member::{Facts, Outbox, fencing::access, view_change::takeover::Takeover},
     transition::{self, Transition, agent_action},
@@ -242,13 +242,31 @@ impl Facts {
             .then(|| member.ended.max(admitted.number) + 1)
     }
 
-    /// The same for a coordinator whose other boot is still admitted. Any other node would be fenced for that.
-    pub(crate) fn next_life_of_coordinator(&self) -> Option<u64> {
-        self.leads?;
+    /// The same if the log has not ended that other boot. Under the new number, this one ends it like any other boot.
+    pub(crate) fn next_life_after_restore(&self) -> Option<u64> {
         let (member, own) = (self.state.members.get(self.me())?, &self.identity.life);
-        let admitted = member.admitted.as_ref().filter(|_| member.is_active())?;
-        let is_other = admitted.id != own.id && admitted.number >= own.number;
-        (is_other && !self.may_run_here()).then(|| admitted.number + 1)
+        let admitted = member.admitted.as_ref()?;
+        let is_other = admitted.id != own.id
+            && admitted.number >= own.number
+            && member.member.raft_id == self.identity.member.raft_id;
+        let may_restart = || {
+            self.raft.has_started()
+                && !self.own_life_ended()
+                && !self.may_run_here()
+                && !self.is_leaving(self.me())
+        };
+        (is_other && may_restart()).then(|| admitted.number + 1)
+    }
+
+    /// The number under which a peer was heard before it took the one of `life` in that way. The log has given that number to
+    /// another boot, so nothing has run under it.
+    pub(crate) fn renumbered_from(&self, peer: &str, life: &Life) -> Option<u64> {
+        let heard = &self.membership.peer(peer)?.identity.as_ref()?.life;
+        let admitted = self.state.members.get(peer)?.admitted.as_ref()?;
+        let is_renumbered = heard.id == life.id
+            && admitted.id != life.id
+            && (heard.number..life.number).contains(&admitted.number);
+        is_renumbered.then_some(heard.number)
     }
 
     /// Whether the policy lets the resources run on without a quorum.

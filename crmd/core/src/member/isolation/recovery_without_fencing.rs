@@ -168,7 +168,10 @@ impl NoQuorumForecast {
 
 impl Facts {
     pub(super) fn may_be_in_half(&self) -> bool {
-        self.options.fencing && self.raft.is_even() && self.raft.is_more_than_pair()
+        self.options.fencing
+            && self.raft.is_even()
+            && self.raft.is_more_than_pair()
+            && !self.keeps_votes()
     }
 
     /// Whether this node has published that it would keep its resources running.

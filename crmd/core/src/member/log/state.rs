@@ -169,6 +169,8 @@ pub struct Replicated {
     pub(crate) cut_off: CutOff,
     /// The members at the time when the level became 3, in the order of their names.
     pub(crate) fixed_positions: Vec<RaftId>,
+    /// `last-man-standing` is false.
+    pub(crate) plain_majority: bool,
 }
 
 /// The reason for a quarantine in which nothing of the state is trusted (safety.md, 18). Snapshots hold these words.
@@ -220,6 +222,8 @@ pub struct Snapshot {
     cut_off: CutOff,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     fixed_positions: Vec<RaftId>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    plain_majority: bool,
 }
 
 /// Why a snapshot was rejected.
@@ -263,6 +267,7 @@ impl Default for Replicated {
             sbd: SbdDaemons::default(),
             cut_off: CutOff::default(),
             fixed_positions: Vec::new(),
+            plain_majority: false,
         }
     }
 }
@@ -272,6 +277,7 @@ impl Replicated {
     pub fn apply(&mut self, index: Index, entry: &Entry) -> bool {
         let has_changed = self.apply_content(index, entry);
         self.trace_lineage(entry);
+        self.trace_quorum(entry);
         has_changed
     }
 
@@ -659,6 +665,7 @@ impl Replicated {
             sbd: self.sbd.clone(),
             cut_off: self.cut_off.clone(),
             fixed_positions: self.fixed_positions.clone(),
+            plain_majority: self.plain_majority,
         };
         serde_json::to_vec(&snapshot).unwrap_or_default()
     }
@@ -709,6 +716,7 @@ impl Replicated {
             sbd: s.sbd,
             cut_off: s.cut_off,
             fixed_positions: s.fixed_positions,
+            plain_majority: s.plain_majority,
         })
     }
 }

@@ -216,6 +216,23 @@ pub(crate) fn write(cib: &mut Element, hold: &Hold) {
     }
 }
 
+/// Puts back the holds that a replacement has left out, while their resources remain. A file that was written before a hold began
+/// does not mean to give up any data.
+pub(crate) fn keep(old: &Element, new: &mut Element) {
+    let is_left_out = |constraint: &&Element| {
+        Hold::read(constraint).is_some_and(|hold| {
+            new.find_id(&hold.id).is_none() && new.find_id(&hold.resource).is_some()
+        })
+    };
+    let left_out = Vec::from_iter(section(old, "constraints").filter(is_left_out).cloned());
+    for constraint in left_out {
+        let configuration = new.child_or_insert("configuration");
+        configuration
+            .child_or_insert("constraints")
+            .push(constraint);
+    }
+}
+
 /// The children of a section of the configuration.
 pub(crate) fn section<'a>(
     cib: &'a Element,
@@ -309,6 +326,27 @@ pub(crate) mod tests {
         assert!(holds.stuck_under(&cib, &node).is_some());
         assert!(holds.dropped_by(&configuration("", "")).is_none());
         assert!(holds.dropped_by(&Element::new("cib")).is_some());
+    }
+
+    #[test]
+    fn a_replacement_keeps_the_holds_of_the_resources_that_remain() {
+        let (mut held, node) = (configuration("", ""), NodeName::from("c"));
+        let holds = Holds::of(&held);
+        let hold = holds.widened(
+            &holds.promotables[0],
+            Kind::Outdates,
+            3,
+            [&node].into_iter(),
+        );
+        write(&mut held, &hold.unwrap());
+        for (mut new, expected) in [
+            (configuration("", ""), held.clone()),
+            (held.clone(), held.clone()),
+            (Element::new("cib"), Element::new("cib")),
+        ] {
+            keep(&held, &mut new);
+            assert_eq!(new, expected);
+        }
     }
 
     #[test]

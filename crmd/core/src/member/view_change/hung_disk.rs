@@ -68,7 +68,7 @@ impl Facts {
             .all(|set| 2 * set.intersection(&ids).count() >= set.len());
         let (first, _) = healthy.find(|(node, _)| !self.is_witness(node))?;
         let is_own = first == self.me() && self.is_admitted() && self.is_fit();
-        (is_blocked && (is_half || self.has_lease()) && is_own && self.state.continues())
+        (is_blocked && (is_half || self.has_lease()) && is_own && self.goes_on_without_voters())
             .then_some(sick)
     }
 

@@ -7,6 +7,7 @@ use crate::{
     generation::Continuation,
     ids::{NodeName, RequestId},
     level::Level,
+    member::quorum,
     state::Replicated,
 };
 use cib::{
@@ -100,18 +101,10 @@ impl Replicated {
                 .map_or(by_default, |word| word == "continue")
     }
 
-    /// Sets with a rule are skipped, because all members must read the same whatever their clocks show.
     fn chosen_policy(&self) -> Option<&'static str> {
-        let sets = self
-            .cib
-            .child("configuration")?
-            .child("crm_config")?
-            .children();
-        let mut pairs = sets
-            .filter(|set| set.child("rule").is_none())
-            .flat_map(Element::children);
-        let pair = pairs.find(|pair| pair.attr("name") == Some(LOST_VOTER_POLICY.name))?;
-        LOST_VOTER_POLICY.kind.word(pair.attr("value")?)
+        LOST_VOTER_POLICY
+            .kind
+            .word(quorum::chosen(&self.cib, LOST_VOTER_POLICY.name)?)
     }
 
     /// Updates the lineage after an entry has been applied to everything else.

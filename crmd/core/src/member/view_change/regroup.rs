@@ -67,6 +67,11 @@ impl Regroup {
             && self.positions.present(facts).len() == facts.state.members.len()
     }
 
+    /// Whether a member has lately told its position.
+    pub(crate) fn hears_position_of(&self, node: &NodeName) -> bool {
+        self.positions.of(node).is_some()
+    }
+
     /// Whether this node is ready to go on with those that it hears.
     pub(super) fn is_gathered(&self) -> bool {
         self.ballot.ready_since_ms().is_some()

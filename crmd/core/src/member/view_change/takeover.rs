@@ -329,7 +329,12 @@ impl Facts {
         let member = self.state.members.get(self.me());
         let is_member = member.is_some_and(|m| m.is_active_in(&self.identity.life));
         let stays = !self.exiting && !self.is_leaving(self.me()) && !self.is_refused();
-        is_member && stays && !self.own_life_ended() && self.options.fencing && self.is_last()
+        is_member
+            && stays
+            && !self.own_life_ended()
+            && self.options.fencing
+            && self.is_last()
+            && !self.keeps_votes()
     }
 
     /// Whether the committed membership has this node as its only voter.

@@ -234,6 +234,23 @@ fn the_token_grows_with_the_nodelist() {
 }
 
 #[test]
+fn last_man_standing_becomes_the_option() {
+    let nodes = nodelist(&["name: a", "name: b", "name: c"]);
+    for (value, option) in [("1", Some("true")), ("0", None)] {
+        let done = with_nodes(
+            &format!("quorum {{\nlast_man_standing: {value}\n}}\n{nodes}"),
+            &[],
+            "",
+        );
+        assert_eq!(
+            done.passes(&["last_man_standing"])
+                .value("last-man-standing"),
+            option
+        );
+    }
+}
+
+#[test]
 fn wrong_nodes_fail_the_check() {
     for (nodes, in_cib, reason) in [
         (["name: oak", "name: ash"], PAIR, "the nodes disagree: elm"),

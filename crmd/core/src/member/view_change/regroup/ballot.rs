@@ -164,7 +164,7 @@ impl Ballot {
         let is_confirmed = absent.iter().all(|node| {
             positions.confirmed_by(facts, node).is_some() || facts.is_reported_off(node)
         });
-        let is_enough = facts.state.continues() && facts.is_most_members(present)
+        let is_enough = facts.goes_on_without_voters() && facts.is_most_members(present)
             || facts.ignores_quorum()
             || founder.can_elect && is_unsure && is_confirmed;
         let has_settled =
@@ -293,7 +293,7 @@ impl Facts {
         // After a vote that has failed, the other half may only be in another generation.
         let takes_over =
             half.is_some_and(|half| half.rivals.iter().all(|node| positions.of(node).is_none()));
-        (self.state.continues() || self.is_held_back())
+        (self.goes_on_without_voters() || self.ignores_quorum() || self.is_held_back())
             && self.has_listened()
             && self.is_fit()
             && !takes_over

@@ -120,7 +120,7 @@ impl BootGuard {
         }
         let (me, unknown) = (facts.me(), unknown(facts, positions));
         // A majority needs no person.
-        if facts.is_most_members(&positions.present(facts)) && facts.state.continues() {
+        if facts.is_most_members(&positions.present(facts)) && facts.goes_on_without_voters() {
             return None;
         }
         let is_overdue = facts.doubts_own_log() && facts.woke_ms + facts.grace_ms() <= facts.ms();
@@ -163,7 +163,7 @@ impl Facts {
     pub(crate) fn is_held_back(&self) -> bool {
         self.doubts_own_log()
             || !self.boot_guard.is_lifted
-                && self.state.lineage.may_continue()
+                && self.may_be_left_out()
                 && !broken::is(Breakage::MinorityServesAfterABoot)
     }
 

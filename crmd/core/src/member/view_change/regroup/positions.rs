@@ -110,7 +110,7 @@ impl Positions {
     pub(super) fn receivers(&self, facts: &Facts) -> BTreeSet<NodeName> {
         let lasts =
             |since_ms| facts.is_held_back() || since_ms + facts.settings.lease_ms <= facts.ms();
-        let asks = (facts.state.lineage.may_continue() || facts.doubts_own_log())
+        let asks = (facts.may_be_left_out() || facts.doubts_own_log())
             && self.stuck_since_ms.is_some_and(lasts);
         let peers = facts.membership.peers().map(|(node, _)| node);
         let asked = peers.filter(|node| asks && facts.is_present(node));

@@ -21,6 +21,9 @@ pub(crate) struct Half {
 impl Facts {
     /// This node's half. One of two voters always has one. Of four or six, the losses decide who is in it.
     pub(crate) fn half(&self) -> Option<Half> {
+        if self.keeps_votes() {
+            return None;
+        }
         let mut sets = self.raft.voters.iter().chain(&self.raft.in_log);
         let are_pairs = sets.clone().all(|set| set.len() <= 2);
         let peers = self.membership.peers();

@@ -1,0 +1,194 @@
+//! Which mechanisms of the quorum apply to which cluster. Every other file asks here.
+//!
+//! | cluster | voters | goes on without a majority as | holds back absent copies |
+//! |---|---|---|---|
+//! | two members | those that run | a half, or the last node | always |
+//! | three or more, `last-man-standing=false` | all members | nothing | if only two members run resources |
+//! | three or more, `last-man-standing=true` | those that run, up to seven | a half, a group, or the last node | likewise, and while most are away |
+//!
+//! A person's takeover works in all of them, and so does `no-quorum-policy=ignore` without fencing.
+
+use crate::{
+    entry::Entry,
+    ids::RaftId,
+    level::Level,
+    member::{
+        Facts, Local,
+        view_change::holds::{Holds, section, tickets},
+    },
+    request::PRIVATE,
+    state::{MemberState, Replicated},
+    view::PLAIN_MAJORITY,
+};
+use cib::{Element, options::cluster::LAST_MAN_STANDING};
+use scheduler::NoQuorum;
+use std::collections::BTreeSet;
+
+/// The value of a cluster option. Sets with a rule are skipped, because all members must read the same whatever their clocks show.
+pub(crate) fn chosen<'a>(cib: &'a Element, option: &str) -> Option<&'a str> {
+    let sets = section(cib, "crm_config").filter(|set| set.child("rule").is_none());
+    let mut pairs = sets.flat_map(Element::children);
+    pairs
+        .find(|pair| pair.attr("name") == Some(option))?
+        .attr("value")
+}
+
+/// Whether a configuration asks for a plain majority; `None` if it does not say.
+fn asks_for_majority(cib: &Element) -> Option<bool> {
+    cib::value::boolean(chosen(cib, LAST_MAN_STANDING.name)?).map(|is_on| !is_on)
+}
+
+/// Whether a promotion or a ticket is held.
+fn has_holds(state: &Replicated) -> bool {
+    !state.lineage.ahead().is_empty()
+        || !Holds::of(&state.cib).all.is_empty()
+        || tickets::all(&state.cib).any(tickets::is_held)
+}
+
+impl Replicated {
+    /// Follows the option after an entry has been applied. A cluster that is created at level 4 begins with a plain majority.
+    pub(crate) fn trace_quorum(&mut self, entry: &Entry) {
+        if self.level() < Level::FOUR {
+            return;
+        }
+        self.plain_majority |=
+            matches!(entry, Entry::FeatureLevel { .. }) && self.last_raft_id == 0;
+        let is_complete =
+            || self.members.len() <= 1 || self.members.values().all(MemberState::is_active);
+        if asks_for_majority(&self.cib) == Some(!self.plain_majority)
+            && is_complete()
+            && !has_holds(self)
+        {
+            self.plain_majority = !self.plain_majority;
+        }
+    }
+}
+
+impl Facts {
+    /// Whether members keep their votes while they are away, so that no half goes on. A newcomer counts once it has run.
+    pub(crate) fn keeps_votes(&self) -> bool {
+        let counts =
+            |m: &&MemberState| m.admitted.is_some() || self.raft.may_vote(m.member.raft_id);
+        self.state.plain_majority && self.state.members.values().filter(counts).nth(2).is_some()
+    }
+
+    /// Whether a majority of the members is Raft's own quorum. That is not yet so while a member that lost its vote earlier is still away.
+    fn is_majority_a_quorum(&self) -> bool {
+        let all_vote = |set: &BTreeSet<RaftId>| {
+            let mut members = self.state.members.values();
+            members.all(|m| m.admitted.is_none() || set.contains(&m.member.raft_id))
+        };
+        self.keeps_votes() && self.raft.in_log.iter().all(all_vote)
+    }
+
+    /// Whether most members go on by themselves without a voter that Raft would need (safety.md, 33 and 37).
+    pub(crate) fn goes_on_without_voters(&self) -> bool {
+        self.state.continues() && !self.is_majority_a_quorum()
+    }
+
+    /// Whether other members may have begun a generation while this node was off (safety.md, 34).
+    pub(crate) fn may_be_left_out(&self) -> bool {
+        let every_side_serves = !self.options.fencing && self.options.no_quorum == NoQuorum::Ignore;
+        self.state.lineage.may_continue() && (!self.is_majority_a_quorum() || every_side_serves)
+    }
+
+    /// Whether one of only two nodes is away. Its copies then miss what the other's primaries write (safety.md, 36).
+    pub(crate) fn is_one_of_two_away(&self) -> bool {
+        let members = self.state.members.iter();
+        let mut nodes = members.filter(|(node, _)| !self.is_witness(node));
+        self.state.level() >= Level::THREE
+            && nodes.clone().count() == 2
+            && nodes.any(|(_, m)| !m.is_active() && m.admitted.is_some())
+    }
+
+    /// Why this configuration is refused, if it sets `last-man-standing` to the other value and the cluster cannot switch now.
+    pub(crate) fn obstacle_to_switch(&self, old: &Element, new: &Element) -> Option<String> {
+        let wanted = asks_for_majority(new)?;
+        if wanted == self.state.plain_majority || asks_for_majority(old) == Some(wanted) {
+            return None;
+        }
+        let (name, members) = (LAST_MAN_STANDING.name, &self.state.members);
+        let mut away = members
+            .iter()
+            .filter(|(node, m)| members.len() > 1 && !(m.is_active() && self.is_present(node)));
+        let why = if let Some((node, _)) = away.next() {
+            format!(
+                "{node} is not online, and would not know: start it, or remove it if it is gone for good"
+            )
+        } else if self.state.level() < Level::FOUR {
+            "a member runs an earlier version: upgrade all members first".to_owned()
+        } else if has_holds(&self.state) {
+            "a promotion or a ticket is held: wait until systole status shows no hold".to_owned()
+        } else {
+            return None;
+        };
+        Some(format!("{name} cannot be changed while {why}"))
+    }
+}
+
+impl Local {
+    /// Lets the tools know which quorum the cluster has, because its configuration need not say so.
+    pub(crate) fn tell_quorum(&mut self) {
+        if self.told_plain_majority != Some(self.state.plain_majority) {
+            self.told_plain_majority = Some(self.state.plain_majority);
+            let value = self.state.plain_majority.then(|| "true".to_owned());
+            self.set_attribute(&format!("{PRIVATE}{PLAIN_MAJORITY}"), value);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        entry::{Member, Ports},
+        ids::Life,
+        member::view_change::holds::tests::configuration,
+    };
+
+    /// Applies these entries, and restarts from a snapshot.
+    fn after(mut state: Replicated, entries: &[Entry]) -> Replicated {
+        for entry in entries {
+            state.apply(state.applied + 1, entry);
+        }
+        Replicated::restore(&state.snapshot()).unwrap()
+    }
+
+    fn added(node: &str, raft_id: RaftId) -> Entry {
+        Entry::MemberAdded(Member {
+            node: node.into(),
+            raft_id,
+            addresses: Vec::new(),
+            ports: Ports::default(),
+        })
+    }
+
+    fn admitted(node: &str) -> Entry {
+        let (node, id) = (node.into(), "boot".to_owned());
+        let life = Life { number: 1, id };
+        Entry::Admitted { node, life }
+    }
+
+    fn with(mut state: Replicated, value: Option<&str>) -> Replicated {
+        let pair = value
+            .map(|value| format!(r#"<nvpair id="o" name="last-man-standing" value="{value}"/>"#));
+        state.cib = configuration(&pair.unwrap_or_default(), "");
+        after(state, &[Entry::Blank])
+    }
+
+    #[test]
+    fn only_the_option_switches_and_only_while_every_member_is_active() {
+        let raised = || Entry::FeatureLevel { level: Level::FOUR };
+        assert!(after(Replicated::default(), &[raised(), added("a", 1)]).plain_majority);
+        let upgraded = [added("a", 1), added("b", 2), admitted("a"), raised()];
+        let upgraded = after(Replicated::default(), &upgraded);
+        assert!(!upgraded.plain_majority);
+
+        let waiting = with(upgraded, Some("false"));
+        assert!(!waiting.plain_majority, "b is away");
+        let switched = after(waiting, &[admitted("b")]);
+        assert!(switched.plain_majority);
+        assert!(with(switched.clone(), None).plain_majority);
+        assert!(!with(with(switched, Some("true")), None).plain_majority);
+    }
+}
