@@ -21,6 +21,7 @@ mod state;
 use crate::{
     call::{Call, Failure},
     cluster,
+    programs::Owner,
 };
 use cib::Element;
 pub use control::Control;
@@ -64,6 +65,15 @@ pub fn can_be_chosen(report: &crmd_core::copies::Report) -> bool {
 #[must_use]
 pub fn was_a_copy(data: &std::path::Path) -> bool {
     data.join(directory::REMEMBERED).exists()
+}
+
+/// Looks at a server's files, or runs its programs, with only the rights of the user who can change them. A caller who is not root,
+/// or whose node lacks that user, keeps its own rights. Returns `None` if the rights cannot be given up.
+pub fn as_owner<T: Send>(owner: &str, work: impl FnOnce() -> Option<T> + Send) -> Option<T> {
+    match Owner::named(owner) {
+        Ok(owner) if nix::unistd::geteuid().is_root() => owner.run(|| Ok(work())).ok()?,
+        _ => work(),
+    }
 }
 
 pub(crate) fn run(action: &str, call: &Call) -> Result<OcfCode, Failure> {

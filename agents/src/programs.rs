@@ -2,6 +2,8 @@
 //!
 //! That user can put links anywhere among those files, so root must never follow one.
 
+mod places;
+
 use nix::unistd::{User, geteuid, getgrouplist};
 use rustix::{
     process::{Gid, Uid},
@@ -9,7 +11,9 @@ use rustix::{
 };
 use std::{
     ffi::CString,
+    fs,
     io::{self, Read},
+    os::unix::fs::OpenOptionsExt as _,
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
     thread,
@@ -81,6 +85,16 @@ impl Owner {
             })?;
             let ended = worker.join();
             ended.unwrap_or_else(|_| Err(io::Error::other("a thread has panicked")))
+        })
+    }
+
+    /// Reads a file with this user's rights. A pipe in its place makes nobody wait.
+    pub(crate) fn read(&self, file: &Path) -> io::Result<Vec<u8>> {
+        self.run(|| {
+            let (mut options, mut bytes) = (fs::OpenOptions::new(), Vec::new());
+            let options = options.read(true).custom_flags(nix::libc::O_NONBLOCK);
+            let mut open = options.open(file)?.take(cib::store::MAX_FILE_BYTES);
+            open.read_to_end(&mut bytes).map(|_| bytes)
         })
     }
 

@@ -12,7 +12,7 @@ use super::{
 use std::{
     fs,
     io::{self, Write as _},
-    os::unix::fs::OpenOptionsExt as _,
+    os::unix::fs::{MetadataExt as _, OpenOptionsExt as _},
     path::{Path, PathBuf},
 };
 
@@ -54,19 +54,15 @@ impl<'s> Directory<'s> {
 
     /// Returns nothing if the directory is missing or empty.
     pub(super) fn copy(self) -> Result<Option<(Copy, Option<Control>)>, String> {
-        match fs::read_dir(self.path).map(|mut entries| entries.next()) {
-            Ok(Some(_)) => {}
-            Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                return Err(format!("cannot read {}: {error}", self.path.display()));
-            }
-            _ => return Ok(None),
+        if self.is_empty()? {
+            return Ok(None);
         }
         let mut copy = Copy {
             remembered: self.remembered(),
-            is_half_rewound: self.rewind_mark().exists(),
+            is_half_rewound: self.has(self.rewind_mark()),
             ..Copy::default()
         };
-        if copy.is_half_rewound || !self.path.join("global/pg_control").exists() {
+        if copy.is_half_rewound || !self.has("global/pg_control") {
             return Ok(Some((copy, None)));
         }
         let control = self.control()?;
@@ -76,7 +72,7 @@ impl<'s> Directory<'s> {
         copy.timeline = timelines.fold(of_checkpoint, u32::max);
         let history = |timeline: u32| format!("pg_wal/{timeline:08X}.history");
         copy.history = copy::history(&self.text(&history(copy.timeline)));
-        let is_unused = |timeline: &u32| !self.path.join(history(*timeline)).exists();
+        let is_unused = |timeline: &u32| !self.has(history(*timeline));
         copy.next_timeline = (copy.timeline + 1..).find(is_unused).unwrap_or(u32::MAX);
         copy.system = control.system();
         copy.position = control.position();
@@ -85,14 +81,32 @@ impl<'s> Directory<'s> {
         Ok(Some((copy, Some(control))))
     }
 
+    /// Another user's directory that cannot be read counts as empty. If it is not, no new copy can be renamed to it.
+    pub(super) fn is_empty(self) -> Result<bool, String> {
+        let owner = &self.settings.owner;
+        let is_anothers = || fs::metadata(self.path).is_ok_and(|about| about.uid() != owner.uid);
+        let look = || match fs::read_dir(self.path) {
+            Ok(mut entries) => Ok(entries.next().is_none()),
+            Err(error) if error.kind() == io::ErrorKind::NotFound || is_anothers() => Ok(true),
+            Err(error) => Err(error),
+        };
+        let is_empty = owner.run(look);
+        is_empty.map_err(|error| format!("cannot read {}: {error}", self.path.display()))
+    }
+
+    /// The paths of the entries of a folder in the directory.
+    pub(super) fn entries(self, folder: &str) -> Vec<PathBuf> {
+        let all = self.settings.owner.run(|| list(&self.path.join(folder)));
+        all.unwrap_or_default()
+    }
+
     pub(super) fn segments(self, control: &Control) -> Vec<Segment> {
-        let entries = fs::read_dir(self.path.join("pg_wal")).into_iter();
-        let segments = entries.flatten().flatten().filter_map(|entry| {
-            let name = entry.file_name().into_string().ok()?;
+        let segments = self.entries("pg_wal").into_iter().filter_map(|file| {
+            let name = file.file_name()?.to_str()?.to_owned();
             let part = |at: usize| u32::from_str_radix(name.get(at..at + 8)?, 16).ok();
             let low = u64::from(part(16)?) * control.segment_bytes();
             let segment = Segment {
-                file: entry.path(),
+                file,
                 timeline: part(0)?,
                 position: (u64::from(part(8)?) << 32) + low,
             };
@@ -118,7 +132,7 @@ impl<'s> Directory<'s> {
     }
 
     pub(super) fn is_standby(self) -> bool {
-        self.path.join(STANDBY).exists()
+        self.has(STANDBY)
     }
 
     /// Makes the server start as a standby, and without the slots that it had as a primary.
@@ -168,8 +182,9 @@ impl<'s> Directory<'s> {
     /// What the agent has replaced, and nobody has deleted yet.
     pub(super) fn set_aside(self) -> Vec<PathBuf> {
         let start = beside(self.path, SET_ASIDE);
-        let entries = self.path.parent().and_then(|it| fs::read_dir(it).ok());
-        let paths = entries.into_iter().flatten().flatten().map(|e| e.path());
+        let parent = self.path.parent().unwrap_or(self.path);
+        let paths = self.settings.work_in(parent, || list(parent));
+        let paths = paths.into_iter().flatten();
         let start = start.as_os_str().as_encoded_bytes();
         paths
             .filter(|path| path.as_os_str().as_encoded_bytes().starts_with(start))
@@ -182,7 +197,12 @@ impl<'s> Directory<'s> {
     }
 
     fn bytes(self, name: &str) -> io::Result<Vec<u8>> {
-        self.settings.owner.run(|| fs::read(self.path.join(name)))
+        self.settings.owner.read(&self.path.join(name))
+    }
+
+    fn has(self, name: impl AsRef<Path>) -> bool {
+        let file = self.path.join(name);
+        self.settings.owner.run(|| fs::metadata(file)).is_ok()
     }
 
     /// Replaces a file in one step that survives a loss of power.
@@ -200,6 +220,10 @@ impl<'s> Directory<'s> {
         let written = self.settings.owner.run(write);
         written.map_err(|error| format!("cannot write {}: {error}", file.display()))
     }
+}
+
+fn list(folder: &Path) -> io::Result<Vec<PathBuf>> {
+    Ok(fs::read_dir(folder)?.flatten().map(|e| e.path()).collect())
 }
 
 /// Returns the free bytes of the file system that has this path.

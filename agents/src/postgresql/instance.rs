@@ -17,7 +17,7 @@ use super::{
 use crate::{
     call::{self, Call, Failure},
     cluster::Cluster,
-    programs::{Mishap, in_seconds},
+    programs::{Mishap, Owner, in_seconds},
 };
 use crmd_core::copies::{self, Advice, Report};
 use ocf_runner::OcfCode;
@@ -56,7 +56,11 @@ pub(super) fn stop(call: &Call) -> Result<(), Failure> {
             let has_failed = state.as_ref().is_some_and(|state| state.has_crashed);
             Server { settings }.stop(clean_until(call, has_failed))?;
         }
-        (_, Some(data)) => server::kill_all(&data, call.after_percent(90))?,
+        (_, Some(data)) => {
+            let owner = Owner::named(settings::owner_name(call)).ok();
+            let owner = owner.filter(|it| settings::may_be_redirected(call, &data, it));
+            server::kill_all(&data, owner.as_ref(), call.after_percent(90))?;
+        }
         _ => {}
     }
     if let Some(state) = &mut state {

@@ -196,13 +196,12 @@ impl Worker {
         rewind.args(["--no-ensure-shutdown", "--source-server", &source, "-D"]);
         owner.output(rewind.arg(data), in_seconds(DAYS_S))?;
         directory.make_standby()?;
-        fs::remove_dir(&mark).map_err(cannot("remove", &mark))?;
-        sync_parent(&mark)
+        self.change("remove", &mark, || fs::remove_dir(&mark))
     }
 
     /// Sets aside what a rewind drops: the log after the fork, and the configuration files.
     fn keep_tail(&self, fork: u64) -> Result<(), String> {
-        let Settings { data, owner, .. } = &self.server.settings;
+        let owner = &self.server.settings.owner;
         let directory = Directory::of(&self.server.settings);
         let control = directory.control()?;
         let kept = fork.saturating_sub(control.segment_bytes() - 1)..=control.position();
@@ -210,17 +209,13 @@ impl Worker {
         let segments = segments
             .filter(|s| kept.contains(&s.position))
             .map(|s| s.file);
-        let others = fs::read_dir(data)
-            .into_iter()
-            .flatten()
-            .flatten()
-            .map(|e| e.path());
+        let others = directory.entries("").into_iter();
         let others = others.filter(|file| file.extension().is_some_and(|e| e == "conf"));
         let files: Vec<PathBuf> = segments.chain(others).collect();
         let sizes = files
             .iter()
             .filter_map(|file| Some(fs::metadata(file).ok()?.len()));
-        self.check_room(sizes.sum())?;
+        self.check_room(owner.run(|| Ok(sizes.sum())).unwrap_or(0))?;
         let folder = self.place_aside("-wal");
         self.create(&folder)?;
         let copy = || {
@@ -241,25 +236,27 @@ impl Worker {
             self.create(parent)?;
         }
         let new = beside(&data, "new-copy");
-        if new.exists() {
-            discard(&new)?;
-        }
+        self.discard(&new)?;
         self.create(&new)?;
         if let Err(text) = self.fetch(&new) {
-            return discard(&new).and(Err(text));
+            return self.discard(&new).and(Err(text));
         }
-        let is_empty = fs::read_dir(&data).map_or(true, |mut entries| entries.next().is_none());
-        if !is_empty {
+        let directory = Directory::of(&self.server.settings);
+        if !directory.is_empty()? {
             let about = fs::symlink_metadata(&data).map_err(cannot("read", &data))?;
             if about.uid() != self.server.settings.owner.uid {
                 return Err(format!("{} belongs to another user", data.display()));
             }
-            fs::rename(&data, self.place_aside("")).map_err(cannot("set aside", &data))?;
+            let aside = self.place_aside("");
+            self.change("set aside", &data, || fs::rename(&data, aside))?;
         }
-        fs::rename(&new, &data).map_err(cannot("rename", &new))?;
-        // Only a failed rewind has left one.
-        let _ = fs::remove_dir(Directory::of(&self.server.settings).rewind_mark());
-        sync_parent(&data)
+        let mark = directory.rewind_mark();
+        self.change("rename", &new, || {
+            fs::rename(&new, &data)?;
+            // Only a failed rewind has left one.
+            let _ = fs::remove_dir(mark);
+            Ok(())
+        })
     }
 
     fn fetch(&mut self, new: &Path) -> Result<(), String> {
@@ -277,7 +274,7 @@ impl Worker {
             .arg(new)
             .stdout(Stdio::null())
             .stderr(Stdio::piped());
-        if let Ok(log) = fs::read_link(data.join("pg_wal")) {
+        if let Ok(log) = owner.run(|| fs::read_link(data.join("pg_wal"))) {
             // The log stays on its own disk, and the old copy keeps its own.
             backup
                 .arg("--waldir")
@@ -331,30 +328,54 @@ impl Worker {
         beside(&self.server.settings.data, &name)
     }
 
-    /// Creates a folder for the server's user. Root does that, because the folder around it may be root's.
+    /// Creates a folder for the server's user.
     fn create(&self, folder: &Path) -> Result<(), String> {
         let owner = &self.server.settings.owner;
-        let created = fs::DirBuilder::new().mode(0o700).create(folder);
-        created
-            .and_then(|()| lchown(folder, Some(owner.uid), Some(owner.gid)))
-            .map_err(cannot("create", folder))?;
-        sync_parent(folder)
+        self.change("create", folder, || {
+            fs::DirBuilder::new().mode(0o700).create(folder)?;
+            lchown(folder, Some(owner.uid), Some(owner.gid))
+        })
     }
-}
 
-/// Removes what has arrived of a new copy.
-fn discard(unfinished: &Path) -> Result<(), String> {
-    fs::remove_dir_all(unfinished).map_err(cannot("remove", unfinished))
+    /// Removes what has arrived of a new copy, if anything has.
+    fn discard(&self, unfinished: &Path) -> Result<(), String> {
+        // In a folder of root, this removes only the content.
+        let owner = &self.server.settings.owner;
+        let _ = owner.run(|| fs::remove_dir_all(unfinished));
+        self.change("remove", unfinished, || match fs::remove_dir(unfinished) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            removed => removed,
+        })
+    }
+
+    /// Changes an entry of a folder around the data, so that this survives a loss of power. `work` may run as root, so it must not
+    /// follow or enter the entry.
+    fn change(
+        &self,
+        verb: &str,
+        entry: &Path,
+        work: impl FnOnce() -> io::Result<()> + Send,
+    ) -> Result<(), String> {
+        let (settings, folder) = (&self.server.settings, entry.parent().unwrap_or(entry));
+        let changed = settings.work_in(folder, || {
+            work()?;
+            fs::File::open(folder)?.sync_all()
+        });
+        changed.map_err(|error| {
+            let is_denied = error.kind() == io::ErrorKind::PermissionDenied;
+            let text = cannot(verb, entry)(error);
+            match is_denied && settings.may_be_redirected {
+                true => format!(
+                    "{text}; root does not follow a link that the server's user can change, so pgdata must name the directory itself"
+                ),
+                false => text,
+            }
+        })
+    }
 }
 
 fn stamp() -> String {
     jiff::Zoned::now().strftime("%Y%m%d-%H%M%S").to_string()
-}
-
-fn sync_parent(path: &Path) -> Result<(), String> {
-    let parent = path.parent().unwrap_or(path);
-    let synced = fs::File::open(parent).and_then(|open| open.sync_all());
-    synced.map_err(cannot("flush", parent))
 }
 
 fn cannot(verb: &str, path: &Path) -> impl FnOnce(io::Error) -> String {

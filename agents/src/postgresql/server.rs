@@ -3,7 +3,7 @@
 use super::{directory::Directory, rules::synchronous::Sender, settings::Settings};
 use crate::{
     call::{Call, Failure},
-    programs::{self, MOMENT, Mishap, in_seconds},
+    programs::{self, MOMENT, Mishap, Owner, in_seconds},
 };
 use process::remains::Process;
 use rustix::process::{Pid, Signal, kill_process};
@@ -98,7 +98,7 @@ impl Server {
         let line = |number: usize| text.lines().nth(number).unwrap_or_default().trim();
         let pid = line(0).parse().ok()?;
         let host = [line(4), line(5)].into_iter().find(|host| !host.is_empty());
-        is_of(pid, &self.settings.data).then(|| Postmaster {
+        is_of(pid, &self.settings.data, self.settings.only_user()).then(|| Postmaster {
             pid,
             port: line(3).parse().unwrap_or(0),
             host: host.unwrap_or_default().replace('*', "localhost"),
@@ -177,7 +177,7 @@ impl Server {
             data, owner, log, ..
         } = &self.settings;
         // After a crash, the id in the file may be that of another process by now.
-        kill_all(data, in_seconds(10))?;
+        kill_all(data, self.settings.only_user(), in_seconds(10))?;
         let _ = owner.run(|| fs::remove_file(data.join("postmaster.pid")));
         if fs::create_dir(SOCKETS).is_ok() {
             lchown(SOCKETS, Some(owner.uid), Some(owner.gid))
@@ -219,7 +219,8 @@ impl Server {
         let as_owner = owner.run(|| options.clone().create(true).open(log));
         as_owner.or_else(|error| {
             // The folder may be root's. A file that must be new is never a link.
-            let new = options.create_new(true).open(log).map_err(|_| error)?;
+            let create = |log| options.create_new(true).open(log).ok();
+            let new = self.settings.log_for_root().and_then(create).ok_or(error)?;
             fchown(&new, Some(owner.uid), Some(owner.gid))?;
             Ok(new)
         })
@@ -253,16 +254,20 @@ impl Server {
                 has_checkpoint = control.is_ok_and(|control| control.is_shut_down());
             }
         }
-        kill_all(&self.settings.data, in_seconds(10))
+        kill_all(
+            &self.settings.data,
+            self.settings.only_user(),
+            in_seconds(10),
+        )
     }
 }
 
-/// Ends every process of the server of a data directory at once.
-pub(super) fn kill_all(data: &Path, until: Instant) -> Result<(), String> {
+/// Ends every process of the server of a data directory at once. With an `owner`, it spares those of other users.
+pub(super) fn kill_all(data: &Path, owner: Option<&Owner>, until: Instant) -> Result<(), String> {
     let all = || -> Vec<i32> {
         let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
         let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
-        pids.filter(|pid| is_of(*pid, data)).collect()
+        pids.filter(|pid| is_of(*pid, data, owner)).collect()
     };
     for (kind, until) in [(Signal::QUIT, in_seconds(2)), (Signal::KILL, until)] {
         let have_ended = || {
@@ -281,7 +286,7 @@ pub(super) fn kill_all(data: &Path, until: Instant) -> Result<(), String> {
 }
 
 /// All processes of a server work in its data directory. One that has just been started has it on its command line.
-fn is_of(pid: i32, data: &Path) -> bool {
+fn is_of(pid: i32, data: &Path, owner: Option<&Owner>) -> bool {
     let about = Path::new("/proc").join(pid.to_string());
     let name = fs::read_to_string(about.join("comm")).unwrap_or_default();
     let was_given_it = || {
@@ -290,7 +295,12 @@ fn is_of(pid: i32, data: &Path) -> bool {
         let option: [&[u8]; 2] = [b"-D", data.as_os_str().as_encoded_bytes()];
         words.windows(2).any(|pair| pair == option) && !words.contains(&&b"-C"[..])
     };
+    let runs_as = |owner: &Owner| {
+        let status = fs::read_to_string(about.join("status")).unwrap_or_default();
+        status.contains(&format!("\nUid:\t{}\t", owner.uid))
+    };
     ["postgres", "postmaster"].contains(&name.trim())
+        && owner.is_none_or(runs_as)
         && (fs::read_link(about.join("cwd")).is_ok_and(|cwd| cwd == data) || was_given_it())
 }
 

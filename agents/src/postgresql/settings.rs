@@ -4,9 +4,10 @@ use crate::{
     call::{Call, Failure},
     programs::Owner,
 };
+use nix::unistd::User;
 use ocf_runner::OcfCode;
 use std::{
-    fs,
+    fs, io,
     os::unix::fs::MetadataExt as _,
     path::{Path, PathBuf},
 };
@@ -24,6 +25,8 @@ const VERSIONED: [(&str, &str); 2] = [("/usr/lib/postgresql", ""), ("/usr", "pgs
 pub(super) struct Settings {
     /// The data directory, without links in its path.
     pub(super) data: PathBuf,
+    /// A link that the server's user could have made leads to the data.
+    pub(super) may_be_redirected: bool,
     /// The configuration file, unless it is in the data directory.
     pub(super) config: Option<PathBuf>,
     pub(super) pg_ctl: PathBuf,
@@ -53,7 +56,6 @@ impl Settings {
         if call.meta("promoted_max").is_some_and(|n| n != "1") {
             return Err(wrong("promoted-max must be 1".to_owned()));
         }
-        let owner = call.parameter("pgdba").unwrap_or(DEFAULT_OWNER);
         let given = |name| call.parameter(name).map(PathBuf::from);
         let pg_ctl = given("pgctl").or_else(|| find_pg_ctl(&data));
         let pg_ctl = pg_ctl.filter(|program| program.is_file()).ok_or_else(|| {
@@ -61,16 +63,21 @@ impl Settings {
                 "pg_ctl is missing: install PostgreSQL, or correct the parameter pgctl".to_owned(),
             )
         })?;
+        let owner = Owner::named(owner_name(call)).map_err(missing)?;
         Ok(Self {
+            may_be_redirected: may_be_redirected(call, &data, &owner),
             config: given("config"),
             pg_ctl: pg_ctl.canonicalize().unwrap_or(pg_ctl),
             log: given("logfile").unwrap_or_else(|| beside(&data, "log")),
-            replication_user: call.parameter("repuser").unwrap_or(owner).to_owned(),
+            replication_user: call
+                .parameter("repuser")
+                .unwrap_or(owner_name(call))
+                .to_owned(),
             connection_options: call
                 .parameter("primary_conninfo_opt")
                 .unwrap_or_default()
                 .to_owned(),
-            owner: Owner::named(owner).map_err(missing)?,
+            owner,
             waits_alone,
             data,
         })
@@ -90,10 +97,48 @@ impl Settings {
         }
     }
 
+    /// Works on the entries of a folder around the data. Root does that only if the server's user can neither change the folder
+    /// nor have led the agent there.
+    pub(super) fn work_in<T: Send>(
+        &self,
+        folder: &Path,
+        work: impl FnOnce() -> io::Result<T> + Send,
+    ) -> io::Result<T> {
+        let folder = self.owner.resolve_others_links(folder);
+        match self.owner.is_shut_out_of(&folder) && !self.may_be_redirected {
+            true => work(),
+            false => self.owner.run(work),
+        }
+    }
+
+    /// The user whose processes alone count as the server's, if a link could lead to the server of another user.
+    pub(super) fn only_user(&self) -> Option<&Owner> {
+        self.may_be_redirected.then_some(&self.owner)
+    }
+
+    /// The path at which root may create the log, because the server's user has no say in where it leads.
+    pub(super) fn log_for_root(&self) -> Option<PathBuf> {
+        let folder = self.owner.resolve_others_links(self.log.parent()?);
+        let follows_data = self.log == beside(&self.data, "log");
+        let is_fixed =
+            self.owner.is_shut_out_of(&folder) && !(follows_data && self.may_be_redirected);
+        is_fixed.then_some(folder.join(self.log.file_name()?))
+    }
+
     /// One of PostgreSQL's programs.
     pub(super) fn program(&self, name: &str) -> PathBuf {
         self.pg_ctl.with_file_name(name)
     }
+}
+
+pub(super) fn owner_name(call: &Call) -> &str {
+    call.parameter("pgdba").unwrap_or(DEFAULT_OWNER)
+}
+
+/// Whether the way from the parameter to `data` has a link that the server's user could have made.
+pub(super) fn may_be_redirected(call: &Call, data: &Path, owner: &Owner) -> bool {
+    let given = Path::new(call.parameter("pgdata").unwrap_or_default());
+    given != data && owner.resolve_others_links(given) != owner.resolve_others_links(data)
 }
 
 /// The data directory. Its parent need not exist.
@@ -132,8 +177,14 @@ pub(super) fn validate(call: &Call) -> Result<(), Failure> {
     Ok(())
 }
 
+/// The file is read with the rights of whoever can replace it.
 fn version(data: &Path) -> Option<u32> {
-    let text = cib::store::read_text(data.join("PG_VERSION")).ok()?;
+    let uid = fs::metadata(data).ok()?.uid();
+    let user = User::from_uid(uid.into()).ok()??;
+    let bytes = Owner::named(&user.name)
+        .ok()?
+        .read(&data.join("PG_VERSION"));
+    let text = String::from_utf8(bytes.ok()?).ok()?;
     text.trim().split('.').next()?.parse().ok()
 }
 

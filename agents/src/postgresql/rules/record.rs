@@ -97,7 +97,7 @@ impl fmt::Display for Record {
     }
 }
 
-/// Ignores the fields of later versions.
+/// Ignores the fields of later versions. The server's user can write a record, and it ends up in an XPath, so it must have no quotes.
 impl FromStr for Record {
     type Err = ();
 
@@ -106,6 +106,9 @@ impl FromStr for Record {
             let mut pairs = text.split_whitespace().filter_map(|w| w.split_once('='));
             let (_, value) = pairs.find(|(known, _)| *known == name).ok_or(())?;
             value.parse().map_err(drop)
+        }
+        if text.contains(['\'', '"']) {
+            return Err(());
         }
         let standbys: String = field(text, "standbys")?;
         let standbys = standbys.split(',').filter(|node| !node.is_empty());
@@ -144,6 +147,8 @@ pub(super) mod tests {
             assert_eq!(format!("{record} later=1").parse(), Ok(record));
         }
         assert_eq!("primary=a".parse::<Record>(), Err(()));
+        let quoted = Record::chosen("a']|//*[@id='b", None, 3).to_string();
+        assert_eq!(quoted.parse::<Record>(), Err(()));
     }
 
     #[test]

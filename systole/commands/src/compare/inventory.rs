@@ -193,8 +193,7 @@ impl Need {
             .descendants()
             .find(|e| e.attr("name") == Some(&record))?;
         let (data, pg_ctl) = (self.paths.get("pgdata")?, self.paths.get("pgctl")?);
-        let owner = self.pgdba.as_deref().unwrap_or(postgresql::DEFAULT_OWNER);
-        let control = Control::read(pg_ctl, data, owner).ok();
+        let control = Control::read(pg_ctl, data, self.pgdba()).ok();
         Some(Database {
             path: data.display().to_string(),
             is_source: postgresql::complete_copies(record.attr("value")?) == [node],
@@ -204,8 +203,22 @@ impl Need {
                 .map(Control::checkpoint)
                 .unwrap_or_default(),
             is_pristine: control.as_ref().is_some_and(Control::is_pristine),
-            was_a_copy: postgresql::was_a_copy(data),
+            was_a_copy: self
+                .look(|| postgresql::was_a_copy(data).then_some(()))
+                .is_some(),
         })
+    }
+
+    fn pgdba(&self) -> &str {
+        self.pgdba.as_deref().unwrap_or(postgresql::DEFAULT_OWNER)
+    }
+
+    /// Looks at the resource's files. PostgreSQL's user can put links among them, so root does not read those.
+    fn look<T: Send>(&self, work: impl FnOnce() -> Option<T> + Send) -> Option<T> {
+        match self.kind() {
+            "pgsql" | "postgresql" => postgresql::as_owner(self.pgdba(), work),
+            _ => work(),
+        }
     }
 
     /// DRBD's devices exist only while its resource runs, and can be opened only on the primary.
@@ -422,8 +435,10 @@ impl Taker {
             Kind::Database => machine::database(path),
             _ => machine::content(path),
         };
-        self.note(&need.id, kind, &path.display().to_string(), state)
-            .required |= required;
+        self.note(&need.id, kind, &path.display().to_string(), || {
+            need.look(state)
+        })
+        .required |= required;
         if kind == Kind::Program {
             self.in_package(need, path);
         }
@@ -436,7 +451,9 @@ impl Taker {
         let name = path.display().to_string();
         let item = self.note(&need.id, Kind::Folder, &name, || None);
         if item.state.is_none() && path.is_dir() {
-            item.parts = machine::folder(path);
+            item.parts = need
+                .look(|| Some(machine::folder(path)))
+                .unwrap_or_default();
             item.state = Some(machine::short_digest(
                 format!("{:?}", item.parts).as_bytes(),
             ));
@@ -509,12 +526,9 @@ impl Taker {
         let defaults = self.defaults(need);
         let path = |name: &str| need.paths.get(name).or(defaults.get(name));
         let setting = |name: &str| {
-            machine::postgresql_setting(
-                path("pgctl")?,
-                path("pgdata")?,
-                need.paths.get("config"),
-                name,
-            )
+            let (pg_ctl, data, config) =
+                (path("pgctl")?, path("pgdata")?, need.paths.get("config"));
+            need.look(|| machine::postgresql_setting(pg_ctl, data, config, name))
         };
         let mut shared = Vec::new();
         let warnings = match (need.kind(), path("config")) {

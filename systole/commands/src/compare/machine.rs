@@ -122,7 +122,9 @@ pub(super) fn postgresql_setting(
     name: &str,
 ) -> Option<String> {
     let mut postgres = Command::new(pg_ctl.with_file_name("postgres"));
-    // With `-C` as its first option, the server only prints the value, and does so for root too.
+    // The server's user can read the environment of this process.
+    postgres.env_clear().current_dir("/");
+    // With `-C` as its first option, the server only prints the value.
     postgres.args(["-C", name, "-D"]).arg(data);
     postgres.args(config.map(|file| format!("--config-file={}", file.display())));
     Some(output(&mut postgres).trim().to_owned()).filter(|value| !value.is_empty())
