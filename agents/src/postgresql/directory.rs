@@ -20,6 +20,8 @@ use std::{
 pub(super) const REMEMBERED: &str = "systole.record";
 /// PostgreSQL reads this file last, so what the agent sets here overrides the configuration.
 const OVERRIDES: &str = "postgresql.auto.conf";
+/// The standby's password. The server would write it into its log if it were in a setting.
+const PASSWORD: &str = "systole.pgpass";
 const STANDBY: &str = "standby.signal";
 /// How the name of what the agent has replaced goes on after that of the data directory.
 pub(super) const SET_ASIDE: &str = "set-aside-";
@@ -171,6 +173,24 @@ impl<'s> Directory<'s> {
         Ok(new != old)
     }
 
+    /// Writes the file with the standby's password and returns its path, or removes the file if there is no text for it.
+    pub(super) fn keep_password(self, text: Option<String>) -> Result<Option<PathBuf>, String> {
+        let (file, owner) = (self.path.join(PASSWORD), &self.settings.owner);
+        let Some(text) = text else {
+            // There usually is none.
+            let _ = owner.run(|| fs::remove_file(&file));
+            return Ok(None);
+        };
+        // A copy of the database may have given the file to the group, and libpq then ignores it.
+        let is_private = owner
+            .run(|| fs::metadata(&file))
+            .is_ok_and(|about| about.mode() & 0o077 == 0);
+        if !is_private || self.text(PASSWORD) != text {
+            self.write(PASSWORD, text.as_bytes())?;
+        }
+        Ok(Some(file))
+    }
+
     /// Returns the value with which a setting is overridden, which is empty if it is not.
     pub(super) fn overriding(self, name: &str) -> String {
         let text = self.text(OVERRIDES);
@@ -250,7 +270,10 @@ fn overridden(old: &[u8], settings: &[(&str, Option<&str>)]) -> Vec<u8> {
     }
     for (name, value) in settings {
         let sets_it = |line: &Vec<u8>| sets(line, name);
-        let quoted = value.map(|value| value.replace('\\', "\\\\").replace('\'', "''"));
+        let quoted = value.map(|value| {
+            let value = value.replace('\\', "\\\\").replace('\'', "''");
+            value.replace('\n', "\\n").replace('\r', "\\r")
+        });
         let wanted = quoted.map(|value| format!("{name} = '{value}'\n").into_bytes());
         if !lines.iter().filter(|line| sets_it(line)).eq(&wanted) {
             lines.retain(|line| !sets_it(line));
@@ -277,5 +300,11 @@ mod tests {
             b"# Do not edit\r\nwork_mem = '8MB' # gr\xf6\xdfer\nprimary_conninfo = 'user=''a\\\\b'''\n"
         );
         assert_eq!(overridden(&new, &wanted), new);
+    }
+
+    #[test]
+    fn a_value_stays_on_its_line() {
+        let new = overridden(b"", &[("primary_conninfo", Some("a\r\nb"))]);
+        assert_eq!(new, b"primary_conninfo = 'a\\r\\nb'\n");
     }
 }

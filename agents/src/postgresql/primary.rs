@@ -252,7 +252,7 @@ impl Instance<'_> {
     /// The connection of a node without power would look alive for a minute. And commits that were waiting go on only when a standby
     /// confirms something, which the transaction makes them do.
     fn disconnect(&self, lost: &Nodes) {
-        let names = Vec::from_iter(lost.iter().map(|n| synchronous::application_name(n)));
+        let names = Vec::from_iter(lost.iter().map(|node| synchronous::quoted(node)));
         let end = format!(
             "select pg_terminate_backend(pid) from pg_stat_replication where application_name = any('{{{}}}')",
             names.join(",")
@@ -310,12 +310,27 @@ impl Instance<'_> {
                 "bring a standby back, or wait for one that is catching up: systole service list",
             )
         });
+        if let Some(mistake) = self.ignored_configuration(look) {
+            report.problem = Some(Advice::new(
+                format!(
+                    "The primary of {service} on {me} cannot reload its configuration, so COMMITS MAY WAIT for a standby that is gone: {mistake}"
+                ),
+                "correct that; the agent then goes on by itself",
+            ));
+        }
         let segments = look.control.as_ref().map(|c| self.directory().segments(c));
         let hints = Hints {
             oldest: segments.into_iter().flatten().map(|s| s.position).min(),
             ..Hints::default()
         };
         self.publish(SCORE, report, &hints)
+    }
+
+    /// Returns the mistake that keeps the agent's choice of standbys from taking effect.
+    fn ignored_configuration(&self, look: &Look) -> Option<String> {
+        let wanted = self.directory().overriding("synchronous_standby_names");
+        let differs = look.facts.as_ref().is_ok_and(|it| it.required != wanted);
+        differs.then(|| self.server.unreadable_setting())?
     }
 
     /// A server that refuses the agent may serve its clients well, or be recovering from the crash of one of its processes.

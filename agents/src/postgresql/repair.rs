@@ -179,11 +179,11 @@ impl Worker {
         // pg_rewind learns the primary's timeline from its last checkpoint. A user who may not ask for one waits for the next.
         let _ = self
             .server
-            .psql(&source, &["checkpoint"], in_seconds(DAYS_S));
+            .ask(&source, &["checkpoint"], in_seconds(DAYS_S));
         let is_current = "select timeline_id = ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::int from pg_control_checkpoint()";
         while self
             .server
-            .psql(&source, &[is_current], in_seconds(60))?
+            .ask(&source, &[is_current], in_seconds(60))?
             .trim()
             != "t"
         {
@@ -192,7 +192,7 @@ impl Worker {
         self.keep_tail(fork)?;
         let mark = directory.rewind_mark();
         self.create(&mark)?;
-        let mut rewind = self.server.command("pg_rewind");
+        let mut rewind = self.server.client("pg_rewind")?;
         rewind.args(["--no-ensure-shutdown", "--source-server", &source, "-D"]);
         owner.output(rewind.arg(data), in_seconds(DAYS_S))?;
         directory.make_standby()?;
@@ -261,7 +261,7 @@ impl Worker {
 
     fn fetch(&mut self, new: &Path) -> Result<(), String> {
         let Settings { data, owner, .. } = &self.server.settings;
-        let mut backup = self.server.command("pg_basebackup");
+        let mut backup = self.server.client("pg_basebackup")?;
         backup.args([
             "--checkpoint=fast",
             "--progress",

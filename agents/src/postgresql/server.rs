@@ -1,17 +1,24 @@
 //! Starts, stops and asks the server on this node.
 
-use super::{directory::Directory, rules::synchronous::Sender, settings::Settings};
+use super::{
+    directory::Directory,
+    rules::{connection, synchronous::Sender},
+    settings::Settings,
+};
 use crate::{
     call::{Call, Failure},
     programs::{self, MOMENT, Mishap, Owner, in_seconds},
 };
 use process::remains::Process;
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::{
+    fs::{MemfdFlags, memfd_create},
+    process::{Pid, Signal, kill_process},
+};
 use serde::Deserialize;
 use std::{
     collections::BTreeMap,
     fs,
-    io::{self, Read as _, Seek as _},
+    io::{self, Read as _, Seek as _, Write as _},
     os::unix::{
         fs::{OpenOptionsExt as _, fchown, lchown},
         process::CommandExt as _,
@@ -111,19 +118,35 @@ impl Server {
         let postmaster = self.postmaster();
         let postmaster =
             postmaster.ok_or(Mishap::Failed("the server is not running".to_owned()))?;
-        let (host, port) = (postmaster.host, postmaster.port);
+        let (host, port) = (postmaster.host, postmaster.port.to_string());
         let options = "-c synchronous_commit=local -c statement_timeout=0 -c default_transaction_read_only=off -c search_path=pg_catalog";
-        let connection = format!("host='{host}' port={port} dbname=postgres options='{options}'");
-        self.psql(&connection, statements, until)
+        let connection = connection::written([
+            ("host", &*host),
+            ("port", &port),
+            ("dbname", "postgres"),
+            ("options", options),
+        ]);
+        self.psql(self.command("psql"), &connection, statements, until)
     }
 
-    pub(super) fn psql(
+    /// Runs statements on the primary.
+    pub(super) fn ask(
         &self,
         connection: &str,
         statements: &[&str],
         until: Instant,
     ) -> Result<String, Mishap> {
-        let mut psql = self.command("psql");
+        let psql = self.client("psql").map_err(Mishap::Failed)?;
+        self.psql(psql, connection, statements, until)
+    }
+
+    fn psql(
+        &self,
+        mut psql: Command,
+        connection: &str,
+        statements: &[&str],
+        until: Instant,
+    ) -> Result<String, Mishap> {
         psql.args(["-XAtqw", "-v", "ON_ERROR_STOP=1", "-d", connection]);
         psql.args(statements.iter().flat_map(|statement| ["-c", statement]));
         self.settings.owner.output(&mut psql, until)
@@ -137,6 +160,34 @@ impl Server {
 
     pub(super) fn command(&self, program: &str) -> Command {
         self.settings.owner.command(&self.settings.program(program))
+    }
+
+    /// A program that connects to the primary. It gets the secrets where other users cannot read them.
+    pub(super) fn client(&self, program: &str) -> Result<Command, String> {
+        let (mut command, options) = (
+            self.command(program),
+            self.settings.connection_options.clone()?,
+        );
+        command.envs(options.password.iter().map(|it| ("PGPASSWORD", it)));
+        if let Some(text) = options.service_file() {
+            let file = self.settings.owner.run(|| {
+                let mut file = fs::File::from(memfd_create("service", MemfdFlags::CLOEXEC)?);
+                file.write_all(text.as_bytes()).map(|()| file)
+            });
+            command
+                .stdin(file.map_err(|error| format!("cannot pass secrets to {program}: {error}"))?)
+                .env("PGSERVICEFILE", "/proc/self/fd/0")
+                .env("PGSERVICE", connection::SERVICE);
+        }
+        Ok(command)
+    }
+
+    /// Says where the configuration has a mistake for which the server ignores all of it at a reload.
+    pub(super) fn unreadable_setting(&self) -> Option<String> {
+        let mistake = "select concat(error, ' in line ' || sourceline || ' of ' || sourcefile) from pg_file_settings \
+                       where error is not null and name is null or error ^@ 'unrecognized' order by seqno limit 1";
+        let mistake = self.sql(&[mistake], in_seconds(5)).ok()?;
+        Some(programs::in_one_line(&mistake)).filter(|text| !text.is_empty())
     }
 
     /// Overrides some settings, and has the server reload them if that is a change.

@@ -1,5 +1,6 @@
 //! The agent's parameters. Those that Debian's `pgsql` has too are named as there.
 
+use super::rules::connection::Options;
 use crate::{
     call::{Call, Failure},
     programs::Owner,
@@ -33,7 +34,8 @@ pub(super) struct Settings {
     pub(super) log: PathBuf,
     pub(super) owner: Owner,
     pub(super) replication_user: String,
-    pub(super) connection_options: String,
+    /// Options that cannot be read keep a standby from connecting, but are no reason to stop a server.
+    pub(super) connection_options: Result<Options, String>,
     /// Commits wait even if no standby is left.
     pub(super) waits_alone: bool,
 }
@@ -64,6 +66,9 @@ impl Settings {
             )
         })?;
         let owner = Owner::named(owner_name(call)).map_err(missing)?;
+        // A validation gets the reference to a secret in place of its value.
+        let options = call.parameter("primary_conninfo_opt");
+        let options = options.filter(|text| !text.starts_with(cib::secrets::PREFIX));
         Ok(Self {
             may_be_redirected: may_be_redirected(call, &data, &owner),
             config: given("config"),
@@ -73,10 +78,7 @@ impl Settings {
                 .parameter("repuser")
                 .unwrap_or(owner_name(call))
                 .to_owned(),
-            connection_options: call
-                .parameter("primary_conninfo_opt")
-                .unwrap_or_default()
-                .to_owned(),
+            connection_options: Options::read(options.unwrap_or_default()),
             owner,
             waits_alone,
             data,
@@ -164,6 +166,15 @@ pub(super) fn beside(directory: &Path, ending: &str) -> PathBuf {
 
 pub(super) fn validate(call: &Call) -> Result<(), Failure> {
     let settings = Settings::of(call)?;
+    let wrong = |text| Failure::new(OcfCode::ErrConfigured, text);
+    settings.connection_options.clone().map_err(wrong)?;
+    let has_break = |name: &&str| {
+        call.parameter(name)
+            .is_some_and(|it| it.contains(['\n', '\r']))
+    };
+    if let Some(name) = ["pgdata", "repuser"].into_iter().find(has_break) {
+        return Err(wrong(format!("{name} has a line break")));
+    }
     settings.check_start()?;
     let device = |path: &Path| Some(fs::metadata(path).ok()?.dev());
     let own = device(&settings.data);

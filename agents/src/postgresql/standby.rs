@@ -5,6 +5,7 @@ use super::{
     repair,
     rules::{
         advice::{self, Hints},
+        connection,
         copy::{self, Remedy, Standing, Upstream},
         record::{Nodes, Record},
         synchronous,
@@ -38,6 +39,7 @@ const KEEPALIVES: &str =
 struct Primary {
     node: String,
     addresses: Vec<String>,
+    /// The connection string, without any secret.
     connection: String,
     oldest: u64,
 }
@@ -124,15 +126,15 @@ impl Instance<'_> {
             return Err(format!("the address of {} is not known", record.primary));
         }
         let settings = &self.server.settings;
+        let server = connection::written([
+            ("host", &*addresses.join(",")),
+            ("port", &record.port.to_string()),
+            ("user", &settings.replication_user),
+        ]);
+        let options = settings.connection_options.as_ref().map(|it| it.public());
         Ok(Some(Primary {
             node: record.primary.clone(),
-            connection: format!(
-                "host={} port={} user='{}' {KEEPALIVES} {}",
-                addresses.join(","),
-                record.port,
-                settings.replication_user,
-                settings.connection_options
-            ),
+            connection: format!("{server} {KEEPALIVES} {}", options.unwrap_or_default()),
             addresses,
             oldest: Hints::of(&report).oldest.unwrap_or(0),
         }))
@@ -157,10 +159,10 @@ impl Instance<'_> {
         {
             return Ok(false);
         }
-        let connection = primary.map_or_else(String::new, |primary| {
-            let name = synchronous::application_name(&me);
-            format!("{} application_name={name}", primary.connection)
-        });
+        let connection = match primary {
+            Some(primary) => self.primary_conninfo(primary, &me)?,
+            None => String::new(),
+        };
         self.server.set(&[
             ("primary_conninfo", Some(&connection)),
             ("primary_slot_name", Some(&synchronous::slot(&me))),
@@ -199,6 +201,21 @@ impl Instance<'_> {
         // If it has not started, the next monitor reports that too.
         self.state.phase = Phase::Running;
         started.map(|()| true)
+    }
+
+    /// Returns how the server connects to the primary. With options that cannot be read it does not, because they may ask for encryption.
+    fn primary_conninfo(&self, primary: &Primary, me: &str) -> Result<String, String> {
+        let Ok(options) = &self.server.settings.connection_options else {
+            return Ok(String::new());
+        };
+        let file = self.directory().keep_password(options.password_file())?;
+        let (file, name) = (
+            file.map(|it| it.display().to_string()),
+            synchronous::application_name(me),
+        );
+        let own = file.iter().map(|file| ("passfile", &**file));
+        let own = connection::written(own.chain([("application_name", &*name)]));
+        Ok(format!("{} {} {own}", primary.connection, options.keys()))
     }
 
     /// A standby that takes connections does not start with lower limits than its primary had. So it keeps the old ones for now,
@@ -250,6 +267,10 @@ impl Instance<'_> {
             );
             Report::of(State::Disconnected).with_problem(Advice::new(what, next))
         };
+        if let Err(text) = &self.server.settings.connection_options {
+            let next = "correct that parameter; the standby then goes on by itself";
+            return Ok(cannot(text, next));
+        }
         let upstream = match self.upstream(primary, &me) {
             Ok(upstream) => upstream,
             Err(text) => {
@@ -322,7 +343,7 @@ impl Instance<'_> {
     fn upstream(&self, primary: &Primary, me: &str) -> Result<Upstream, String> {
         let connection = format!("{} dbname=replication replication=true", primary.connection);
         let ask = |command: &str| {
-            let answer = self.server.psql(&connection, &[command], in_seconds(5));
+            let answer = self.server.ask(&connection, &[command], in_seconds(5));
             answer.map_err(|mishap| String::from(mishap).replace("psql: error: ", ""))
         };
         let system = ask("IDENTIFY_SYSTEM")?;

@@ -44,7 +44,7 @@ pub(super) struct State {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct Repair {
     pub(super) remedy: Remedy,
-    /// How to connect to the primary.
+    /// How to connect to the primary, without any secret.
     pub(super) connection: String,
     pub(super) slot: String,
     /// The system identifier that a new copy must have.

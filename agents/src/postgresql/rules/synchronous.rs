@@ -150,7 +150,8 @@ pub(crate) fn covers(value: &str, standbys: &Nodes) -> bool {
     value == NOBODY || standbys.iter().all(is_awaited)
 }
 
-fn quoted(node: &str) -> String {
+/// A standby's name as an element of a list or of an array.
+pub(crate) fn quoted(node: &str) -> String {
     format!("\"{}\"", application_name(node))
 }
 
