@@ -23,6 +23,17 @@ const OVERRIDES: &str = "postgresql.auto.conf";
 /// The standby's password. The server would write it into its log if it were in a setting.
 const PASSWORD: &str = "systole.pgpass";
 const STANDBY: &str = "standby.signal";
+/// Marks a backup that is being restored. PostgreSQL does not remove it from a standby at its promotion.
+const RESTORE: &str = "recovery.signal";
+/// The settings that make a replay end before the log does.
+pub(super) const TARGETS: [&str; 5] = [
+    "recovery_target",
+    "recovery_target_lsn",
+    "recovery_target_name",
+    "recovery_target_time",
+    "recovery_target_xid",
+];
+const TARGET_ACTION: &str = "recovery_target_action";
 /// How the name of what the agent has replaced goes on after that of the data directory.
 pub(super) const SET_ASIDE: &str = "set-aside-";
 
@@ -62,6 +73,7 @@ impl<'s> Directory<'s> {
         let mut copy = Copy {
             remembered: self.remembered(),
             is_half_rewound: self.has(self.rewind_mark()),
+            has_target: self.is_being_restored(),
             ..Copy::default()
         };
         if copy.is_half_rewound || !self.has("global/pg_control") {
@@ -135,6 +147,39 @@ impl<'s> Directory<'s> {
 
     pub(super) fn is_standby(self) -> bool {
         self.has(STANDBY)
+    }
+
+    pub(super) fn is_being_restored(self) -> bool {
+        self.has(RESTORE)
+    }
+
+    /// Returns whether this is a backup that is being restored. If so, it waits at its target, and does not promote itself.
+    pub(super) fn prepare_restore(self) -> Result<bool, String> {
+        if !self.is_being_restored() {
+            if !self.has("backup_label") {
+                return Ok(false);
+            }
+            // The label is gone after the first start.
+            self.write(RESTORE, b"")?;
+        }
+        self.set(&[(TARGET_ACTION, Some("pause"))]).map(|_| true)
+    }
+
+    /// Removes what a restore has left, so that neither this copy nor one that is made of it stops at that target again.
+    pub(super) fn end_restore(self) -> Result<(), String> {
+        let names = TARGETS
+            .into_iter()
+            .chain([TARGET_ACTION, "recovery_target_inclusive"]);
+        self.set(&Vec::from_iter(names.map(|name| (name, None))))?;
+        if !self.is_being_restored() {
+            return Ok(());
+        }
+        let file = self.path.join(RESTORE);
+        let removed = self.settings.owner.run(|| {
+            fs::remove_file(&file)?;
+            fs::File::open(self.path)?.sync_all()
+        });
+        removed.map_err(|error| format!("cannot remove {}: {error}", file.display()))
     }
 
     /// Makes the server start as a standby, and without the slots that it had as a primary.

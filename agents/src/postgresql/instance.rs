@@ -9,10 +9,11 @@ use super::{
         advice::Hints,
         copy::Copy,
         record::{Nodes, Record},
+        replay::{Replay, Sample},
     },
     server::{self, Facts, Server},
     settings::{self, Settings},
-    state::{Locked, Phase, State},
+    state::{Locked, Phase, State, now_ms},
 };
 use crate::{
     call::{self, Call, Failure},
@@ -43,6 +44,8 @@ pub(super) struct Look {
     pub(super) control: Option<Control>,
     /// What the server has answered, or why it has refused to.
     pub(super) facts: Result<Facts, String>,
+    /// Of a standby that has answered.
+    pub(super) replay: Option<Replay>,
 }
 
 /// Needs nothing but the path of the data, and leaves no process, because a stop that fails gets the node fenced.
@@ -66,6 +69,7 @@ pub(super) fn stop(call: &Call) -> Result<(), Failure> {
     if let Some(state) = &mut state {
         **state = State {
             has_crashed: state.has_crashed,
+            replay: state.replay.clone(),
             ..State::default()
         };
     }
@@ -264,19 +268,26 @@ impl<'c> Instance<'c> {
     }
 
     /// Fails if the server runs and does not answer at all.
-    pub(super) fn look(&self) -> Result<Look, String> {
+    pub(super) fn look(&mut self) -> Result<Look, String> {
         let facts = match self.server.facts(self.call.after_percent(85)) {
             Err(Mishap::Late) => return Err("PostgreSQL does not answer".to_owned()),
             answer => answer.map_err(String::from),
         };
         let (mut copy, control) = self.directory().copy()?.unzip();
+        let (control, mut replay) = (control.flatten(), None);
         if let (Some(copy), Ok(facts)) = (&mut copy, &facts) {
             copy.position = facts.position;
+            copy.has_target = facts.is_standby && facts.has_target;
+            let sample = facts
+                .is_standby
+                .then(|| sample(facts, copy, control.as_ref()));
+            replay = sample.map(|sample| self.state.replay.judge(sample, now_ms()));
         }
         Ok(Look {
             copy,
-            control: control.flatten(),
+            control,
             facts,
+            replay,
         })
     }
 
@@ -355,5 +366,21 @@ impl<'c> Instance<'c> {
         let cluster = self.cluster()?;
         cluster.set(&score_attribute(call), Some(score))?;
         cluster.report(Some(&report))
+    }
+}
+
+fn sample(facts: &Facts, copy: &Copy, control: Option<&Control>) -> Sample {
+    // A standby notes its primary's new limits in the control file before it pauses for them.
+    let mut limits = control.into_iter().flat_map(Control::limits);
+    Sample {
+        timeline: copy.timeline,
+        replayed: facts.position,
+        received: facts.received,
+        page_bytes: facts.page_bytes,
+        wait: facts.replay_wait,
+        is_paused: facts.is_paused,
+        has_target: facts.has_target,
+        has_lower_limits: limits
+            .any(|(name, least)| facts.limits.get(name).is_some_and(|own| *own < least)),
     }
 }

@@ -7,10 +7,11 @@ use super::{
         advice::Hints,
         copy,
         record::{Nodes, Record},
+        replay::{self, Wait},
         synchronous::{self, SLOT, Sender, Sight, Step},
     },
     server::Facts,
-    state::now_ms,
+    state::{Phase, now_ms},
 };
 use crate::{
     call::Failure,
@@ -43,8 +44,10 @@ struct Progress {
 
 impl Instance<'_> {
     pub(super) fn promote(&mut self) -> Result<(), Failure> {
+        let mut claimed = None;
         if !self.is_primary() {
-            let (old, new) = self.claim()?;
+            self.finish_replay()?;
+            let (old, new, due) = self.claim()?;
             self.directory().remember(&new)?;
             let required = synchronous::setting(&new.standbys, self.server.settings.waits_alone);
             self.server.set(&[
@@ -61,17 +64,33 @@ impl Instance<'_> {
             owner
                 .output(&mut pg_ctl, in_seconds(10))
                 .map_err(String::from)?;
+            claimed = Some((old, due));
         }
         let until = self.call.after_percent(90);
+        let mut next_look = in_seconds(1);
         let is_over = || match self.server.postmaster() {
             None => true,
+            Some(_) if !self.is_primary() && Instant::now() >= next_look => {
+                // An archive may have more of the log than the standby had.
+                let facts = self.server.facts(in_seconds(2));
+                if facts.is_ok_and(|it| it.replay_wait == Wait::Readers) {
+                    self.server.end_readers();
+                }
+                next_look = in_seconds(1);
+                false
+            }
             Some(_) => self.is_primary() && self.server.facts(until).is_ok_and(|f| !f.is_standby),
         };
         if !programs::wait(until, is_over) || !self.is_primary() {
             let log = self.server.settings.log.display();
             return Err(format!("PostgreSQL has not become the primary; see {log}").into());
         }
+        if let Some((old, due)) = claimed {
+            self.check_end(&old, due)?;
+        }
+        self.directory().end_restore()?;
         let state = &mut self.state;
+        (state.replay, state.replay_waits) = Default::default();
         (state.has_crashed, state.is_promoting, state.bounded_ms) = (false, false, None);
         state.waits = Default::default();
         let led = self.lead(&Nodes::new(), Duration::ZERO);
@@ -79,8 +98,81 @@ impl Instance<'_> {
         Ok(())
     }
 
-    /// Makes this node the primary of the record, if its copy is complete. Returns the record before and after that.
-    fn claim(&mut self) -> Result<(Record, Record), String> {
+    /// Lets the standby replay all that it has confirmed. If it cannot, it leaves the record with its files as they are.
+    fn finish_replay(&mut self) -> Result<(), String> {
+        let (me, until) = (self.me()?, self.call.after_percent(80));
+        if self.record()?.is_some_and(|record| record.chooses(&me)) {
+            // A person has accepted whatever this copy lacks.
+            self.state.replay = Default::default();
+        }
+        let mut was_restarted = false;
+        while !self.directory().is_being_restored() {
+            let look = self.look()?;
+            let is_ready = self
+                .server
+                .postmaster()
+                .is_some_and(|it| it.status == "ready");
+            let step = match look.replay {
+                Some(replay) => replay.before_promotion(was_restarted),
+                // Its readers may have used up the connections.
+                None if is_ready && !was_restarted => replay::Step::Restart,
+                None => replay::Step::Promote,
+            };
+            match step {
+                replay::Step::Promote => break,
+                _ if Instant::now() >= until => {
+                    return Err(format!("the copy on {me} has not replayed its log in time"));
+                }
+                replay::Step::Wait => thread::sleep(2 * MOMENT),
+                replay::Step::EndReaders => self.server.end_readers(),
+                replay::Step::Restart => {
+                    self.restart_for_promotion()?;
+                    was_restarted = true;
+                }
+                replay::Step::GiveUp => {
+                    let due = self
+                        .state
+                        .replay
+                        .confirmed(look.copy.map_or(0, |it| it.timeline));
+                    return self.give_up(None, due);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Stops a new primary that lacks acknowledged commits, before it gets the address or a standby. `old`: the record before its claim.
+    fn check_end(&mut self, old: &Record, due: u64) -> Result<(), String> {
+        let copy = self.directory().copy()?;
+        if !copy.is_none_or(|(copy, _)| copy::has_ended_short(&copy, due)) {
+            return Ok(());
+        }
+        self.server.stop(in_seconds(2))?;
+        (self.state.phase, self.state.is_promoting) = (Phase::Idle, false);
+        self.give_up(Some(old), due)
+    }
+
+    /// Fails the promotion, and takes this copy out of the record, or out of the `old` one that it has claimed.
+    fn give_up(&mut self, old: Option<&Record>, due: u64) -> Result<(), String> {
+        let (me, until) = (self.me()?, in_seconds(10));
+        self.publish(NEVER, Report::of(State::Waiting), &Hints::default())?;
+        while let Some(now) = self.record()? {
+            let next = old.unwrap_or(&now).without_short_copy(&me, due);
+            match self.write(&next.at(now.serial + 1)) {
+                Err(_) if Instant::now() < until => thread::sleep(10 * MOMENT),
+                Err(text) => return Err(text),
+                Ok(()) => break,
+            }
+        }
+        let log = self.server.settings.log.display();
+        Err(format!(
+            "the replay on {me} ends before the last acknowledged commit; see {log}"
+        ))
+    }
+
+    /// Makes this node the primary of the record, if its copy is complete. Returns the record before and after that, and the position
+    /// that the promotion has to reach.
+    fn claim(&mut self) -> Result<(Record, Record, u64), String> {
         let until = in_seconds(10).min(self.call.after_percent(50));
         loop {
             let me = self.me()?;
@@ -99,8 +191,9 @@ impl Instance<'_> {
             });
             let present = present.into_keys().collect();
             let new = copy::claim(&me, &old, copy, &present, port).at(wall_ms());
+            let due = old.position.max(self.state.replay.confirmed(copy.timeline));
             match self.write(&new) {
-                Ok(()) => return Ok((old, new)),
+                Ok(()) => return Ok((old, new, due)),
                 Err(text) if Instant::now() >= until => return Err(text),
                 Err(_) => thread::sleep(10 * MOMENT),
             }
@@ -143,6 +236,7 @@ impl Instance<'_> {
                 self.write(&own)?;
             }
             self.directory().remember(&own)?;
+            self.directory().end_restore()?;
             let checkpoint = look.control.as_ref().map_or(0, |it| it.checkpoint().1);
             let stepped = self.step(&own, (facts, checkpoint), stopped, &mut progress);
             // A standby may have changed the record since it was read.
@@ -186,7 +280,12 @@ impl Instance<'_> {
             waits_alone,
             barrier: progress.barrier,
         };
-        let lost = &self.state.waits.overdue(&sight, now_ms()) | stopped;
+        let mut lost = &self.state.waits.overdue(&sight, now_ms()) | stopped;
+        lost.extend(
+            self.state
+                .replay_waits
+                .overdue(&sight, &facts.waiting_commits, now_ms()),
+        );
         sight.lost = &lost;
         let step = synchronous::next(&sight);
         let required = required.iter().flatten();
@@ -294,7 +393,9 @@ impl Instance<'_> {
     fn report(&mut self, look: &Look) -> Result<(), String> {
         let (service, me) = (self.cluster()?.service(), self.me()?);
         let standbys = self.record()?.unwrap_or_default().standbys;
-        let is_overdue = |node: &String| self.state.waits.is_long(node, now_ms());
+        let is_overdue = |node: &String| {
+            self.state.waits.is_long(node, now_ms()) || self.state.replay_waits.is_behind(node)
+        };
         let may_have_standbys = self.call.meta("clone_max") != Some("1");
         let effect = match self.server.settings.waits_alone {
             true if standbys.iter().all(is_overdue) => Some("COMMITS WAIT until one is back"),

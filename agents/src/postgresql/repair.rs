@@ -73,6 +73,7 @@ pub(super) fn begin(
         worker: worker.ok_or("the repair has ended at once")?,
     });
     (state.phase, state.stalled) = (Phase::Idle, None);
+    state.replay = Default::default();
     state.save()?;
     Ok(report(remedy, &News::default()))
 }
@@ -195,6 +196,7 @@ impl Worker {
         let mut rewind = self.server.client("pg_rewind")?;
         rewind.args(["--no-ensure-shutdown", "--source-server", &source, "-D"]);
         owner.output(rewind.arg(data), in_seconds(DAYS_S))?;
+        directory.end_restore()?;
         directory.make_standby()?;
         self.change("remove", &mark, || fs::remove_dir(&mark))
     }
@@ -301,7 +303,7 @@ impl Worker {
         }
         let copy = Directory::at(&self.server.settings, new);
         match copy.control()?.system() == self.repair.system {
-            true => copy.make_standby(),
+            true => copy.end_restore().and_then(|()| copy.make_standby()),
             false => Err("the server at the primary's address has another database".to_owned()),
         }
     }

@@ -4,4 +4,5 @@ pub(super) mod advice;
 pub(super) mod connection;
 pub(super) mod copy;
 pub(super) mod record;
+pub(super) mod replay;
 pub(super) mod synchronous;

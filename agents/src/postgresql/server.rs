@@ -2,7 +2,7 @@
 
 use super::{
     directory::Directory,
-    rules::{connection, synchronous::Sender},
+    rules::{connection, replay::Wait, synchronous::Sender},
     settings::Settings,
 };
 use crate::{
@@ -41,6 +41,19 @@ const FACTS: &str = "select json_build_object(
     'last_commit', date_trunc('second', pg_last_xact_replay_timestamp())::text,
     'receiver', (select json_build_array(sender_host, coalesce(latest_end_lsn - '0/0', 0))
         from pg_stat_wal_receiver where status = 'streaming'),
+    'page_bytes', current_setting('wal_block_size')::int,
+    'is_paused', case when pg_is_in_recovery() then pg_is_wal_replay_paused() else false end,
+    'has_target', exists (select from unnest('{\"\",_lsn,_name,_time,_xid}'::text[]) kind
+        where current_setting('recovery_target' || kind) <> ''),
+    'replay_wait', coalesce((select case
+            when wait_event in ('RecoveryWalStream', 'RecoveryRetrieveRetryInterval') then 'log'
+            when wait_event_type in ('Lock', 'BufferPin') or wait_event ^@ 'RecoveryConflict' then 'readers'
+            when wait_event = 'RecoveryApplyDelay' then 'delay' end
+        from pg_stat_activity where backend_type = 'startup'), 'other'),
+    'limits', (select json_object_agg(name, current_setting(name)::int) from unnest('{max_connections,max_worker_processes,
+        max_wal_senders,max_prepared_transactions,max_locks_per_transaction}'::text[]) name),
+    'waiting_commits', array(select concat_ws(' ', pid, backend_xid, query_start) from pg_stat_activity
+        where wait_event = 'SyncRep' order by query_start),
     'required', current_setting('synchronous_standby_names'),
     'is_checkpointer_asleep', exists (select from pg_stat_activity
         where backend_type = 'checkpointer' and wait_event in ('CheckpointerMain', 'CheckpointWriteDelay')),
@@ -61,6 +74,16 @@ pub(crate) struct Facts {
     pub(super) last_commit: Option<String>,
     /// Of a standby that streams: the address of its primary, and the position that this has last reported.
     pub(super) receiver: Option<(String, u64)>,
+    /// The size of a page of the log.
+    pub(super) page_bytes: u64,
+    pub(super) is_paused: bool,
+    /// The server was started with a recovery target.
+    pub(super) has_target: bool,
+    pub(super) replay_wait: Wait,
+    /// The settings that a standby must not have lower than its primary.
+    pub(super) limits: BTreeMap<String, u64>,
+    /// A name for each commit that waits for standbys.
+    pub(super) waiting_commits: Vec<String>,
     /// The value of `synchronous_standby_names`.
     pub(super) required: String,
     /// Commits begin to wait for standbys only once the checkpointer has reloaded the settings, which it does not do while it works.
@@ -180,6 +203,14 @@ impl Server {
                 .env("PGSERVICE", connection::SERVICE);
         }
         Ok(command)
+    }
+
+    /// Ends the sessions of a standby's clients. A replay that is waiting for one does not read a changed setting.
+    pub(super) fn end_readers(&self) {
+        let end = "select pg_terminate_backend(pid) from pg_stat_activity \
+                   where backend_type = 'client backend' and pid <> pg_backend_pid() and pg_is_in_recovery()";
+        // The caller sees whether the replay goes on.
+        let _ = self.sql(&[end], in_seconds(5));
     }
 
     /// Says where the configuration has a mistake for which the server ignores all of it at a reload.

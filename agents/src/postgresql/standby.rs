@@ -1,6 +1,7 @@
 //! Runs the copy on this node as a standby of the record's primary, and has it repaired if it cannot follow.
 
 use super::{
+    directory::TARGETS,
     instance::{Instance, Look, NEVER},
     repair,
     rules::{
@@ -8,6 +9,7 @@ use super::{
         connection,
         copy::{self, Remedy, Standing, Upstream},
         record::{Nodes, Record},
+        replay::Cause,
         synchronous,
     },
     state::{Phase, now_ms},
@@ -20,9 +22,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// The promotion scores of complete copies. The last primary has the most of the log, so no other would have to be rewound.
+/// The promotion scores of complete copies. The last primary has the most of the log, so no other would have to be rewound. The
+/// scores of the standbys that answer depend on their replay.
 const LAST_PRIMARY: &str = "200";
-const READY: &str = "100";
+const SILENT: &str = "60";
 const AFTER_CRASH: &str = "50";
 const RECOVERING: &str = "10";
 
@@ -30,6 +33,9 @@ const RECOVERING: &str = "10";
 const STUCK_MS: u64 = 5_000;
 /// After this time, a person is told, and a rewind counts as failed.
 const HOPELESS_MS: u64 = 20_000;
+
+/// How long a standby that is restarted has for its shutdown. If it is killed, it replays more at its start.
+const SHUTDOWN_S: u64 = 10;
 
 /// Makes a standby notice within seconds that its primary is gone.
 const KEEPALIVES: &str =
@@ -94,10 +100,10 @@ impl Instance<'_> {
             let is_awaited = report.state == State::CatchingUp && record.holds(&me);
             if !is_awaited || Instant::now() >= until {
                 let score = match self.state.repair {
-                    Some(_) => NEVER,
+                    Some(_) => NEVER.to_owned(),
                     None => self.score(&me, record, &look),
                 };
-                return self.publish(score, report, &Hints::default());
+                return self.publish(&score, report, &Hints::default());
             }
             thread::sleep(3 * MOMENT);
             self.cluster()?.refresh()?;
@@ -149,10 +155,24 @@ impl Instance<'_> {
     ) -> Result<bool, String> {
         let me = self.me()?;
         let mut postmaster = self.server.postmaster();
-        if primary.is_some() && postmaster.take_if(|it| it.status == "standby").is_some() {
-            // It was started without connections, to be promoted with lower limits.
-            self.state.phase = Phase::Idle;
-            self.server.stop(self.call.after_percent(40))?;
+        // A copy that follows a primary has left its restore behind.
+        let is_restore = primary.is_none() && self.directory().is_being_restored();
+        let needs_restart = !is_restore && look.replay.is_some_and(|it| it.needs_restart());
+        // It may have been started without connections, to be promoted with lower limits.
+        let is_closed = |status: &str| primary.is_some() && status == "standby";
+        if postmaster
+            .take_if(|it| needs_restart || is_closed(&it.status))
+            .is_some()
+        {
+            self.stop_for_restart()?;
+        }
+        let is_before_promotion = look
+            .copy
+            .as_ref()
+            .is_some_and(|it| it.timeline < record.timeline);
+        if is_before_promotion && look.replay.is_some_and(|it| it.awaits_readers()) {
+            // Until it has replayed the old timeline, it gets nothing from the new primary.
+            self.server.end_readers();
         }
         if postmaster.is_some() && primary.is_none()
             || postmaster.is_none() && self.state.phase != Phase::Idle
@@ -176,31 +196,66 @@ impl Instance<'_> {
             ("recovery_target_timeline", Some("latest")),
             ("wal_retrieve_retry_interval", Some("1s")),
         ])?;
+        let is_restore = primary.is_none() && self.directory().prepare_restore()?;
+        if !is_restore {
+            self.directory().end_restore()?;
+        }
         if postmaster.is_some() {
             return Ok(false);
         }
         self.directory().make_standby()?;
+        let options = if is_restore {
+            Vec::new()
+        } else {
+            without_target()
+        };
         if self.is_hurried {
             // The instance stays idle until the server is seen, so that one which does not start is tried again.
-            return self.server.start(&[], Instant::now()).map(|()| false);
+            return self.server.start(&options, Instant::now()).map(|()| false);
         }
-        let (until, is_next) = (
-            in_seconds(10).min(self.call.after_percent(80)),
-            record.primary == me,
-        );
-        let started = self.server.start(&[], until).or_else(|text| {
-            let options = self.for_lowered_limits(look, is_next);
-            match options.is_empty() {
-                true => Err(text),
-                false => self.server.start(&options, until),
-            }
-        });
+        // Without connections, a server shuts down at its target.
+        let started = self.start_server(options, record.primary == me && !is_restore);
         if started.is_err() && self.state.is_on_trial {
             return Ok(false);
         }
         // If it has not started, the next monitor reports that too.
         self.state.phase = Phase::Running;
         started.map(|()| true)
+    }
+
+    /// Starts the standby again, so that nothing but the end of its log ends its replay.
+    pub(super) fn restart_for_promotion(&mut self) -> Result<(), String> {
+        self.stop_for_restart()?;
+        self.directory().end_restore()?;
+        let mut options = without_target();
+        options.push("--recovery_min_apply_delay=0".to_owned());
+        self.state.phase = Phase::Running;
+        self.start_server(options, false)
+    }
+
+    fn stop_for_restart(&mut self) -> Result<(), String> {
+        self.state.phase = Phase::Idle;
+        self.state.save()?;
+        self.server
+            .stop(in_seconds(SHUTDOWN_S).min(self.call.after_percent(40)))
+    }
+
+    fn start_server(
+        &mut self,
+        mut options: Vec<String>,
+        is_next_primary: bool,
+    ) -> Result<(), String> {
+        let until = in_seconds(10).min(self.call.after_percent(80));
+        let started = self.server.start(&options, until).or_else(|text| {
+            let more = self.for_lowered_limits(is_next_primary);
+            if more.is_empty() {
+                return Err(text);
+            }
+            options.extend(more);
+            self.server.start(&options, until)
+        });
+        self.state.replay.note_start();
+        started
     }
 
     /// Returns how the server connects to the primary. With options that cannot be read it does not, because they may ask for encryption.
@@ -220,8 +275,9 @@ impl Instance<'_> {
 
     /// A standby that takes connections does not start with lower limits than its primary had. So it keeps the old ones for now,
     /// unless it is about to be the primary.
-    fn for_lowered_limits(&self, look: &Look, is_next_primary: bool) -> Vec<String> {
-        let limits = look.control.iter().flat_map(|control| control.limits());
+    fn for_lowered_limits(&self, is_next_primary: bool) -> Vec<String> {
+        let control = self.directory().control();
+        let limits = control.iter().flat_map(|control| control.limits());
         let lowered = limits.filter(|(name, old)| {
             let new = self
                 .server
@@ -247,7 +303,17 @@ impl Instance<'_> {
             false => State::CatchingUp,
         };
         let lag = look.facts.as_ref().ok().and_then(|facts| facts.lag_bytes());
-        Ok(Report::of(state).with_lag(lag.unwrap_or(0)))
+        let report = self.stopped_replay(look)?.unwrap_or(Report::of(state));
+        Ok(report.with_lag(lag.unwrap_or(0)))
+    }
+
+    /// Returns the report on a copy whose replay has stopped.
+    fn stopped_replay(&mut self, look: &Look) -> Result<Option<Report>, String> {
+        let (service, me) = (self.cluster()?.service(), self.me()?);
+        let log = self.server.settings.log.display().to_string();
+        let cause = look.replay.and_then(|replay| replay.stop());
+        let problem = cause.map(|cause| advice::stopped_replay(&service, &me, cause, &log));
+        Ok(problem.map(|it| Report::of(State::Disconnected).with_problem(it)))
     }
 
     /// Finds out why the copy does not stream, and begins the remedy.
@@ -287,16 +353,18 @@ impl Instance<'_> {
         let stalled_ms = now_ms().saturating_sub(since_ms);
         let has_failed_trial = self.state.is_on_trial
             && (self.state.phase == Phase::Idle || stalled_ms >= HOPELESS_MS && look.facts.is_ok());
+        // A replay that is held up may have all the log that it needs.
+        let is_free = |stop| matches!(stop, None | Some(Cause::Unknown));
+        let is_stuck = stalled_ms >= STUCK_MS && look.replay.is_some_and(|it| is_free(it.stop()));
         let remedy = match look.copy.as_ref().filter(|_| standing == Standing::Related) {
-            Some(copy) if !has_failed_trial => copy::remedy(
-                copy,
-                &upstream,
-                stalled_ms >= STUCK_MS && look.facts.is_ok(),
-            ),
+            Some(copy) if !has_failed_trial => copy::remedy(copy, &upstream, is_stuck),
             _ => Some(Remedy::NewCopy),
         };
         let log = format!("see {} on {me}", self.server.settings.log.display());
         let Some(remedy) = remedy.filter(|_| may_act) else {
+            if let Some(report) = self.stopped_replay(look)? {
+                return Ok(report);
+            }
             return Ok(match (&look.facts, stalled_ms >= HOPELESS_MS) {
                 (Ok(_), true) => cannot("it gets none of the log", &log),
                 (Err(refusal), true) => cannot(refusal, &log),
@@ -380,16 +448,18 @@ impl Instance<'_> {
         )))
     }
 
-    fn score(&self, me: &str, record: &Record, look: &Look) -> &'static str {
+    fn score(&self, me: &str, record: &Record, look: &Look) -> String {
         let status = self.server.postmaster().map(|it| it.status);
-        match status.as_deref() {
+        let score = match (status.as_deref(), look.replay) {
             _ if !look.is_complete(me, record) => NEVER,
-            Some("ready" | "standby") if self.state.has_crashed => AFTER_CRASH,
-            Some("ready" | "standby") if record.primary == me => LAST_PRIMARY,
-            Some("ready") => READY,
-            Some(_) => RECOVERING,
-            None => NEVER,
-        }
+            (Some("ready" | "standby"), _) if self.state.has_crashed => AFTER_CRASH,
+            (Some("ready" | "standby"), _) if record.primary == me => LAST_PRIMARY,
+            (Some("ready"), Some(replay)) => return replay.score().to_string(),
+            (Some("ready"), None) => SILENT,
+            (Some(_), _) => RECOVERING,
+            (None, _) => NEVER,
+        };
+        score.to_owned()
     }
 
     /// Reports a copy that has no primary to follow.
@@ -400,7 +470,7 @@ impl Instance<'_> {
         look: &Look,
     ) -> Result<(), String> {
         let (service, me) = (self.cluster()?.service(), self.me()?);
-        let score = record.map_or(NEVER, |record| self.score(&me, record, look));
+        let score = record.map_or(NEVER.to_owned(), |record| self.score(&me, record, look));
         let is_replaying = standing == Some(Standing::Related) && look.facts.is_err();
         let database = look.copy.as_ref().zip(look.control.as_ref());
         let database =
@@ -434,6 +504,11 @@ impl Instance<'_> {
         present.insert(me.clone(), own.clone());
         let mut report = Report::of(State::Waiting);
         report.problem = advice::without_primary(&service, record, &present);
-        self.publish(score, report, &own)
+        self.publish(&score, report, &own)
     }
+}
+
+/// The options with which a server ignores a recovery target in any of its files.
+fn without_target() -> Vec<String> {
+    TARGETS.map(|name| format!("--{name}=")).into()
 }

@@ -1,6 +1,10 @@
 //! What the agent remembers from one operation to the next, until the node boots.
 
-use super::rules::{copy::Remedy, synchronous::Waits};
+use super::rules::{
+    copy::Remedy,
+    replay::Watch,
+    synchronous::{ReplayWaits, Waits},
+};
 use crate::call::Call;
 use process::remains::Process;
 use rustix::time::{ClockId, clock_gettime};
@@ -30,6 +34,9 @@ pub(super) struct State {
     /// The server was told to become the primary, which it may do at any moment.
     pub(super) is_promoting: bool,
     pub(super) waits: Waits,
+    pub(super) replay_waits: ReplayWaits,
+    /// What is known of a standby's replay. It outlasts a stop, but not a repair.
+    pub(super) replay: Watch,
     /// When the limit of the slots was last worked out.
     pub(super) bounded_ms: Option<u64>,
     /// The position of a standby that does not stream, and since when it has been there.

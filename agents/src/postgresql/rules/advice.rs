@@ -1,6 +1,6 @@
-//! Puts into words why a database has no primary.
+//! Puts into words why a database has no primary, and why a standby does not replay.
 
-use super::record::Record;
+use super::{record::Record, replay::Cause};
 use crmd_core::copies::{Advice, Report};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -84,6 +84,38 @@ pub(crate) fn without_primary(
             ),
         ),
     })
+}
+
+/// `log` is the server's log file.
+pub(crate) fn stopped_replay(service: &str, node: &str, cause: Cause, log: &str) -> Advice {
+    let restart = "wait; the cluster restarts that server, if it manages it";
+    let look = format!("look at the process 'startup' and at {log} there");
+    let (why, next) = match cause {
+        Cause::Target => ("it was started with a recovery target", restart),
+        Cause::LowerLimits => (
+            "a setting such as max_connections is lower than on the primary",
+            restart,
+        ),
+        Cause::Paused => (
+            "somebody has paused it",
+            "run there: select pg_wal_replay_resume()",
+        ),
+        Cause::Readers => (
+            "a query there holds it up",
+            "end that query, or lower max_standby_streaming_delay",
+        ),
+        Cause::Delay => (
+            "it waits for recovery_min_apply_delay",
+            "remove that setting there, and reload",
+        ),
+        Cause::Unknown => ("it makes no progress", &*look),
+    };
+    Advice::new(
+        format!(
+            "The standby of {service} on {node} has stopped replaying, so its data is getting old: {why}"
+        ),
+        next,
+    )
 }
 
 #[cfg(test)]

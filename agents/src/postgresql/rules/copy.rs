@@ -22,6 +22,8 @@ pub(crate) struct Copy {
     pub(crate) is_standby: bool,
     /// Nothing has ever been created in it, as in the database that a package sets up.
     pub(crate) is_pristine: bool,
+    /// Its replay may end at a recovery target, before the log does.
+    pub(crate) has_target: bool,
     /// A rewind has begun and not ended.
     pub(crate) is_half_rewound: bool,
 }
@@ -41,7 +43,7 @@ pub(crate) fn standing(me: &str, record: &Record, copy: Option<&Copy>) -> Standi
     let Some(copy) = copy else {
         return Standing::Unusable;
     };
-    let is_chosen = record.system == 0 && record.primary == me;
+    let is_chosen = record.chooses(me);
     let was_ours = copy.remembered.as_ref().map(|own| own.system) == Some(record.system);
     if copy.is_half_rewound || copy.system == 0 && was_ours {
         return Standing::Unusable;
@@ -75,6 +77,12 @@ pub(crate) fn is_complete(me: &str, record: &Record, copy: &Copy, received: u64)
         && record.holds(me)
         && received >= record.position
         && !was_promoted_by_hand
+        && (!copy.has_target || record.chooses(me))
+}
+
+/// Whether a promoted copy has ended its last timeline before a position that it had to reach.
+pub(crate) fn has_ended_short(copy: &Copy, due: u64) -> bool {
+    copy.history.last().map_or(0, |(_, end)| *end) < due
 }
 
 /// The record with which a complete copy becomes the primary. `present`: the nodes whose instances run and know of no gap in
@@ -234,6 +242,27 @@ mod tests {
         assert!(!is("a", &copy(), 999), "it was restored from a backup");
         assert!(!is("b", &changed(|c| c.timeline = 3), 1000));
         assert!(!is("a", &changed(|c| c.system = 5), 1000));
+    }
+
+    #[test]
+    fn only_a_person_promotes_a_copy_that_stops_at_a_target() {
+        let restored = changed(|c| c.has_target = true);
+        assert!(!is_complete("a", &record(), &restored, 9000));
+        assert!(is_complete(
+            "a",
+            &Record::chosen("a", None, 1),
+            &restored,
+            0
+        ));
+    }
+
+    #[test]
+    fn a_promotion_must_reach_what_was_acknowledged() {
+        assert!(!has_ended_short(&copy(), 500) && has_ended_short(&copy(), 501));
+        let without = |node| record().without_short_copy(node, 1500);
+        assert!(!is_complete("b", &without("b"), &copy(), 9000));
+        assert!(is_complete("c", &without("b"), &copy(), 1200));
+        assert!(!is_complete("a", &without("a"), &copy(), 1200));
     }
 
     #[test]

@@ -43,6 +43,20 @@ impl Record {
         self.primary == node || self.standbys.contains(node)
     }
 
+    /// Whether a person has chosen the copy on this node, and it has not been promoted yet.
+    pub(crate) fn chooses(&self, node: &str) -> bool {
+        self.system == 0 && self.primary == node
+    }
+
+    /// The next record, in which a copy that cannot replay up to `due` is not complete. A primary cannot leave the record.
+    pub(crate) fn without_short_copy(&self, node: &str, due: u64) -> Self {
+        let mut next = self.with_standbys(&self.standbys - &Nodes::from([node.to_owned()]));
+        if self.primary == node {
+            next.position = self.position.max(due);
+        }
+        next
+    }
+
     /// The next record, with these standbys.
     pub(crate) fn with_standbys(&self, standbys: Nodes) -> Self {
         Self {

@@ -127,6 +127,50 @@ impl Waits {
     }
 }
 
+/// Finds the standbys whose replay holds up commits, as it does for any session with `synchronous_commit = remote_apply`. While it
+/// holds up none, a standby whose replay has stopped stays in the record, because it has every commit.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct ReplayWaits {
+    /// A commit that waits, the primary's position when it was first seen, and since when all standbys have had that.
+    commit: Option<(String, u64, u64)>,
+    /// The standbys that have held up a commit. Each stays out until it has replayed what the primary had at the look before.
+    behind: BTreeMap<String, u64>,
+}
+
+impl ReplayWaits {
+    /// Takes a look into account, and returns the standbys that commits are not to wait for. `waiting` names the commits that wait.
+    pub(crate) fn overdue(&mut self, sight: &Sight, waiting: &[String], now_ms: u64) -> Nodes {
+        self.behind.retain(|node, position| {
+            let due = std::mem::replace(position, sight.position);
+            sight.senders.get(node).is_none_or(|it| it.replayed < due)
+        });
+        let known = self.commit.take().filter(|(it, ..)| waiting.contains(it));
+        self.commit = known.or_else(|| Some((waiting.first()?.clone(), sight.position, now_ms)));
+        if let Some((_, position, since_ms)) = &mut self.commit {
+            let required = sight.required.into_iter().flatten();
+            let mut senders = required.map(|node| (node, sight.senders.get(node)));
+            let unreplayed = senders.clone().filter_map(|(node, sender)| {
+                Some((sender.filter(|it| it.replayed < it.flushed)?.replayed, node))
+            });
+            if !senders.all(|(_, sender)| sender.is_some_and(|it| it.flushed >= *position)) {
+                *since_ms = now_ms;
+            } else if now_ms >= *since_ms + SLOW_MS {
+                let least = unreplayed.clone().map(|(replayed, _)| replayed).min();
+                let last = unreplayed.filter(|(replayed, _)| Some(*replayed) == least);
+                self.behind
+                    .extend(last.map(|(_, node)| (node.clone(), sight.position)));
+                *since_ms = now_ms;
+            }
+        }
+        self.behind.keys().cloned().collect()
+    }
+
+    pub(crate) fn is_behind(&self, node: &str) -> bool {
+        self.behind.contains_key(node)
+    }
+}
+
 /// The value of `synchronous_standby_names` with which commits wait for all of these.
 pub(crate) fn setting(required: &Nodes, waits_alone: bool) -> String {
     let names = required.iter().map(|node| quoted(node));
@@ -293,6 +337,39 @@ mod tests {
         assert!(look(Some(sender(25)), 40, 72_000));
         assert!(!look(Some(sender(40)), 40, 73_000));
         assert!(!look(None, 40, 74_000) && look(None, 40, 76_000));
+    }
+
+    #[test]
+    fn a_standby_is_dropped_for_its_replay_only_if_a_commit_waits_for_that() {
+        let (both, mut waits) = (nodes("b c"), ReplayWaits::default());
+        let mut look = |replayed_by_b, flushed_by_c: u64, commit: &str, now_ms| {
+            let link = |flushed, replayed| Sender {
+                replayed,
+                ..sender(flushed)
+            };
+            let senders = [
+                ("b", link(90, replayed_by_b)),
+                ("c", link(flushed_by_c, 50)),
+            ];
+            let sight = Sight {
+                recorded: &both,
+                required: Some(&both),
+                senders: &senders.map(|(node, it)| (node.to_owned(), it)).into(),
+                position: 90,
+                lost: &both,
+                waits_alone: false,
+                barrier: None,
+            };
+            waits.overdue(&sight, &[commit.to_owned()], now_ms)
+        };
+        // Each look finds another commit.
+        assert!(look(10, 90, "1", 0).is_empty() && look(10, 90, "2", 9_000).is_empty());
+        // The commit waits because c has not received it.
+        assert!(look(10, 60, "3", 10_000).is_empty() && look(10, 60, "3", 19_000).is_empty());
+        assert!(look(10, 90, "3", 20_000).is_empty());
+        assert_eq!(look(10, 90, "3", 24_000), nodes("b"));
+        assert_eq!(look(80, 90, "4", 25_000), nodes("b"));
+        assert!(look(90, 90, "5", 26_000).is_empty());
     }
 
     #[test]

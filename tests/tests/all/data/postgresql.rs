@@ -1,6 +1,8 @@
 //! Tests the agent `ocf:systole:postgresql` with Debian's server.
 
 mod changes;
+mod privileges;
+mod replay;
 
 use super::{ADDRESS, Site, WAIT};
 use std::time::Duration;
