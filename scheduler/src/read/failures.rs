@@ -3,7 +3,8 @@
 //! Nodes keep two attributes for each failed operation: `fail-count-RESOURCE#OPERATION_INTERVAL`, and `last-failure-…` with
 //! the time in seconds. Expiry is decided here alone: all counts of a resource on a node expire together ([`is_old`]), then the
 //! entries of its history do ([`entry_expired`], which also says when to look again). The time is `failure_timeout_ms`: the
-//! resource's `failure-timeout`, or the `reconnect_interval` of a remote node; 0 means never.
+//! resource's `failure-timeout`, or the `reconnect_interval` of a remote node; 0 means never. Nothing expires while its
+//! [`Recovery`] is unfinished.
 
 use std::{ops::Bound, sync::Arc};
 
@@ -14,7 +15,7 @@ use crate::{
     model::{Cluster, NodeIx, OnFail, RscIx, Task, ar},
     read::{
         compare,
-        histories::{self, Entry},
+        histories::{self, Entry, recovery::Recovery},
     },
     value::{
         names::base_name,
@@ -33,7 +34,7 @@ pub(crate) struct FailCount {
 /// ignored, unless one of the node's failures blocks the resource (`on-fail=block`).
 pub(crate) fn count(c: &mut Cluster, rsc: RscIx, node: NodeIx, effective: bool) -> FailCount {
     let mut out = total(c, rsc, node);
-    if effective && is_old(c, rsc, out) && !failure_blocks(c, rsc, node, None) {
+    if effective && is_old(c, rsc, node, out) && !failure_blocks(c, rsc, node, None) {
         out.count = 0;
     }
     out
@@ -42,7 +43,7 @@ pub(crate) fn count(c: &mut Cluster, rsc: RscIx, node: NodeIx, effective: bool) 
 /// The same for the question whether an entry has expired: only this entry can block the resource.
 fn count_for(c: &mut Cluster, rsc: RscIx, node: NodeIx, entry: &Element) -> FailCount {
     let mut out = total(c, rsc, node);
-    if is_old(c, rsc, out) && !failure_blocks(c, rsc, node, Some(entry)) {
+    if is_old(c, rsc, node, out) && !failure_blocks(c, rsc, node, Some(entry)) {
         out.count = 0;
     }
     out
@@ -58,13 +59,27 @@ pub(crate) fn can_expire(c: &Cluster, rsc: RscIx) -> bool {
     timeout_s(c, rsc) > 0
 }
 
-/// Whether the last failure is older than `failure-timeout`.
-fn is_old(c: &Cluster, rsc: RscIx, found: FailCount) -> bool {
-    let timeout_s = timeout_s(c, rsc);
-    found.count > 0
-        && timeout_s > 0
-        && found.last_s > 0
-        && c.now_s > found.last_s.saturating_add(timeout_s)
+/// Whether the failures have had their time.
+fn is_old(c: &mut Cluster, rsc: RscIx, node: NodeIx, found: FailCount) -> bool {
+    counts_until_s(c, rsc, node, found).is_some_and(|until_s| c.now_s > until_s)
+}
+
+/// The last second in which the failures count, if time alone ends them.
+///
+/// An unfinished recovery has no such time: a new decision would interrupt it, and repeat the notifications that hold it
+/// up. The coordinator decides again when it has ended.
+fn counts_until_s(c: &mut Cluster, rsc: RscIx, node: NodeIx, found: FailCount) -> Option<i64> {
+    if found.count <= 0 || found.last_s <= 0 || !can_expire(c, rsc) {
+        return None;
+    }
+    let bars_node = (1..=found.count).contains(&c.rscs[rsc].migration_threshold);
+    let since_s = match Recovery::of(c, rsc, node) {
+        Recovery::Unfinished => return None,
+        // Otherwise a slow stop would use up the time in which another node is to take over.
+        Recovery::Stopped { at_s } if bars_node => at_s.max(found.last_s),
+        Recovery::Stopped { .. } | Recovery::NotNeeded => found.last_s,
+    };
+    Some(since_s.saturating_add(timeout_s(c, rsc)))
 }
 
 fn total(c: &Cluster, rsc: RscIx, node: NodeIx) -> FailCount {
@@ -150,16 +165,9 @@ fn failure_blocks(c: &mut Cluster, rsc: RscIx, node: NodeIx, entry: Option<&Elem
 }
 
 fn node_failed_op(c: &Cluster, node: NodeIx, rsc: &str, name: &str, interval_ms: u32) -> bool {
-    let id = c.nodes[node].id.as_str();
     let interval = interval_ms.to_string();
-    c.cib
-        .child("status")
+    histories::on_node(c, node, rsc)
         .into_iter()
-        .flat_map(|s| s.children_named("node_state"))
-        .filter(|s| s.id() == Some(id))
-        .filter_map(|s| s.child("lrm")?.child("lrm_resources"))
-        .flat_map(|r| r.children_named("lrm_resource"))
-        .filter(|r| r.id() == Some(rsc))
         .flat_map(|r| r.children_named("lrm_rsc_op"))
         .any(|op| is_failure_of(op, name, &interval))
 }
@@ -192,9 +200,13 @@ pub(crate) fn entry_expired(c: &mut Cluster, rsc: RscIx, node: NodeIx, entry: &E
     if let Some(at) = entry.changed_s.filter(|_| timeout_s > 0) {
         expired = c.now_s >= at.saturating_add(timeout_s) && !waits_for_fencing(c, rsc, entry);
         recent = count_for(c, rsc, node, entry.xml);
-        let until = recent.last_s.saturating_add(timeout_s).saturating_add(1);
-        if recent.count > 0 && c.now_s < until {
-            c.recheck.note(c.now_s, until);
+        if let Some(until_s) = counts_until_s(c, rsc, node, recent).filter(|s| c.now_s <= *s) {
+            c.recheck.note(c.now_s, until_s.saturating_add(1));
+        }
+        // Failed probes and migrations have no fail count that would keep them.
+        let is_answer = entry.is_probe() && histories::can_tell(entry.rc);
+        if expired && !is_answer && entry_failed(entry.xml) {
+            expired = Recovery::of(c, rsc, node) != Recovery::Unfinished;
         }
     }
     let reconnects = c.rscs[rsc].remote_reconnect_ms > 0;

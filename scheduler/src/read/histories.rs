@@ -3,6 +3,7 @@
 mod entry;
 mod find;
 mod migration;
+pub(crate) mod recovery;
 pub(crate) mod skipping;
 mod state;
 mod summaries;
@@ -192,6 +193,15 @@ pub(crate) fn unpack_node(c: &mut Cluster, node: NodeIx, state: &Element) {
 /// Returns the element that contains all histories of a node.
 pub(crate) fn histories_in(state: &Element) -> Option<&Element> {
     state.child("lrm")?.child("lrm_resources")
+}
+
+/// Finds the history with this id on a node.
+pub(crate) fn on_node<'a>(c: &Cluster<'a>, node: NodeIx, id: &str) -> Option<&'a Element> {
+    let states = c.cib.child("status")?.children_named("node_state");
+    let own = states.filter(|state| state.id() == Some(&c.nodes[node].id));
+    own.filter_map(histories_in)
+        .flat_map(|all| all.children_named("lrm_resource"))
+        .find(|history| history.id() == Some(id))
 }
 
 /// Links a removed connection to the container named in its history.

@@ -17,6 +17,7 @@ mod options;
 mod properties;
 mod purged;
 mod recorded;
+mod recoveries;
 mod small;
 mod spellings;
 mod stated_defaults;

@@ -14,8 +14,11 @@ use crate::{
     membership::Event,
     transition::Transition,
 };
-use cib::options::cluster;
-use scheduler::{Decision, graph::Graph};
+use cib::{Element, options::cluster};
+use scheduler::{
+    Decision,
+    graph::{Action, Graph},
+};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The lost members that nothing proves down, as far as that has been logged.
@@ -243,6 +246,7 @@ impl Lead<'_> {
 
         let actions = decision.graph.synapses.len();
         let unlocked = self.ends_of_waits(&decision.graph);
+        let recovered = self.ends_of_failures(&decision.graph);
         let Some(transition) = self.c.planner.accept(run, decision, latest_s) else {
             return;
         };
@@ -250,6 +254,7 @@ impl Lead<'_> {
         transition.node_limit = node_limit;
 
         transition.call_for_more_after(unlocked);
+        transition.call_for_more_after(recovered);
 
         self.c
             .unproven
@@ -273,13 +278,28 @@ impl Lead<'_> {
     fn ends_of_waits(&self, graph: &Graph) -> Vec<u32> {
         let actions = graph.synapses.iter().flat_map(|s| &s.actions);
         let ends = actions.filter(|a| {
-            let place = a.node.as_deref().zip(a.resource.as_ref());
-            let history = place.and_then(|(node, resource)| {
-                self.local.status_of(node)?.resources.get(&resource.id)
-            });
+            let history = self.history_for(a);
             a.operation == "start" && history.is_some_and(|h| h.attr(history::LOCKED).is_some())
         });
         ends.map(|a| a.id).collect()
+    }
+
+    /// The stops and demotions of resources that have failed: only afterwards does the scheduler say when those failures expire.
+    fn ends_of_failures(&self, graph: &Graph) -> Vec<u32> {
+        let actions = graph.synapses.iter().flat_map(|s| &s.actions);
+        let ends = actions.filter(|a| {
+            matches!(&*a.operation, "stop" | "demote")
+                && self
+                    .history_for(a)
+                    .is_some_and(|h| h.children().any(history::is_last_failure))
+        });
+        ends.map(|a| a.id).collect()
+    }
+
+    /// The history of an action's resource on its node.
+    fn history_for(&self, action: &Action) -> Option<&Element> {
+        let status = self.local.status_of(action.node.as_deref()?)?;
+        status.resources.get(&action.resource.as_ref()?.id)
     }
 
     /// Reports once that a transition has ended.

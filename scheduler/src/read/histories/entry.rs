@@ -354,7 +354,8 @@ fn failed_demote(c: &mut Cluster, rsc: RscIx, entry: &Entry, op: &OpMeta) {
     }
 }
 
-fn settings(c: &mut Cluster, rsc: RscIx, entry: &Entry) -> Arc<OpMeta> {
+/// Returns the settings of an entry's operation.
+pub(super) fn settings(c: &mut Cluster, rsc: RscIx, entry: &Entry) -> Arc<OpMeta> {
     if entry.task != Task::Other {
         return actions::op_meta(c, rsc, entry.task, entry.interval_ms);
     }

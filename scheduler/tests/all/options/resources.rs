@@ -179,7 +179,13 @@ pub(super) fn failures(seen: &mut Seen) {
             1: web_stop_0 alpha > web_start_0 beta > web_monitor_10000 beta
             2: web_stop_0 alpha > web_start_0 alpha > web_monitor_10000 alpha
         "#]]);
-    seen.plans(resource::FAILURE_TIMEOUT, &["0", "10min"], of_resource)
+    // In a history of our own, it would be recovered first.
+    let elsewhere = [("alpha", failed[0].1.replace("-0000-4000-", "-1111-4111-"))];
+    let of_pacemaker = Small {
+        status: &elsewhere,
+        ..of_resource
+    };
+    seen.plans(resource::FAILURE_TIMEOUT, &["0", "10min"], of_pacemaker)
         .are(expect![[r#"
             0: web_stop_0 alpha > web_start_0 alpha > web_monitor_10000 alpha
             10min: web_clear_failcount_0 alpha, web_monitor_10000 alpha
