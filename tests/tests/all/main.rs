@@ -11,6 +11,7 @@ mod data;
 mod demo;
 mod drills;
 mod everyday;
+mod failed_copies;
 mod failover_address;
 mod failures;
 mod fence;

@@ -1,6 +1,7 @@
 //! Begins and ends [holds](crate::member::view_change::holds) (safety.md, 36). This file gathers what `upkeep` and `advice` need to know.
 
 mod advice;
+pub(super) mod failed_starts;
 mod upkeep;
 
 use super::{Coordinator, Lead};
@@ -23,6 +24,7 @@ use upkeep::{Cluster, Member, Role};
 impl Lead<'_> {
     /// Brings the holds up to date. The change is evaluated before any other, so it undoes nothing that a person has just done.
     pub(super) fn holds_step(&mut self) {
+        self.failed_starts_step();
         let facts = &self.local.facts;
         let ahead = self.ahead();
         let cluster = self.c.cluster_to_hold(facts, !ahead.is_empty());

@@ -224,6 +224,7 @@ impl Cluster<'_> {
         }
         for hold in holds
             .on(id, Kind::Outdates)
+            .filter(|hold| !super::failed_starts::owns(hold))
             .filter(|hold| self.at_rest.contains(&**id) && !hold.nodes.iter().all(is_stopped))
         {
             let nodes = hold

@@ -11,6 +11,7 @@ mod losses;
 mod meddling;
 mod odd_text;
 mod renaming;
+mod retries;
 mod second_devices;
 mod sizes;
 use crate::stage;
