@@ -22,7 +22,7 @@ pub(crate) const DRBD_DEVICES: &str = "/dev/drbd";
 /// The meta-attribute that names the service to which a resource belongs.
 pub(crate) const SERVICE: &str = scheduler::SERVICE;
 /// The meta-attribute that names the template from which it was made.
-pub(crate) const TEMPLATE: &str = "systole-template";
+pub(crate) const TEMPLATE: &str = diagnosis::verification::TEMPLATE;
 
 /// Elements that mean nothing without children.
 const CONTAINERS: [&str; 4] = [

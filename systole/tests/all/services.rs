@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-use crate::place::Place;
+use crate::place::{Answer, Place};
 
 #[test]
 fn services_are_put_after_with_and_apart_from_each_other() {
@@ -124,4 +124,51 @@ fn secrets_and_rules_are_not_overwritten() {
             .replace(r#"<nvpair id="db-state""#, ruled),
     );
     place.expect_no_change("service set db state=/x", 109, "depends on a rule");
+}
+
+/// A cluster in a file, on a node that has our agents.
+fn with_agents() -> Place {
+    let place = Place::new();
+    let node = format!(
+        "[cluster]\nname = 'shop'\nid = '3f6c1d0a8b7e4c52'\n[node]\nname = 'alpha'\nraft_id = 1\naddresses = ['192.0.2.1']\n\
+         [paths]\nrun_dir = '{}/run'\nagents_dirs = ['{}/../agents/ocf']\n",
+        place.dir().display(),
+        env!("CARGO_MANIFEST_DIR"),
+    );
+    place.write("systole.toml", &node);
+    place
+}
+
+const ADD_STORE: &str = "service add store --promotable --agent ocf:systole:Stateful";
+
+#[test]
+fn a_promotable_service_of_any_agent_is_not_retried() {
+    let place = with_agents();
+    place.expect(ADD_STORE, 0, "");
+    assert!(!place.cib().contains("failure-timeout"));
+
+    let place = with_agents();
+    let default = r#"<rsc_defaults><meta_attributes id="all"><nvpair id="all-timeout" name="failure-timeout" value="1min"/></meta_attributes></rsc_defaults></configuration>"#;
+    place.write("cib.xml", &place.cib().replace("</configuration>", default));
+    place.expect(ADD_STORE, 0, "");
+    let timeout = place.expect("crm_resource -r store --meta -g failure-timeout", 0, "");
+    assert_eq!(timeout.trim(), "0");
+}
+
+#[test]
+fn a_retried_promotable_service_is_warned_of_and_can_be_added_again() {
+    let place = with_agents();
+    let as_before = format!("{ADD_STORE} --meta failure-timeout=30s");
+    place.expect(&as_before, 0, "store can lose its data");
+    place.expect_no_change(ADD_STORE, 0, "store is unchanged");
+    place.expect_no_change(&as_before, 0, "store is unchanged");
+
+    let remedy = "service set store --meta failure-timeout=0";
+    let warns = |line| Answer::of(&mut place.command(line)).out.contains(remedy);
+    let tools = ["status", "crm_verify -x cib.xml"];
+    assert_eq!(tools.map(warns), [true; 2]);
+    place.expect(remedy, 0, "");
+    assert_eq!(tools.map(warns), [false; 2]);
+    place.expect_no_change(ADD_STORE, 0, "store is unchanged");
+    place.expect_no_change(&as_before, 108, "already has");
 }

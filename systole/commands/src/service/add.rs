@@ -17,7 +17,10 @@ use crate::{
     progress::Progress,
     report::Report,
 };
-use cib::{Element, options::resource::TARGET_ROLE};
+use cib::{
+    Element,
+    options::resource::{FAILURE_TIMEOUT, TARGET_ROLE},
+};
 use clap::Args;
 use client::{Failure, exit, source::Source, time};
 use diagnosis::explain;
@@ -55,7 +58,10 @@ impl Add {
         let (name, template) = self.wish.complete(report)?;
         let document = source.document()?;
         let mut new = template::make(&name, template, &self.wish, &document)?;
-        if is_present(&document, &new) {
+        let is_never_retried = template::is_never_retried(template, &self.wish);
+        if is_present(&document, &new)
+            || is_never_retried && self.differs_only_in_retries(&name, &document, &new)
+        {
             let service = Service::of(&name, &document, &View::of(&document, time::now_s()));
             report.set("service", json!(service));
             report.line(&format!("{name} is unchanged. It {}.", service.state()));
@@ -119,6 +125,21 @@ impl Add {
         findings.extend(late);
         report.set("findings", json!(findings));
         Ok(exit::OK)
+    }
+
+    /// Earlier releases gave the service a `failure-timeout`, and people are advised to change it. Only one that was asked for counts.
+    fn differs_only_in_retries(&self, name: &str, document: &Element, new: &Element) -> bool {
+        let option = FAILURE_TIMEOUT.name;
+        let mut resources = config::section(document, "resources");
+        let present = resources.find(|resource| resource.id() == Some(name));
+        let present = present.and_then(|resource| config::meta(resource, option));
+        let asked = self.wish.settings.meta(option);
+        let without = |all: &Element| {
+            let mut all = all.clone();
+            config::prune(&mut all, &|e| e.attr("name") == Some(option));
+            all
+        };
+        (asked.is_none() || asked == present) && is_present(&without(document), &without(new))
     }
 
     /// Names the node whose database a service of our agent for PostgreSQL starts from. Returns whether it is such a service.

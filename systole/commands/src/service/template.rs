@@ -103,6 +103,12 @@ pub(super) fn make(
     Ok(new)
 }
 
+/// Whether a failed copy waits for a person. An unknown agent may offer it for promotion as soon as it runs, whatever it lacks.
+/// Those of the other templates keep track of which copies are current.
+pub(super) fn is_never_retried(template: Template, wish: &Wish) -> bool {
+    template == Template::Agents && wish.promotable
+}
+
 /// Returns the primitive of a PostgreSQL service with these parameters. Of two with one name, the later counts.
 pub(super) fn postgresql_primitive<'p>(
     id: &str,
@@ -505,8 +511,11 @@ impl Maker<'_> {
         let marks = [(SERVICE, self.name), (TEMPLATE, template.as_str())];
         let mut all = [marks.as_slice(), meta].concat();
         let timeout = format!("{}s", self.failure_timeout_s(&resource));
-        if !self.has_default(FAILURE_TIMEOUT.name) {
-            all.push((FAILURE_TIMEOUT.name, &timeout));
+        let is_copy = resource.name() == "clone" && is_never_retried(self.template, self.wish);
+        match (is_copy, self.has_default(FAILURE_TIMEOUT.name)) {
+            (false, false) => all.push((FAILURE_TIMEOUT.name, &timeout)),
+            (true, true) => all.push((FAILURE_TIMEOUT.name, "0")),
+            (false, true) | (true, false) => {}
         }
         config::with_meta(resource, &all)
     }

@@ -1,6 +1,6 @@
 //! Finds configurations in which an ordinary failure erases acknowledged writes from every copy.
 
-use super::advice::problem;
+use super::{advice::problem, retries};
 use crate::redis::{self, Server, WAIT_FOR_LAST_PRIMARY};
 use cib::{Element, options::resource::MIGRATION_THRESHOLD, schema::Problem};
 
@@ -20,6 +20,7 @@ pub fn find(document: &Element) -> Vec<Problem> {
                 .map(|c| preference(server, c)),
         );
     }
+    found.extend(retries::find(document, client::time::now_s()));
     found
 }
 
