@@ -173,6 +173,17 @@ impl Facts {
             && self
                 .failed_unfencing(node)
                 .is_some_and(|(record, _)| self.fencing_age_s(record) < UNFENCE_AGAIN_S)
+            && !self.is_owed_another_unfencing(node)
+    }
+
+    /// An attempt fails if the node's daemons restart meanwhile, as they do to copy a log. So a single failure does not count then.
+    fn is_owed_another_unfencing(&self, node: &NodeName) -> bool {
+        let attempts = self.state.fencing_to_tell().filter(|r| r.target == *node);
+        let before_last = attempts.filter_map(|r| r.result.as_ref()).nth(1);
+        before_last.is_none_or(Result::is_ok)
+            && self
+                .status_of(node)
+                .is_some_and(|status| status.stamp.incarnation > 1)
     }
 
     fn is_yet_to_be_unfenced(&self, node: &NodeName) -> bool {
