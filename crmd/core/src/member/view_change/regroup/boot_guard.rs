@@ -188,11 +188,13 @@ impl Facts {
             && self.missing_partner() == Some(node)
     }
 
-    /// The other node of a pair, if this one waits for it after a boot, and its devices may be believed.
+    /// The other node of a pair, if this one waits for it after a boot, and its devices may be believed. A node that has missed a
+    /// removal does not know that it is one of a pair: it may have left the services to the removed member.
     fn missing_partner(&self) -> Option<&NodeName> {
         let members = &self.state.members;
         let other = members.keys().find(|node| *node != self.me())?;
-        let is_missing = members.len() == 2 && self.doubts_own_log() && self.is_gone(other);
+        let is_pair = members.len() == 2 && self.state.lineage.removals_missed_by(other) == 0;
+        let is_missing = is_pair && self.doubts_own_log() && self.is_gone(other);
         (is_missing && self.options.fencing && !self.is_paused(other, Action::Off)).then_some(other)
     }
 
