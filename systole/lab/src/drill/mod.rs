@@ -179,10 +179,16 @@ impl Drill {
         number: u32,
         half: bool,
     ) -> Result<Run, LabError> {
-        if self == Self::OneByOne || half && !cluster.lab.spec().witness {
-            cluster.let_last_man_stand()?;
-        }
+        self.choose_quorum(cluster, half)?;
         self.play_on(Baseline::look(cluster, number, half, None)?, number)
+    }
+
+    /// Gives the lab the quorum that survives this drill.
+    fn choose_quorum(self, cluster: &Cluster<'_>, half: bool) -> Result<(), LabError> {
+        match self == Self::OneByOne || half && !cluster.lab.spec().witness {
+            true => cluster.let_last_man_stand(),
+            false => Ok(()),
+        }
     }
 
     fn play_on(self, mut before: Baseline<'_>, number: u32) -> Result<Run, LabError> {
@@ -512,6 +518,7 @@ fn play_all(
     paint: Paint,
 ) -> Result<Report, LabError> {
     let drill = command.drill();
+    drill.choose_quorum(cluster, command.half)?;
     println!("Drill {} ({}). Expected:", drill.name(), drill.label());
     for expectation in drill.expectations() {
         println!("  - {expectation}");
