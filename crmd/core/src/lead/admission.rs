@@ -101,14 +101,18 @@ impl Admissions {
         // This node does not know what it ran itself before it booted, and the others may only just be noticing that a
         // life ended.
         let unsure = name == facts.me() || waited_ms < 2 * facts.settings.heartbeat_interval_ms;
-        // A promotion that is held for this very machine will not come without it.
+        // No promotion comes that is held for this very machine, or forbidden on all that are here.
         let is_held = |resource: &str| {
-            facts.holds.promotables.iter().any(|promotable| {
+            let mut all = facts.holds.promotables.iter();
+            all.any(|promotable| {
+                let named = |kind| facts.holds.named(&promotable.id, kind);
+                let are_all_outdated = || {
+                    let outdated = named(Kind::Outdates);
+                    let mut members = members.iter();
+                    members.all(|node| outdated.contains(*node) || facts.is_witness(node))
+                };
                 promotable.primitives.iter().any(|id| id == resource)
-                    && facts
-                        .holds
-                        .named(&promotable.id, Kind::Awaits)
-                        .contains(name)
+                    && (named(Kind::Awaits).contains(name) || are_all_outdated())
             })
         };
         may_be.any(|resource| {
