@@ -26,7 +26,7 @@ pub(super) struct Loss {
     pub(super) without_quorum: bool,
     /// The cluster has only these two nodes. The one that is left keeps running.
     pub(super) of_two: bool,
-    /// Nodes that are off but still count towards quorum. They lose their vote after some minutes.
+    /// Nodes that are off but still count towards quorum. With `last-man-standing`, they lose their vote after some minutes.
     pub(super) away: Vec<String>,
     /// Nodes whose loss leaves the rest without quorum, because the others do not all hear each other.
     pub(super) bridges: Vec<String>,
@@ -327,7 +327,8 @@ fn too_few(there: &[String], away: &[String], policy: &str) -> Problem {
                  quorum (no-quorum-policy={policy})."
             ),
             format!(
-                "bring {away} back; with fencing enabled, a node that stays off loses its vote after a few minutes"
+                "bring {away} back, or remove what is gone for good (systole cluster leave --node NAME); a node that stays off loses \
+                 its vote only with last-man-standing and fencing"
             ),
         );
     }

@@ -252,8 +252,16 @@ fn witnesses(cluster: &Cluster) -> Option<Problem> {
 /// The problem of a node whose majority was shut down, where only a majority of all members is a quorum.
 fn no_majority(view: &View, cluster: &Cluster, own: &str) -> Option<Problem> {
     let all = cluster.members.as_ref()?.len();
-    let (needed, stopped) = (all / 2 + 1, &cluster.stopped);
-    (cluster.keeps_votes && !cluster.quorum && all < needed + stopped.len()).then(|| {
+    let stopped = cluster.stopped.iter().map(String::as_str);
+    let (needed, stopped) = (all / 2 + 1, Vec::from_iter(stopped.filter(|n| *n != own)));
+    let to_start = match (needed + stopped.len()).saturating_sub(all) {
+        0 if cluster.hears_nobody && !stopped.is_empty() => {
+            format!("{} of the other members", needed - 1)
+        }
+        0 => return None,
+        count => format!("{count} of them"),
+    };
+    (cluster.keeps_votes && !cluster.quorum).then(|| {
         let (policy, names) = (view.summary.options.no_quorum_policy, stopped.join(", "));
         problem(
             format!(
@@ -261,9 +269,8 @@ fn no_majority(view: &View, cluster: &Cluster, own: &str) -> Option<Problem> {
                  nothing, and follows no-quorum-policy={policy}."
             ),
             format!(
-                "start {} of them (on that node: systole cluster start), or repair the network if they run; only if they are \
-                 gone for good: systole cluster takeover",
-                needed + stopped.len() - all
+                "start {to_start} (on that node: systole cluster start), or repair the network if they run; only if they are \
+                 gone for good: systole cluster takeover"
             ),
         )
     })

@@ -94,6 +94,10 @@ fn shown_beside(text: &str, others: [MemberView; 2]) -> String {
 }
 
 fn shown_on(alpha: MemberView, text: &str, others: [MemberView; 2]) -> String {
+    shown_with(Asked::default(), alpha, text, others)
+}
+
+fn shown_with(asked: Asked, alpha: MemberView, text: &str, others: [MemberView; 2]) -> String {
     let cib = Element::parse(text).unwrap();
     let mut view = View::of(&cib, 0);
     let [beta, gamma] = [0, 1].map(|at: usize| others[at].silent_ms);
@@ -114,7 +118,7 @@ fn shown_on(alpha: MemberView, text: &str, others: [MemberView; 2]) -> String {
     let asked = Asked {
         links,
         live: Some(live),
-        ..Asked::default()
+        ..asked
     };
     Answer::of(&cib, &view, asked, 0).lines().join("\n")
 }
@@ -135,6 +139,27 @@ fn who_hears_nobody_knows_nothing_of_others() {
            -> check the cables, switch and firewall of alpha, and ask another node: systole status; start nothing here by hand, it may be running there
         2. Link 0 is down from alpha to beta (192.0.2.1), gamma (192.0.2.1): nothing answers there.
            -> check its cables, switch and firewall; there is no other link between them"#]].assert_eq(&shown_without_quorum(&text, [90_000, 90_000]));
+}
+
+#[test]
+fn a_minority_is_told_how_many_nodes_to_start() {
+    let text = three(&primitive("web", "Dummy"), "", &[]);
+    let left = |node, silent_ms| MemberView {
+        state: "left".to_owned(),
+        ..member(node, silent_ms)
+    };
+    let says = |alpha, gamma, remedy: &str| {
+        let asked = Asked {
+            has_plain_majority: Some(true),
+            ..Asked::default()
+        };
+        let output = shown_with(asked, alpha, &text, [left("beta", 90_000), gamma]);
+        assert!(output.contains("2 of the 3 members must run"), "{output}");
+        assert!(output.contains(remedy), "{output}");
+    };
+    let lost = member("gamma", 90_000);
+    says(member("alpha", 0), lost, "start 1 of the other members");
+    says(left("alpha", 0), left("gamma", 90_000), "start 1 of them");
 }
 
 /// The remaining node's cables are not to blame. Resources of the others have monitors, though none is active.
