@@ -657,9 +657,10 @@ impl Lead<'_> {
 
     /// Whether so many members besides this one are away that they could go on by themselves (safety.md, 33).
     fn is_majority_away(&self, besides: &NodeName) -> bool {
-        let members = self.local.state.members.keys();
-        let away = members.filter(|n| *n != besides && !self.local.may_return(n));
-        self.local.may_be_left_out() && self.local.could_go_on(away)
+        // A node that has left and was switched off still counts as up until its silence is noticed.
+        let members = self.local.state.members.iter();
+        let away = members.filter(|(n, m)| *n != besides && (m.left || !self.local.may_return(n)));
+        self.local.may_be_left_out() && self.local.could_go_on(away.map(|(node, _)| node))
     }
 
     /// Makes a node a member. A token is good for one node with one key; a node that got no answer may retry with both.
