@@ -539,7 +539,15 @@ impl Start<'_> {
     fn wire(&self, members: Members) -> Result<Wire, StartError> {
         let (hello, own) = (self.hello.clone(), own_member(self.config));
         let greet = Duration::from_millis(self.config.timing.connect_timeout_ms);
-        Ok(Wire::new(self.connector()?, hello, &own, members, greet))
+        let hardware = transport::hardware::own(self.config);
+        Ok(Wire::new(
+            self.connector()?,
+            hello,
+            &own,
+            hardware,
+            members,
+            greet,
+        ))
     }
 
     fn links(&self, wire: Wire) -> Links {
@@ -575,7 +583,11 @@ impl Start<'_> {
         let peers = listen(config.ports.crmd, Callers::Members)?;
         let tasks = TaskRunner::new(&self.runner());
         let peer_routes = peer_server::routes(
-            self.hello.clone(),
+            peer_server::Host {
+                hello: self.hello.clone(),
+                paths: config.paths.clone(),
+                work: self.machine.work,
+            },
             self.events.clone(),
             self.members.clone(),
             links.clone(),

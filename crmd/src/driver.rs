@@ -253,6 +253,9 @@ impl Driver {
                     self.handle(Input::ClientGone { client });
                 }
             }
+            Event::Successor { successor, reply } => {
+                answer(reply, self.node.successor_asks(self.now(), successor));
+            }
             Event::Snapshot { reply } => answer(reply, self.node.snapshot()),
             Event::View { reply } => answer(reply, self.node.view(self.now())),
             Event::Figures { reply } => answer(reply, self.node.figures(self.now())),

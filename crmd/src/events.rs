@@ -2,6 +2,7 @@
 
 use cib::Element;
 use crmd_core::{
+    Successor,
     command::{ExecId, RunId},
     input::{ClientId, Input},
     metrics::Figures,
@@ -45,6 +46,13 @@ pub(crate) enum Event {
     ClientGone {
         /// Who.
         client: ClientId,
+    },
+    /// A machine asks to take a member's place.
+    Successor {
+        /// What is known about it.
+        successor: Successor,
+        /// Where the answer goes.
+        reply: oneshot::Sender<Result<(), String>>,
     },
     /// Asks for the replicated state at this point of the queue.
     Snapshot {

@@ -4,13 +4,16 @@
 use crate::{
     audit_trail::{AuditTrail, describe},
     calls::Calls,
+    events::Event,
 };
 use crmd_core::{
+    Successor,
     entry::{Member as CoreMember, Ports as CorePorts},
     request::{Request, Response},
     state::Replicated,
 };
 use std::time::Duration;
+use tokio::sync::oneshot;
 use transport::{
     config::{Member, Ports},
     corosync::Tokens,
@@ -82,6 +85,19 @@ impl Admission for Admissions {
 
 #[tonic::async_trait]
 impl Tokens for Admissions {
+    async fn make_room(
+        &self,
+        node: &str,
+        is_rebooted_hardware: bool,
+        listed_nodes: usize,
+    ) -> Result<(), String> {
+        let successor = Successor::new(node.into(), is_rebooted_hardware, listed_nodes);
+        let (reply, answer) = oneshot::channel();
+        // If the queue is closed, so is the channel for the answer.
+        let _ = self.calls.send(Event::Successor { successor, reply });
+        answer.await.map_err(|_| "it is stopping")?
+    }
+
     async fn record(&self, digest: String, valid: Duration) -> Result<(), String> {
         let valid_s = valid.as_secs();
         match self.call(Request::MakeToken { digest, valid_s }).await? {

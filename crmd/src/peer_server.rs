@@ -5,6 +5,7 @@ use crate::{
     events::{Event, Events},
     flight::Tape,
     links::Links,
+    machine::Work,
     raft_control::RaftControl,
     raft_forms::{self, AppendReply, HasForm},
     raft_net::{self, MAX_MESSAGE_BYTES},
@@ -37,7 +38,7 @@ use proto::tasks::{
     performer_server::{Performer, PerformerServer},
 };
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     net::SocketAddr,
     pin::Pin,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -45,7 +46,8 @@ use std::{
 use tokio::sync::Semaphore;
 use tonic::{Request, Response, Status, Streaming, service::Routes};
 use transport::{
-    hello,
+    config::Paths,
+    hardware, hello,
     identity::Named,
     log::{Throttle, one_line},
     members::Members,
@@ -120,9 +122,17 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
+/// What this node needs to answer a greeting.
+#[derive(Debug)]
+pub(crate) struct Host {
+    pub(crate) hello: Hello,
+    pub(crate) paths: Paths,
+    pub(crate) work: Work,
+}
+
 /// Returns the services.
 pub(crate) fn routes(
-    hello: Hello,
+    host: Host,
     events: Events,
     members: Members,
     links: Links,
@@ -145,7 +155,8 @@ pub(crate) fn routes(
         gate: gate.clone(),
     };
     let peer = PeerCalls {
-        hello,
+        runs: Mutex::default(),
+        host,
         events,
         links,
         gate,
@@ -196,7 +207,9 @@ impl Recorder for RecorderCalls {
 
 #[derive(Debug)]
 struct PeerCalls {
-    hello: Hello,
+    /// For each Raft id, the boot and the incarnation that have greeted last.
+    runs: Mutex<BTreeMap<u64, (String, u64)>>,
+    host: Host,
     events: Events,
     links: Links,
     gate: Gate,
@@ -255,6 +268,27 @@ fn greeting(from: &str, request: &Request<Hello>) -> Input {
     }
 }
 
+impl PeerCalls {
+    /// The greeting does not wait for the disk.
+    fn remember_hardware(&self, greeting: &Request<Hello>) {
+        let (hello, said) = (greeting.get_ref().clone(), wire::hardware_of(greeting));
+        let (paths, log) = (self.host.paths.clone(), self.gate.log.clone());
+        let run = (hello.life_id.clone(), hello.incarnation);
+        let before = locked(&self.runs).insert(hello.raft_id, run.clone());
+        if before == Some(run) {
+            return;
+        }
+        self.host.work.start(move || {
+            if let Err(error) = hardware::remember(&paths, &hello, said) {
+                let node = hello.node;
+                log.warn(&format!(
+                    "{error}; if {node} is reinstalled, it will not be recognised"
+                ));
+            }
+        });
+    }
+}
+
 #[tonic::async_trait]
 impl Peer for PeerCalls {
     async fn greet(&self, request: Request<Hello>) -> Result<Response<Hello>, Status> {
@@ -267,7 +301,7 @@ impl Peer for PeerCalls {
             0 => 0,
             _ => self.gate.members.feature_level(),
         };
-        if let Err(refusal) = hello::check(&self.hello, request.get_ref(), node, level) {
+        if let Err(refusal) = hello::check(&self.host.hello, request.get_ref(), node, level) {
             // It calls again and again.
             if self.gate.log.allows(&refusal.to_string()) {
                 tracing::warn!(peer = node, "refused: {refusal}");
@@ -275,10 +309,11 @@ impl Peer for PeerCalls {
             return Err(refusal.into());
         }
         self.gate.greeted(peer);
+        self.remember_hardware(&request);
         self.links.called_by(node, peer.ending.clone());
         // A closed queue means that the daemon is stopping.
         let _ = self.events.send(Event::Input(greeting(node, &request)));
-        Ok(Response::new(self.hello.clone()))
+        Ok(Response::new(self.host.hello.clone()))
     }
 
     type BeatsStream = Answers<Envelope>;

@@ -4,7 +4,10 @@ use crmd_core::entry::Member;
 use proto::peer::{Hello, peer_client::PeerClient};
 use std::{net::IpAddr, sync::Arc, time::Duration};
 use tokio::time::timeout;
-use tonic::{Code, Request, metadata::BinaryMetadataValue};
+use tonic::{
+    Code, Request,
+    metadata::{AsciiMetadataValue, BinaryMetadataValue},
+};
 use transport::{
     hello,
     members::{Members, NotAMember},
@@ -13,6 +16,15 @@ use transport::{
 
 /// The header of a greeting in which the caller names its addresses and ports: JSON of [`Member`]. Older programs ignore it.
 const MEMBER_HEADER: &str = "systole-member-bin";
+
+/// The header in which it names its [hardware](transport::hardware).
+const HARDWARE_HEADER: &str = "systole-hardware";
+
+/// Returns what the caller of a greeting says about its hardware.
+pub(crate) fn hardware_of(greeting: &Request<Hello>) -> Option<String> {
+    let value = greeting.metadata().get(HARDWARE_HEADER)?;
+    Some(value.to_str().ok()?.to_owned())
+}
 
 /// Returns what the caller of a greeting says about itself, if that is usable.
 pub(crate) fn caller_of(greeting: &Request<Hello>) -> Option<Member> {
@@ -32,6 +44,7 @@ pub(crate) struct Wire {
     connector: Arc<Connector>,
     hello: Arc<Hello>,
     own: BinaryMetadataValue,
+    hardware: Option<AsciiMetadataValue>,
     members: Members,
     greet_timeout: Duration,
 }
@@ -73,11 +86,12 @@ impl WireError {
 }
 
 impl Wire {
-    /// `hello` and `own` describe this node; `members` are the nodes it may talk to.
+    /// `hello`, `own` and `hardware` describe this node; `members` are the nodes it may talk to.
     pub(crate) fn new(
         connector: Connector,
         hello: Hello,
         own: &Member,
+        hardware: Option<String>,
         members: Members,
         greet_timeout: Duration,
     ) -> Self {
@@ -85,6 +99,7 @@ impl Wire {
             connector: Arc::new(connector),
             hello: Arc::new(hello),
             own: BinaryMetadataValue::from_bytes(&serde_json::to_vec(own).unwrap_or_default()),
+            hardware: hardware.and_then(|text| text.parse().ok()),
             members,
             greet_timeout,
         }
@@ -136,6 +151,9 @@ impl Wire {
         let mut greeting = Request::new(Hello::clone(&self.hello));
         let headers = greeting.metadata_mut();
         headers.insert_bin(MEMBER_HEADER, self.own.clone());
+        if let Some(hardware) = &self.hardware {
+            headers.insert(HARDWARE_HEADER, hardware.clone());
+        }
         let theirs = PeerClient::new(connection.channel.clone())
             .greet(greeting)
             .await

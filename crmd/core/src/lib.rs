@@ -28,6 +28,7 @@ pub use member::{
     reports::{alerts, metrics},
 };
 pub use node::Node;
+pub use protocol::successor::Successor;
 pub use protocol::{
     agents, command, confirmation, copies, entry, generation, ids, input, journal, level, message,
     pause, record, request, settings, software, tolerance, unsupported, view,

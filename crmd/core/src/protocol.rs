@@ -18,6 +18,7 @@ pub mod record;
 pub mod request;
 pub mod settings;
 pub mod software;
+pub(crate) mod successor;
 pub mod tolerance;
 pub mod unsupported;
 pub mod view;

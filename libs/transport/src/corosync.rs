@@ -51,6 +51,7 @@ pub struct Plan {
     /// Its nodes.
     pub list: NodeList,
     key: Key,
+    run_dir: PathBuf,
 }
 
 impl Files {
@@ -97,7 +98,12 @@ impl Files {
     pub fn read(&self) -> Result<Plan, String> {
         let key = Key::read(&self.key())?;
         let (text, list) = self.list()?;
-        Ok(Plan { text, list, key })
+        Ok(Plan {
+            text,
+            list,
+            key,
+            run_dir: self.run_dir(),
+        })
     }
 
     fn list(&self) -> Result<(String, NodeList), String> {
@@ -159,7 +165,11 @@ impl Files {
     }
 
     fn progress(&self) -> PathBuf {
-        below(&self.root, &Paths::default().run_dir).join("forming")
+        self.run_dir().join("forming")
+    }
+
+    fn run_dir(&self) -> PathBuf {
+        below(&self.root, &Paths::default().run_dir)
     }
 }
 

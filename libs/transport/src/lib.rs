@@ -15,6 +15,7 @@
 //! | [`links_down`] | the attribute that reports a node's failed links |
 //! | [`hello`] | checks whether two daemons belong to the same cluster and are compatible |
 //! | [`life`] | counts boots of the host and runs of a daemon |
+//! | [`hardware`] | recognises a member's machine after it was reinstalled |
 //! | [`format`](mod@format) | the format version of stored data |
 //! | [`log`] | another name for the crate `logging` |
 //! | [`lock`] | ensures one daemon of each kind per node |
@@ -37,6 +38,7 @@ pub mod door;
 pub mod durable;
 pub mod failed_start;
 pub mod format;
+pub mod hardware;
 pub mod hello;
 pub mod identity;
 pub mod join;

@@ -27,6 +27,9 @@ use std::path::{Path, PathBuf};
 /// File with the boot id of a simulated machine (several run on one kernel, without namespaces).
 pub const SUPPLIED: &str = "supplied-boot-id";
 
+/// The lock of the boot counter, in the run directory.
+const LOCK: &str = "life.lock";
+
 /// One boot of this host.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HostLife {
@@ -75,17 +78,26 @@ pub fn begin(state_dir: &Path, run_dir: &Path) -> Result<HostLife, LifeError> {
         }
         other => drop(other?),
     }
-    let id = match read(&run_dir.join(SUPPLIED))? {
+    begin_with(state_dir, run_dir, &present_id(run_dir)?)
+}
+
+/// Returns the id of this boot, unless a daemon has begun a life in it.
+pub(crate) fn unused_boot(run_dir: &Path) -> Option<String> {
+    let id = present_id(run_dir).ok();
+    id.filter(|_| !run_dir.join(LOCK).exists())
+}
+
+fn present_id(run_dir: &Path) -> Result<String, FileError> {
+    Ok(match read(&run_dir.join(SUPPLIED))? {
         Some(supplied) => supplied.trim().to_owned(),
         None => format!("{}:{}", boot_id()?, first_process_started()?),
-    };
-    begin_with(state_dir, run_dir, &id)
+    })
 }
 
 fn begin_with(state_dir: &Path, run_dir: &Path, id: &str) -> Result<HostLife, LifeError> {
     durable::create_dir(state_dir, 0o750)?;
     durable::create_dir(run_dir, 0o755)?;
-    let _alone = lock::acquire(&run_dir.join("life.lock"))?;
+    let _alone = lock::acquire(&run_dir.join(LOCK))?;
     let path = state_dir.join("life");
     let counts = counts(&path)?;
     // If both know this boot, the one with a checksum is believed.

@@ -234,3 +234,30 @@ fn a_reinstalled_founder_waits_for_its_cluster_and_only_destroy_ends_that() {
         "grep -q owner $SYSTOLE_ROOT/var/lib/systole/earlier/1/cib.xml",
     );
 }
+
+#[test]
+#[ignore = "needs a lab"]
+fn a_node_that_lost_its_disk_in_a_blackout_returns_by_itself() {
+    for listed in ["alpha beta", ALL] {
+        let Some(machines) = Machines::boot("forming") else {
+            return;
+        };
+        let (lab, nodes) = (&machines.0, Vec::from_iter(listed.split(' ')));
+        machines.form(listed);
+        lab.on("alpha", "crm_attribute --name owner --update shop");
+        // There is no fence device, so nothing but its new boot can show that the former beta is down.
+        nodes
+            .iter()
+            .for_each(|node| lab.must("off", &[node, "--keep"]));
+        let disk = lab.dir().join("nodes/beta");
+        fs::remove_file(disk.join("etc/systole.toml")).unwrap();
+        for folder in ["root/etc", "root/var/lib"] {
+            fs::remove_dir_all(disk.join(folder)).unwrap();
+        }
+        nodes.iter().for_each(|node| lab.must("on", &[node]));
+        machines.write("beta", listed);
+        machines.start("beta");
+        machines.are_online(listed);
+        assert_eq!(machines.option("beta", "owner"), "shop");
+    }
+}

@@ -155,6 +155,17 @@ impl Lead<'_> {
     pub(super) fn lives(&mut self) {
         let names: Vec<NodeName> = self.local.state.members.keys().cloned().collect();
         for name in names {
+            if self.local.proof_by_successor(&name).is_some()
+                && self.local.state.may_run_on(&name)
+                && let Some(old) = self
+                    .local
+                    .state
+                    .members
+                    .get(&name)
+                    .and_then(|m| m.admitted.clone())
+            {
+                self.old_life_over(&name, &old);
+            }
             let (Some(identity), true) =
                 (self.local.identity_of(&name), self.local.is_present(&name))
             else {

@@ -11,6 +11,7 @@ use crate::{
     entry::Entry,
     history,
     ids::NodeName,
+    level::Level,
     member::{
         Facts,
         reports::concerns::Finding,
@@ -103,7 +104,10 @@ impl Coordinator {
         let (cib, holds) = (&facts.state.cib, &facts.holds);
         let is_exposed =
             !holds.promotables.is_empty() && (facts.is_one_of_two_away() || may_be_left_out(facts));
+        let has_replacements =
+            facts.state.lineage.has_replacements() && facts.state.level() >= Level::THREE;
         if !is_needed
+            && !has_replacements
             && !is_exposed
             && holds.all.is_empty()
             && !tickets::all(cib).any(tickets::is_held)
@@ -140,6 +144,7 @@ impl Coordinator {
             generation: facts.state.lineage.generation(),
             members: members.collect(),
             is_exposed,
+            has_replacements,
             at_rest: self.at_rest(&holds.promotables),
         })
     }

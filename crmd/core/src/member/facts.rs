@@ -20,8 +20,8 @@ use super::{
         raft_view::Raft,
     },
     view_change::{
-        holds::Holds, pending::Pending, regroup::BootGuard, spared::Unmanaged,
-        split_brain::SplitBrain,
+        holds::Holds, pending::Pending, regroup::BootGuard, reinstalled::Successors,
+        spared::Unmanaged, split_brain::SplitBrain,
     },
 };
 use crate::{
@@ -72,6 +72,7 @@ pub(crate) struct Facts {
     pub(crate) split_brain: SplitBrain,
     pub(crate) boot_guard: BootGuard,
     pub(crate) pending: Pending,
+    pub(crate) successors: Successors,
     /// The cluster options, as of the last configuration change or the start of the last decision.
     pub(crate) options: Options,
     pub(crate) exiting: bool,
@@ -117,6 +118,7 @@ impl Facts {
             split_brain: SplitBrain::default(),
             boot_guard: BootGuard::default(),
             pending: Pending::default(),
+            successors: Successors::default(),
             own_access: OwnAccess::default(),
             options: Options::of(&Element::new("cib"), now.wall_s),
             clocks: Clocks::new(now),

@@ -284,11 +284,15 @@ impl Local {
             self.set_attribute(COMMITTED, Some(self.state.applied.to_string()));
         }
         let (mut found, alone) = (of_cluster(self), self.alone_state());
-        found.extend(
-            self.regroup
-                .obstacle(self)
-                .or_else(|| self.lack_of_quorum(alone)),
-        );
+        let (successor, obstacle) = (self.waiting_successor(), self.regroup.obstacle(self));
+        if successor.is_none() && obstacle.is_none() {
+            found.extend(self.lack_of_quorum(alone));
+        }
+        // A group says best what it waits for, and a pair has none.
+        found.extend(match self.state.members.len() {
+            2 => successor.or(obstacle),
+            _ => obstacle.or(successor),
+        });
         found.extend(self.regroup.reconciler.concerns(self));
         let coordinator = self.coordinator().filter(|node| *node != self.me());
         found.extend(coordinator.and_then(|node| self.holds.stuck_under(&self.state.cib, node)));

@@ -9,6 +9,7 @@ pub(super) mod hung_disk;
 pub(super) mod lineage;
 pub(crate) mod pending;
 pub(super) mod regroup;
+pub(super) mod reinstalled;
 pub(super) mod spared;
 pub(super) mod split_brain;
 pub(crate) mod takeover;
@@ -41,6 +42,8 @@ enum Ground {
     HungDisk(NodeName, Action),
     /// This person gives up the members that are missing.
     Order(String),
+    /// The other node of a pair has been reinstalled, so it will never vote again. This shows that its last life has ended.
+    Reinstalled(Proof),
 }
 
 /// What a ground needs next.
@@ -69,6 +72,7 @@ impl Local {
                 proofs: None,
             },
             Ground::Order(_) => Progress::default(),
+            Ground::Reinstalled(_) => return self.go_on(ground, Vec::new()),
         };
         for (node, action) in progress.shots {
             self.fence_on(&ground, &node, action);
@@ -108,7 +112,10 @@ impl Local {
         }
         let hung = self.hung_disk.due(&self.facts);
         let hung = hung.map(|(node, action)| Ground::HungDisk(node, action));
-        group.map(Ground::Group).or(half.map(Ground::Half)).or(hung)
+        let reinstalled = self.proof_of_replaced_partner().map(Ground::Reinstalled);
+        let reinstalled = reinstalled.filter(|_| !self.regroup.ballot.is_voting());
+        let group = group.map(Ground::Group);
+        group.or(reinstalled).or(half.map(Ground::Half)).or(hung)
     }
 
     fn prove_half(&mut self, half: &Half) -> Progress {
@@ -141,7 +148,7 @@ impl Local {
             Ground::HungDisk(..) => Why::Other(format!(
                 "{THE_CLUSTER}: recovery waits for the disk of {node}, which accepts no writes"
             )),
-            Ground::Half(_) | Ground::Order(_) => Why::Other(format!(
+            Ground::Half(_) | Ground::Order(_) | Ground::Reinstalled(_) => Why::Other(format!(
                 "{THE_CLUSTER}: {node} is lost and there is no quorum"
             )),
         };
@@ -160,6 +167,7 @@ impl Local {
             Ground::Half(half) => self.go_on_as_half(&half),
             Ground::Group(group) => self.regroup.propose(&self.facts, group, proofs),
             Ground::Order(who) => self.go_on_by_order(&who),
+            Ground::Reinstalled(proof) => self.go_on_for_successor(&proof),
             Ground::HungDisk(..) => {}
         }
     }
@@ -246,7 +254,8 @@ impl Local {
             .unwrap_or_default();
         let is_rival = rivals.contains(node) && !self.has_lease();
         let is_unproven = self.has_listened() && self.down_by_word_only().contains(&node);
-        let is_outsider = self.regroup.awaits_word(&self.facts, node);
+        let is_outsider =
+            self.regroup.awaits_word(&self.facts, node) || self.replaced_partner() == Some(node);
         if is_outsider || is_unproven || is_rival && !self.is_proven_down(node) {
             let life_number = self.life_to_end(node);
             let text = format!(

@@ -2,9 +2,11 @@
 
 use super::Node;
 use crate::{
+    Successor,
     broken::{self, Breakage},
     command::Severity,
     entry::FenceRecord,
+    ids::Now,
     input::ClientId,
     lead::Origin,
     level::Level,
@@ -14,6 +16,16 @@ use crate::{
 };
 
 impl Node {
+    /// Handles a machine that asks to take a member's place. It asks every member again and again until it may join. The core acts
+    /// on that with its next heartbeat.
+    ///
+    /// # Errors
+    /// Why it cannot join yet.
+    pub fn successor_asks(&mut self, now: Now, successor: Successor) -> Result<(), String> {
+        self.local.facts.now = now;
+        self.local.successor_asks(successor).map_or(Ok(()), Err)
+    }
+
     pub(crate) fn client(&mut self, client: ClientId, mut request: Request) {
         if let Some(name) = request.node_mut()
             && let Some(member) = self.local.state.member_called(name)

@@ -15,6 +15,7 @@ mod overlaps;
 mod pairs;
 mod pauses;
 mod races;
+mod reinstalled;
 mod stage;
 mod stories;
 mod tickets;

@@ -39,6 +39,17 @@ const LOGGED_CHARACTERS: usize = 500;
 pub trait Tokens: Send + Sync + 'static {
     /// Has the cluster record the token with this digest. The error is the reason why not.
     async fn record(&self, digest: String, valid: Duration) -> Result<(), String>;
+
+    /// Tells the cluster that a machine asks for a member's place: whether it is that member's hardware in a later boot, and how many
+    /// nodes it lists. The error is the reason why it gets no token yet.
+    async fn make_room(
+        &self,
+        _node: &str,
+        _is_rebooted_hardware: bool,
+        _listed_nodes: usize,
+    ) -> Result<(), String> {
+        Ok(())
+    }
 }
 
 /// Serves the `join.Formation` service.
@@ -179,6 +190,21 @@ impl Gate {
 }
 
 impl Member {
+    /// Fails while the asker's name belongs to a member that may still run.
+    async fn make_room(&self, question: &Question) -> Result<(), String> {
+        let Some(former) = self.members.everybody().remove(&question.node) else {
+            return Ok(());
+        };
+        let (config, boot) = (self.config.clone(), question.boot.clone());
+        let follows = move || {
+            boot.is_some_and(|boot| boot.follows(&config.paths, &config.cluster.id, former.raft_id))
+        };
+        let follows = spawn_blocking(follows).await.unwrap_or(false);
+        self.tokens
+            .make_room(&question.node, follows, question.listed_nodes)
+            .await
+    }
+
     async fn invite(
         &self,
         question: &Question,
@@ -200,6 +226,7 @@ impl Member {
             None => Err("it is starting".to_owned()),
         };
         judged(&lists.borrow())?;
+        self.make_room(question).await?;
         if !config.paths.identity_dir.join(CA_KEY).exists() {
             return Err(
                 "it does not have the key of the cluster's CA: see `systole cluster ca-key`".into(),

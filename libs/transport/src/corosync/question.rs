@@ -6,6 +6,7 @@
 use super::{Listed, Plan};
 use crate::{
     config::{Ports, Timing},
+    hardware::Boot,
     identity::hex,
     join::Token,
     tls::{ConnectError, unverified_channel},
@@ -23,6 +24,12 @@ pub(super) struct Question {
     pub(super) cluster: String,
     pub(super) node: String,
     nonce: String,
+    /// The asker's boot, unless a daemon has run in it. Release 0.3.0 does not say.
+    #[serde(default)]
+    pub(super) boot: Option<Boot>,
+    /// The number of nodes in its list; likewise.
+    #[serde(default)]
+    pub(super) listed_nodes: usize,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -92,6 +99,8 @@ async fn answer(
         cluster: plan.list.cluster.clone(),
         node: node.to_owned(),
         nonce: hex(&rand::random::<[u8; 16]>()),
+        boot: Boot::unused(&plan.run_dir),
+        listed_nodes: plan.list.nodes.len(),
     };
     let question = plan.key.seal(server.key.as_bytes(), &question);
     let mut client = FormationClient::new(channel);

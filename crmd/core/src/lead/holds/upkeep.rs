@@ -20,6 +20,8 @@ pub(super) struct Cluster<'a> {
     pub(super) members: BTreeMap<NodeName, Member<'a>>,
     /// One of two nodes is away; or those that serve could be left out of a later generation, or have left others out.
     pub(super) is_exposed: bool,
+    /// A member has been reinstalled, and is not admitted yet.
+    pub(super) has_replacements: bool,
     /// The resources for which everything that was decided is done, so every instance has been started and monitored.
     pub(super) at_rest: BTreeSet<&'a str>,
 }
@@ -114,12 +116,13 @@ impl Cluster<'_> {
         self.members.get(node)?.roles.get(resource).copied()
     }
 
-    /// While other copies are forbidden, an empty one could be the only one that is not.
+    /// While other copies are forbidden, an empty one could be the only one that is not. A reinstalled member also inherits whatever
+    /// the configuration says in favour of its name.
     fn outdating_new_members(&self, resource: &Promotable) -> Option<Hold> {
-        self.holds
-            .all
-            .iter()
-            .find(|hold| hold.resource == resource.id)?;
+        let mut holds = self.holds.all.iter();
+        if !self.has_replacements && !holds.any(|hold| hold.resource == resource.id) {
+            return None;
+        }
         let new = self.members.iter().filter(|(_, member)| member.is_new);
         self.holds.widened(
             resource,
@@ -303,6 +306,7 @@ mod tests {
             generation,
             members,
             is_exposed,
+            has_replacements: false,
             at_rest: rests.then_some(DB).into_iter().collect(),
         };
         step(&cluster).changed.unwrap_or_else(|| cib.clone())
@@ -384,8 +388,12 @@ mod tests {
     }
 
     #[test]
-    fn a_new_member_is_outdated_while_others_are() {
-        for (cib, expected) in [(served_alone(0), "abd"), (configuration("", ""), "")] {
+    fn a_new_member_is_outdated_while_others_are_or_if_it_was_reinstalled() {
+        for (cib, has_replacements, expected) in [
+            (served_alone(0), false, "abd"),
+            (configuration("", ""), false, ""),
+            (configuration("", ""), true, "d"),
+        ] {
             let new = Member {
                 is_new: true,
                 ..Member::default()
@@ -396,6 +404,7 @@ mod tests {
                 generation: 0,
                 members: [("d".into(), new)].into(),
                 is_exposed: false,
+                has_replacements,
                 at_rest: BTreeSet::new(),
             };
             assert_eq!(

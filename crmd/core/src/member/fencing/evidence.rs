@@ -411,8 +411,8 @@ impl Facts {
         Some((shot.word()?, shot.fired_ms))
     }
 
-    /// A person's word as a proof.
-    pub(crate) fn proof_by_word(&self, node: &NodeName, who: &str) -> Proof {
+    /// A report that a node is down, as a proof. `who` is the person or the device that has made it.
+    pub(crate) fn proof_by_report(&self, node: &NodeName, grade: Grade, who: &str) -> Proof {
         let me = &self.identity;
         Proof {
             node: node.clone(),
@@ -424,7 +424,7 @@ impl Facts {
                 me.incarnation,
                 self.ms()
             ),
-            grade: Grade::Human,
+            grade,
             device: who.to_owned(),
             by: me.node.clone(),
         }

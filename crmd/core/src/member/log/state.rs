@@ -469,7 +469,10 @@ impl Replicated {
                     detached: Vec::new(),
                     watchdog_ms: None,
                 };
-                self.members.insert(member.node.clone(), state);
+                let former = self.members.insert(member.node.clone(), state);
+                if former.is_some_and(|former| former.admitted.is_some()) {
+                    self.lineage.note_replacement(&member.node);
+                }
             }
         }
     }
@@ -619,6 +622,13 @@ impl Replicated {
             resources: by_name.collect(),
             ..HeldStatus::default()
         })
+    }
+
+    /// Whether resources may run on a member: it is active, or has left some running.
+    pub(crate) fn may_run_on(&self, node: &str) -> bool {
+        let runs = |left: HeldStatus| left.resources.running().next().is_some();
+        self.members.get(node).is_some_and(MemberState::is_active)
+            || self.left_running(node).is_some_and(runs)
     }
 
     /// The name of the member with this Raft id.

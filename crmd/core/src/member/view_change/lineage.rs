@@ -40,6 +40,9 @@ pub(crate) struct Lineage {
     /// For each member that is away: how many members were removed since, which it still counts.
     #[serde(default)]
     missed_removals: BTreeMap<NodeName, usize>,
+    /// The members that have taken the place of a machine that has served, until they are admitted.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    replacements: BTreeSet<NodeName>,
 }
 
 /// The point at which this log left a generation.
@@ -81,6 +84,14 @@ impl Lineage {
         self.left_out.contains(node)
     }
 
+    pub(crate) fn note_replacement(&mut self, node: &NodeName) {
+        self.replacements.insert(node.clone());
+    }
+
+    pub(crate) fn has_replacements(&self) -> bool {
+        !self.replacements.is_empty()
+    }
+
     pub(crate) fn removals_missed_by(&self, node: &NodeName) -> usize {
         self.missed_removals.get(node).copied().unwrap_or(0)
     }
@@ -117,6 +128,7 @@ impl Replicated {
             Entry::PromotionsHeld => self.lineage.ahead.clear(),
             Entry::Admitted { node, .. } | Entry::MemberRemoved { node } => {
                 self.lineage.left_out.remove(node);
+                self.lineage.replacements.remove(node);
                 self.lineage.missed_removals.remove(node);
             }
             _ => {}

@@ -105,7 +105,9 @@ impl Regroup {
             let who = self.positions.confirmed_by(facts, &node).or(nobody);
             let outsider = Outsider {
                 spared: spared.get(&node).copied(),
-                word: who.map(|who| facts.proof_by_word(&node, who)),
+                word: who
+                    .map(|who| facts.proof_by_report(&node, Grade::Human, who))
+                    .or_else(|| facts.proof_by_successor(&node)),
                 last_shot: facts.last_shot(&node),
                 boots_until_ms: facts.boots_until_ms(&node),
             };
@@ -302,7 +304,8 @@ impl Local {
         self.regroup.round.power_said(ms, node, power);
         let is_blamed = |says: &DeviceSays| self.wiring.is_miswired(facts, &says.device, node);
         let is_off = power == Power::Off && !said.iter().any(is_blamed);
-        self.facts.boot_guard.power_said(ms, node, is_off);
+        let device = said.first().filter(|_| is_off).map(|says| &*says.device);
+        self.facts.boot_guard.power_said(ms, node, device);
     }
 
     /// Hands the confirmations to the coordinator if the quorum has returned without a new generation, which would have

@@ -103,6 +103,8 @@ pub(crate) struct Stage {
     pub(crate) voters: Vec<BTreeSet<RaftId>>,
     /// For each takeover, the voters declared down.
     pub(crate) took_over: Vec<BTreeSet<RaftId>>,
+    /// A request for a new generation is carried out, like a takeover.
+    pub(crate) founds: bool,
     /// The nodes to which it handed the leadership.
     pub(crate) handed_to: Vec<RaftId>,
     /// The messages it sent.
@@ -235,6 +237,7 @@ impl Stage {
             opened: Vec::new(),
             voters: Vec::new(),
             took_over: Vec::new(),
+            founds: false,
             handed_to: Vec::new(),
             said: Vec::new(),
             ran: Vec::new(),
@@ -439,6 +442,9 @@ impl Stage {
                 self.tell(Input::PowerSaid { peer, said });
             }
             Command::TakeOver(takeover) => self.take_over(takeover),
+            Command::FoundGeneration(founding) if self.founds => {
+                self.take_over(founding.into_takeover(1));
+            }
             Command::FeedWatchdog { .. } if self.refuses_watchdog => {}
             Command::FeedWatchdog { .. } => {
                 self.fed_ms = Some(self.now_ms);

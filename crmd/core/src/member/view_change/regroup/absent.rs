@@ -24,7 +24,7 @@ const ASK_AGAIN_MS: u64 = 3_000;
 pub(super) struct Outsider {
     /// Why the newest log of the group spares it.
     pub(super) spared: Option<Spared>,
-    /// A person's word that it is off.
+    /// A person's word that it is off, or that of its successor.
     pub(super) word: Option<Proof>,
     pub(super) last_shot: Option<LastShot>,
     /// Until when it may be booting if it has power.

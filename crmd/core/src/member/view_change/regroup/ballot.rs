@@ -61,7 +61,7 @@ impl Ballot {
         self.ready.as_ref().map(|(_, since_ms)| *since_ms)
     }
 
-    pub(super) fn is_voting(&self) -> bool {
+    pub(crate) fn is_voting(&self) -> bool {
         self.vote.is_some()
     }
 
@@ -391,8 +391,8 @@ impl Facts {
     }
 
     /// The entries that put a proof into the fencing history.
-    fn entries_of(&self, proof: &Proof, action: &str) -> Vec<Entry> {
-        let is_device = proof.grade != Grade::Human;
+    pub(crate) fn entries_of(&self, proof: &Proof, action: &str) -> Vec<Entry> {
+        let is_device = !matches!(proof.grade, Grade::Human | Grade::NewLife);
         // The machine is off now. This log may know of a later life than the node that has found that out.
         let life_number = proof.life_number.max(self.last_life(&proof.node));
         let intent = is_device.then(|| Entry::FenceIntent {

@@ -36,8 +36,8 @@ pub(crate) struct BootGuard {
     has_compared: bool,
     /// When the devices may next be asked about the other node of a pair.
     ask_ms: u64,
-    /// The node that they have last reported as off, and when.
-    off: Option<(NodeName, u64)>,
+    /// The node that they have last reported as off, when, and which of them.
+    off: Option<(NodeName, u64, String)>,
 }
 
 impl BootGuard {
@@ -81,9 +81,9 @@ impl BootGuard {
         self.ask_ms = now_ms + ASK_AGAIN_MS;
     }
 
-    /// Takes the answer of a node's devices. `is_off`: a verified device says so, and none contradicts it.
-    pub(super) fn power_said(&mut self, now_ms: u64, node: &NodeName, is_off: bool) {
-        self.off = is_off.then(|| (node.clone(), now_ms));
+    /// Takes the answer of a node's devices. `off_by` is a verified device that says "off", if none contradicts it.
+    pub(super) fn power_said(&mut self, now_ms: u64, node: &NodeName, off_by: Option<&str>) {
+        self.off = off_by.map(|device| (node.clone(), now_ms, device.to_owned()));
     }
 
     pub(super) fn may_lift(&self, facts: &Facts, positions: &Positions) -> bool {
@@ -181,11 +181,16 @@ impl Facts {
             && !broken::is(Breakage::MinorityServesAfterABoot)
     }
 
-    /// Whether the other node of a pair has just been reported as off, while this one doubts its own log.
+    /// Whether the other node of a pair has just been reported as off, while this one waits for it after a boot.
     pub(super) fn is_reported_off(&self, node: &NodeName) -> bool {
-        let off = self.boot_guard.off.as_ref();
-        off.is_some_and(|(of, at_ms)| of == node && self.ms() < at_ms + OFF_MS)
-            && self.missing_partner() == Some(node)
+        self.reported_off_by(node).is_some()
+    }
+
+    /// The device that has reported that.
+    pub(crate) fn reported_off_by(&self, node: &NodeName) -> Option<&str> {
+        let (of, at_ms, device) = self.boot_guard.off.as_ref()?;
+        let counts = of == node && self.ms() < at_ms + OFF_MS;
+        (counts && self.missing_partner() == Some(node)).then_some(device)
     }
 
     /// The other node of a pair, if this one waits for it after a boot, and its devices may be believed. A node that has missed a
@@ -194,7 +199,9 @@ impl Facts {
         let members = &self.state.members;
         let other = members.keys().find(|node| *node != self.me())?;
         let is_pair = members.len() == 2 && self.state.lineage.removals_missed_by(other) == 0;
-        let is_missing = is_pair && self.doubts_own_log() && self.is_gone(other);
+        let waits =
+            || self.doubts_own_log() || !self.is_admitted() && self.replaced_partner().is_some();
+        let is_missing = is_pair && waits() && self.is_gone(other);
         (is_missing && self.options.fencing && !self.is_paused(other, Action::Off)).then_some(other)
     }
 

@@ -1,0 +1,114 @@
+//! A machine with an empty disk asks for the place of node b, after everything was off (safety.md, 43).
+
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // nothing here but tests
+
+use crate::stage::{Stage, device, life, options};
+use crmd_core::{Successor, entry::Entry, input::Input, request::Request};
+use std::collections::BTreeSet;
+
+/// Node a has booted with the log of this cluster, in which these members vote. It hears nobody.
+fn booted(before: &Stage, voters: &[u64]) -> Stage {
+    let mut stage = Stage::in_life(life(2, "a2"));
+    (stage.obey, stage.founds) = (true, true);
+    stage.heard.clear();
+    for entry in &before.applied {
+        stage.apply(entry.clone());
+    }
+    let voters = vec![BTreeSet::from_iter(voters.iter().copied())];
+    stage.tell(Input::VotersInLog {
+        voters: voters.clone(),
+    });
+    let (learners, term) = (BTreeSet::new(), stage.term);
+    stage.tell(Input::RaftMembers { voters, learners });
+    stage.tell(Input::Leader { term, leader: None });
+    stage
+}
+
+fn three() -> Stage {
+    let mut stage = Stage::serving();
+    stage.ask(options());
+    stage.ask(device());
+    stage
+}
+
+/// The successor asks every second for half a minute. Returns whether it may join by then.
+fn is_let_in(stage: &mut Stage, is_rebooted_hardware: bool, listed_nodes: usize) -> bool {
+    (0..30).any(|_| {
+        stage.pass(1_000);
+        let successor = Successor::new("b".into(), is_rebooted_hardware, listed_nodes);
+        stage.node.successor_asks(stage.moment(), successor).is_ok()
+    })
+}
+
+#[track_caller]
+fn waits_with_advice(stage: &Stage, words: &str) {
+    assert!(stage.took_over.is_empty() && stage.fenced.is_empty());
+    let concerns = stage.node.view(stage.moment()).concerns;
+    assert!(
+        concerns.iter().any(|c| c.next.contains(words)),
+        "{concerns:?}"
+    );
+}
+
+#[test]
+fn a_pair_goes_on_for_the_same_hardware_without_fencing() {
+    let mut stage = booted(&Stage::pair(), &[1, 2]);
+    assert!(is_let_in(&mut stage, true, 2));
+    assert_eq!((stage.took_over.len(), stage.fenced.len()), (1, 0));
+    assert!(stage.applied.contains(&Entry::PromotionsHeld));
+}
+
+#[test]
+fn other_hardware_needs_a_person_or_a_device_to_say_that_the_former_node_is_off() {
+    let by_person = |stage: &mut Stage| {
+        let (target, origin) = ("b".into(), "root".to_owned());
+        stage.ask(Request::ConfirmDown { target, origin });
+    };
+    let by_device = |stage: &mut Stage| stage.power = Some(("power", false));
+    for prove in [by_person, by_device] {
+        let mut stage = booted(&Stage::pair(), &[1, 2]);
+        stage.power = Some(("power", true));
+        assert!(!is_let_in(&mut stage, false, 2));
+        waits_with_advice(&stage, "stonith_admin --confirm b");
+        prove(&mut stage);
+        assert!(is_let_in(&mut stage, false, 2));
+    }
+}
+
+#[test]
+fn a_node_waits_if_the_other_ran_last_or_the_cluster_may_have_grown() {
+    for (voters, listed_nodes) in [(&[2][..], 2), (&[1, 2], 3)] {
+        let mut stage = booted(&Stage::pair(), voters);
+        assert!(!is_let_in(&mut stage, true, listed_nodes));
+        waits_with_advice(&stage, "systole cluster takeover");
+    }
+}
+
+#[test]
+fn an_empty_disk_gives_one_of_three_no_quorum() {
+    let mut stage = booted(&three(), &[1, 2, 3]);
+    assert!(!is_let_in(&mut stage, true, 3));
+    waits_with_advice(&stage, "start the other members");
+}
+
+#[test]
+fn a_quorum_fences_the_former_node_only_if_it_may_still_run() {
+    for is_rebooted_hardware in [true, false] {
+        let mut stage = booted(&three(), &[1, 2, 3]);
+        stage.heard.insert("c");
+        stage.lead(stage.term + 1);
+        assert_eq!(
+            is_let_in(&mut stage, is_rebooted_hardware, 3),
+            is_rebooted_hardware
+        );
+        stage.pass(20_000);
+        assert_eq!(stage.fenced.is_empty(), is_rebooted_hardware);
+    }
+}
+
+#[test]
+fn a_member_that_is_heard_is_not_replaced() {
+    let mut stage = Stage::pair();
+    assert!(!is_let_in(&mut stage, true, 2));
+    assert!(stage.node.replicated().members["b"].is_active());
+}
