@@ -908,12 +908,13 @@ impl Node {
     }
 
     /// Every member in the log, with the addresses at which it is called: the shell keeps connections to them and needs
-    /// them for `ChangeVoters`.
+    /// them for `ChangeVoters`. Members that have joined in this node's absence follow, once they have greeted it.
     pub fn members(&self) -> Vec<Member> {
         let names = self.local.state.members.keys();
         let members =
             names.filter_map(|node| self.local.greetings.to_call(&self.local.facts, node));
-        members.cloned().collect()
+        let unknown = self.local.greetings.unknown_members(&self.local);
+        members.chain(unknown).cloned().collect()
     }
 
     /// A number that changes whenever a greeting has changed [`Self::members`].

@@ -261,3 +261,33 @@ fn a_node_that_lost_its_disk_in_a_blackout_returns_by_itself() {
         assert_eq!(machines.option("beta", "owner"), "shop");
     }
 }
+
+#[test]
+#[ignore = "needs a lab"]
+fn a_node_goes_on_with_a_member_that_has_joined_in_its_absence() {
+    let Some(machines) = Machines::boot("forming") else {
+        return;
+    };
+    let lab = &machines.0;
+    machines.form("alpha beta");
+    lab.on("beta", "systole cluster stop");
+    ["alpha", "gamma"]
+        .iter()
+        .for_each(|node| machines.write(node, ALL));
+    machines.start("gamma");
+    machines.are_online("alpha gamma");
+    lab.on("gamma", "crm_attribute --name owner --update shop");
+    NODES
+        .iter()
+        .for_each(|node| lab.must("off", &[node, "--keep"]));
+    ["beta", "gamma"]
+        .iter()
+        .for_each(|node| lab.must("on", &[node]));
+    eventually("the two wait only for a proof about alpha", || {
+        let status = lab.sh("beta", "systole status").text;
+        status.contains("A majority of the members is up")
+    });
+    lab.on("beta", "stonith_admin --confirm alpha");
+    machines.are_online("beta gamma");
+    assert_eq!(machines.option("beta", "owner"), "shop");
+}

@@ -142,6 +142,7 @@ impl Greetings {
     fn follow(&mut self, facts: &Facts, greeting: Greeting, out: &mut Outbox) {
         let node = greeting.member.node.clone();
         let before = self.to_call(facts, &node).cloned();
+        self.changes += u64::from(facts.has_missed_join_of(&greeting.member));
         self.followed.insert(node.clone(), greeting);
         if let Some(now) = self
             .to_call(facts, &node)
@@ -159,6 +160,15 @@ impl Greetings {
         let said = self.followed.get(node).map(|g| &g.member);
         said.filter(|m| m.raft_id == recorded.raft_id)
             .or(Some(recorded))
+    }
+
+    /// The members that have greeted this node, and whose joins its log lacks.
+    pub(crate) fn unknown_members<'a>(
+        &'a self,
+        facts: &'a Facts,
+    ) -> impl Iterator<Item = &'a Member> {
+        let all = self.followed.values().map(|greeting| &greeting.member);
+        all.filter(|member| facts.has_missed_join_of(member))
     }
 
     /// What a member's running daemon says about itself, if the log says otherwise.
@@ -201,6 +211,12 @@ impl Greetings {
 }
 
 impl Facts {
+    fn has_missed_join_of(&self, member: &Member) -> bool {
+        let last = self.state.last_raft_id;
+        (self.identity.member.raft_id..member.raft_id).contains(&last)
+            && !self.state.members.contains_key(&member.node)
+    }
+
     fn is_current(&self, node: &NodeName, greeting: &Greeting) -> bool {
         self.identity_of(node).as_ref() == Some(&greeting.daemon)
     }

@@ -249,7 +249,14 @@ impl Local {
         let (facts, parts) = (&self.facts, &mut self.regroup);
         parts.positions.note_service(facts);
         parts.ballot.prepare(facts, &parts.positions);
-        let receivers = parts.positions.receivers(facts);
+        let mut receivers = parts.positions.receivers(facts);
+        if parts.positions.seeks_unknown(facts) {
+            receivers.extend(
+                self.greetings
+                    .unknown_members(facts)
+                    .map(|m| m.node.clone()),
+            );
+        }
         if receivers.is_empty() && parts.ballot.ready_since_ms().is_none() {
             return;
         }

@@ -3,7 +3,7 @@
 use crate::{
     generation::{Position, is_foreign},
     ids::NodeName,
-    member::{Facts, Outbox},
+    member::{Facts, Outbox, reports::concerns::LASTING_MS},
     message::Message,
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,6 +18,8 @@ const FRESH_BEATS: u64 = 8;
 pub(super) struct Positions {
     /// The latest position of each member, and when it arrived.
     heard: BTreeMap<NodeName, (Position, u64)>,
+    /// The same for members that this node's log does not have. They belong to no group, but their logs can be copied.
+    of_unknown: BTreeMap<NodeName, (Position, u64)>,
     /// When each member last sent a term of another generation.
     foreign_ms: BTreeMap<NodeName, u64>,
     /// Since when this node has had no quorum that can commit.
@@ -29,6 +31,11 @@ impl Positions {
     /// Takes note of a message. Returns whether it is from this node's generation.
     pub(super) fn admits(&mut self, facts: &Facts, from: &NodeName, message: &Message) -> bool {
         let term = match message {
+            Message::Position(position) if !facts.state.members.contains_key(from) => {
+                self.of_unknown
+                    .insert(from.clone(), ((**position).clone(), facts.ms()));
+                return false;
+            }
             Message::Position(position) => {
                 let order = |p: &Position| (p.run, p.sent_ms);
                 if self
@@ -60,6 +67,9 @@ impl Positions {
             facts.ms() < at_ms + fresh_ms && facts.state.members.contains_key(node)
         };
         self.heard.retain(|node, (_, at_ms)| counts(node, *at_ms));
+        self.of_unknown.retain(|node, (_, at_ms)| {
+            facts.ms() < *at_ms + fresh_ms && !facts.state.members.contains_key(node)
+        });
         self.foreign_ms.retain(|node, at_ms| counts(node, *at_ms));
     }
 
@@ -83,6 +93,19 @@ impl Positions {
 
     pub(super) fn all(&self) -> impl Iterator<Item = (&NodeName, &Position)> + Clone {
         self.heard
+            .iter()
+            .map(|(node, (position, _))| (node, position))
+    }
+
+    /// Whether no leader has brought this node up to date for so long that it turns to the members that its log lacks.
+    pub(super) fn seeks_unknown(&self, facts: &Facts) -> bool {
+        let lasts = |since_ms| since_ms + LASTING_MS <= facts.ms();
+        self.stuck_since_ms.is_some_and(lasts) && facts.was_ever_admitted(facts.me())
+    }
+
+    /// The positions of those members.
+    pub(super) fn of_unknown(&self) -> impl Iterator<Item = (&NodeName, &Position)> {
+        self.of_unknown
             .iter()
             .map(|(node, (position, _))| (node, position))
     }

@@ -60,7 +60,7 @@ impl Reconciler {
         });
     }
 
-    /// Has this node's log replaced with a longer one of its generation. A coordinator first gets the time to send its entries.
+    /// Has this node's log replaced with a longer one. A coordinator first gets the time to send its entries.
     pub(super) fn catch_up(
         &mut self,
         facts: &Facts,
@@ -68,7 +68,9 @@ impl Reconciler {
         is_in_group: bool,
         out: &mut Outbox,
     ) {
-        let Some((from, other)) = longer(facts, positions, is_in_group) else {
+        let source =
+            longer(facts, positions, is_in_group).or_else(|| of_later_member(facts, positions));
+        let Some((from, other)) = source else {
             self.behind_since_ms = None;
             return;
         };
@@ -150,4 +152,24 @@ pub(super) fn longer<'a>(
         .is_some_and(|digest| *digest != facts.state.digest);
     let fences_for_it = is_in_group && facts.is_witness(node) && !longest.can_elect && differs;
     (longest.log_end > end && (facts.doubts_own_log() || fences_for_it)).then_some((node, longest))
+}
+
+/// The longest log among the members that have joined in this node's absence, if it is longer than its own. Without it, this node
+/// cannot go on with them. In another generation that serves, only the coordinator is certain to have every committed entry.
+fn of_later_member<'a>(
+    facts: &Facts,
+    positions: &'a Positions,
+) -> Option<(&'a NodeName, &'a Position)> {
+    let (term, end) = (facts.raft.term, facts.raft.log_end);
+    let usable = positions.of_unknown().filter(|(_, p)| {
+        let is_foreign = generation::is_foreign(term, p.term);
+        p.raft_id > Some(facts.state.last_raft_id)
+            && p.log_end > end
+            && !p.has_diverged
+            && is_foreign == generation::is_foreign(end.0, p.log_end.0)
+            && (!is_foreign || p.service.is_none() || p.coordinates)
+    });
+    usable
+        .max_by_key(|(_, p)| p.log_end)
+        .filter(|_| positions.seeks_unknown(facts))
 }
