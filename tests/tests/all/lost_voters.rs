@@ -160,6 +160,28 @@ fn a_majority_serves_without_the_node_that_ran_last_and_takes_it_back() {
 
 #[test]
 #[ignore = "needs a lab"]
+fn a_node_that_the_witness_heard_fall_silent_gets_no_time_to_boot() {
+    let Some(program) = executable("lost voters") else {
+        return;
+    };
+    let cluster = Cluster::with(&program, &["--nodes", "2", "--witness"], WEB, "");
+    cluster.let_last_man_stand();
+    cluster.on("alpha", "systole cluster stop");
+    cluster.lab.must("off", &["alpha", "--keep"]);
+    sets(&cluster, "beta", "alone");
+    cluster.lab.must("silence", &["beta"]);
+    cluster.lab.must("on", &["alpha"]);
+    shows(
+        &cluster,
+        "alpha",
+        "stonith_admin --history beta",
+        "reboot of beta",
+    );
+    assert!(!cluster.lab.log("alpha").contains("may be booting"));
+}
+
+#[test]
+#[ignore = "needs a lab"]
 fn after_a_full_stop_any_majority_starts_everything() {
     let Some(cluster) = three() else { return };
     cluster.on("gamma", "systole cluster stop --all </dev/null");

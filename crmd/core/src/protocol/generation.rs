@@ -84,6 +84,9 @@ pub struct Position {
     /// Its log has diverged from the cluster's, so its length means nothing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_diverged: bool,
+    /// The members that this daemon has heard, and has lost although they had not left.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) has_lost: BTreeSet<NodeName>,
 }
 
 /// Why the cluster does not fence an absent member on its own.

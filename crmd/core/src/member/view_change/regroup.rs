@@ -109,7 +109,12 @@ impl Regroup {
                     .map(|who| facts.proof_by_report(&node, Grade::Human, who))
                     .or_else(|| facts.proof_by_successor(&node)),
                 last_shot: facts.last_shot(&node),
-                boots_until_ms: facts.boots_until_ms(&node),
+                boots_until_ms: facts.boots_until_ms(
+                    &node,
+                    self.positions
+                        .all()
+                        .any(|(_, p)| p.has_lost.contains(&node)),
+                ),
             };
             (node, outsider)
         });
@@ -199,6 +204,7 @@ impl Regroup {
         let members = facts.state.members.keys();
         let words =
             members.filter_map(|node| Some((node.clone(), facts.word_about(node)?.0.to_owned())));
+        let was_lost = |node: &&NodeName| facts.is_lost(node) && facts.identity_of(node).is_some();
         Position {
             run: facts.run(),
             sent_ms: facts.ms(),
@@ -230,6 +236,13 @@ impl Regroup {
             raft_id: Some(facts.identity.member.raft_id),
             digest: Some(facts.state.digest.clone()),
             has_diverged: facts.split_brain.distrusts_log(),
+            has_lost: facts
+                .state
+                .members
+                .keys()
+                .filter(was_lost)
+                .cloned()
+                .collect(),
         }
     }
 }
