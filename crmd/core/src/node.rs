@@ -689,8 +689,11 @@ impl Node {
     }
 
     fn scheduled(&mut self, run: RunId, decision: Decision) {
-        let own =
-            self.local.isolated.scheduled(run, &decision) || self.local.rehearsed(run, &decision);
+        let own = self
+            .local
+            .isolated
+            .scheduled(&self.local.facts, run, &decision)
+            || self.local.rehearsed(run, &decision);
         if let Some(mut lead) = self.leading().filter(|_| !own) {
             lead.scheduled(run, decision);
         }

@@ -1,5 +1,6 @@
 //! What happens to resources without a quorum, or without fencing.
 
+mod minority;
 pub(crate) mod no_quorum;
 pub(super) mod possible_starts;
 pub(crate) mod recovery_without_fencing;

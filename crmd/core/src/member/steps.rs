@@ -147,7 +147,8 @@ impl Local {
             self.run_own(stop.agent, stop.transition_key);
         }
         if self.isolated.needs_decision(&self.facts) {
-            let run = self.schedule(self.alone());
+            let cib = self.isolated.next_document(&self.facts);
+            let run = self.schedule(cib);
             self.isolated.awaits(run);
         }
     }

@@ -9,6 +9,7 @@ mod fencing;
 mod halves;
 mod joins;
 mod migrations;
+mod minority;
 mod options;
 mod ordinary_days;
 mod overlaps;

@@ -1,8 +1,9 @@
 //! Handles the loss of the quorum: the node follows `no-quorum-policy` on its own, within a limited time.
 //!
 //! It runs the scheduler on its own view (only this node, no quorum) and executes only its own stops and demotes. It
-//! never starts anything.
+//! never starts anything. Its first decision also covers the other nodes of its [minority](super::minority).
 
+use super::recovery_without_fencing::stop_ms;
 use crate::{
     command::{AgentAction, Command, RunId, Severity},
     document::{self, Standing},
@@ -33,6 +34,8 @@ pub(crate) struct Isolated {
     /// Ids of the started actions, by transition key.
     begun: BTreeMap<String, u32>,
     count: u64,
+    /// Until when the stops on other nodes are waited for.
+    waits_until_ms: u64,
 }
 
 /// A stop or demote that this node has decided on by itself.
@@ -113,16 +116,28 @@ impl Isolated {
         self.dirty && self.run.is_none() && over && !facts.executor.is_changing()
     }
 
+    /// Returns what the scheduler gets next. A failure on another node could block this node's stops, so a decision for the whole minority is
+    /// always followed by one for this node alone.
+    pub(crate) fn next_document(&mut self, facts: &Facts) -> Element {
+        let is_shared = self.count == 0 && facts.may_await_stops() && !facts.own_life_ended();
+        self.dirty = is_shared;
+        facts.without_quorum(|node| is_shared && facts.is_in_own_minority(node))
+    }
+
     /// Notes that the scheduler runs.
     pub(crate) fn awaits(&mut self, run: RunId) {
-        (self.dirty, self.run) = (false, Some(run));
+        self.run = Some(run);
     }
 
     /// Takes over a scheduler decision. Returns false if the run belongs to someone else.
-    pub(crate) fn scheduled(&mut self, run: RunId, decision: &Decision) -> bool {
+    pub(crate) fn scheduled(&mut self, facts: &Facts, run: RunId, decision: &Decision) -> bool {
         if self.run.take_if(|r| *r == run).is_none() {
             return false;
         }
+        let on_any_node =
+            |action: &Action| stop_ms(action, action.node.as_deref().unwrap_or_default());
+        self.waits_until_ms =
+            facts.ms() + facts.wait_for_stops_ms(decision.graph.longest(on_any_node));
         self.count += 1;
         let id = self.count;
         self.transition = Some(Transition::new(id, decision.graph.clone()));
@@ -134,6 +149,14 @@ impl Isolated {
     pub(crate) fn dispatch(&mut self, facts: &Facts) -> Vec<Stop> {
         let mut stops = Vec::new();
         while let Some(transition) = &mut self.transition {
+            let waits = facts.ms() < self.waits_until_ms && !facts.own_life_ended();
+            let is_passed = |action: &&Action| {
+                !(self.begun.values().any(|id| *id == action.id)
+                    || waits && facts.is_awaited_elsewhere(action))
+            };
+            for id in Vec::from_iter(transition.under_way().filter(is_passed).map(|a| a.id)) {
+                transition.complete(id);
+            }
             let (begun, id) = (
                 transition.begin(&|action| !brings_up(action)),
                 transition.id,
@@ -146,19 +169,12 @@ impl Isolated {
         stops
     }
 
-    /// Starts an action if it is this node's own stop or demote. Actions of other nodes are skipped: no other node can
-    /// be asked.
+    /// Starts an action if it is this node's own stop or demote. All others are waited for or skipped.
     fn begin(&mut self, facts: &Facts, transition: u64, action: &Action) -> Option<Stop> {
         let mine = action.kind == ActionKind::Resource
             && action.node.as_deref() == Some(&**facts.me())
             && ["stop", "demote"].contains(&action.operation.as_str());
-        let agent = agent_action(action).filter(|_| mine);
-        let Some(agent) = agent else {
-            if let Some(t) = &mut self.transition {
-                t.complete(action.id);
-            }
-            return None;
-        };
+        let agent = agent_action(action).filter(|_| mine)?;
         let key = format!(
             "{}:{transition}:0:isolated-{}-{}",
             action.id, facts.identity.incarnation, facts.woke_ms
@@ -279,7 +295,12 @@ impl Facts {
     /// The cluster as a node without a quorum sees it: only this node. Resources being migrated here count as running
     /// here.
     pub(crate) fn alone(&self) -> Element {
-        let standing = |name: &NodeName| match name == self.me() {
+        self.without_quorum(|_| false)
+    }
+
+    /// The same with further nodes.
+    fn without_quorum(&self, is_included: impl Fn(&NodeName) -> bool) -> Element {
+        let standing = |name: &NodeName| match name == self.me() || is_included(name) {
             true => Standing::Online,
             false => Standing::Offline,
         };

@@ -47,6 +47,7 @@ struct Premises {
     /// The sum of the priorities must be current before the voters can be parted into halves.
     is_even: bool,
     keeps_running: bool,
+    may_await_stops: bool,
     unseen_ms: u64,
 }
 
@@ -57,6 +58,7 @@ impl Premises {
             is_cut_off: facts.runs_on_cut_off(facts.me()),
             is_even: facts.raft.is_even(),
             keeps_running: facts.may_be_in_half() || facts.runs_on_as_last(),
+            may_await_stops: facts.may_await_stops(),
             unseen_ms: facts.executor.unseen_ms(&facts.own),
         }
     }
@@ -81,7 +83,7 @@ fn is_stop(action: &Action, node: &str) -> bool {
 }
 
 /// How long an action may take on a node without a quorum: it executes only its own stops and demotes.
-fn stop_ms(action: &Action, node: &str) -> u64 {
+pub(super) fn stop_ms(action: &Action, node: &str) -> u64 {
     let demote = action.operation == "demote" && action.node.as_deref() == Some(node);
     if !is_stop(action, node) && !demote {
         return 0;
@@ -192,7 +194,10 @@ impl Facts {
     /// What this node publishes, given what the scheduler would decide without a quorum.
     pub(crate) fn promise_without_quorum(&self, decision: &Decision) -> String {
         let policy = self.options.no_quorum;
+        // With fencing, the wait for the stops on other nodes has no limit that could be told in advance.
+        let waits = self.may_await_stops();
         let runs_on = self.may_be_in_half()
+            || waits && self.options.fencing
             || self.runs_on_as_last()
             || leaves_running(policy, decision, self.me(), &self.running());
         if runs_on {
@@ -201,7 +206,8 @@ impl Facts {
             let graph = &decision.graph;
             let stops_ms = graph.longest(|action| stop_ms(action, self.me()));
             let unseen_ms = self.executor.unseen_ms(&self.own);
-            (stops_ms + unseen_ms + self.executor.longest_ms()).to_string()
+            let wait_ms = u64::from(waits) * self.settings.stop_budget_ms;
+            (wait_ms + stops_ms + unseen_ms + self.executor.longest_ms()).to_string()
         }
     }
 
