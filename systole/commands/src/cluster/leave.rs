@@ -34,6 +34,9 @@ pub(super) struct Leave {
     /// Remove this node instead of the local one; it must be stopped.
     #[arg(long, value_name = "NAME")]
     node: Option<String>,
+    /// Remove that node although most members are away. It must never be started again with its present disk.
+    #[arg(long, requires = "node")]
+    force: bool,
     /// How many seconds the resources may take to stop.
     #[arg(long, value_name = "TIME", value_parser = client::values::duration_s, default_value_t = 1_200)]
     timeout: u64,
@@ -48,10 +51,31 @@ impl Leave {
     ) -> Result<(), Failure> {
         let limit = Duration::from_secs(self.timeout);
         match &self.node {
-            Some(node) if *node != config.node.name => remove(config, node, limit).await,
+            Some(node) if *node != config.node.name => {
+                if !self.force {
+                    is_not_undone(config, node).await?;
+                }
+                remove(config, node, limit).await
+            }
             _ => remove_self(config, path, limit, report).await,
         }
     }
+}
+
+/// Members that are away would not know of a removal. If they are a majority, they could go on with the removed node.
+async fn is_not_undone(config: &Config, node: &str) -> Result<(), Failure> {
+    let Some(view) = call::state(config).await.ok().filter(|view| view.quorate) else {
+        return Ok(());
+    };
+    let away = view.members.iter().filter(|m| m.life > 0 && !m.is_here());
+    let away = Vec::from_iter(away.map(|m| &*m.node));
+    let may_go_on =
+        view.continues_without_voters == Some(true) && 2 * away.len() > view.members.len();
+    if !may_go_on || !away.iter().any(|name| name.eq_ignore_ascii_case(node)) {
+        return Ok(());
+    }
+    Err(format!("'{node}' stays a member, because most members are away ({}), and could go on together without knowing of the \
+         removal: start the others first; or make sure that {node} never starts again with its present disk, and add --force", away.join(", ")).into())
 }
 
 async fn remove(config: &Config, node: &str, limit: Duration) -> Result<(), Failure> {
