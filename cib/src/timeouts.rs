@@ -37,7 +37,7 @@ macro_rules! with_core_timeouts {
             /// `priority-fencing-delay` replaces it.
             pub takeover_delay_ms: u64 = 10_000,
             /// How long a fenced voter out of three keeps its vote, because it may boot again, unless the fence devices report power.
-            /// After that, the other two form a cluster of two.
+            /// After that, the other two form a cluster of two. It applies only with `last-man-standing=true`.
             pub return_timeout_ms: u64 = 300_000,
             /// Interval at which fence devices are asked whether a node that is still heard has power; 0: never, so that a power loss is
             /// recognised by silence alone.

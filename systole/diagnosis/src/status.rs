@@ -379,9 +379,9 @@ impl Cluster {
             continues: live.is_some_and(|l| l.continues_without_voters == Some(true)),
             keeps_votes: false,
             is_absence_explained: live.is_some_and(|l| {
-                l.concerns
-                    .iter()
-                    .any(|c| c.kind == crmd_core::generation::ABSENT)
+                l.concerns.iter().any(|c| {
+                    c.kind == crmd_core::generation::ABSENT || c.kind == "quorum" && c.is_hidden
+                })
             }),
             cannot_commit: live.is_some_and(|l| l.cannot_commit),
             unaccounted: live.map_or_else(Vec::new, unaccounted),

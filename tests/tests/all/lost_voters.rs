@@ -429,6 +429,7 @@ fn the_last_node_does_nothing_that_the_absent_majority_would_not_know() {
     for (command, why) in [
         ("systole cluster renew-keys", "while most members are away"),
         ("systole cluster leave", "no other member runs"),
+        ("systole cluster leave --node beta", "add --force"),
         (
             "crm_attribute -n last-man-standing -v false",
             "beta is not online",

@@ -1,5 +1,6 @@
 //! Witnesses: members that vote but run no resources, so that a two-node cluster has three voters. The scheduler and
-//! the tools that list nodes do not see them. A silent witness is not fenced, and loses its vote after a while.
+//! the tools that list nodes do not see them. A silent witness is not fenced. With `last-man-standing=true`, it loses
+//! its vote after a while.
 
 use crate::{ids::NodeName, member::Facts, membership::Reach};
 
