@@ -443,7 +443,10 @@ impl Stage {
             }
             Command::TakeOver(takeover) => self.take_over(takeover),
             Command::FoundGeneration(founding) if self.founds => {
-                self.take_over(founding.into_takeover(1));
+                let takeover = founding.into_takeover(1);
+                let voters = takeover.voters(1);
+                self.tell(Input::VotersInLog { voters });
+                self.take_over(takeover);
             }
             Command::FeedWatchdog { .. } if self.refuses_watchdog => {}
             Command::FeedWatchdog { .. } => {
