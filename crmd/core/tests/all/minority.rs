@@ -7,6 +7,11 @@ use crmd_core::{entry::Entry, settings::Settings};
 
 /// The minority, some seconds after it has begun to follow `no-quorum-policy`.
 fn parted(has_fencing: bool) -> Stage {
+    parted_after(has_fencing, |_| {})
+}
+
+/// The same, if something has happened just after the cut.
+fn parted_after(has_fencing: bool, event: fn(&mut Stage)) -> Stage {
     let mut stage = Stage::serving();
     stage.heard.insert("d");
     stage.apply(Entry::MemberAdded(member("d", 4)));
@@ -38,7 +43,9 @@ fn parted(has_fencing: bool) -> Stage {
     stage.ran.clear();
     stage.heard.retain(|node| *node == "b");
     stage.stalls = true;
-    stage.pass(12_000);
+    stage.pass(2_000);
+    event(&mut stage);
+    stage.pass(10_000);
     assert!(
         stage
             .logged
@@ -53,16 +60,32 @@ fn has_stopped(stage: &Stage) -> bool {
     stage.ran.contains(&("r".to_owned(), "stop".to_owned()))
 }
 
+/// Changes an attribute in the history of app on b.
+fn b_reports(stage: &mut Stage, name: &str, values: [&str; 2]) {
+    let [old, new] = values.map(|value| format!(r#"{name}="{value}""#));
+    let status = stage.statuses.get_mut("b").unwrap();
+    let history = status.resources.get_mut("app").unwrap();
+    *history = history.replace(&old, &new);
+    status.stamp.sequence += 1;
+    stage.publish("b");
+}
+
+#[test]
+fn a_stop_waits_for_one_that_the_other_node_has_begun_earlier() {
+    let mut stage = parted_after(true, |stage| {
+        b_reports(stage, "op-status", ["0", "-1"]);
+        b_reports(stage, "operation", ["start", "stop"]);
+    });
+    b_reports(&mut stage, "op-status", ["-1", "0"]);
+    assert!(has_stopped(&stage));
+}
+
 #[test]
 fn a_stop_waits_for_the_one_on_the_other_node() {
     let mut stage = parted(true);
     stage.pass(40_000);
     assert!(!has_stopped(&stage));
-    let status = stage.statuses.get_mut("b").unwrap();
-    let history = status.resources.get_mut("app").unwrap();
-    *history = history.replace(r#"operation="start""#, r#"operation="stop""#);
-    status.stamp.sequence += 1;
-    stage.publish("b");
+    b_reports(&mut stage, "operation", ["start", "stop"]);
     assert!(has_stopped(&stage));
 }
 

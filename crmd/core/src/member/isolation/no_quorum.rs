@@ -121,7 +121,11 @@ impl Isolated {
     pub(crate) fn next_document(&mut self, facts: &Facts) -> Element {
         let is_shared = self.count == 0 && facts.may_await_stops() && !facts.own_life_ended();
         self.dirty = is_shared;
-        facts.without_quorum(|node| is_shared && facts.is_in_own_minority(node))
+        if !is_shared {
+            return facts.alone();
+        }
+        let cib = facts.without_quorum(|node| facts.is_in_own_minority(node));
+        document::before_the_end_of_what_is_under_way(cib)
     }
 
     /// Notes that the scheduler runs.
