@@ -60,6 +60,21 @@ impl Cluster<'_> {
                 names(&wait.nodes)
             ),
         };
+        // An empty copy that is promoted erases all others, so its hold is the last to be offered.
+        let (new, others): (Vec<_>, Vec<_>) =
+            holds.into_iter().partition(|hold| hold.is_for_new_nodes());
+        let empty = names(&new.iter().flat_map(|hold| hold.nodes.clone()).collect());
+        let (holds, place) = match (new.is_empty(), others.is_empty()) {
+            (true, _) => (others, "anywhere".to_owned()),
+            (_, false) => (
+                others,
+                format!("anywhere but on the newly installed {empty}"),
+            ),
+            (_, true) => (
+                new,
+                format!("on the newly installed {empty} too, whose copy may be EMPTY"),
+            ),
+        };
         let commands = holds.iter().map(|hold| {
             format!(
                 "cibadmin --delete --xml-text '<rsc_location id=\"{}\"/>'",
@@ -68,7 +83,7 @@ impl Cluster<'_> {
         });
         let commands = Vec::from_iter(commands).join(" && ");
         let next = format!(
-            "{}; to allow a promotion anywhere, which may lose that data: {commands}",
+            "{}; to allow a promotion {place}, which may lose that data: {commands}",
             wait.remedy
         );
         let what = format!("{id} is not promoted, because {why}");
@@ -155,7 +170,7 @@ impl Cluster<'_> {
         });
         let nodes: BTreeSet<NodeName> = newest.clone().map(|(node, _)| node.clone()).collect();
         let remedy = match newest.map(|(_, member)| member.is_present).max() {
-            None if self.holds.on(id, Kind::Outdates).count() < 2 => "the node that had it is no longer a member, so look there yourself".to_owned(),
+            None if self.holds.on(id, Kind::Outdates).filter(|hold| !hold.is_for_new_nodes()).count() < 2 => "the node that had it is no longer a member, so look there yourself".to_owned(),
             None => "compare the copies, and delete only the constraints that name the node whose data you want".to_owned(),
             Some(false) => format!("start {}", names(&nodes)),
             Some(true) => format!("see what keeps it from being promoted there: systole explain {id}"),

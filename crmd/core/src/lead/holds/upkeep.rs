@@ -124,12 +124,8 @@ impl Cluster<'_> {
             return None;
         }
         let new = self.members.iter().filter(|(_, member)| member.is_new);
-        self.holds.widened(
-            resource,
-            Kind::Outdates,
-            self.generation,
-            new.map(|(node, _)| node),
-        )
+        self.holds
+            .widened_for_new(resource, self.generation, new.map(|(node, _)| node))
     }
 
     fn edit<'d>(&self, draft: &'d mut Draft) -> &'d mut Element {
@@ -184,7 +180,7 @@ impl Cluster<'_> {
         brought.retain(|(node, carried)| {
             let mut later = holds
                 .on(resource, Kind::Outdates)
-                .filter(|hold| hold.generation > carried.generation);
+                .filter(|hold| hold.generation > carried.generation && !hold.is_for_new_nodes());
             carried.rivals.contains(resource) || !later.any(|hold| hold.nodes.contains(node))
         });
         brought.sort_by_key(|(_, carried)| carried.version);
@@ -415,6 +411,21 @@ mod tests {
                 expected
             );
         }
+    }
+
+    #[test]
+    fn the_advice_to_give_data_up_keeps_an_empty_copy_from_being_promoted() {
+        let mut cib = awaiting_c(&configuration("", ""), 3);
+        let holds = Holds::of(&cib);
+        let new = holds.widened_for_new(&holds.promotables[0], 3, ["c".into()].iter());
+        holds::write(&mut cib, &new.unwrap());
+        let roles = [Some(Role::Replica); 3];
+        after(&cib, (3, false, true), roles, None, |cluster| {
+            let advice = format!("{:?}", cluster.concerns(&"a".into()));
+            assert_eq!(advice.matches("cibadmin --delete").count(), 1, "{advice}");
+            assert!(advice.contains("anywhere but on the newly installed c"));
+            Draft::default()
+        });
     }
 
     #[test]

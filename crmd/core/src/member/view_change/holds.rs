@@ -67,6 +67,11 @@ impl Hold {
         })
     }
 
+    /// Whether it names nodes whose copies may be empty. Unlike others of its kind, it does not show that a primary has served.
+    pub(crate) fn is_for_new_nodes(&self) -> bool {
+        self.id == id_for_new_nodes(&self.resource, self.generation)
+    }
+
     /// The constraint. One that awaits nodes applies to all, and names those only for the record.
     fn constraint(&self, role: &str) -> Element {
         let id = &self.id;
@@ -90,6 +95,10 @@ impl Hold {
             .with_attr("rsc", &self.resource)
             .with_child(all.into_iter().chain(named).fold(rule, Element::with_child))
     }
+}
+
+fn id_for_new_nodes(resource: &str, generation: u64) -> String {
+    format!("{OUTDATING}new-nodes-{resource}-{generation}")
 }
 
 /// A resource that can be promoted.
@@ -181,6 +190,28 @@ impl Holds {
         nodes: impl Iterator<Item = &'a NodeName>,
     ) -> Option<Hold> {
         let id = format!("{}{}-{generation}", kind.prefix(), resource.id);
+        self.widened_by_id(id, resource, kind, generation, nodes)
+    }
+
+    /// The same for nodes that have just joined. They have a hold of their own, so that a person can end the others and keep this one.
+    pub(crate) fn widened_for_new<'a>(
+        &self,
+        resource: &Promotable,
+        generation: u64,
+        nodes: impl Iterator<Item = &'a NodeName>,
+    ) -> Option<Hold> {
+        let id = id_for_new_nodes(&resource.id, generation);
+        self.widened_by_id(id, resource, Kind::Outdates, generation, nodes)
+    }
+
+    fn widened_by_id<'a>(
+        &self,
+        id: String,
+        resource: &Promotable,
+        kind: Kind,
+        generation: u64,
+        nodes: impl Iterator<Item = &'a NodeName>,
+    ) -> Option<Hold> {
         let mut hold = self
             .all
             .iter()

@@ -58,10 +58,9 @@ impl Carried {
             let written = now.iter().filter(|new| !before.contains(new)).cloned();
             (resource.id.clone(), deleted.chain(written).collect())
         };
-        let own_holds = holds
-            .all
-            .iter()
-            .filter(|hold| hold.kind == Kind::Outdates && !is_shared(hold.generation));
+        let own_holds = holds.all.iter().filter(|hold| {
+            hold.kind == Kind::Outdates && !is_shared(hold.generation) && !hold.is_for_new_nodes()
+        });
         Self {
             generation,
             version: evaluate::version(own),
