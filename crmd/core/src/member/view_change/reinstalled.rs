@@ -113,7 +113,7 @@ impl Facts {
             _ => "start the other members".to_owned(),
         };
         let next = format!(
-            "{first}; or give those changes up, on {me}: systole cluster takeover, then corosync-cfgtool -R"
+            "{first}; or give those changes up, on {me}: systole cluster takeover, which switches {node} off; then run corosync-cfgtool -R, and switch {node} on again"
         );
         Some(finding("quorum", node, LASTING_MS, what, next).hidden())
     }
