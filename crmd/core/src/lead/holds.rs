@@ -2,6 +2,7 @@
 
 mod advice;
 pub(super) mod failed_starts;
+pub(super) mod first_sync;
 mod upkeep;
 
 use super::{Coordinator, Lead};
@@ -25,6 +26,7 @@ use upkeep::{Cluster, Member, Role};
 impl Lead<'_> {
     /// Brings the holds up to date. The change is evaluated before any other, so it undoes nothing that a person has just done.
     pub(super) fn holds_step(&mut self) {
+        self.c.first_syncs.update(self.local);
         self.failed_starts_step();
         let facts = &self.local.facts;
         let ahead = self.ahead();
@@ -132,6 +134,11 @@ impl Coordinator {
                     .status_of(node)
                     .and_then(|status| status.attributes.get(CARRIED))
                     .map(String::as_str),
+                unsynced: roles
+                    .clone()
+                    .map(|resource| &*resource.id)
+                    .filter(|id| self.first_syncs.is_awaited(id, node))
+                    .collect(),
                 roles: roles
                     .filter_map(|resource| Some((&*resource.id, role(facts, resource, node)?)))
                     .collect(),

@@ -189,7 +189,11 @@ impl Copies<'_> {
             }
         };
         let is_heard = |primary| !self.observed.silent.contains(primary);
-        is_checked && self.role(node).is_some() && self.rests() && self.primaries().any(is_heard)
+        is_checked
+            && !self.cluster.is_unsynced(&self.resource.id, node)
+            && self.role(node).is_some()
+            && self.rests()
+            && self.primaries().any(is_heard)
     }
 
     /// The time in which every part of a replica is monitored.

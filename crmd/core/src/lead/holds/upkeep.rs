@@ -35,6 +35,8 @@ pub(super) struct Member<'a> {
     pub(super) is_new: bool,
     /// What it has brought along from other generations, in JSON.
     pub(super) carried: Option<&'a str>,
+    /// The resources whose held copies there have yet to receive the primary's data.
+    pub(super) unsynced: BTreeSet<&'a str>,
     /// Its running instances, by resource.
     pub(super) roles: BTreeMap<&'a str, Role>,
 }
@@ -114,6 +116,11 @@ impl Cluster<'_> {
 
     pub(super) fn role(&self, resource: &str, node: &NodeName) -> Option<Role> {
         self.members.get(node)?.roles.get(resource).copied()
+    }
+
+    pub(super) fn is_unsynced(&self, resource: &str, node: &NodeName) -> bool {
+        let member = self.members.get(node);
+        member.is_some_and(|member| member.unsynced.contains(resource))
     }
 
     /// While other copies are forbidden, an empty one could be the only one that is not. A reinstalled member also inherits whatever
@@ -221,15 +228,16 @@ impl Cluster<'_> {
         {
             return holds::write(self.edit(draft), &hold);
         }
+        let stays = |node: &NodeName| is_stopped(node) || self.is_unsynced(id, node);
         for hold in holds
             .on(id, Kind::Outdates)
             .filter(|hold| !super::failed_starts::owns(hold))
-            .filter(|hold| self.at_rest.contains(&**id) && !hold.nodes.iter().all(is_stopped))
+            .filter(|hold| self.at_rest.contains(&**id) && !hold.nodes.iter().all(stays))
         {
             let nodes = hold
                 .nodes
                 .iter()
-                .filter(|node| is_stopped(node))
+                .filter(|node| stays(node))
                 .cloned()
                 .collect();
             holds::write(
@@ -291,6 +299,7 @@ mod tests {
                     is_back: true,
                     is_new: false,
                     carried,
+                    unsynced: BTreeSet::new(),
                     roles,
                 },
             )
@@ -352,6 +361,22 @@ mod tests {
         assert_eq!(old(true, replica), "ab");
         assert_eq!(old(false, Some(Role::Primary)), "ab");
         assert_eq!(old(true, Some(Role::Primary)), "b");
+    }
+
+    #[test]
+    fn a_copy_stays_outdated_until_it_has_the_data() {
+        let roles = [Role::Replica, Role::Replica, Role::Primary].map(Some);
+        let cib = after(&served_alone(0), (0, false, true), roles, None, |c| {
+            let (mut members, at_rest) = (c.members.clone(), c.at_rest.clone());
+            members.get_mut("b").unwrap().unsynced.insert(DB);
+            Cluster {
+                members,
+                at_rest,
+                ..*c
+            }
+            .followed()
+        });
+        assert_eq!(named(&cib, Kind::Outdates), "b");
     }
 
     #[test]

@@ -107,6 +107,8 @@ pub(crate) struct Promotable {
     pub(crate) id: String,
     /// The ids of its primitives.
     pub(crate) primitives: Vec<String>,
+    /// The one that runs Redis, if any.
+    pub(crate) redis: Option<String>,
     /// The nodes from which it is banned for good, such as one that only votes. The bans of `crm_resource` come and go.
     pub(crate) banned: BTreeSet<NodeName>,
 }
@@ -131,6 +133,10 @@ impl Holds {
             });
             Some(Promotable {
                 id: id.to_owned(),
+                redis: resource
+                    .descendants()
+                    .find(|e| e.attr("type") == Some("redis"))
+                    .and_then(|e| Some(e.id()?.to_owned())),
                 primitives: primitives
                     .filter_map(|e| Some(e.id()?.to_owned()))
                     .collect(),
