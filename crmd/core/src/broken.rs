@@ -110,6 +110,8 @@ breakages! {
     OwnDiskIsBelieved,
     /// Members without a quorum ignore the entries that they do not know to be committed.
     PendingIsIgnored,
+    /// A Raft call reaches whichever machine has the name now. The rule is the shell's, so the simulator leaves it out itself.
+    CallsGoByName,
 }
 
 #[cfg(any(test, feature = "breakages"))]

@@ -215,6 +215,7 @@ pub enum ActualEvent {
         /// The node.
         node: NodeName,
     },
-    /// A node has given way to another generation, and reports its own changes of these keys.
+    /// A node has given way to another generation, and reports its own changes of these keys. Or a person has destroyed the only
+    /// disk that had them.
     SetAside(Vec<String>),
 }

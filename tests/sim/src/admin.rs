@@ -12,7 +12,6 @@ use crate::{
     world::World,
 };
 use crmd_core::{
-    entry::Member,
     generation::{ABSENT, STALE_DATA},
     ids::NodeName,
     request::{Request, Response},
@@ -158,7 +157,7 @@ impl World<'_> {
             return;
         }
         self.hosts.iter_mut().for_each(|h| h.purged = false);
-        let all = (0..self.universe.nodes).filter(|n| !self.universe.is_witness(*n));
+        let all = self.members().filter(|n| !self.universe.is_witness(*n));
         let awake = all.flat_map(|node| ["standby", "maintenance"].map(|name| (node, name)));
         let awake: Option<Vec<Request>> = awake
             .map(|(node, name)| self.attribute_of(node, name, false))
@@ -174,7 +173,7 @@ impl World<'_> {
             return;
         };
         self.repairs_due = false;
-        for node in 0..self.universe.nodes {
+        for node in Vec::from_iter(self.members()) {
             let is_lost = self.hosts[node].lost.is_some();
             let name = &self.hosts[node].name;
             if is_lost && (unsure || awaited.contains(name) || self.has_detached(name)) {
@@ -476,17 +475,12 @@ impl World<'_> {
         if let Some(Step::Restore(_)) = self.steps.front() {
             self.tell(ActualEvent::Overwritten);
         }
+        if let Response::Joined { member, .. } = response
+            && let Some(Step::AskBeside(node, Request::Join { key, .. })) = self.steps.front()
+        {
+            self.take_identity(*node, member.clone(), key.clone());
+        }
         self.step_over();
-        if let Response::Joined { member, .. } = response {
-            self.joined(member);
-        }
-    }
-
-    /// Gives the prepared machine its identity.
-    fn joined(&mut self, member: &Member) {
-        if let Some(node) = self.index(&member.node) {
-            self.hosts[node].member = member.clone();
-        }
     }
 
     fn by_hand(&mut self, deed: Deed) {

@@ -75,6 +75,8 @@ pub enum Twist {
     Ignored,
     /// The fence device does not switch power: it guards storage, writes a message, or waits for a crash, behind a heuristic.
     OtherDevices,
+    /// An administrator joins, removes and reinstalls machines, renews keys and restores disks, while others are away or cut off.
+    Administrator,
 }
 
 impl Twist {
@@ -98,6 +100,7 @@ impl Twist {
         Self::HungDisk,
         Self::Ignored,
         Self::OtherDevices,
+        Self::Administrator,
     ];
 
     /// Returns the course in which it happens, or `None` if in all.
@@ -111,6 +114,7 @@ impl Twist {
             Self::Miswired | Self::SlowMachines | Self::LastVoters | Self::HungDisk => {
                 Some(Course::Storm)
             }
+            Self::Administrator => Some(Course::Storm),
             Self::Ignored => Some(Course::Unfenced),
             Self::CutStarts | Self::Parted | Self::Twice | Self::Disabled => Some(Course::Unfenced),
         }
@@ -179,6 +183,8 @@ pub struct Wish {
     pub hours: Option<u64>,
     /// What is special about them. It determines the course, too.
     pub twist: Option<Twist>,
+    /// The value of `last-man-standing`.
+    pub last_man_standing: Option<bool>,
 }
 
 /// Everything about a universe that is determined before it begins.
@@ -188,7 +194,9 @@ pub(crate) struct Universe {
     pub course: Course,
     /// What is special about it.
     pub twist: Twist,
-    /// Number of nodes.
+    /// Whether a script says what happens.
+    pub is_scripted: bool,
+    /// Number of nodes at the start.
     pub nodes: usize,
     /// Whether the last of three nodes is a witness, which only votes.
     pub witness: bool,
@@ -275,6 +283,7 @@ impl Universe {
             Twist::HungDisk | Twist::Ignored if usual > 3 => 2,
             Twist::Halves if usual < 6 && usual != 2 => 4,
             Twist::Halves => 6,
+            Twist::Administrator if usual > 4 => special.range(2, 5) as usize,
             _ => usual,
         };
         let nodes = wish.nodes.unwrap_or(usual);
@@ -302,7 +311,7 @@ impl Universe {
             _ if matches!(twist, Twist::SlowFencing | Twist::Halves | Twist::Miswired) => {
                 Device::Sure
             }
-            _ if twist == Twist::HungDisk => Device::Sure,
+            _ if matches!(twist, Twist::HungDisk | Twist::Administrator) => Device::Sure,
             (_, 0..45) if twist == Twist::OtherDevices => Device::Storage,
             (_, 45..85) if twist == Twist::OtherDevices => Device::Message,
             _ if twist == Twist::OtherDevices => Device::Evidence,
@@ -328,10 +337,10 @@ impl Universe {
             _ => number,
         };
         let minute_ms = rng.range(60_000, 75_000)
-            + if twist == Twist::LastVoters {
-                30_000
-            } else {
-                0
+            + match twist {
+                Twist::LastVoters => 30_000,
+                Twist::Administrator => 90_000,
+                _ => 0,
             };
         let hours = wish.hours.unwrap_or(0);
         let resources = rng.range(3, 5) as usize;
@@ -345,18 +354,26 @@ impl Universe {
         } else {
             no_quorum_policy
         };
+        let is_majority_usual = !matches!(twist, Twist::LastVoters | Twist::Halves)
+            && !seed.is_multiple_of(7)
+            && seed / 8 % 2 == 1;
+        let plain_majority = wish
+            .last_man_standing
+            .map_or(is_majority_usual, |is_on| !is_on);
         Self {
+            is_scripted: false,
             course,
             twist,
             nodes,
             witness: nodes == 3
                 && seed % 5 == 2
                 && matches!(course, Course::Storm | Course::Lasting),
-            continues: matches!(twist, Twist::LastVoters | Twist::HungDisk | Twist::Ignored)
+            continues: matches!(
+                twist,
+                Twist::LastVoters | Twist::HungDisk | Twist::Ignored | Twist::Administrator
+            ) || plain_majority
                 || !seed.is_multiple_of(7),
-            plain_majority: !matches!(twist, Twist::LastVoters | Twist::Halves)
-                && !seed.is_multiple_of(7)
-                && seed / 8 % 2 == 1,
+            plain_majority,
             follows_tolerance: twist == Twist::Stalls || seed % 3 == 1,
             resources: if is_large {
                 special.range(10, 30) as usize
@@ -403,6 +420,11 @@ impl Universe {
     /// Returns whether this machine only votes and runs nothing.
     pub(crate) fn is_witness(&self, node: usize) -> bool {
         self.witness && node + 1 == self.nodes
+    }
+
+    /// Returns whether an administrator works on the members. There is then a spare machine after the others.
+    pub(crate) fn has_chores(&self) -> bool {
+        self.is_scripted || self.twist == Twist::Administrator
     }
 
     /// Returns whether the cluster may fence at all.

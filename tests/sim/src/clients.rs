@@ -49,8 +49,8 @@ pub(crate) enum Purpose {
     Agent,
     /// An agent names the current copies of its database in the configuration.
     Record,
-    /// A step of a script.
-    Script,
+    /// The administrator waits for it.
+    Call,
 }
 
 impl World<'_> {
@@ -182,7 +182,11 @@ impl World<'_> {
     /// Returns the id of the `<node>` entry of a node, if there is one.
     pub(crate) fn entry_of(&self, node: usize) -> Option<String> {
         let name = &self.hosts[node].name;
-        let daemon = self.hosts.iter().find_map(|h| h.daemon.as_ref())?;
+        // A node that was away may still have the entry of a machine that has been replaced.
+        let id = self.hosts[node].member.raft_id;
+        let mut daemons = self.hosts.iter().filter_map(|h| h.daemon.as_ref());
+        let daemon = daemons
+            .find(|d| !self.universe.has_chores() || d.core.replicated().name_of(id).is_some())?;
         let document = daemon.core.configuration();
         let nodes = document.child("configuration")?.child("nodes")?;
         let mut entries = nodes.children();
@@ -344,7 +348,7 @@ impl World<'_> {
                 self.tell(ActualEvent::Acknowledged { write })
             }
             Purpose::Write(write) if certain => self.tell(ActualEvent::Refused { write }),
-            Purpose::Script => self.is_granted = kind.is_none(),
+            Purpose::Call => self.answer = Some(response.clone()),
             Purpose::Step if kind.is_none() => self.step_done(asked.asked_ms, response),
             // A node that was given up is no longer a member.
             Purpose::Step if self.given_up > 0 && kind == Some(RefusalKind::NotFound) => {

@@ -103,7 +103,7 @@ impl World<'_> {
         replica.reached.clone_from(&reached);
         self.replicate(node, resource, &reached);
         let mut members = self.side_of(node);
-        members.retain(|n| self.hosts[*n].daemon.is_some());
+        members.retain(|n| self.hosts[*n].daemon.is_some() && self.hosts[*n].is_member());
         // A primary that has just been cut off serves for a moment under any cluster manager.
         let voters = self.hosts[node].log().config().1;
         let decides =
@@ -112,7 +112,7 @@ impl World<'_> {
             resource: resource.to_owned(),
             write,
             is_guarded: keeping == Keeping::Records
-                || decides && 2 * members.len() < self.universe.nodes,
+                || decides && 2 * members.len() < self.members().count(),
         });
     }
 

@@ -304,21 +304,8 @@ impl World<'_> {
     }
 
     fn token_and_join(&mut self, node: usize) -> [Step; 2] {
-        let digest = format!("token-{}", self.fresh());
-        let old = &self.hosts[node].member;
-        let join = Request::Join {
-            digest: digest.clone(),
-            node: old.node.clone(),
-            addresses: old.addresses.clone(),
-            ports: old.ports,
-            key: format!("key-{digest}"),
-            witness: false,
-        };
-        let token = Request::MakeToken {
-            digest,
-            valid_s: 3_600,
-        };
-        [token, join].map(|request| Step::AskBeside(node, request))
+        let (_, requests) = self.join_requests(node);
+        requests.map(|request| Step::AskBeside(node, request))
     }
 
     /// Boots a copy of a machine next to it for a while.

@@ -2,6 +2,7 @@
 
 use crate::{
     actual_events::ActualEvent,
+    certificates::CATCH_UP_MS,
     character::Course,
     host::Host,
     raft::{Output, Payload},
@@ -76,6 +77,9 @@ impl World<'_> {
             daemon
                 .raft
                 .allow_elections(daemon.core.may_stand_for_election());
+            let since_ms = daemon.keeps_up_since_ms.unwrap_or(self.now);
+            daemon.keeps_up_since_ms = daemon.core.keeps_up().then_some(since_ms);
+            host.is_restored &= since_ms + CATCH_UP_MS > self.now;
         }
     }
 
@@ -149,6 +153,7 @@ impl World<'_> {
         match command {
             Command::Send { .. } if mute => {}
             Command::Send { to, message } => match self.index(&to) {
+                Some(to) if to != node && !self.has_link(node, to) => {}
                 Some(to) if to != node => self.post(node, to, Parcel::Core(message)),
                 Some(_) => {
                     let from = to;
@@ -226,6 +231,7 @@ impl World<'_> {
             Command::Exit { .. } => {
                 let member = daemon.core.replicated().members.get(&host.name);
                 let over = member.is_some_and(|m| host.life.number <= m.ended);
+                daemon.raft.flush();
                 self.end_daemon(node, false);
                 if over {
                     self.power_off(node, "restarted, because its log requires it");
@@ -308,16 +314,9 @@ impl World<'_> {
     }
 
     fn raft_output(&mut self, node: usize, output: Output) {
-        let name = |w: &Self, id: u64| Some(w.hosts[w.in_log(id)?].name.clone());
+        let name = |w: &Self, id: u64| Some(w.hosts[w.named_for(node, id)?].name.clone());
         let inputs = match output {
-            Output::Send(to, wire) => {
-                let me = self.hosts[node].member.raft_id;
-                // The log of a copy is not modelled, only its heartbeats and the core's other messages.
-                if let Some(to) = self.in_log(to).filter(|_| !self.hosts[node].copy) {
-                    self.post(node, to, Parcel::Raft(me, wire));
-                }
-                return;
-            }
+            Output::Send(to, wire) => return self.post_raft(node, to, wire),
             // Not when it asks: a node with an old log may, and the rest of its half then refuses the vote.
             Output::ForcedOut(down) => return self.look_at(&down),
             Output::Leader(term, leader) => {

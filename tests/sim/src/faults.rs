@@ -409,7 +409,7 @@ impl World<'_> {
                 self.set_cut(from, to, false);
             }
         }
-        for node in 0..self.universe.nodes {
+        for node in 0..self.hosts.len() {
             self.hosts[node].planned_crash = None;
             self.hosts[node].dozes_ms = None;
             self.hosts[node].forgets_ms = None;

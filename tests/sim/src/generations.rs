@@ -142,7 +142,8 @@ impl World<'_> {
     pub(crate) fn adopt_log(&mut self, node: usize, from: &str, term: Term) {
         let source = self
             .index(from)
-            .filter(|from| self.hears(node, *from) && !self.hosts[*from].deaf);
+            .filter(|from| self.hears(node, *from) && !self.hosts[*from].deaf)
+            .filter(|from| self.accept_each_other(node, *from));
         let Some(mut copy) = source
             .map(|from| self.hosts[from].log().clone())
             .filter(|log| log.term == term)
@@ -196,7 +197,7 @@ impl World<'_> {
         else {
             return;
         };
-        for node in 0..self.universe.nodes {
+        for node in Vec::from_iter(self.members()) {
             if self.hosts[node].lost.is_some()
                 && generation::is_foreign(self.hosts[node].log().term, winner.term)
             {
@@ -215,7 +216,7 @@ impl World<'_> {
         concerns.filter_map(|c| self.index(&c.node)).collect()
     }
 
-    /// Lets the administrator lift the holds that the status shows for machines that are lost for good.
+    /// Lets the administrator lift the holds that the status shows for machines that are lost for good, or whose records are.
     pub(crate) fn allow_promotions(&mut self) {
         if !self.healed || !self.steps.is_empty() {
             return;
@@ -225,7 +226,7 @@ impl World<'_> {
         let mut concerns: Vec<Concern> = views.flat_map(|view| view.concerns).collect();
         let is_lost = |node: &str| {
             self.index(node)
-                .is_some_and(|n| self.hosts[n].lost.is_some())
+                .is_some_and(|n| self.hosts[n].lost.is_some() || self.hosts[n].has_lost_records)
         };
         concerns.retain(|c| is_lost(&c.node) || c.next.contains("is no longer a member"));
         for id in offered_lifts(&concerns) {
@@ -251,11 +252,16 @@ impl World<'_> {
             .side_of(by)
             .into_iter()
             .filter(|n| self.hosts[*n].daemon.is_some());
-        let side = side.filter(|n| *self.hosts[*n].name != *order.target);
+        let side = side
+            .filter(|n| *self.hosts[*n].name != *order.target && self.accept_each_other(by, *n));
         let newest = side.max_by_key(|n| self.hosts[*n].log().last());
+        // After a boot, a node may not have applied the end of its log.
+        let is_in_log = |node: usize| {
+            scheduler::Options::of(&self.hosts[node].log().state().cib, 0).maintenance
+        };
         if order.intent.contains("-absent-")
             && order.action != "on"
-            && newest.is_some_and(|node| self.is_in_maintenance(node))
+            && newest.is_some_and(|node| self.is_in_maintenance(node) || is_in_log(node))
         {
             self.tell(ActualEvent::FencedInMaintenance(order.target.clone()));
         }

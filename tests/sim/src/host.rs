@@ -2,6 +2,8 @@
 
 use crate::{
     agents::{Activity, Exec, Service},
+    certificates::Credentials,
+    chores::Image,
     copies::Replica,
     raft::{Raft, Store},
     world::Event,
@@ -14,7 +16,10 @@ use crmd_core::{
     input::Input,
     journal::JournalRecord,
 };
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    sync::Arc,
+};
 
 /// What responds on the machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,6 +43,21 @@ pub(crate) enum Lost {
     Daemonless,
 }
 
+/// What the administrator has been told about a machine's membership.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Standing {
+    /// It has never tried to join.
+    Spare,
+    /// It has founded the cluster, or joined it.
+    Member,
+    /// Its disk is empty, and its join has failed.
+    Wiped,
+    /// Its removal has got no clear answer.
+    PerhapsRemoved,
+    /// It has been removed, and still has its disk.
+    Removed,
+}
+
 /// A machine.
 #[derive(Clone, Debug)]
 pub(crate) struct Host {
@@ -45,6 +65,18 @@ pub(crate) struct Host {
     pub name: NodeName,
     /// Its identity as a cluster member.
     pub member: Member,
+    /// The Raft ids that its name has had before.
+    pub former_ids: Vec<RaftId>,
+    /// Its key.
+    pub credentials: Credentials,
+    /// Whether it is a member.
+    pub standing: Standing,
+    /// A copy of its disk.
+    pub image: Option<Arc<Image>>,
+    /// Whether its disk was rolled back, and it has had no quorum since.
+    pub is_restored: bool,
+    /// Whether its disk was ever wiped, rolled back or removed, so that it cannot bring the record that a hold waits for.
+    pub has_lost_records: bool,
     /// Whether it is a copy of another machine, booted next to it.
     pub copy: bool,
     /// Whether it has power and a kernel that answers.
@@ -145,6 +177,12 @@ pub(crate) struct Daemon {
     pub since_snapshot: u64,
     /// For each peer, the run of its daemon that this one is connected to, or `None` if the peer has closed the connection.
     pub connected: Vec<Option<u64>>,
+    /// For each peer, the run of its daemon that has last greeted this one.
+    pub greeted: Vec<Option<u64>>,
+    /// For each Raft id that has called, its machine and the id that it meant. The answer returns over that connection.
+    pub callers: BTreeMap<RaftId, (usize, RaftId)>,
+    /// Since when it has had a quorum.
+    pub keeps_up_since_ms: Option<u64>,
 }
 
 impl Host {
@@ -153,6 +191,12 @@ impl Host {
         Self {
             name: member.node.clone(),
             member,
+            former_ids: Vec::new(),
+            credentials: Credentials::default(),
+            standing: Standing::Member,
+            image: None,
+            is_restored: false,
+            has_lost_records: false,
             copy: false,
             power: Power::Off,
             supervised: false,
@@ -249,8 +293,18 @@ impl Host {
         self.daemon.as_ref().map_or(&self.store, |d| d.raft.store())
     }
 
+    /// Returns whether the administrator takes it for a member.
+    pub(crate) fn is_member(&self) -> bool {
+        matches!(self.standing, Standing::Member | Standing::PerhapsRemoved) && !self.copy
+    }
+
+    /// Returns whether it has a key and an id, without which no daemon starts.
+    pub(crate) fn has_identity(&self) -> bool {
+        !matches!(self.standing, Standing::Spare | Standing::Wiped)
+    }
+
     /// Returns whether the cluster can rely on this machine after all repairs.
     pub(crate) fn serves(&self) -> bool {
-        self.lost.is_none() && !self.away && !self.copy
+        self.lost.is_none() && !self.away && self.is_member()
     }
 }

@@ -2,7 +2,7 @@
 //! ignored, but resources that run there are not.
 
 use crate::{
-    host::Host,
+    host::{Host, Standing},
     wanted::{Kind, Resource},
     world::World,
 };
@@ -19,6 +19,9 @@ impl World<'_> {
         }
         if self.now <= self.acts_until_ms {
             return Some("a fence device has not yet carried out an order".to_owned());
+        }
+        if let Some(host) = self.hosts.iter().find(|h| h.standing == Standing::Wiped) {
+            return Some(format!("{} cannot join", host.name));
         }
         self.daemon_lacks()
             .or_else(|| self.coordinator_lacks(idle))
@@ -94,7 +97,7 @@ impl World<'_> {
                 member.node, member.state
             ));
         }
-        let nodes = self.universe.nodes;
+        let nodes = self.members().count();
         if !(nodes - self.given_up..=nodes).contains(&leader.members.len()) {
             return Some(format!(
                 "{coordinator} knows {} members",

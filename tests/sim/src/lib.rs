@@ -7,8 +7,10 @@
 pub mod actual_events;
 mod admin;
 mod agents;
+mod certificates;
 mod character;
 pub mod checkers;
+mod chores;
 mod clients;
 mod clock_steps;
 pub mod configuration;
@@ -22,6 +24,7 @@ mod host;
 mod idle;
 mod network;
 mod odd_text;
+mod omissions;
 mod power;
 mod raft;
 mod real_devices;
@@ -37,6 +40,7 @@ mod wires;
 mod world;
 
 pub use character::{Course, Twist, Wish};
+pub use omissions::omit;
 pub use run::{Manner, Outcome, run};
 pub use trace::Keep;
 pub use world::{Schedule, Statistics};

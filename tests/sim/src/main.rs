@@ -42,6 +42,7 @@ sim: clusters of crmd's core under seeded faults
   --nodes N                number of nodes, 2 to 9 (default: from the seed, mostly three)
   --course NAME            what happens: Storm, Days, Lasting or Unfenced (default: from the seed)
   --twist NAME             what is special about it: see Twist in tests/sim/src/character.rs (default: from the seed)
+  --last-man-standing BOOL the value of that option (default: from the seed; true for scripts)
   --hours N                simulated hours of each run (default: a minute or two)
   --jobs N                 number of threads (default: one per core)
   --trace                  print everything that happens (one seed)
@@ -53,9 +54,11 @@ sim: clusters of crmd's core under seeded faults
   --script TEXT            play a script, or the one in this file (language: tests/sim/src/scripts/steps.rs)
   --enumerate DEPTH        play every script of up to so many steps, for --nodes (default 3)
   --sample DEPTH           play a random script of so many steps for each seed
-  --witness                with these two: add a witness
-  --majority               with these two: last-man-standing=false
-  --verbs WORD,WORD        with these two: use only the steps that begin so";
+  --seconds N              end the enumeration after this time
+  --omit NAME              leave a rule out (names: Omission in crmd/core/src/broken.rs)
+  --witness                with --enumerate or --sample: add a witness
+  --majority               the same as --last-man-standing false
+  --verbs WORD,WORD        with --enumerate or --sample: use only the steps that begin so";
 
 /// Command-line options.
 struct Options {
@@ -72,12 +75,14 @@ struct Options {
     /// The depth of a search for scripts, and whether it only samples them.
     search: Option<(usize, bool)>,
     witness: bool,
-    plain_majority: bool,
+    limit_s: Option<u64>,
+    omitted: Option<Omission>,
     verbs: Vec<String>,
 }
 
 impl Options {
     fn run(&self, seed: u64, keep: Keep) -> Outcome {
+        sim::omit(self.omitted);
         let manner = Manner {
             wish: self.wish,
             keep,
@@ -112,6 +117,7 @@ fn main() -> ExitCode {
     };
     // A panic in a core is reported by the harness with its seed.
     std::panic::set_hook(Box::new(|_| {}));
+    sim::omit(options.omitted);
     if let Some(text) = &options.script {
         let keep = if options.trace {
             Keep::Print
@@ -126,14 +132,14 @@ fn main() -> ExitCode {
             size: Size {
                 nodes,
                 witness,
-                plain_majority: options.plain_majority,
+                plain_majority: options.wish.last_man_standing == Some(false),
             },
             depth,
             verbs: options.verbs,
             jobs: options.jobs,
         };
         let seeds = options.seed..options.seed.saturating_add(options.runs);
-        return scripted::many(&search, samples.then(|| seeds.collect()));
+        return scripted::many(&search, samples.then(|| seeds.collect()), options.limit_s);
     }
     if options.trace {
         return one(&options);
@@ -158,7 +164,8 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Options, String>
         script: None,
         search: None,
         witness: false,
-        plain_majority: false,
+        limit_s: None,
+        omitted: None,
         verbs: Vec::new(),
     };
     while let Some(argument) = arguments.next() {
@@ -180,13 +187,18 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Options, String>
                 ));
             }
             "--witness" => options.witness = true,
-            "--majority" => options.plain_majority = true,
+            "--majority" => options.wish.last_man_standing = Some(false),
+            "--last-man-standing" => {
+                options.wish.last_man_standing = Some(named(&[true, false], &value()?)?)
+            }
+            "--seconds" => options.limit_s = Some(number(&argument, &value()?)?),
             "--verbs" => options.verbs = value()?.split(',').map(str::to_owned).collect(),
             "--trace" => options.trace = true,
             "--keep-going" => options.keep_going = true,
-            "--mutations" | "--break" if !cfg!(feature = "breakages") => {
+            "--mutations" | "--break" | "--omit" if !cfg!(feature = "breakages") => {
                 return Err(format!("{argument}: {}", sim::NOT_BREAKABLE));
             }
+            "--omit" => options.omitted = Some(named(Omission::ALL, &value()?)?),
             "--mutations" => options.mutations = true,
             "--break" => options.broken = Some(named(Breakage::ALL, &value()?)?),
             _ => return Err(format!("{argument}: unknown option")),
@@ -346,6 +358,9 @@ impl Tally {
         all.failovers += one.failovers;
         all.interventions += one.interventions;
         all.simulated_ms += one.simulated_ms;
+        for (verb, count) in &one.chores {
+            *all.chores.entry(verb).or_default() += count;
+        }
         all.inputs += one.inputs;
         all.schedules += one.schedules;
         all.without_quorum += one.without_quorum;
@@ -366,6 +381,13 @@ impl Tally {
             all.inputs,
             all.schedules,
         );
+        if !all.chores.is_empty() {
+            let each = all
+                .chores
+                .iter()
+                .map(|(verb, count)| format!("{verb} {count}"));
+            println!("completed chores: {}", Vec::from_iter(each).join(", "));
+        }
         if all.without_quorum > 0 {
             println!(
                 "{} permanently lost their quorum and need an administrator; only checked for harm",
@@ -405,11 +427,13 @@ fn report(options: &Options, outcome: &Outcome) {
         course,
         hours,
         twist,
+        last_man_standing,
     } = options.wish;
     let wished = [
         nodes.map(|n| format!(" --nodes {n}")),
         course.map(|c| format!(" --course {c:?}")),
         hours.map(|h| format!(" --hours {h}")),
+        last_man_standing.map(|is| format!(" --last-man-standing {is}")),
         twist.map(|t| format!(" --twist {t:?}")),
     ];
     let wished: String = wished.into_iter().flatten().collect();

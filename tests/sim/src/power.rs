@@ -13,12 +13,12 @@ use crmd_core::{
     agents::{AgentName, Declared},
     input::Input,
 };
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 impl World<'_> {
     /// Switches a machine on. Its kernel responds after a while.
     pub(crate) fn boot_soon(&mut self, node: usize) {
-        if self.hosts[node].lost == Some(Lost::Dead) {
+        if self.hosts[node].lost == Some(Lost::Dead) || !self.hosts[node].has_identity() {
             return;
         }
         let boot = self.fresh();
@@ -62,6 +62,7 @@ impl World<'_> {
         let of = &self.hosts[node];
         let mut copy = Host::new(of.member.clone(), of.store.clone());
         copy.copy = true;
+        copy.credentials = of.credentials.clone();
         copy.life = of.life.clone();
         copy.wall_ahead_s = of.wall_ahead_s;
         if let Some(daemon) = &of.daemon {
@@ -125,6 +126,9 @@ impl World<'_> {
             ticks: (0, 0),
             since_snapshot: 0,
             connected: vec![Some(0); places],
+            greeted: vec![None; places],
+            callers: BTreeMap::new(),
+            keeps_up_since_ms: None,
         });
         (host.heard_ms, host.woke_ms) = (now, now);
         let (incarnation, life) = (host.incarnation, host.life.number);

@@ -148,14 +148,22 @@ impl World<'_> {
         if self.universe.course == Course::Storm && self.rng.chance(600) {
             self.pause_fencing();
         }
-        self.pass(lasts_ms / 2);
+        let pass = match self.universe.has_chores() {
+            true => Self::administer,
+            false => Self::pass,
+        };
+        pass(self, lasts_ms / 2);
         self.measure();
-        self.pass(lasts_ms / 2);
+        pass(self, lasts_ms / 2);
         if self.defects.is_beyond_help {
             return 0;
         }
         self.clients = false;
         self.heal();
+        if self.universe.has_chores() {
+            self.bring_up_members();
+            self.complete_chores();
+        }
         self.tell(ActualEvent::Healed);
         self.repairs_due = true;
         let healed_ms = self.now;
@@ -212,7 +220,7 @@ impl World<'_> {
     /// removed earlier because they were down; then fewer losses are enough. An even number of voters is no excuse unless the
     /// devices can prove nodes off, because one of them should not vote.
     fn has_lost_its_quorum(&self) -> bool {
-        if self.given_up > 0 || self.goes_on_alone() {
+        if self.given_up > 0 || self.universe.has_chores() || self.goes_on_alone() {
             return false;
         }
         let lost = self.hosts.iter().filter(|h| h.lost.is_some()).count();
@@ -302,8 +310,21 @@ impl World<'_> {
         can_fence && members.any(|host| is_half(host) && are_two(host))
     }
 
+    /// Runs until the next regular look. Returns false after a violation.
+    pub(crate) fn tick(&mut self) -> bool {
+        while self.violation.is_none() {
+            match self.next_event() {
+                Some(Event::Look) | None => break,
+                Some(event) => self.happen(event),
+            }
+        }
+        self.after(STEP_EVERY_MS, Event::Look);
+        self.tend_copies();
+        self.violation.is_none()
+    }
+
     /// Lets this much time pass.
-    fn pass(&mut self, for_ms: u64) {
+    pub(crate) fn pass(&mut self, for_ms: u64) {
         let end_ms = self.now + for_ms;
         while self.now < end_ms && self.violation.is_none() {
             self.step();

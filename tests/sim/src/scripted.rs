@@ -31,21 +31,18 @@ pub(crate) fn one(text: &str, keep: Keep) -> ExitCode {
 }
 
 /// Returns what the first script of the collection says that fails without a rule of the core.
-#[cfg_attr(not(feature = "breakages"), expect(unused_variables))]
 pub(crate) fn noticing(omission: Omission) -> Option<String> {
-    #[cfg(feature = "breakages")]
-    crmd_core::broken::omit(Some(omission));
+    sim::omit(Some(omission));
     let played = scripts::play_collection(&scheduler::schedule);
-    #[cfg(feature = "breakages")]
-    crmd_core::broken::omit(None);
+    sim::omit(None);
     played.ok()?.into_iter().find_map(|(file, violation)| {
         let (name, violation) = (file.file_name()?.display(), violation?);
         Some(format!("{name}: {}: {}", violation.checker, violation.saw))
     })
 }
 
-/// Plays all scripts of a search, or one for each seed.
-pub(crate) fn many(search: &Search, seeds: Option<Vec<u64>>) -> ExitCode {
+/// Plays all scripts of a search, or one for each seed. An enumeration ends after `limit_s`.
+pub(crate) fn many(search: &Search, seeds: Option<Vec<u64>>, limit_s: Option<u64>) -> ExitCode {
     let (begun, mut shown) = (Instant::now(), 0);
     let mut report = |depth: usize, found: &Findings| {
         for (script, violation) in &found.failures[shown..] {
@@ -55,16 +52,18 @@ pub(crate) fn many(search: &Search, seeds: Option<Vec<u64>>) -> ExitCode {
             );
         }
         shown = found.failures.len();
+        let part = if found.is_cut_short { ", in part" } else { "" };
         println!(
-            "depth {depth}: {} steps and {} scripts in {} s; {} interventions after the repairs",
+            "depth {depth}{part}: {} steps and {} scripts in {} s; {} interventions after the repairs",
             found.steps,
             found.scripts,
             begun.elapsed().as_secs(),
             found.interventions
         );
     };
+    let is_over = || limit_s.is_some_and(|s| begun.elapsed().as_secs() >= s);
     let found = match seeds {
-        None => scripts::enumerate(search, &scheduler::schedule, report),
+        None => scripts::enumerate(search, &scheduler::schedule, is_over, report),
         Some(seeds) => {
             let found = scripts::sample(search, &seeds, &scheduler::schedule);
             report(search.depth, &found);

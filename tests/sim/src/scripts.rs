@@ -7,6 +7,7 @@ mod advice;
 mod enumeration;
 mod likeness;
 mod play;
+mod promises;
 mod steps;
 
 pub use enumeration::{Findings, Search, enumerate, sample};

@@ -2,13 +2,18 @@
 
 use crate::{
     actual_events::ActualEvent,
+    certificates::Verdict,
     host::Power,
     network::Lane,
+    omissions::omitted,
+    raft::Wire,
     world::{Event, Parcel, World},
 };
 use crmd_core::{
+    broken::Omission,
+    ids::RaftId,
     input::{HostFinding, Input},
-    message::{Message, OrderKind},
+    message::{Message, OrderKind, PeerIdentity},
 };
 
 /// For how long after a device's "off" the core still expects messages of the target: two heartbeats.
@@ -28,6 +33,37 @@ pub(crate) struct Way {
 }
 
 impl World<'_> {
+    /// Sends a message of Raft. A call goes to the machine with the member's name, if that has the id which is meant (safety.md, 17).
+    pub(crate) fn post_raft(&mut self, from: usize, id: RaftId, wire: Wire) {
+        let host = &self.hosts[from];
+        // The log of a copy is not modelled, only its heartbeats and the core's other messages.
+        let Some(daemon) = host.daemon.as_ref().filter(|_| !host.copy) else {
+            return;
+        };
+        let is_meant = |to: &usize| {
+            self.hosts[*to].member.raft_id == id || omitted() == Some(Omission::CallsGoByName)
+        };
+        let route = match wire.is_answer() {
+            true => daemon.callers.get(&id).copied(),
+            false => self
+                .named_for(from, id)
+                .filter(is_meant)
+                .zip(Some(host.member.raft_id)),
+        };
+        if let Some((to, own)) = route.filter(|(to, _)| *to != from) {
+            self.post(from, to, Parcel::Raft([own, id], wire));
+        }
+    }
+
+    /// Returns whether a daemon keeps a link to a machine, as it does to the members that its core names.
+    pub(crate) fn has_link(&self, from: usize, to: usize) -> bool {
+        let (daemon, name) = (self.hosts[from].daemon.as_ref(), &self.hosts[to].name);
+        daemon.is_some_and(|d| {
+            d.core.replicated().members.contains_key(name)
+                || d.core.members().iter().any(|member| member.node == *name)
+        })
+    }
+
     /// Sends a message to a peer, over the connection to its running daemon.
     pub(crate) fn post(&mut self, from: usize, to: usize, parcel: Parcel) {
         if let Parcel::Core(Message::OrderTaken { term, .. }) = &parcel {
@@ -57,7 +93,39 @@ impl World<'_> {
             Parcel::Core(_) => Lane::Deliver,
             Parcel::Raft(..) => Lane::Raft,
         };
-        self.transmit(from, to, lane, parcel);
+        match (self.verdict(from, to), self.verdict(to, from)) {
+            (Verdict::Accepted, Verdict::Accepted) => self.transmit(from, to, lane, parcel),
+            (Verdict::Accepted, Verdict::Former) if lane == Lane::Beats => self.disown(from, to),
+            _ => {}
+        }
+    }
+
+    /// Tells a node that a peer has refused its greeting.
+    fn disown(&mut self, node: usize, peer: usize) {
+        if let Some(epoch) = self.hosts[node].epoch().filter(|_| self.hears(node, peer)) {
+            let by = self.hosts[peer].name.clone();
+            let input = Input::Disowned { by };
+            self.after(1, Event::ForDaemon { node, epoch, input });
+        }
+    }
+
+    /// Passes on the greeting with which a daemon begins its first connection to a node.
+    fn greet(&mut self, from: usize, to: usize) {
+        let (epoch, daemon) = (self.hosts[from].epoch(), self.hosts[to].daemon.as_mut());
+        let Some(daemon) = daemon.filter(|d| epoch.is_some() && d.greeted[from] != epoch) else {
+            return;
+        };
+        daemon.greeted[from] = epoch;
+        let host = &self.hosts[from];
+        let input = Input::Greeted {
+            from: host.name.clone(),
+            daemon: PeerIdentity {
+                life: host.life.clone(),
+                incarnation: host.incarnation,
+            },
+            member: Some(host.member.clone()),
+        };
+        self.input(to, input);
     }
 
     fn transmit(&mut self, from: usize, to: usize, lane: Lane, parcel: Parcel) {
@@ -181,19 +249,25 @@ impl World<'_> {
             self.hosts[to].backlog.push(waits);
             return;
         }
+        if self.universe.has_chores() {
+            self.greet(from, to);
+        }
         match parcel {
             Parcel::Core(message) => {
                 self.hosts[to].heard_ms = self.hosts[to].heard_ms.max(way.sent_ms);
                 let from = self.hosts[from].name.clone();
                 self.input(to, Input::Received { from, message });
             }
-            Parcel::Raft(id, wire) => {
+            Parcel::Raft([id, meant], wire) => {
                 let now = self.now;
                 if let Some(daemon) = self.hosts[to]
                     .daemon
                     .as_mut()
                     .filter(|d| d.admits(id, &wire))
                 {
+                    if !wire.is_answer() {
+                        daemon.callers.insert(id, (from, meant));
+                    }
                     daemon.raft.receive(now, id, wire);
                 }
                 self.pump(to);

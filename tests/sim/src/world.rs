@@ -9,7 +9,7 @@ use crate::{
     faults::Undo,
     fencing::{Meddling, Shot},
     generations::Outage,
-    host::Host,
+    host::{Host, Standing},
     network::Network,
     raft::{Config, Store, Wire},
     real_devices::Defects,
@@ -26,6 +26,7 @@ use crmd_core::{
     input::{ClientId, Input},
     level::Level,
     message::Message,
+    request::Response,
 };
 use scheduler::Decision;
 use std::collections::{BTreeMap, VecDeque};
@@ -38,8 +39,8 @@ pub type Schedule<'a> = &'a (dyn Fn(&Element, i64) -> Decision + Sync);
 pub(crate) enum Parcel {
     /// Between two cores.
     Core(Message),
-    /// Between two Rafts, with the sender.
-    Raft(RaftId, Wire),
+    /// Between two Rafts, with the ids of the sender and of the receiver that it means.
+    Raft([RaftId; 2], Wire),
 }
 
 /// A future event.
@@ -232,6 +233,8 @@ pub struct Statistics {
     pub interventions: u64,
     /// Number of starts of a resource on another node than the last time.
     pub failovers: u64,
+    /// Number of completed chores of each kind.
+    pub chores: BTreeMap<&'static str, u64>,
     /// Simulated time.
     pub simulated_ms: u64,
     /// Time from the repairs until the cluster was at rest.
@@ -268,8 +271,8 @@ pub(crate) struct World<'a> {
     pub(crate) asked: BTreeMap<ClientId, Asked>,
     /// Whether fence devices take long, and then hit whatever is running.
     pub(crate) is_device_slow: bool,
-    /// Whether the last request of a script was carried out.
-    pub(crate) is_granted: bool,
+    /// The answer to the last request that the administrator has waited for.
+    pub(crate) answer: Option<Response>,
     /// The remaining steps of the administrator.
     pub(crate) steps: VecDeque<Step>,
     /// Whether the administrator has yet to list the repairs after the faults.
@@ -308,7 +311,7 @@ impl<'a> World<'a> {
         trace: Trace,
     ) -> Self {
         let count = universe.nodes;
-        let hosts = 0..count;
+        let hosts = 0..count + usize::from(universe.has_chores());
         let hosts = hosts.map(|i| machine(i, &universe, &mut rng)).collect();
         let wanted = wanted::resources(&universe, &mut rng);
         let mut world = Self {
@@ -316,7 +319,7 @@ impl<'a> World<'a> {
             counter: 0,
             queue: BTreeMap::new(),
             hosts,
-            // One more place, for a copy of a machine.
+            // One more place, for a copy of a machine or for the spare one.
             net: Network::new(count + 1, universe.network.clone()),
             shots: BTreeMap::new(),
             defects: Defects::default(),
@@ -326,7 +329,7 @@ impl<'a> World<'a> {
             acts_until_ms: 0,
             asked: BTreeMap::new(),
             is_device_slow: false,
-            is_granted: false,
+            answer: None,
             steps: VecDeque::new(),
             repairs_due: false,
             given_up: 0,
@@ -397,14 +400,21 @@ impl<'a> World<'a> {
         self.hosts.iter().position(|h| *h.name == *name)
     }
 
-    /// Returns the index of the machine with this member id.
-    pub(crate) fn in_log(&self, id: RaftId) -> Option<usize> {
-        self.hosts.iter().position(|h| h.member.raft_id == id)
+    /// Returns the machine that has the name which a node knows for this Raft id.
+    pub(crate) fn named_for(&self, node: usize, id: RaftId) -> Option<usize> {
+        let daemon = self.hosts[node].daemon.as_ref()?;
+        let applied = daemon.core.replicated().name_of(id);
+        let hosts = || self.hosts.iter();
+        applied
+            .and_then(|name| self.index(name))
+            .or_else(|| hosts().position(|h| h.member.raft_id == id))
+            .or_else(|| hosts().position(|h| h.former_ids.contains(&id)))
     }
 
-    /// Returns the names of all nodes.
+    /// Returns the names of all machines.
     pub(crate) fn names(&self) -> Vec<String> {
-        (0..self.universe.nodes).map(node_name).collect()
+        let originals = self.hosts.iter().filter(|h| !h.copy);
+        originals.map(|h| h.name.to_string()).collect()
     }
 
     /// Writes a line to the trace.
@@ -536,18 +546,25 @@ fn lives_on(event: &Event) -> Option<usize> {
 
 fn machine(index: usize, universe: &Universe, rng: &mut Rng) -> Host {
     let count = universe.nodes;
+    if index == count {
+        let mut spare = Host::new(member(index), Store::default());
+        (spare.standing, spare.member.raft_id) = (Standing::Spare, 0);
+        return spare;
+    }
+    let key = |i| format!("key-of-{}", node_name(i));
     let config = Config {
         voters: vec![(1..=count as u64).collect()],
         learners: Default::default(),
     };
-    let witness = (0..count).filter(|i| universe.is_witness(*i)).map(|i| {
+    let with_keys = (0..count).filter(|i| universe.has_chores() || universe.is_witness(*i));
+    let keys = with_keys.map(|i| {
         let Member { node, raft_id, .. } = member(i);
         Entry::TokenUsed {
             digest: String::new(),
             node,
-            key: String::new(),
+            key: key(i),
             raft_id,
-            witness: true,
+            witness: universe.is_witness(i),
         }
     });
     let members = (0..count).map(|i| Entry::MemberAdded(member(i)));
@@ -558,8 +575,9 @@ fn machine(index: usize, universe: &Universe, rng: &mut Rng) -> Host {
             Level::THREE
         },
     });
-    let facts = level.into_iter().chain(witness).chain(members);
+    let facts = level.into_iter().chain(keys).chain(members);
     let mut host = Host::new(member(index), Store::with(config, facts));
+    host.credentials.key = key(index);
     host.wall_ahead_s = rng.range(0, 4) as i64 - 2;
     host
 }

@@ -28,7 +28,7 @@ use std::{
 pub(crate) const HEARTBEAT_MS: u64 = 300;
 /// Minimum silence after which a follower stands for election. The maximum is twice that.
 pub(crate) const ELECTION_MS: u64 = 1_000;
-/// A commit position reaches the disk after this time, or with the next entry, as in `crmd/src/log_store/writer.rs`.
+/// A commit position reaches the disk after this time, or with the next write, as in `crmd/src/log_store/writer.rs`.
 const COMMIT_DELAY_MS: u64 = 500;
 
 /// A message between the Rafts of two nodes.
@@ -219,6 +219,11 @@ impl Raft {
         self.store
     }
 
+    /// Writes the commit position now, as a clean shutdown and every vote do.
+    pub(crate) fn flush(&mut self) {
+        self.stored = None;
+    }
+
     fn committed_on_disk(&self, now_ms: u64) -> Index {
         let waits = |stored: &Stored| now_ms < stored.until_ms && stored.last == self.store.last();
         self.stored
@@ -378,6 +383,7 @@ impl Raft {
     }
 
     fn adopt(&mut self, term: Term) {
+        self.flush();
         self.store.term = term;
         self.store.voted = None;
         self.follow(None);

@@ -1,13 +1,22 @@
 //! The administrator of a script, who reads the status and does nothing that it does not ask for.
 
 use super::play::Play;
-use crate::{actual_events::ActualEvent, admin::offered_lifts, configuration::change, host::Power};
-use crmd_core::{request::Request, view::Alone};
+use crate::{admin::offered_lifts, configuration::change, host::Power, world::World};
+use crmd_core::{
+    generation::STALE_DATA,
+    view::{Alone, NodeView},
+};
 
-impl Play<'_> {
+impl World<'_> {
+    /// Returns what the status shows on each member whose daemon runs.
+    pub(super) fn views(&self) -> impl Iterator<Item = (usize, NodeView)> {
+        let hosts = self.members().map(|n| (n, &self.hosts[n]));
+        hosts.filter_map(|(n, h)| Some((n, h.daemon.as_ref()?.core.view(h.now(self.now)))))
+    }
+
     /// Returns the machines that are off and that the status asks to confirm, each with the node that shows this.
-    pub(super) fn confirmations(&self) -> Vec<(usize, usize)> {
-        let hosts = &self.world.hosts;
+    pub(crate) fn confirmations(&self) -> Vec<(usize, usize)> {
+        let hosts = &self.hosts;
         let mut asked: Vec<(usize, usize)> = Vec::new();
         for (node, view) in self.views() {
             let advice = view
@@ -18,7 +27,9 @@ impl Play<'_> {
             let words = Vec::from_iter(text.split(|c: char| !c.is_alphanumeric()));
             // The status of a node that waits alone for a person names all others.
             let is_named = |n: &usize| {
-                view.alone == Some(Alone::ForPerson) || words.contains(&&*hosts[*n].name)
+                view.alone == Some(Alone::ForPerson)
+                    && view.members.iter().any(|m| m.node == hosts[*n].name)
+                    || words.contains(&&*hosts[*n].name)
             };
             for off in (0..hosts.len()).filter(is_named) {
                 if hosts[off].power == Power::Off && asked.iter().all(|(_, known)| *known != off) {
@@ -28,25 +39,32 @@ impl Play<'_> {
         }
         asked
     }
+}
 
+impl Play<'_> {
     pub(super) fn confirm(&mut self) {
-        let asked = self.confirmations();
+        let asked = self.world.confirmations();
         self.interventions += u64::from(!asked.is_empty());
         for (node, off) in asked {
-            let place = self.world.hosts[off].place();
-            let target = place.0.clone();
-            self.world.tell(ActualEvent::ProvenDown(place));
-            let origin = "root/sim".to_owned();
-            self.ask(Some(node), Request::ConfirmDown { target, origin });
+            self.world.confirm_off(node, off);
         }
     }
 
     /// Returns a node whose status offers to delete constraints that hold promotions back, and their ids.
     pub(super) fn lifts_on_offer(&self) -> Option<(usize, Vec<String>)> {
         let mut offers = self
+            .world
             .views()
             .map(|(node, view)| (node, offered_lifts(&view.concerns)));
         offers.find(|(_, ids)| !ids.is_empty())
+    }
+
+    /// Returns whether a hold waits for a machine whose records the administrator has destroyed (safety.md, 36).
+    pub(super) fn awaits_lost_records(&self) -> bool {
+        let awaited = self.world.concerned(STALE_DATA);
+        awaited
+            .iter()
+            .any(|n| self.world.hosts[*n].has_lost_records)
     }
 
     pub(super) fn lift(&mut self) {

@@ -6,7 +6,13 @@ use super::{
     steps::{Script, Size, Step},
 };
 use crate::{
-    character::Device, checkers::Violation, host::Power, rng::Rng, trace::Keep, world::Schedule,
+    character::Device,
+    checkers::Violation,
+    host::Power,
+    omissions::{omit, omitted},
+    rng::Rng,
+    trace::Keep,
+    world::Schedule,
 };
 use std::{
     collections::BTreeSet,
@@ -15,7 +21,7 @@ use std::{
 };
 
 /// The number of clusters whose successors are held in memory at once.
-const BATCH: usize = 16;
+const BATCH: usize = 4;
 
 /// Which scripts are tried.
 #[derive(Clone, Debug)]
@@ -39,6 +45,8 @@ pub struct Findings {
     pub scripts: u64,
     /// The number of times that a person was needed after the repairs.
     pub interventions: u64,
+    /// Whether the time was up before all scripts of the last length were played.
+    pub is_cut_short: bool,
     /// The scripts that have failed.
     pub failures: Vec<(Script, Violation)>,
 }
@@ -54,10 +62,11 @@ impl Findings {
 }
 
 /// Tries every step after every script, shortest first, but goes on from only one of the clusters that are alike. `report` is
-/// called after each length.
+/// called after each length. The search ends early when `is_over` says so.
 pub fn enumerate(
     search: &Search,
     schedule: Schedule<'_>,
+    is_over: impl Fn() -> bool,
     mut report: impl FnMut(usize, &Findings),
 ) -> Findings {
     let first = Play::new(&empty(search, 0), schedule, Keep::Nothing);
@@ -67,6 +76,11 @@ pub fn enumerate(
     for depth in 1..=search.depth {
         let mut next = Vec::new();
         for batch in frontier.chunks(BATCH) {
+            if is_over() {
+                findings.is_cut_short = true;
+                report(depth, &findings);
+                return findings;
+            }
             let branches = batch.iter().flat_map(|from| {
                 from.1
                     .possible_steps(search)
@@ -108,7 +122,8 @@ pub fn enumerate(
     findings
 }
 
-/// Plays one random script for each seed. A third of its steps come before the cluster has settled.
+/// Plays one random script for each seed. A third of its steps come before the cluster has settled, and half of those
+/// at once.
 pub fn sample(search: &Search, seeds: &[u64], schedule: Schedule<'_>) -> Findings {
     let played = in_threads(search.jobs, seeds, |seed| {
         let (mut script, mut rng) = (empty(search, *seed), Rng::new(!seed));
@@ -116,11 +131,19 @@ pub fn sample(search: &Search, seeds: &[u64], schedule: Schedule<'_>) -> Finding
         while script.steps.len() < search.depth && play.world.violation.is_none() {
             let mut steps = play.possible_steps(search);
             // Otherwise the many ways to boot and to shut down would leave no room for the rest.
-            let verbs = Vec::from_iter(BTreeSet::from_iter(steps.iter().map(Step::verb)));
+            let mut verbs = Vec::from_iter(BTreeSet::from_iter(steps.iter().map(Step::verb)));
+            // Many steps leave a machine off, and only this one brings it back.
+            if verbs.contains(&"boot") {
+                verbs.extend(["boot"; 2]);
+            }
             let verb = rng.pick(&verbs).copied();
             steps.retain(|step| Some(step.verb()) == verb);
             let Some(step) = rng.pick(&steps) else { break };
-            let pause_ms = rng.chance(333).then(|| rng.below(15_000));
+            let pause_ms = match rng.below(6) {
+                0 => Some(0),
+                1 => Some(rng.below(15_000)),
+                _ => None,
+            };
             play.take(step, pause_ms);
             script.steps.push((step.clone(), pause_ms));
         }
@@ -166,7 +189,9 @@ fn in_threads<'i, I: Sync, R: Send>(
     work: impl Fn(&'i I) -> R + Sync,
 ) -> Vec<R> {
     let next = AtomicUsize::new(0);
+    let omission = omitted();
     let worker = || {
+        omit(omission);
         let places = std::iter::repeat_with(|| next.fetch_add(1, Ordering::Relaxed));
         Vec::from_iter(places.map_while(|at| Some((at, work(items.get(at)?)))))
     };
@@ -185,8 +210,9 @@ impl Play<'_> {
     /// Returns the steps that make sense now. There is one cut at a time, and only one node is ever put in standby.
     fn possible_steps(&self, search: &Search) -> Vec<Step> {
         let hosts = &self.world.hosts;
-        let those =
-            |is: &dyn Fn(usize) -> bool| Vec::from_iter((0..hosts.len()).filter(|n| is(*n)));
+        let those = |is: &dyn Fn(usize) -> bool| {
+            Vec::from_iter((0..hosts.len()).filter(|n| hosts[*n].has_identity() && is(*n)))
+        };
         let on = those(&|n| hosts[n].power == Power::On);
         let running = those(&|n| hosts[n].daemon.is_some());
         let mut steps = Vec::new();
@@ -202,16 +228,19 @@ impl Play<'_> {
         }
         steps.extend(subsets(&those(&|n| !running.contains(&n))).map(Step::Boot));
         if self.cut.is_empty() {
-            let sides = subsets(&those(&|_| true)).filter(|side| 2 * side.len() <= hosts.len());
+            let all = those(&|_| true);
+            let sides = subsets(&all).filter(|side| 2 * side.len() <= all.len());
             steps.extend(sides.map(Step::Cut));
         } else {
             steps.push(Step::Heal);
         }
-        if let Some(node) = self.quorate() {
+        if let Some(node) = self.world.quorate() {
             steps.extend(self.possible_changes(node, search.size));
         }
-        steps.extend((!self.confirmations().is_empty()).then_some(Step::Confirm));
+        steps.extend((!self.world.confirmations().is_empty()).then_some(Step::Confirm));
         steps.extend(self.lifts_on_offer().map(|_| Step::Lift));
+        let chores = self.world.possible_chores().into_iter();
+        steps.extend(chores.map(|(chore, node)| Step::Chore(chore, node)));
         steps.retain(|s| search.verbs.is_empty() || search.verbs.iter().any(|v| v == s.verb()));
         steps
     }

@@ -4,7 +4,10 @@
 //! names of the machines. That is a judgement and no proof: what is left out here is only tried by sampling.
 
 use super::play::Play;
-use crate::host::{Host, Power};
+use crate::{
+    certificates::{has_removals, shows},
+    host::{Host, Power},
+};
 use cib::Element;
 use crmd_core::{generation, state::Replicated};
 use std::collections::BTreeSet;
@@ -14,7 +17,7 @@ impl Play<'_> {
     pub(super) fn likeness(&self) -> String {
         let hosts = &self.world.hosts;
         let states: Vec<Replicated> = hosts.iter().map(|h| h.log().state()).collect();
-        let nodes = (0..hosts.len()).filter(|n| !self.world.universe.is_witness(*n));
+        let nodes = (0..self.world.universe.nodes).filter(|n| !self.world.universe.is_witness(*n));
         let nodes: Vec<usize> = nodes.collect();
         let texts = orders(&nodes).into_iter().map(|mut order| {
             order.extend(nodes.len()..hosts.len());
@@ -37,6 +40,8 @@ impl Play<'_> {
         let machine = (
             (host.power == Power::On, host.daemon.is_some()),
             self.cut.contains(&node),
+            (host.standing, host.is_restored, has_removals(state)),
+            host.credentials.generation.min(1),
             rank(&|h| (generation::of(h.log().term), 0)),
             rank(&|h| h.log().last()),
         );
@@ -47,6 +52,7 @@ impl Play<'_> {
             let is_stale = member.is_active() && has_booted;
             Some((
                 votes,
+                shows(state, other),
                 member.is_active(),
                 is_stale,
                 member.ended_by_word,
@@ -71,7 +77,16 @@ impl Play<'_> {
             })
             .collect();
         settings.sort();
-        format!("{machine:?} {members:?} {data:?} {settings:?}")
+        let image = host.image.as_ref().map(|image| {
+            let votes = others().map(|h| image.store.config().1.votes(h.member.raft_id));
+            let is_foreign = generation::is_foreign(image.store.term, host.log().term);
+            let is_present = (
+                image.store.last() == host.log().last(),
+                image.life == host.life,
+            );
+            (Vec::from_iter(votes), is_foreign, is_present)
+        });
+        format!("{machine:?} {image:?} {members:?} {data:?} {settings:?}")
     }
 }
 

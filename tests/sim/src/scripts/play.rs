@@ -8,17 +8,16 @@ use crate::{
     actual_events::ActualEvent,
     character::{Course, Twist, Universe, Wish},
     checkers::Violation,
-    clients::{Purpose, STEP_EVERY_MS},
+    chores::Chore,
     configuration::{START, change},
     days::option,
-    host::{Host, Lost, Power},
+    host::Host,
     rng::Rng,
     trace::{Keep, Trace},
     wanted::{Keeping, Kind, Resource},
-    world::{Event, Schedule, World},
+    world::{Schedule, World},
 };
-use crmd_core::{request::Request, view::NodeView};
-use std::collections::BTreeMap;
+use crmd_core::request::Request;
 
 /// The ordinary service.
 const SERVICE: &str = "web";
@@ -32,8 +31,6 @@ const QUIET_MS: u64 = 13_000;
 const QUIET_WITHOUT_QUORUM_MS: u64 = 20_000;
 /// It must settle within this time.
 const SETTLES_MS: u64 = 180_000;
-/// The time after which a shutdown no longer waits for the daemon.
-const STOPS_MS: u64 = 60_000;
 
 /// A cluster in the middle of a script.
 #[derive(Clone)]
@@ -46,10 +43,12 @@ pub(super) struct Play<'a> {
     pub(super) standby: Vec<usize>,
     pub(super) is_maintained: bool,
     pub(super) has_changed: bool,
-    has_set: bool,
+    pub(super) has_set: bool,
     pub(super) cut: Vec<usize>,
-    /// The machines as they were at their last snapshots.
-    snapshots: BTreeMap<usize, Host>,
+    /// Whether the cluster has settled since the last step.
+    is_settled: bool,
+    /// Whether the last chore was completed.
+    is_chore_done: bool,
 }
 
 impl<'a> Play<'a> {
@@ -78,7 +77,8 @@ impl<'a> Play<'a> {
             has_changed: false,
             has_set: false,
             cut: Vec::new(),
-            snapshots: BTreeMap::new(),
+            is_settled: true,
+            is_chore_done: false,
         };
         play.settle();
         play
@@ -88,27 +88,27 @@ impl<'a> Play<'a> {
     pub(super) fn take(&mut self, step: &Step, pause_ms: Option<u64>) {
         self.world.note(None, format_args!("STEP {step}"));
         self.world.write_everywhere();
+        let shots = (self.is_settled && self.is_orderly()).then_some(self.world.statistics.shots);
         match step {
             Step::Shutdown(nodes) => nodes.iter().for_each(|node| {
-                self.stop(*node);
-                self.switch_off(*node);
+                self.world.stop_cluster(*node);
+                self.world.unplug(*node);
                 self.pass(2_000);
             }),
-            Step::Stop(node) => self.stop(*node),
-            Step::Crash(nodes) => nodes.iter().for_each(|node| self.switch_off(*node)),
-            Step::Boot(nodes) => nodes.iter().for_each(|node| self.boot(*node)),
-            Step::Snapshot(node) => {
-                self.snapshots
-                    .insert(*node, self.world.hosts[*node].clone());
+            Step::Stop(node) => self.world.stop_cluster(*node),
+            Step::Crash(nodes) => nodes.iter().for_each(|node| self.world.unplug(*node)),
+            Step::Boot(nodes) => nodes.iter().for_each(|node| self.world.bring_up(*node)),
+            Step::Chore(Chore::Rollback, node) if self.world.hosts[*node].image.is_none() => {
+                self.fail("expectation", "a rollback needs a snapshot".to_owned());
             }
-            Step::Rollback(node) => self.roll_back(*node),
+            Step::Chore(chore, node) => self.is_chore_done = self.world.do_chore(*chore, *node),
             Step::Cut(nodes) => self.set_cut(nodes.clone()),
             Step::Heal => self.set_cut(Vec::new()),
             Step::Standby(node, on) => self.set_standby(*node, *on),
             Step::Maintain(on) => self.maintain(*on),
             Step::Change => {
                 (self.has_changed, self.world.clients) = (true, true);
-                self.world.write(self.quorate());
+                self.world.write(self.world.quorate());
                 self.world.clients = false;
             }
             Step::Revoke => self.revoke(),
@@ -120,24 +120,32 @@ impl<'a> Play<'a> {
             Step::Lift => self.lift(),
             Step::ExpectPrimary(_)
             | Step::ExpectService(_)
+            | Step::ExpectDone(_)
             | Step::ExpectShots(_)
             | Step::ExpectCasualties(_) => {
                 return self.expect(step);
             }
         }
+        self.is_settled = pause_ms.is_none();
         match pause_ms {
             Some(ms) => self.pass(ms),
-            None => self.settle(),
+            None => {
+                self.settle();
+                self.check_promises(shots);
+            }
         }
     }
 
     /// Repairs everything, and checks that the cluster serves. A person may be needed only after two have given up data, because
-    /// there may then be two histories.
+    /// there may then be two histories, or if a hold waits for a disk that is gone.
     pub(super) fn finish(mut self) -> Played {
         self.world.note(None, format_args!("STEP the repairs"));
         self.set_cut(Vec::new());
-        (0..self.world.hosts.len()).for_each(|node| self.boot(node));
+        self.world.bring_up_members();
         self.settle();
+        if self.world.complete_chores() {
+            self.settle();
+        }
         if self.is_maintained || self.has_set || !self.standby.is_empty() {
             if self.has_set {
                 self.set("stonith-enabled", Some("true"));
@@ -149,7 +157,7 @@ impl<'a> Play<'a> {
             }
             self.settle();
         }
-        if self.lifts > 1 && self.lacking().is_some() {
+        if (self.lifts > 1 || self.awaits_lost_records()) && self.lacking().is_some() {
             self.lift();
             self.settle();
         }
@@ -167,7 +175,7 @@ impl<'a> Play<'a> {
     /// Returns what is still wrong. A monitor may just be keeping the coordinator busy, so it looks for a few seconds.
     fn lacking(&mut self) -> Option<String> {
         let end_ms = self.world.now + 3_000;
-        while self.world.lacking(true).is_some() && self.world.now < end_ms && self.tick() {}
+        while self.world.lacking(true).is_some() && self.world.now < end_ms && self.world.tick() {}
         self.world.lacking(true)
     }
 
@@ -175,61 +183,9 @@ impl<'a> Play<'a> {
         self.world.wanted.iter().any(|r| !r.present)
     }
 
-    /// Returns what the status shows on each node whose daemon runs.
-    pub(super) fn views(&self) -> impl Iterator<Item = (usize, NodeView)> {
-        let hosts = self.world.hosts.iter().enumerate();
-        hosts.filter_map(|(n, h)| Some((n, h.daemon.as_ref()?.core.view(h.now(self.world.now)))))
-    }
-
-    /// Returns a node that takes changes.
-    pub(super) fn quorate(&self) -> Option<usize> {
-        self.views().find(|(_, view)| view.quorate).map(|(n, _)| n)
-    }
-
     /// Sends a request, and waits for the answer. Returns whether it was carried out.
     pub(super) fn ask(&mut self, node: Option<usize>, request: Request) -> bool {
-        let Some(node) = node else {
-            return false;
-        };
-        self.world.is_granted = false;
-        self.world.ask_at(node, request, Purpose::Script);
-        while self.world.is_asking(node, Purpose::Script) && self.tick() {}
-        self.world.is_granted
-    }
-
-    fn stop(&mut self, node: usize) {
-        self.world.hosts[node].away = true;
-        self.world.ask_to_leave(node);
-        let end_ms = self.world.now + STOPS_MS;
-        while self.world.hosts[node].daemon.is_some() && self.world.now < end_ms && self.tick() {}
-    }
-
-    fn switch_off(&mut self, node: usize) {
-        self.world.hosts[node].lost = Some(Lost::Dead);
-        self.world.power_off(node, "by the script");
-    }
-
-    fn boot(&mut self, node: usize) {
-        let host = &mut self.world.hosts[node];
-        (host.lost, host.away) = (None, false);
-        match host.power {
-            Power::On => self.world.start_soon(node, 500),
-            Power::Off => self.world.switch_on(node),
-        }
-    }
-
-    fn roll_back(&mut self, node: usize) {
-        let host = &mut self.world.hosts[node];
-        let Some(then) = self
-            .snapshots
-            .get(&node)
-            .filter(|_| host.power == Power::Off)
-        else {
-            let text = "a rollback needs a snapshot, and a machine that is off";
-            return self.fail("expectation", text.to_owned());
-        };
-        (host.store, host.carried, host.life) =
-            (then.log().clone(), then.carried.clone(), then.life.clone());
+        node.is_some_and(|node| self.world.call(node, request).is_some())
     }
 
     fn set_cut(&mut self, nodes: Vec<usize>) {
@@ -250,13 +206,16 @@ impl<'a> Play<'a> {
             self.standby.push(node);
         }
         if let Some(request) = self.world.attribute_of(node, "standby", on) {
-            self.ask(self.quorate(), request);
+            self.ask(self.world.quorate(), request);
         }
     }
 
     fn maintain(&mut self, on: bool) {
         self.is_maintained |= on;
-        self.ask(self.quorate(), option("maintenance-mode", &on.to_string()));
+        self.ask(
+            self.world.quorate(),
+            option("maintenance-mode", &on.to_string()),
+        );
     }
 
     fn set(&mut self, name: &str, value: Option<&str>) {
@@ -280,18 +239,18 @@ impl<'a> Play<'a> {
             }
             (_, Some(value)) => option(name, value),
         };
-        if !self.ask(self.quorate(), request) {
+        if !self.ask(self.world.quorate(), request) {
             self.fail("expectation", format!("{name} cannot be set"));
         }
     }
 
     fn await_order(&mut self) {
         let end_ms = self.world.now + SETTLES_MS;
-        while self.world.shots.is_empty() && self.world.now < end_ms && self.tick() {}
+        while self.world.shots.is_empty() && self.world.now < end_ms && self.world.tick() {}
     }
 
     fn revoke(&mut self) {
-        if self.ask(self.quorate(), ticket(false)) {
+        if self.ask(self.world.quorate(), ticket(false)) {
             self.pass(1_000);
             let wanted = self.world.wanted.iter_mut();
             wanted
@@ -311,6 +270,7 @@ impl<'a> Play<'a> {
             Step::ExpectService(runs) => is(SERVICE, false) == *runs,
             Step::ExpectShots(count) => world.statistics.shots == *count,
             Step::ExpectCasualties(count) => world.statistics.casualties == *count,
+            Step::ExpectDone(is) => self.is_chore_done == *is,
             _ => true,
         };
         if !holds {
@@ -318,7 +278,7 @@ impl<'a> Play<'a> {
         }
     }
 
-    fn fail(&mut self, checker: &'static str, saw: String) {
+    pub(super) fn fail(&mut self, checker: &'static str, saw: String) {
         let at_ms = self.world.now;
         let violation = Violation {
             checker,
@@ -330,13 +290,13 @@ impl<'a> Play<'a> {
 
     fn pass(&mut self, for_ms: u64) {
         let end_ms = self.world.now + for_ms;
-        while self.world.now < end_ms && self.tick() {}
+        while self.world.now < end_ms && self.world.tick() {}
     }
 
     fn settle(&mut self) {
         let began_ms = self.world.now;
         let (mut last, mut since_ms) = (self.motion(), began_ms);
-        while self.tick() {
+        while self.world.tick() {
             let (now_ms, motion) = (self.world.now, self.motion());
             if motion != last || !self.world.shots.is_empty() {
                 (last, since_ms) = (motion, now_ms);
@@ -345,7 +305,7 @@ impl<'a> Play<'a> {
                 self.fail("convergence", "the cluster does not settle".to_owned());
             }
             if now_ms >= since_ms + QUIET_WITHOUT_QUORUM_MS
-                || now_ms == since_ms + QUIET_MS && self.views().all(|(_, view)| view.quorate)
+                || now_ms == since_ms + QUIET_MS && self.world.views().all(|(_, view)| view.quorate)
             {
                 return;
             }
@@ -365,19 +325,6 @@ impl<'a> Play<'a> {
         };
         self.world.hosts.iter().map(of).collect()
     }
-
-    /// Runs until the next regular look. Returns false after a violation.
-    fn tick(&mut self) -> bool {
-        while self.world.violation.is_none() {
-            match self.world.next_event() {
-                Some(Event::Look) | None => break,
-                Some(event) => self.world.happen(event),
-            }
-        }
-        self.world.after(STEP_EVERY_MS, Event::Look);
-        self.world.tend_copies();
-        self.world.violation.is_none()
-    }
 }
 
 /// Returns a universe without faults of its own.
@@ -386,9 +333,10 @@ fn universe(&Script { size, device, .. }: &Script, rng: &mut Rng) -> Universe {
         nodes: Some(size.machines()),
         course: Some(Course::Storm),
         twist: Some(Twist::Usual),
-        hours: None,
+        ..Wish::default()
     };
     let mut universe = Universe {
+        is_scripted: true,
         witness: size.witness,
         continues: true,
         plain_majority: size.plain_majority,

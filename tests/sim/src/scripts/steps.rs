@@ -2,7 +2,7 @@
 //!
 //! | step | meaning |
 //! |---|---|
-//! | `nodes 3`, `nodes 2 witness` | the first step: the size of the cluster. The machines are called n1, n2 and so on. |
+//! | `nodes 3`, `nodes 2 witness` | the first step: the size of the cluster. The machines are called n1, n2 and so on. One more is spare. |
 //! | `nodes 3 majority`, `nodes 2 witness majority` | the same with `last-man-standing=false` |
 //! | `seed 7` | other delays than usual |
 //! | `device agent`, `device storage` | the fence device is an outside agent, or only takes a machine's storage away |
@@ -10,7 +10,10 @@
 //! | `stop n1` | it stops the cluster, and the machine stays up |
 //! | `crash n1 n2` | these lose their power at once. A machine stays off until `boot`, whatever a fence device is told. |
 //! | `boot n1 n2` | these boot, or start the cluster again |
-//! | `snapshot n1`, `rollback n1` | the cluster's files on this machine are copied; that copy is put back while the machine is off |
+//! | `snapshot n1`, `rollback n1` | the cluster's files on this machine are copied; it loses its power, and that copy is put back |
+//! | `join n4`, `reinstall n1` | it loses its power, gets an empty disk, and joins under a new id. It stays off until `boot`. |
+//! | `remove n1`, `renew n1` | this member is removed without being told; it gets a new key |
+//! | `expect done`, `expect refused` | the last join, removal or renewal was completed, or was not |
 //! | `cut n1 n2`, `heal` | these reach only each other; all reach each other again |
 //! | `standby n1`, `online n1` | a node's standby begins or ends |
 //! | `maintain`, `resume` | maintenance mode begins or ends |
@@ -27,7 +30,10 @@
 //!
 //! A step that ends with `+1500` is followed by the next one after so many milliseconds, and not when the cluster has settled.
 
-use crate::character::{Device, node_name};
+use crate::{
+    character::{Device, node_name},
+    chores::Chore,
+};
 use std::{fmt, str::FromStr};
 
 /// The fence devices that a script can have in place of a power switch.
@@ -66,8 +72,7 @@ pub(super) enum Step {
     Stop(usize),
     Crash(Vec<usize>),
     Boot(Vec<usize>),
-    Snapshot(usize),
-    Rollback(usize),
+    Chore(Chore, usize),
     Cut(Vec<usize>),
     Heal,
     Standby(usize, bool),
@@ -82,6 +87,7 @@ pub(super) enum Step {
     Lift,
     ExpectPrimary(bool),
     ExpectService(bool),
+    ExpectDone(bool),
     ExpectShots(u64),
     ExpectCasualties(u64),
 }
@@ -94,8 +100,7 @@ impl Step {
             Self::Stop(_) => "stop",
             Self::Crash(_) => "crash",
             Self::Boot(_) => "boot",
-            Self::Snapshot(_) => "snapshot",
-            Self::Rollback(_) => "rollback",
+            Self::Chore(chore, _) => chore.verb(),
             Self::Cut(_) => "cut",
             Self::Heal => "heal",
             Self::Standby(_, true) => "standby",
@@ -113,13 +118,14 @@ impl Step {
             Self::Lift => "lift",
             Self::ExpectPrimary(_)
             | Self::ExpectService(_)
+            | Self::ExpectDone(_)
             | Self::ExpectShots(_)
             | Self::ExpectCasualties(_) => "expect",
         }
     }
 
     fn parse(words: &[&str], size: Size) -> Option<Self> {
-        let node = |name: &&str| (0..size.machines()).find(|n| node_name(*n) == *name);
+        let node = |name: &&str| (0..=size.machines()).find(|n| node_name(*n) == *name);
         let nodes = |names: &[&str]| names.iter().map(node).collect::<Option<Vec<_>>>();
         Some(match words {
             ["shutdown", names @ ..] => Self::Shutdown(nodes(names)?),
@@ -127,8 +133,6 @@ impl Step {
             ["crash", names @ ..] => Self::Crash(nodes(names)?),
             ["boot", names @ ..] => Self::Boot(nodes(names)?),
             ["cut", names @ ..] => Self::Cut(nodes(names)?),
-            ["snapshot", name] => Self::Snapshot(node(name)?),
-            ["rollback", name] => Self::Rollback(node(name)?),
             ["heal"] => Self::Heal,
             ["standby", name] => Self::Standby(node(name)?, true),
             ["online", name] => Self::Standby(node(name)?, false),
@@ -149,6 +153,12 @@ impl Step {
             ["expect", "service"] => Self::ExpectService(true),
             ["expect", "no", "service"] => Self::ExpectService(false),
             ["expect", "shots", count] => Self::ExpectShots(count.parse().ok()?),
+            ["expect", "done"] => Self::ExpectDone(true),
+            ["expect", "refused"] => Self::ExpectDone(false),
+            [verb, name] => Self::Chore(
+                Chore::ALL.into_iter().find(|c| c.verb() == *verb)?,
+                node(name)?,
+            ),
             _ => return None,
         })
     }
@@ -164,12 +174,12 @@ impl fmt::Display for Step {
                     .iter()
                     .try_for_each(|n| write!(f, " {}", node_name(*n)))
             }
-            Self::Stop(node)
-            | Self::Snapshot(node)
-            | Self::Rollback(node)
-            | Self::Standby(node, _) => write!(f, " {}", node_name(*node)),
+            Self::Stop(node) | Self::Chore(_, node) | Self::Standby(node, _) => {
+                write!(f, " {}", node_name(*node))
+            }
             Self::ExpectPrimary(is) => write!(f, "{} primary", no(is)),
             Self::ExpectService(is) => write!(f, "{} service", no(is)),
+            Self::ExpectDone(is) => f.write_str(if *is { " done" } else { " refused" }),
             Self::ExpectShots(count) => write!(f, " shots {count}"),
             Self::ExpectCasualties(count) => write!(f, " casualties {count}"),
             Self::Set(name, value) => [name]
@@ -258,7 +268,7 @@ mod tests {
 
     #[test]
     fn a_script_is_printed_as_it_is_read() {
-        let text = "nodes 2 witness majority; seed 4; device agent; shutdown n2 n1; boot n3 +200; online n1; expect no primary";
+        let text = "nodes 2 witness majority; seed 4; device agent; shutdown n2 n1; boot n3 +200; join n4; expect done; expect no primary";
         assert_eq!(text.parse::<Script>().unwrap().to_string(), text);
         let commented = "# why\nnodes 2\n\ncrash n1 # the first\n".parse::<Script>();
         assert_eq!(commented.unwrap().to_string(), "nodes 2; crash n1");
@@ -266,7 +276,7 @@ mod tests {
 
     #[test]
     fn a_mistake_is_named() {
-        let error = "nodes 2; crash n3".parse::<Script>().unwrap_err();
-        assert_eq!(error, "'crash n3' is not a step");
+        let error = "nodes 2; crash n4".parse::<Script>().unwrap_err();
+        assert_eq!(error, "'crash n4' is not a step");
     }
 }

@@ -1,0 +1,19 @@
+//! The rule that is left out on this thread, in the cores and in the model of their shell.
+
+use crmd_core::broken::Omission;
+use std::cell::Cell;
+
+thread_local! {
+    static OMITTED: Cell<Option<Omission>> = const { Cell::new(None) };
+}
+
+/// Leaves a rule out on this thread, and in the searches that it starts. `None` restores normal behaviour.
+pub fn omit(omission: Option<Omission>) {
+    OMITTED.set(omission);
+    #[cfg(feature = "breakages")]
+    crmd_core::broken::omit(omission);
+}
+
+pub(crate) fn omitted() -> Option<Omission> {
+    OMITTED.get()
+}
