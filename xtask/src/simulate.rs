@@ -23,6 +23,15 @@ pub struct SimArgs {
     /// What happens to the clusters: `Storm`, `Days`, `Lasting` or `Unfenced` [default: from the seed].
     #[arg(long)]
     pub course: Option<String>,
+    /// What is special about the clusters, such as `Administrator` [default: from the seed].
+    #[arg(long)]
+    pub twist: Option<String>,
+    /// The value of that cluster option [default: from the seed; both for scripts].
+    #[arg(long, value_name = "BOOL")]
+    pub last_man_standing: Option<bool>,
+    /// End the enumeration after about this time, which the sizes share.
+    #[arg(long, requires = "enumerate")]
+    pub seconds: Option<u64>,
     /// Simulated hours of each run [default: a minute or two].
     #[arg(long)]
     pub hours: Option<u64>,
@@ -68,8 +77,17 @@ pub fn sim(args: &SimArgs, built: Simulators, mut tally: Tally) -> Tally {
             command.args([option, &value.to_string()]);
         }
     }
-    if let Some(course) = &args.course {
-        command.args(["--course", course]);
+    for (option, value) in [
+        ("--course", args.course.clone()),
+        ("--twist", args.twist.clone()),
+        (
+            "--last-man-standing",
+            args.last_man_standing.map(|is| is.to_string()),
+        ),
+    ] {
+        if let Some(value) = value {
+            command.args([option, &value]);
+        }
     }
     let outcome = run::run(&mut command, Show::Everything, 4 * BUILD);
     tally.check("simulated clusters pass every check", outcome.ok);
@@ -82,18 +100,22 @@ fn scripts(args: &SimArgs, built: Simulators, mut tally: Tally) -> Tally {
         "2",
         "2 --witness",
         "3",
+        "2 --majority",
         "2 --witness --majority",
         "3 --majority",
     ];
     let large = ["4", "5", "4 --majority"];
-    for size in small
-        .iter()
-        .chain(large.iter().filter(|_| args.sample.is_some()))
-    {
+    let sizes = small
+        .into_iter()
+        .chain(large.into_iter().filter(|_| args.sample.is_some()));
+    let is_wanted = |size: &&str| args.last_man_standing != Some(size.ends_with("--majority"));
+    let sizes = Vec::from_iter(sizes.filter(is_wanted));
+    for size in &sizes {
         let mut command = built.command("sim");
         command.arg("--nodes").args(size.split(' '));
         for (option, value) in [
             ("--enumerate", args.enumerate),
+            ("--seconds", args.seconds.map(|s| s / sizes.len() as u64)),
             ("--sample", args.sample),
             ("--runs", args.runs),
             ("--seed", args.seed),

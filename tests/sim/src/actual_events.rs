@@ -1,6 +1,6 @@
 //! What really happens, regardless of what the nodes believe. Every checker receives these events.
 
-use crmd_core::ids::{Life, NodeName, Term};
+use crmd_core::ids::{Index, Life, NodeName, Term};
 use std::collections::BTreeSet;
 
 /// A place where a resource can be active: a machine and one of its boots, whatever the machine's daemon calls them.
@@ -218,4 +218,13 @@ pub enum ActualEvent {
     /// A node has given way to another generation, and reports its own changes of these keys. Or a person has destroyed the only
     /// disk that had them.
     SetAside(Vec<String>),
+    /// A leader has committed an entry of its own term. This is told only where devices and people are truthful.
+    Committed(Term, Index),
+    /// A person has destroyed the only disk that had the last entries of a log.
+    Destroyed {
+        /// The generation of those entries.
+        generation: u64,
+        /// The term and index of its last entry that another member has.
+        after: (Term, Index),
+    },
 }

@@ -4,7 +4,7 @@
 //! behind. After a removal, a member that it knows must also vouch for the key.
 
 use crate::{host::Host, world::World};
-use crmd_core::state::Replicated;
+use crmd_core::{ids::RaftId, state::Replicated};
 use std::sync::Arc;
 
 /// After a daemon has had a quorum for this long, it takes its list of members for complete (`catch_up_ms`).
@@ -18,6 +18,8 @@ pub(crate) struct Credentials {
     pub generation: u64,
     /// The state of the member through which it has joined. Its members count until the log has arrived.
     pub first: Option<Arc<Replicated>>,
+    /// The later members that a person has entered in its `systole.toml`.
+    pub introduced: Vec<RaftId>,
 }
 
 /// What a daemon makes of a certificate.
@@ -40,6 +42,10 @@ impl World<'_> {
         if !is_later(list, other) {
             return Verdict::Former;
         }
+        let id = other.member.raft_id;
+        if id > list.last_raft_id && host.credentials.introduced.contains(&id) {
+            return Verdict::Accepted;
+        }
         let since_ms = host.daemon.as_ref().and_then(|d| d.keeps_up_since_ms);
         let is_current = since_ms.is_some_and(|ms| ms + CATCH_UP_MS <= self.now);
         let vouches = |(n, voucher): (usize, &Host)| {
@@ -51,6 +57,23 @@ impl World<'_> {
             true => Verdict::Accepted,
             false => Verdict::Unrecorded,
         }
+    }
+
+    /// Returns the running members that a node does not accept, because it has missed their joins after a removal and no member
+    /// that it knows can vouch for them. A person then has to introduce them (security.md, "Keys").
+    pub(crate) fn strangers_to(&self, node: usize) -> Vec<RaftId> {
+        let host = &self.hosts[node];
+        let is_behind = host.daemon.as_ref().is_some_and(|d| !d.core.keeps_up());
+        let Some(list) = list_of(host).filter(|list| is_behind && has_removals(list)) else {
+            return Vec::new();
+        };
+        let is_refused =
+            |n: &usize| self.hears(node, *n) && self.verdict(node, *n) == Verdict::Unrecorded;
+        let ids = self
+            .members()
+            .filter(is_refused)
+            .map(|n| self.hosts[n].member.raft_id);
+        ids.filter(|id| *id > list.last_raft_id).collect()
     }
 
     /// Returns whether the daemons of two machines accept each other.

@@ -139,6 +139,7 @@ impl Twist {
             (Course::Storm, 56..74) => Self::LastVoters,
             (Course::Storm, 74..79) => Self::HungDisk,
             (Course::Storm, 79..90) => Self::OtherDevices,
+            (Course::Storm, 90..95) => Self::Administrator,
             (Course::Unfenced, 60..80) => Self::Ignored,
             (Course::Unfenced, 0..20) => Self::CutStarts,
             (Course::Unfenced, 20..35) => Self::Parted,

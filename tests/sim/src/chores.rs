@@ -7,6 +7,7 @@ mod at_random;
 mod disks;
 mod keys;
 mod members;
+mod successors;
 
 pub(crate) use disks::Image;
 
@@ -29,6 +30,8 @@ pub(crate) enum Chore {
     Remove,
     /// A member gets an empty disk, and joins under its old name.
     Reinstall,
+    /// A member boots with an empty disk, and asks for its former place by itself.
+    Reimage,
     /// A member gets a new key.
     Renew,
     /// The cluster's files on a machine are copied.
@@ -38,10 +41,11 @@ pub(crate) enum Chore {
 }
 
 impl Chore {
-    pub(crate) const ALL: [Self; 6] = [
+    pub(crate) const ALL: [Self; 7] = [
         Self::Join,
         Self::Remove,
         Self::Reinstall,
+        Self::Reimage,
         Self::Renew,
         Self::Snapshot,
         Self::Rollback,
@@ -53,6 +57,7 @@ impl Chore {
             Self::Join => "join",
             Self::Remove => "remove",
             Self::Reinstall => "reinstall",
+            Self::Reimage => "reimage",
             Self::Renew => "renew",
             Self::Snapshot => "snapshot",
             Self::Rollback => "rollback",
@@ -66,6 +71,7 @@ impl World<'_> {
         self.note(Some(node), format_args!("CHORE {chore:?} begins"));
         let done = match chore {
             Chore::Join | Chore::Reinstall => self.install(node),
+            Chore::Reimage => self.reimage(node),
             Chore::Remove => self.remove(node),
             Chore::Renew => self.renew_key(node),
             Chore::Snapshot => {
@@ -83,11 +89,15 @@ impl World<'_> {
     /// Returns the chores that make sense now, each with its machine.
     pub(crate) fn possible_chores(&self) -> Vec<(Chore, usize)> {
         let takes_changes = self.quorate().is_some();
+        // With two disks gone, the rules may leave only a takeover.
+        let is_one_wiped = self.hosts.iter().any(|h| h.standing == Standing::Wiped);
         let is_possible = |&(chore, node): &(Chore, usize)| {
             let host = &self.hosts[node];
             match chore {
                 Chore::Join => takes_changes && !host.is_member(),
                 _ if host.standing != Standing::Member => false,
+                Chore::Reinstall | Chore::Reimage | Chore::Remove if is_one_wiped => false,
+                Chore::Reimage => self.is_replaceable(node),
                 Chore::Remove => takes_changes && self.is_dispensable(node),
                 Chore::Reinstall => takes_changes && self.may_lose_disk(node),
                 Chore::Renew => self.is_quorate(node),

@@ -150,7 +150,7 @@ impl World<'_> {
         let value = format!("v{write}");
         let pair = format!(r#"<nvpair id="{key}" name="{key}" value="{value}"/>"#);
         let set = format!(r#"<cluster_property_set id="{SET}">{pair}</cluster_property_set>"#);
-        let (request, value) = if self.rng.chance(200) {
+        let (request, value) = if self.rng.chance(200) && !self.universe.is_scripted {
             let pair = format!(r#"<nvpair id="{key}"/>"#);
             (change("delete", "crm_config", pair), None)
         } else {

@@ -324,7 +324,10 @@ impl World<'_> {
                 vec![Input::Leader { term, leader }]
             }
             Output::Ready(term) => vec![Input::LeaderReady { term }],
-            Output::Apply(index, payload) => applied(index, self.perhaps_flipped(node, payload)),
+            Output::Apply(index, payload) => {
+                self.tell_commit(node, index);
+                applied(index, self.perhaps_flipped(node, payload))
+            }
             Output::Installed(snapshot) => vec![
                 Input::SnapshotInstalled {
                     snapshot: snapshot.data.clone(),
@@ -342,6 +345,17 @@ impl World<'_> {
             let entries = inputs.iter().filter(|i| matches!(i, Input::Applied { .. }));
             daemon.since_snapshot += entries.count() as u64;
             daemon.inbox.extend(inputs);
+        }
+    }
+
+    fn tell_commit(&mut self, node: usize, index: u64) {
+        let host = &self.hosts[node];
+        let (leads, term) = (
+            host.daemon.as_ref().is_some_and(|d| d.raft.leads()),
+            host.log().term,
+        );
+        if leads && self.universe.has_chores() && host.log().term_of(index) == Some(term) {
+            self.tell(ActualEvent::Committed(term, index));
         }
     }
 

@@ -50,6 +50,8 @@ pub(crate) enum Standing {
     Spare,
     /// It has founded the cluster, or joined it.
     Member,
+    /// Its disk is empty, and it asks for its former place.
+    Asking,
     /// Its disk is empty, and its join has failed.
     Wiped,
     /// Its removal has got no clear answer.
@@ -300,7 +302,10 @@ impl Host {
 
     /// Returns whether it has a key and an id, without which no daemon starts.
     pub(crate) fn has_identity(&self) -> bool {
-        !matches!(self.standing, Standing::Spare | Standing::Wiped)
+        !matches!(
+            self.standing,
+            Standing::Spare | Standing::Asking | Standing::Wiped
+        )
     }
 
     /// Returns whether the cluster can rely on this machine after all repairs.

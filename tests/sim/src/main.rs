@@ -52,6 +52,7 @@ sim: clusters of crmd's core under seeded faults
   --mutations              disable every rule in turn; succeeds only if each is detected within --runs
 
   --script TEXT            play a script, or the one in this file (language: tests/sim/src/scripts/steps.rs)
+  --shorten                with --script: first drop the steps that it does not need to fail
   --enumerate DEPTH        play every script of up to so many steps, for --nodes (default 3)
   --sample DEPTH           play a random script of so many steps for each seed
   --seconds N              end the enumeration after this time
@@ -74,6 +75,7 @@ struct Options {
     script: Option<String>,
     /// The depth of a search for scripts, and whether it only samples them.
     search: Option<(usize, bool)>,
+    shortens: bool,
     witness: bool,
     limit_s: Option<u64>,
     omitted: Option<Omission>,
@@ -124,7 +126,7 @@ fn main() -> ExitCode {
         } else {
             Keep::Tail(options.tail)
         };
-        return scripted::one(text, keep);
+        return scripted::one(text, keep, options.shortens);
     }
     if let Some((depth, samples)) = options.search {
         let (nodes, witness) = (options.wish.nodes.unwrap_or(3), options.witness);
@@ -163,6 +165,7 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Options, String>
         mutations: false,
         script: None,
         search: None,
+        shortens: false,
         witness: false,
         limit_s: None,
         omitted: None,
@@ -186,6 +189,7 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Options, String>
                     argument == "--sample",
                 ));
             }
+            "--shorten" => options.shortens = true,
             "--witness" => options.witness = true,
             "--majority" => options.wish.last_man_standing = Some(false),
             "--last-man-standing" => {

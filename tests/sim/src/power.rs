@@ -2,7 +2,7 @@
 
 use crate::{
     actual_events::ActualEvent,
-    host::{Daemon, Host, Lost, Power},
+    host::{Daemon, Host, Lost, Power, Standing},
     raft::Raft,
     rng::Rng,
     wanted::RELOADS,
@@ -18,7 +18,10 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 impl World<'_> {
     /// Switches a machine on. Its kernel responds after a while.
     pub(crate) fn boot_soon(&mut self, node: usize) {
-        if self.hosts[node].lost == Some(Lost::Dead) || !self.hosts[node].has_identity() {
+        let host = &self.hosts[node];
+        if host.lost == Some(Lost::Dead)
+            || matches!(host.standing, Standing::Spare | Standing::Wiped)
+        {
             return;
         }
         let boot = self.fresh();
@@ -88,7 +91,7 @@ impl World<'_> {
             return;
         }
         host.supervised = true;
-        if host.lost == Some(Lost::Daemonless) {
+        if host.lost == Some(Lost::Daemonless) || !host.has_identity() {
             return;
         }
         if !host.execs.is_empty() {

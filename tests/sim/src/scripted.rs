@@ -8,15 +8,19 @@ use sim::{
 use std::{process::ExitCode, time::Instant};
 
 /// Plays one script, given as text or as the name of a file.
-pub(crate) fn one(text: &str, keep: Keep) -> ExitCode {
+pub(crate) fn one(text: &str, keep: Keep, shortens: bool) -> ExitCode {
     let text = std::fs::read_to_string(text).unwrap_or_else(|_| text.to_owned());
-    let script: Script = match text.parse() {
+    let mut script: Script = match text.parse() {
         Ok(script) => script,
         Err(error) => {
             eprintln!("--script: {error}");
             return ExitCode::from(64);
         }
     };
+    if shortens {
+        script = scripts::shorten(script, &scheduler::schedule);
+        println!("{script}");
+    }
     let played = scripts::play(&script, &scheduler::schedule, keep);
     if let Some(violation) = &played.violation {
         played.tail.iter().for_each(|line| println!("{line}"));

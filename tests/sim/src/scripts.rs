@@ -41,6 +41,26 @@ pub fn play(script: &Script, schedule: Schedule<'_>, keep: Keep) -> Played {
     play.finish()
 }
 
+/// Returns a script without the steps and pauses that it does not need to fail with the same checker.
+///
+/// The result may have a rollback that the rules do not cover, so it has to be read before it is believed.
+pub fn shorten(mut script: Script, schedule: Schedule<'_>) -> Script {
+    let checker = |script: &Script| Some(play(script, schedule, Keep::Nothing).violation?.checker);
+    let Some(wanted) = checker(&script) else {
+        return script;
+    };
+    for at in (0..script.steps.len()).rev() {
+        let (mut without, mut settled) = (script.clone(), script.clone());
+        without.steps.remove(at);
+        if checker(&without) == Some(wanted) {
+            script = without;
+        } else if settled.steps[at].1.take().is_some() && checker(&settled) == Some(wanted) {
+            script = settled;
+        }
+    }
+    script
+}
+
 /// Plays the scripts in the folder `scripts`, each of which once went wrong. Returns the violations, each with its file.
 ///
 /// # Errors

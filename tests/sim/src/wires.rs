@@ -186,8 +186,8 @@ impl World<'_> {
         match (known, there) {
             // The first connection of all, or the previous one was closed and the new daemon accepts connections.
             (None | Some(0), Some(_)) => true,
-            // The peer still refuses connections.
-            (None, None) => false,
+            // The peer still refuses connections, or there has never been one that could end.
+            (None | Some(0), None) => false,
             _ => {
                 let delay_ms = 1 + self.net.delay(&mut self.rng);
                 self.after(

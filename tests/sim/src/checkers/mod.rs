@@ -9,6 +9,7 @@ mod needless_fencing;
 mod never_active_twice;
 mod no_panic;
 mod one_coordinator;
+mod one_history;
 mod overwritten;
 mod revoked;
 mod stall_costs;
@@ -76,6 +77,7 @@ pub(crate) fn all() -> Vec<Box<dyn Checker>> {
         Box::<never_active_twice::NeverActiveTwice>::default(),
         Box::<start_before_down::StartBeforeDown>::default(),
         Box::<one_coordinator::OneCoordinator>::default(),
+        Box::<one_history::OneHistory>::default(),
         Box::<acknowledged_lost::AcknowledgedLost>::default(),
         Box::<convergence::Convergence>::default(),
         Box::<stall_costs::StallCosts>::default(),

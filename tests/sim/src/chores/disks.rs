@@ -10,7 +10,11 @@ use crate::{
     raft::Store,
     world::World,
 };
-use crmd_core::{generation::is_foreign, ids::Life, state::Replicated};
+use crmd_core::{
+    generation::{self, is_foreign},
+    ids::Life,
+    state::Replicated,
+};
 use std::{collections::BTreeSet, sync::Arc};
 
 /// The cluster's files on a machine at one moment.
@@ -110,6 +114,13 @@ impl World<'_> {
         let values_in = |log: &Store| BTreeSet::from_iter(values(&log.state().cib));
         let differing = &values_in(own) ^ &newest.map(values_in).unwrap_or_default();
         let keys = differing.into_iter().map(|(key, _)| key).collect();
+        let ends = newest
+            .map(Store::last)
+            .filter(|end| !is_foreign(end.0, own.last().0));
+        self.tell(ActualEvent::Destroyed {
+            generation: generation::of(own.last().0),
+            after: ends.unwrap_or_default(),
+        });
         self.tell(ActualEvent::SetAside(keys));
         for (resource, _) in self.databases() {
             let kept = self.writes_beside(node, &resource);
@@ -124,14 +135,15 @@ impl World<'_> {
     }
 
     /// Returns whether another member has everything that may be committed in this machine's log.
-    fn is_log_elsewhere(&self, node: usize) -> bool {
+    pub(super) fn is_log_elsewhere(&self, node: usize) -> bool {
         let own = self.hosts[node].log().last();
         let mut ends = self.others(node).map(|h| h.log().last());
         self.hosts[node].carried.is_none()
             && ends.any(|end| end >= own && !is_foreign(own.0, end.0))
     }
 
-    fn others(&self, node: usize) -> impl Iterator<Item = &Host> {
+    /// Returns the other members.
+    pub(super) fn others(&self, node: usize) -> impl Iterator<Item = &Host> {
         let others = self.members().filter(move |n| *n != node);
         others.map(|n| &self.hosts[n])
     }

@@ -15,6 +15,8 @@ use std::sync::Arc;
 
 /// How long a newcomer waits for the list of the member through which it has joined.
 const FIRST_LIST_MS: u64 = 5_000;
+/// A machine that was switched off is confirmed after this time, when nobody counts it as heard any more.
+const SILENT_MS: u64 = 3_000;
 
 impl World<'_> {
     /// Switches a machine off, gets a token, empties the disk, and joins. The machine stays off.
@@ -24,7 +26,19 @@ impl World<'_> {
         let (key, [token, join]) = self.join_requests(node);
         self.call(via, token)?;
         self.wipe(node);
-        let Response::Joined { member, .. } = self.call_about(node, via, join)? else {
+        let answer = self.call_about(node, via, join)?;
+        self.finish_join(node, via, answer, key)
+    }
+
+    /// Stores what a machine gets from the member that has let it in.
+    pub(super) fn finish_join(
+        &mut self,
+        node: usize,
+        via: usize,
+        answer: Response,
+        key: String,
+    ) -> Option<()> {
+        let Response::Joined { member, .. } = answer else {
             return None;
         };
         self.take_identity(node, member, key);
@@ -55,6 +69,9 @@ impl World<'_> {
     /// Gives a machine the identity under which it has joined.
     pub(crate) fn take_identity(&mut self, node: usize, member: Member, key: String) {
         let host = &mut self.hosts[node];
+        // Its lives count from 1 again.
+        self.ended_lives
+            .retain(|(_, name, _), _| *name != host.name);
         host.former_ids.push(host.member.raft_id);
         (host.member, host.standing) = (member, Standing::Member);
         host.credentials = Credentials {
@@ -65,6 +82,9 @@ impl World<'_> {
 
     pub(super) fn remove(&mut self, node: usize) -> Option<()> {
         let via = self.members().find(|n| *n != node && self.is_quorate(*n))?;
+        if self.could_absent_undo_removal(via, node) {
+            return None;
+        }
         let name = self.hosts[node].name.clone();
         let done = self.call_about(node, via, Request::RemoveMember { node: name });
         let is_refused =
@@ -77,6 +97,18 @@ impl World<'_> {
             };
         }
         done.map(drop)
+    }
+
+    /// Returns whether `systole cluster leave` refuses, because most members are away. This administrator never forces it.
+    fn could_absent_undo_removal(&self, via: usize, node: usize) -> bool {
+        let host = &self.hosts[via];
+        host.daemon.as_ref().is_some_and(|daemon| {
+            let view = daemon.core.view(host.now(self.now));
+            let mut away = view.members.iter().filter(|m| m.life > 0 && !m.is_here());
+            view.continues_without_voters == Some(true)
+                && 2 * away.clone().count() > view.members.len()
+                && away.any(|m| m.node == self.hosts[node].name)
+        })
     }
 
     /// Returns whether the administrator would remove a member: it does not serve, two nodes remain, and they have its data.
@@ -99,6 +131,7 @@ impl World<'_> {
             return answer;
         }
         self.unplug(node);
+        self.until(SILENT_MS, |_| false);
         self.confirm_off(via, node)?;
         self.call(via, request)
     }
@@ -122,8 +155,12 @@ impl World<'_> {
     }
 
     /// After the repairs, repeats the joins that have failed, and looks up what has become of removals without an answer. Returns
-    /// whether there were any.
+    /// whether there was anything to do.
     pub(crate) fn complete_chores(&mut self) -> bool {
+        self.until(CONVERGENCE_BOUND_MS, |world| {
+            world.members().all(|n| world.hosts[n].daemon.is_some())
+        });
+        let has_introduced = self.introduce_strangers();
         let is_open = |world: &Self, node: usize| {
             [Standing::Wiped, Standing::PerhapsRemoved].contains(&world.hosts[node].standing)
         };
@@ -134,7 +171,22 @@ impl World<'_> {
                 self.complete_chore(*node);
             }
         }
-        !open.is_empty()
+        has_introduced || !open.is_empty()
+    }
+
+    /// Enters the members for which nobody can vouch in the file of each node that needs it, and restarts that node.
+    fn introduce_strangers(&mut self) -> bool {
+        let mut has_introduced = false;
+        for node in Vec::from_iter(self.members()) {
+            let strangers = self.strangers_to(node);
+            if !strangers.is_empty() {
+                self.hosts[node].credentials.introduced.extend(strangers);
+                self.crash_daemon(node, "restarted with members that a person has introduced");
+                *self.statistics.chores.entry("introduce").or_default() += 1;
+                has_introduced = true;
+            }
+        }
+        has_introduced
     }
 
     fn complete_chore(&mut self, node: usize) -> Option<()> {
@@ -144,6 +196,9 @@ impl World<'_> {
                     if off == node {
                         self.confirm_off(via, off);
                     }
+                }
+                if self.quorate().is_none() && self.members().count() == 1 {
+                    return self.reimage(node);
                 }
                 self.quorate()?;
                 self.install(node)?;

@@ -1,6 +1,6 @@
 //! The administrator of a script, who reads the status and does nothing that it does not ask for.
 
-use super::play::Play;
+use super::play::{Play, ticket};
 use crate::{admin::offered_lifts, configuration::change, host::Power, world::World};
 use crmd_core::{
     generation::STALE_DATA,
@@ -61,10 +61,26 @@ impl Play<'_> {
 
     /// Returns whether a hold waits for a machine whose records the administrator has destroyed (safety.md, 36).
     pub(super) fn awaits_lost_records(&self) -> bool {
-        let awaited = self.world.concerned(STALE_DATA);
-        awaited
-            .iter()
-            .any(|n| self.world.hosts[*n].has_lost_records)
+        let mut lost = self.world.hosts.iter().filter(|h| h.has_lost_records);
+        lost.any(|host| {
+            let concerns = self.world.views().flat_map(|(_, view)| view.concerns);
+            let mut holds = concerns.filter(|c| c.kind == STALE_DATA);
+            holds.any(|c| c.node == host.name || c.next.contains("is no longer a member"))
+        })
+    }
+
+    /// Grants the ticket again if the status offers that, and the administrator has not revoked it.
+    pub(super) fn grant_held_ticket(&mut self) {
+        let offers = |view: &NodeView| {
+            view.concerns
+                .iter()
+                .any(|c| c.next.contains("--grant --force"))
+        };
+        let node = self.world.views().find(|(_, view)| offers(view));
+        if let Some((node, _)) = node.filter(|_| !self.is_revoked()) {
+            self.interventions += 1;
+            self.ask(Some(node), ticket(true));
+        }
     }
 
     pub(super) fn lift(&mut self) {

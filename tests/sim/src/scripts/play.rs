@@ -88,7 +88,11 @@ impl<'a> Play<'a> {
     pub(super) fn take(&mut self, step: &Step, pause_ms: Option<u64>) {
         self.world.note(None, format_args!("STEP {step}"));
         self.world.write_everywhere();
-        let shots = (self.is_settled && self.is_orderly()).then_some(self.world.statistics.shots);
+        // A machine that is reset while it serves may be hit while it boots.
+        let resets =
+            matches!(step, Step::Chore(Chore::Reimage, n) if self.world.hosts[*n].daemon.is_some());
+        let shots = (self.is_settled && self.is_orderly() && !resets)
+            .then_some(self.world.statistics.shots);
         match step {
             Step::Shutdown(nodes) => nodes.iter().for_each(|node| {
                 self.world.stop_cluster(*node);
@@ -159,6 +163,7 @@ impl<'a> Play<'a> {
         }
         if (self.lifts > 1 || self.awaits_lost_records()) && self.lacking().is_some() {
             self.lift();
+            self.grant_held_ticket();
             self.settle();
         }
         match self.lacking() {
@@ -367,7 +372,7 @@ fn resource(id: &str, keeping: Option<Keeping>) -> Resource {
     }
 }
 
-fn ticket(is_granted: bool) -> Request {
+pub(super) fn ticket(is_granted: bool) -> Request {
     let xml = format!(r#"<tickets><ticket_state id="site" granted="{is_granted}"/></tickets>"#);
     change("modify", "status", xml)
 }

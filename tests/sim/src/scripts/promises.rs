@@ -22,8 +22,13 @@ impl Play<'_> {
             let saw = "a running member was fenced although the network is whole";
             self.fail("needless-fencing", saw.to_owned());
         }
-        // Nobody is fenced in maintenance mode, and only a person can speak for an absent witness.
-        let may_wait = || self.is_maintained || !self.world.confirmations().is_empty();
+        // Nobody is fenced in maintenance mode, and only a person can speak for an absent witness or introduce a stranger.
+        let has_strangers = |node| !self.world.strangers_to(node).is_empty();
+        let may_wait = || {
+            self.is_maintained
+                || self.world.members().any(has_strangers)
+                || !self.world.confirmations().is_empty()
+        };
         if self.world.quorate().is_none() && self.do_most_run() && !may_wait() {
             let saw = "most members run and reach each other, but have no quorum";
             self.fail("standstill", saw.to_owned());

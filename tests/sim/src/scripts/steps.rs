@@ -12,6 +12,7 @@
 //! | `boot n1 n2` | these boot, or start the cluster again |
 //! | `snapshot n1`, `rollback n1` | the cluster's files on this machine are copied; it loses its power, and that copy is put back |
 //! | `join n4`, `reinstall n1` | it loses its power, gets an empty disk, and joins under a new id. It stays off until `boot`. |
+//! | `reimage n1` | it boots with an empty disk and `corosync.conf`, and asks for its former place. If that fails for 30 s, it is switched off. |
 //! | `remove n1`, `renew n1` | this member is removed without being told; it gets a new key |
 //! | `expect done`, `expect refused` | the last join, removal or renewal was completed, or was not |
 //! | `cut n1 n2`, `heal` | these reach only each other; all reach each other again |
