@@ -92,13 +92,14 @@ impl Facts {
         self.state.lineage.may_continue() && (!self.is_majority_a_quorum() || every_side_serves)
     }
 
-    /// Whether one of only two nodes is away. Its copies then miss what the other's primaries write (safety.md, 36).
+    /// Whether one of only two nodes is away. Its copies then miss what the other's primaries write (safety.md, 36). A
+    /// newcomer counts once it has run.
     pub(crate) fn is_one_of_two_away(&self) -> bool {
         let members = self.state.members.iter();
-        let mut nodes = members.filter(|(node, _)| !self.is_witness(node));
+        let mut nodes = members.filter(|(node, m)| !self.is_witness(node) && m.admitted.is_some());
         self.state.level() >= Level::THREE
             && nodes.clone().count() == 2
-            && nodes.any(|(_, m)| !m.is_active() && m.admitted.is_some())
+            && nodes.any(|(_, m)| !m.is_active())
     }
 
     /// Why this configuration is refused, if it sets `last-man-standing` to the other value and the cluster cannot switch now.
