@@ -196,7 +196,13 @@ impl Lead<'_> {
             }
             return;
         }
+        // A restored node takes another number as soon as it has the log, and would then be ignored (safety.md, 17).
+        let is_taken = |old: &Life| old.id != life.id && old.number >= life.number;
+        if member.admitted.as_ref().is_some_and(is_taken) {
+            return;
+        }
         if self.local.state.intent_against(name).is_some()
+            || self.local.leads_in_vain()
             || self.c.fencing.may_still_hit(self.local.ms(), name)
             || self.local.is_under_order(name)
             || !self.is_ready(name)
