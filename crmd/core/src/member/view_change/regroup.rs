@@ -198,6 +198,24 @@ impl Regroup {
             .collect()
     }
 
+    /// Whether those that are here can elect a leader that has this node's log. If the voters have been restored, only a member
+    /// without a vote may have it.
+    fn can_elect(&self, facts: &Facts, present: &BTreeSet<NodeName>) -> bool {
+        let sets = &facts.raft.in_log;
+        let votes = |node: &NodeName| {
+            facts
+                .raft_id_of(node)
+                .is_some_and(|id| sets.iter().any(|set| set.contains(&id)))
+        };
+        let mut as_long = self
+            .positions
+            .all()
+            .filter(|(_, p)| p.log_end >= facts.raft.log_end);
+        let has_candidate = votes(facts.me()) || as_long.any(|(node, _)| votes(node));
+        sets.iter()
+            .all(|set| has_candidate && facts.is_majority_of(set, present))
+    }
+
     /// This node's own position.
     fn position(&self, facts: &Facts) -> Position {
         let present = self.positions.present(facts);
@@ -223,11 +241,7 @@ impl Regroup {
             coordinates: facts.leads.is_some(),
             is_unbooted: facts.is_unbooted(),
             is_admitted: facts.is_admitted(),
-            can_elect: facts
-                .raft
-                .in_log
-                .iter()
-                .all(|set| facts.is_majority_of(set, &present)),
+            can_elect: self.can_elect(facts, &present),
             ready_since_ms: self.ballot.ready_since_ms(),
             confirmed: words.collect(),
             proposal: self.ballot.own_proposal().cloned(),
