@@ -213,7 +213,7 @@ impl Greetings {
 impl Facts {
     fn has_missed_join_of(&self, member: &Member) -> bool {
         let last = self.state.last_raft_id;
-        (self.identity.member.raft_id..member.raft_id).contains(&last)
+        (last == 0 || (self.identity.member.raft_id..member.raft_id).contains(&last))
             && !self.state.members.contains_key(&member.node)
     }
 

@@ -277,6 +277,7 @@ impl Local {
         parts.positions.note_service(facts);
         parts.ballot.prepare(facts, &parts.positions);
         let mut receivers = parts.positions.receivers(facts);
+        receivers.extend(facts.newcomers_to_ask().cloned());
         if parts.positions.seeks_unknown(facts) {
             receivers.extend(
                 self.greetings
@@ -369,6 +370,17 @@ impl Local {
     /// Takes note of a message. Returns whether the rest of the node may see it. Any message refutes a person's word that its
     /// sender is off, also one from another generation.
     pub(crate) fn admits(&mut self, from: &NodeName, message: &Message) -> bool {
+        if let Message::Position(position) = message {
+            if position.term == 0 {
+                let ms = self.ms();
+                self.facts.boot_guard.note_empty_log(ms, position.raft_id);
+                return false;
+            }
+            if self.state.members.is_empty() {
+                let own = Message::Position(Box::new(self.position_without_log()));
+                self.out.send(from, own);
+            }
+        }
         let (facts, parts) = (&self.facts, &mut self.regroup);
         let is_admitted =
             !parts.ballot.shuts_out(facts, from) && parts.positions.admits(facts, from, message);

@@ -5,12 +5,13 @@
 //!
 //! The only voter of a log could elect itself, although its disk may have been restored. Its first entry would then make the old log
 //! look like the newest. So it does not even stand for election until it has compared its log with another member's.
+//! A newcomer without a log says so when it is asked. That shows only that it has not gone on itself.
 
 use super::{positions::Positions, reconcile};
 use crate::{
     broken::{self, Breakage, Omission},
     generation::{self, ABSENT, Position, is_foreign},
-    ids::NodeName,
+    ids::{NodeName, RaftId},
     level::Level,
     member::{
         Facts,
@@ -19,11 +20,11 @@ use crate::{
     },
 };
 use cib::fencing::Action;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The pause between two questions about the power of the other node of a pair.
 const ASK_AGAIN_MS: u64 = 3_000;
-/// How long the answer "off" counts. No machine boots and begins to serve in that time.
+/// How long the answer "off" counts, or that of a newcomer without a log. No machine boots and begins to serve in that time.
 const OFF_MS: u64 = 5_000;
 
 /// Whether this run of the daemon knows that its generation is the present one.
@@ -38,6 +39,8 @@ pub(crate) struct BootGuard {
     ask_ms: u64,
     /// The node that they have last reported as off, when, and which of them.
     off: Option<(NodeName, u64, String)>,
+    /// When each newcomer has last said that it has no log.
+    empty_ms: BTreeMap<RaftId, u64>,
 }
 
 impl BootGuard {
@@ -53,6 +56,10 @@ impl BootGuard {
         self.has_compared = true;
     }
 
+    pub(super) fn note_empty_log(&mut self, now_ms: u64, of: Option<RaftId>) {
+        self.empty_ms.extend(of.zip(Some(now_ms)));
+    }
+
     /// Whether this node has just found that its log is as good as those of the others.
     pub(super) fn is_log_confirmed(&self, facts: &Facts, positions: &Positions) -> bool {
         if self.has_compared {
@@ -61,7 +68,7 @@ impl BootGuard {
         let hears_all = || positions.present(facts).len() == facts.state.members.len();
         facts.leads.is_some()
             || facts.doubts_own_log()
-                && positions.all().any(|(_, p)| vouches(facts, p))
+                && (positions.all().any(|(_, p)| vouches(facts, p)) || facts.is_among_empty_logs())
                 && positions.all().all(|(_, p)| p.service.is_none())
                 && !positions.awaits_foreigner()
                 && reconcile::prevailing(facts, positions, None).is_none()
@@ -126,6 +133,7 @@ impl BootGuard {
         let is_overdue = facts.doubts_own_log() && facts.woke_ms + facts.grace_ms() <= facts.ms();
         let node = unknown.iter().find(|node| {
             (facts.is_gone(node) || is_overdue && positions.of(node).is_none())
+                && !facts.has_empty_log(node)
                 && positions.confirmed_by(facts, node).is_none()
         })?;
         let what = format!(
@@ -169,16 +177,46 @@ impl Facts {
 
     /// Whether this node has booted as the only voter, and nothing but its own disk says that its log is the newest.
     pub(crate) fn doubts_own_log(&self) -> bool {
-        let mut others = self.state.members.keys().filter(|node| *node != self.me());
         !self.boot_guard.has_compared
             && self.raft.has_only_voter(self.identity.member.raft_id)
             && !self.is_unbooted()
-            && others.any(|node| self.was_ever_admitted(node))
+            && self.state.members.len() > 1
             && self.state.level() >= Level::THREE
             && !self.ignores_quorum()
             && !self.split_brain.distrusts_log()
             && !broken::omits(Omission::OwnDiskIsBelieved)
             && !broken::is(Breakage::MinorityServesAfterABoot)
+    }
+
+    /// The members that were never admitted, while this node doubts its log. Without a log they send nothing unless they are asked.
+    pub(super) fn newcomers_to_ask(&self) -> impl Iterator<Item = &NodeName> {
+        let members = self.state.members.iter();
+        let new = members.filter(|(node, m)| {
+            m.admitted.is_none() && *node != self.me() && self.doubts_own_log()
+        });
+        new.map(|(node, _)| node)
+    }
+
+    /// The answer of such a member. No other position has the term 0.
+    pub(super) fn position_without_log(&self) -> Position {
+        Position {
+            raft_id: Some(self.identity.member.raft_id),
+            ..Position::default()
+        }
+    }
+
+    fn has_empty_log(&self, node: &NodeName) -> bool {
+        let said_ms = self
+            .raft_id_of(node)
+            .and_then(|id| self.boot_guard.empty_ms.get(&id));
+        said_ms.is_some_and(|ms| self.ms() < ms + OFF_MS)
+    }
+
+    /// Whether some members have no log yet, and a person has confirmed that all others are off.
+    fn is_among_empty_logs(&self) -> bool {
+        let mut others = self.state.members.keys().filter(|node| *node != self.me());
+        others.clone().any(|node| self.has_empty_log(node))
+            && others.all(|node| self.has_empty_log(node) || self.word_about(node).is_some())
     }
 
     /// Whether the other node of a pair has just been reported as off, while this one waits for it after a boot.
