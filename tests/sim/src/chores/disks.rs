@@ -114,13 +114,12 @@ impl World<'_> {
         let values_in = |log: &Store| BTreeSet::from_iter(values(&log.state().cib));
         let differing = &values_in(own) ^ &newest.map(values_in).unwrap_or_default();
         let keys = differing.into_iter().map(|(key, _)| key).collect();
-        let ends = newest
-            .map(Store::last)
-            .filter(|end| !is_foreign(end.0, own.last().0));
-        self.tell(ActualEvent::Destroyed {
-            generation: generation::of(own.last().0),
-            after: ends.unwrap_or_default(),
-        });
+        for generation in 0..=generation::of(own.last().0) {
+            let ends = self.others(node).map(|h| h.log().last());
+            let ends = ends.filter(|(term, _)| generation::of(*term) == generation);
+            let after = ends.max().unwrap_or_default();
+            self.tell(ActualEvent::Destroyed { generation, after });
+        }
         self.tell(ActualEvent::SetAside(keys));
         for (resource, _) in self.databases() {
             let kept = self.writes_beside(node, &resource);

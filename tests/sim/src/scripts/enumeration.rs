@@ -8,6 +8,7 @@ use super::{
 use crate::{
     character::Device,
     checkers::Violation,
+    chores::Chore,
     host::Power,
     omissions::{omit, omitted},
     rng::Rng,
@@ -141,6 +142,8 @@ pub fn sample(search: &Search, seeds: &[u64], schedule: Schedule<'_>) -> Finding
             let Some(step) = rng.pick(&steps) else { break };
             let pause_ms = match rng.below(6) {
                 0 => Some(0),
+                // The next fault then comes before the commit position is on the disks.
+                2 | 3 if matches!(step, Step::Maintain(_) | Step::Change) => Some(0),
                 1 => Some(rng.below(15_000)),
                 _ => None,
             };
@@ -241,8 +244,33 @@ impl Play<'_> {
         steps.extend(self.lifts_on_offer().map(|_| Step::Lift));
         let chores = self.world.possible_chores().into_iter();
         steps.extend(chores.map(|(chore, node)| Step::Chore(chore, node)));
+        steps.retain(|step| !self.isolates_restored_voter(step));
         steps.retain(|s| search.verbs.is_empty() || search.verbs.iter().any(|v| v == s.verb()));
         steps
+    }
+
+    /// Returns whether a node that was rolled back to be the only voter could go on alone after this step, before it has caught up.
+    /// Nothing tells that from an ordinary boot of the last node, so it would promote its old copies (safety.md, 17 and 34).
+    fn isolates_restored_voter(&self, step: &Step) -> bool {
+        let hosts = &self.world.hosts;
+        let is_off_after = |node: usize| match step {
+            Step::Boot(nodes) if nodes.contains(&node) => false,
+            Step::Shutdown(nodes) | Step::Crash(nodes) if nodes.contains(&node) => true,
+            Step::Chore(Chore::Reimage | Chore::Reinstall, n) if *n == node => true,
+            _ => hosts[node].lost.is_some(),
+        };
+        self.world.members().any(|node| {
+            let (host, mut others) = (&hosts[node], self.world.members().filter(|n| *n != node));
+            let votes_alone = host
+                .log()
+                .config()
+                .1
+                .is_quorum(|id| id == host.member.raft_id);
+            // In a shutdown, it may be the last one to go.
+            let runs =
+                !is_off_after(node) || matches!(step, Step::Shutdown(_)) && host.lost.is_none();
+            host.is_restored && votes_alone && runs && others.all(is_off_after)
+        })
     }
 
     fn possible_changes(&self, node: usize, size: Size) -> Vec<Step> {
