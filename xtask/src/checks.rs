@@ -112,10 +112,13 @@ fn simulated(mut tally: Tally) -> Tally {
         };
         tally = simulate::sim_shell(&shells, Simulators::Tested, tally);
     }
+    // The chores of the administrator would make the enumeration much longer, so they are only sampled.
+    let outages = "shutdown,stop,crash,boot,cut,heal,standby,online,maintain,resume,change,revoke,confirm,lift";
     for (enumerate, sample) in [(Some(2), None), (None, Some(10))] {
         let scripts = SimArgs {
             enumerate,
             sample,
+            verbs: enumerate.map(|_| outages.to_owned()),
             runs: Some(8),
             ..SimArgs::default()
         };

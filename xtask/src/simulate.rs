@@ -29,9 +29,12 @@ pub struct SimArgs {
     /// The value of that cluster option [default: from the seed; both for scripts].
     #[arg(long, value_name = "BOOL")]
     pub last_man_standing: Option<bool>,
-    /// End the enumeration after about this time, which the sizes share.
-    #[arg(long, requires = "enumerate")]
+    /// End the scripts after about this time, which the sizes share.
+    #[arg(long)]
     pub seconds: Option<u64>,
+    /// Use only these steps in scripts, separated by commas [default: all].
+    #[arg(long)]
+    pub verbs: Option<String>,
     /// Simulated hours of each run [default: a minute or two].
     #[arg(long)]
     pub hours: Option<u64>,
@@ -113,6 +116,9 @@ fn scripts(args: &SimArgs, built: Simulators, mut tally: Tally) -> Tally {
     for size in &sizes {
         let mut command = built.command("sim");
         command.arg("--nodes").args(size.split(' '));
+        if let Some(verbs) = &args.verbs {
+            command.args(["--verbs", verbs]);
+        }
         for (option, value) in [
             ("--enumerate", args.enumerate),
             ("--seconds", args.seconds.map(|s| s / sizes.len() as u64)),

@@ -97,6 +97,7 @@ impl World<'_> {
                 Chore::Join => takes_changes && !host.is_member(),
                 _ if host.standing != Standing::Member => false,
                 Chore::Reinstall | Chore::Reimage | Chore::Remove if is_one_wiped => false,
+                Chore::Reinstall | Chore::Reimage if !self.is_data_elsewhere(node) => false,
                 Chore::Reimage => self.is_replaceable(node),
                 Chore::Remove => takes_changes && self.is_dispensable(node),
                 Chore::Reinstall => takes_changes && self.may_lose_disk(node),

@@ -55,7 +55,7 @@ sim: clusters of crmd's core under seeded faults
   --shorten                with --script: first drop the steps that it does not need to fail
   --enumerate DEPTH        play every script of up to so many steps, for --nodes (default 3)
   --sample DEPTH           play a random script of so many steps for each seed
-  --seconds N              end the enumeration after this time
+  --seconds N              with --enumerate or --sample: end after this time
   --omit NAME              leave a rule out (names: Omission in crmd/core/src/broken.rs)
   --witness                with --enumerate or --sample: add a witness
   --majority               the same as --last-man-standing false

@@ -45,7 +45,7 @@ pub(crate) fn noticing(omission: Omission) -> Option<String> {
     })
 }
 
-/// Plays all scripts of a search, or one for each seed. An enumeration ends after `limit_s`.
+/// Plays all scripts of a search, or one for each seed. The search ends after `limit_s`.
 pub(crate) fn many(search: &Search, seeds: Option<Vec<u64>>, limit_s: Option<u64>) -> ExitCode {
     let (begun, mut shown) = (Instant::now(), 0);
     let mut report = |depth: usize, found: &Findings| {
@@ -69,7 +69,7 @@ pub(crate) fn many(search: &Search, seeds: Option<Vec<u64>>, limit_s: Option<u64
     let found = match seeds {
         None => scripts::enumerate(search, &scheduler::schedule, is_over, report),
         Some(seeds) => {
-            let found = scripts::sample(search, &seeds, &scheduler::schedule);
+            let found = scripts::sample(search, &seeds, &scheduler::schedule, is_over);
             report(search.depth, &found);
             found
         }

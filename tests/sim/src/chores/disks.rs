@@ -1,6 +1,6 @@
 //! Copies, restores and wipes the cluster's files on a machine, and knows what may be lost by that.
 //!
-//! A change may be gone only if no other member's disk has it. The databases lie on disks of their own, which stay as they are.
+//! A change may be gone only if no other member's disk has it. A wipe empties the databases too; a rollback leaves them as they are.
 
 use crate::{
     actual_events::ActualEvent,
@@ -54,7 +54,9 @@ impl World<'_> {
         if self.hosts[node].is_member() {
             self.give_up_disk(node);
         }
+        self.give_up_writes(node);
         let host = &mut self.hosts[node];
+        host.replicas.clear();
         (host.store, host.life) = (Store::default(), Life::default());
         (host.carried, host.image, host.is_restored) = (None, None, false);
         host.standing = Standing::Wiped;
@@ -121,14 +123,25 @@ impl World<'_> {
             self.tell(ActualEvent::Destroyed { generation, after });
         }
         self.tell(ActualEvent::SetAside(keys));
+        self.give_up_writes(node);
+    }
+
+    /// Tells the checkers that the writes which only this machine has may be gone.
+    fn give_up_writes(&mut self, node: usize) {
         for (resource, _) in self.databases() {
             let kept = self.writes_beside(node, &resource);
             self.tell(ActualEvent::Forfeited { resource, kept });
         }
     }
 
+    /// Returns whether other members have every write in the databases of this machine.
+    pub(super) fn is_data_elsewhere(&self, node: usize) -> bool {
+        let mut copies = self.hosts[node].replicas.iter();
+        copies.all(|(id, copy)| copy.writes.is_subset(&self.writes_beside(node, id)))
+    }
+
     /// Returns the writes to a database that other members have.
-    pub(super) fn writes_beside(&self, node: usize, resource: &str) -> BTreeSet<u64> {
+    fn writes_beside(&self, node: usize, resource: &str) -> BTreeSet<u64> {
         let copies = self.others(node).filter_map(|h| h.replicas.get(resource));
         copies.flat_map(|c| c.writes.iter().copied()).collect()
     }

@@ -116,10 +116,9 @@ impl World<'_> {
         let stays = |n: &usize| *n != node && self.hosts[*n].standing == Standing::Member;
         let rest = self.members().filter(stays);
         let rest = rest.filter(|n| !self.universe.is_witness(*n));
-        let mut copies = self.hosts[node].replicas.iter();
         !self.is_quorate(node)
             && rest.count() >= 2
-            && copies.all(|(id, copy)| copy.writes.is_subset(&self.writes_beside(node, id)))
+            && self.is_data_elsewhere(node)
             && self.may_lose_disk(node)
     }
 

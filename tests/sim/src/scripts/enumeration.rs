@@ -124,9 +124,17 @@ pub fn enumerate(
 }
 
 /// Plays one random script for each seed. A third of its steps come before the cluster has settled, and half of those
-/// at once.
-pub fn sample(search: &Search, seeds: &[u64], schedule: Schedule<'_>) -> Findings {
+/// at once. The search ends early when `is_over` says so.
+pub fn sample(
+    search: &Search,
+    seeds: &[u64],
+    schedule: Schedule<'_>,
+    is_over: impl Fn() -> bool + Sync,
+) -> Findings {
     let played = in_threads(search.jobs, seeds, |seed| {
+        if is_over() {
+            return None;
+        }
         let (mut script, mut rng) = (empty(search, *seed), Rng::new(!seed));
         let mut play = Play::new(&script, schedule, Keep::Nothing);
         while script.steps.len() < search.depth && play.world.violation.is_none() {
@@ -151,9 +159,13 @@ pub fn sample(search: &Search, seeds: &[u64], schedule: Schedule<'_>) -> Finding
             script.steps.push((step.clone(), pause_ms));
         }
         let (_, interventions, violation) = repair(&script, play);
-        (script, interventions, violation)
+        Some((script, interventions, violation))
     });
-    let mut findings = Findings::default();
+    let played = Vec::from_iter(played.into_iter().flatten());
+    let mut findings = Findings {
+        is_cut_short: played.len() < seeds.len(),
+        ..Findings::default()
+    };
     findings.finish(
         played
             .iter()
