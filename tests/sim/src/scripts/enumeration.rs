@@ -151,7 +151,7 @@ pub fn sample(
             let pause_ms = match rng.below(6) {
                 0 => Some(0),
                 // The next fault then comes before the commit position is on the disks.
-                2 | 3 if matches!(step, Step::Maintain(_) | Step::Change) => Some(0),
+                2 | 3 if matches!(step, Step::Maintain(_) | Step::Change(_)) => Some(0),
                 1 => Some(rng.below(15_000)),
                 _ => None,
             };
@@ -292,7 +292,7 @@ impl Play<'_> {
             [only] => steps.push(Step::Standby(only, false)),
             _ => steps.extend((0..size.nodes).map(|n| Step::Standby(n, true))),
         }
-        steps.extend((!self.has_changed).then_some(Step::Change));
+        steps.extend((!self.has_changed).then_some(Step::Change(None)));
         steps.extend((!self.is_revoked() && !is_maintained).then_some(Step::Revoke));
         steps
     }

@@ -110,9 +110,9 @@ impl<'a> Play<'a> {
             Step::Heal => self.set_cut(Vec::new()),
             Step::Standby(node, on) => self.set_standby(*node, *on),
             Step::Maintain(on) => self.maintain(*on),
-            Step::Change => {
+            Step::Change(node) => {
                 (self.has_changed, self.world.clients) = (true, true);
-                self.world.write(self.world.quorate());
+                self.world.write(node.or_else(|| self.world.quorate()));
                 self.world.clients = false;
             }
             Step::Revoke => self.revoke(),

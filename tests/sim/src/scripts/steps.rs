@@ -18,7 +18,7 @@
 //! | `cut n1 n2`, `heal` | these reach only each other; all reach each other again |
 //! | `standby n1`, `online n1` | a node's standby begins or ends |
 //! | `maintain`, `resume` | maintenance mode begins or ends |
-//! | `change`, `revoke` | the configuration is changed; the ticket is revoked |
+//! | `change`, `change n1`, `revoke` | the configuration is changed on a node with a quorum, or on this one; the ticket is revoked |
 //! | `set NAME VALUE`, `unset NAME` | a cluster option is changed, or the default of `is-managed` |
 //! | `slow` | from now on, a fence device takes 25 s, and then hits whatever is running |
 //! | `wait`, `await order` | nothing is done; the script goes on when a device has got an order |
@@ -78,7 +78,7 @@ pub(super) enum Step {
     Heal,
     Standby(usize, bool),
     Maintain(bool),
-    Change,
+    Change(Option<usize>),
     Revoke,
     Set(String, Option<String>),
     Slow,
@@ -108,7 +108,7 @@ impl Step {
             Self::Standby(_, false) => "online",
             Self::Maintain(true) => "maintain",
             Self::Maintain(false) => "resume",
-            Self::Change => "change",
+            Self::Change(_) => "change",
             Self::Revoke => "revoke",
             Self::Set(_, Some(_)) => "set",
             Self::Set(_, None) => "unset",
@@ -139,7 +139,8 @@ impl Step {
             ["online", name] => Self::Standby(node(name)?, false),
             ["maintain"] => Self::Maintain(true),
             ["resume"] => Self::Maintain(false),
-            ["change"] => Self::Change,
+            ["change"] => Self::Change(None),
+            ["change", name] => Self::Change(Some(node(name)?)),
             ["revoke"] => Self::Revoke,
             ["set", name, value] => Self::Set((*name).to_owned(), Some((*value).to_owned())),
             ["unset", name] => Self::Set((*name).to_owned(), None),
@@ -175,7 +176,10 @@ impl fmt::Display for Step {
                     .iter()
                     .try_for_each(|n| write!(f, " {}", node_name(*n)))
             }
-            Self::Stop(node) | Self::Chore(_, node) | Self::Standby(node, _) => {
+            Self::Stop(node)
+            | Self::Change(Some(node))
+            | Self::Chore(_, node)
+            | Self::Standby(node, _) => {
                 write!(f, " {}", node_name(*node))
             }
             Self::ExpectPrimary(is) => write!(f, "{} primary", no(is)),
