@@ -72,7 +72,8 @@ impl Takeover {
         call(config, &Request::TakeOver { origin }, LIMIT).await?;
         say(format_args!(
             "{} leads alone. Power the others on only with their network disconnected, and run `systole cluster leave` there; \
-             then they can join as new nodes: systole cluster token",
+             then they can join as new nodes: systole cluster token\n\
+             A node that was reinstalled with corosync.conf only needs `corosync-cfgtool -R` here, and its power.",
             view.node
         ));
         Ok(())

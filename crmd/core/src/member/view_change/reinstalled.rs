@@ -91,11 +91,21 @@ impl Facts {
             .filter(|_| self.state.lineage.removals_missed_by(other) == 0)
     }
 
-    /// Says why a successor is not let in while there is no quorum.
+    /// Says why a successor is not let in.
     pub(crate) fn waiting_successor(&self) -> Option<Finding> {
         let me = self.me();
         let mut members = self.state.members.keys();
-        let node = members.find(|node| self.successor_of(node).is_some() && self.is_stuck())?;
+        let node = members.find(|node| self.successor_of(node).is_some())?;
+        if !self.is_stuck() {
+            let what = format!(
+                "A newly installed {node} asks to join, but resources of the former {node} may still be running"
+            );
+            let next = format!(
+                "if it is the same machine, reboot it; otherwise make sure that the former one is off, then run: stonith_admin --confirm {node}"
+            );
+            let waits = self.leads.is_some() && self.state.may_run_on(node);
+            return waits.then(|| finding("fencing", node, LASTING_MS, what, next).perhaps_slow());
+        }
         if self.replaced_partner().is_some() {
             let what = format!(
                 "A newly installed {node} asks to join, but nothing proves that the former {node} has stopped"
@@ -110,7 +120,7 @@ impl Facts {
         );
         let first = match self.state.members.len() {
             2 => format!("start {node} from its former disk"),
-            _ => "start the other members".to_owned(),
+            _ => "start the other members that still have their disks".to_owned(),
         };
         let next = format!(
             "{first}; or give those changes up, on {me}: systole cluster takeover, which switches {node} off; then run corosync-cfgtool -R, and switch {node} on again"
@@ -143,7 +153,9 @@ impl Local {
     pub(super) fn go_on_for_successor(&mut self, proof: &Proof) {
         self.facts.successors.again_ms = self.ms() + AGAIN_MS;
         let (me, node) = (self.me().clone(), &proof.node);
-        let text = format!("{node} has been reinstalled: {me} leads alone until it has joined");
+        let text = format!(
+            "{node} has been reinstalled: {me} leads alone until it has joined; any change that {node} made while {me} was off is lost"
+        );
         self.out.log(Severity::Warning, text);
         let generation = self.generation_after(self.raft.term, &me);
         let mut founding = self.founding(generation, &[me].into(), self.is_admitted());
