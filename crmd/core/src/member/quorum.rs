@@ -65,10 +65,14 @@ impl Replicated {
 }
 
 impl Facts {
-    /// Whether members keep their votes while they are away, so that no half goes on. A newcomer counts once it has run.
+    /// Whether members keep their votes while they are away, so that no half goes on. A newcomer counts once it has run, or at once
+    /// if it has taken a member's place.
     pub(crate) fn keeps_votes(&self) -> bool {
-        let counts =
-            |m: &&MemberState| m.admitted.is_some() || self.raft.may_vote(m.member.raft_id);
+        let counts = |m: &&MemberState| {
+            m.admitted.is_some()
+                || self.raft.may_vote(m.member.raft_id)
+                || self.state.lineage.is_replacement(&m.member.node)
+        };
         self.state.plain_majority && self.state.members.values().filter(counts).nth(2).is_some()
     }
 

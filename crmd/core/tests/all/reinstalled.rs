@@ -2,8 +2,13 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // nothing here but tests
 
-use crate::stage::{Stage, device, life, options};
-use crmd_core::{Successor, entry::Entry, input::Input, request::Request};
+use crate::stage::{Stage, device, life, member, option, options};
+use crmd_core::{
+    Successor,
+    entry::{Entry, Grade},
+    input::Input,
+    request::Request,
+};
 use std::collections::BTreeSet;
 
 /// Node a has booted with the log of this cluster, in which these members vote. It hears nobody.
@@ -111,4 +116,17 @@ fn a_member_that_is_heard_is_not_replaced() {
     let mut stage = Stage::pair();
     assert!(!is_let_in(&mut stage, true, 2));
     assert!(stage.node.replicated().members["b"].is_active());
+}
+
+#[test]
+fn three_members_do_not_become_a_pair_while_one_is_replaced() {
+    let mut stage = three();
+    stage.ask(option("last-man-standing", "false"));
+    stage.fences_with = Some(Grade::VerifiedOff);
+    stage.heard.remove("c");
+    stage.apply(Entry::MemberAdded(member("c", 4)));
+    stage.pass(2_000);
+    stage.lose_b();
+    stage.pass(60_000);
+    assert!(stage.fenced.is_empty() && stage.took_over.is_empty());
 }

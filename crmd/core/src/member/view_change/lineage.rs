@@ -88,6 +88,10 @@ impl Lineage {
         self.replacements.insert(node.clone());
     }
 
+    pub(crate) fn is_replacement(&self, node: &NodeName) -> bool {
+        self.replacements.contains(node)
+    }
+
     pub(crate) fn has_replacements(&self) -> bool {
         !self.replacements.is_empty()
     }
