@@ -414,6 +414,7 @@ impl Node {
         let ended = self.local.state.members.get(from).map_or(0, |m| m.ended);
         self.local.hears_leader(from, &beat, ended);
         self.local.hears_ended_life(from, &beat, ended);
+        self.local.hears_boot(from, &beat, ended);
         self.local
             .stopwatch
             .time_heartbeat(&self.local.facts, from, &beat);

@@ -37,6 +37,20 @@ impl Local {
         }
     }
 
+    /// Listens to a restored machine, unless its former life may run something and this node can still have that fenced.
+    pub(crate) fn hears_boot(&mut self, from: &NodeName, beat: &Beat, ended_life: u64) {
+        let ms = self.ms();
+        if !self.facts.membership.note_boot(ms, from, beat) || beat.stamp.life.number <= ended_life
+        {
+            return;
+        }
+        let former = self.identity_of(from).zip(self.state.members.get(from));
+        let may_run = former.is_some_and(|(former, member)| member.is_active_in(&former.life));
+        if !may_run || !self.has_lease() && self.half().is_none() {
+            self.facts.membership.forget_life(ms, from);
+        }
+    }
+
     /// Gives way to another cluster of this name.
     pub(crate) fn give_way(&mut self, why: &str) {
         let me = &self.facts.identity.node;

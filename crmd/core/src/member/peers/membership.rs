@@ -6,6 +6,7 @@
 
 mod beats;
 mod lateness;
+mod restored;
 mod stalls;
 
 use crate::{
@@ -87,6 +88,8 @@ pub(crate) struct Peer {
     /// heartbeat or the proven end of its life takes that back.
     unattended: bool,
     lateness: Lateness,
+    /// The id of another boot whose life number is not higher, and since when only that boot has sent heartbeats.
+    restored: Option<(String, u64)>,
 }
 
 /// A change in the reachability of a peer.
@@ -833,6 +836,7 @@ impl Peer {
             host: None,
             asked_ms: None,
             unattended: false,
+            restored: None,
             lateness: Lateness::default(),
         }
     }
