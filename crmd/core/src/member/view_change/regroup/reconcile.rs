@@ -154,21 +154,24 @@ pub(super) fn longer<'a>(
     (longest.log_end > end && (facts.doubts_own_log() || fences_for_it)).then_some((node, longest))
 }
 
-/// The longest log among the members that have joined in this node's absence, if it is longer than its own. Without it, this node
+/// The longest log among the members that have joined or were reinstalled in this node's absence, if it is longer than its own. Without it, this node
 /// cannot go on with them. In another generation that serves, only the coordinator is certain to have every committed entry.
 fn of_later_member<'a>(
     facts: &Facts,
     positions: &'a Positions,
 ) -> Option<(&'a NodeName, &'a Position)> {
     let (term, end) = (facts.raft.term, facts.raft.log_end);
-    let usable = positions.of_unknown().filter(|(_, p)| {
-        let is_foreign = generation::is_foreign(term, p.term);
-        p.raft_id > Some(facts.state.last_raft_id)
-            && p.log_end > end
-            && !p.has_diverged
-            && is_foreign == generation::is_foreign(end.0, p.log_end.0)
-            && (!is_foreign || p.service.is_none() || p.coordinates)
-    });
+    let usable = positions
+        .of_unknown()
+        .chain(positions.all())
+        .filter(|(_, p)| {
+            let is_foreign = generation::is_foreign(term, p.term);
+            p.raft_id > Some(facts.state.last_raft_id)
+                && p.log_end > end
+                && !p.has_diverged
+                && is_foreign == generation::is_foreign(end.0, p.log_end.0)
+                && (!is_foreign || p.service.is_none() || p.coordinates)
+        });
     usable
         .max_by_key(|(_, p)| p.log_end)
         .filter(|_| positions.seeks_unknown(facts))
