@@ -67,6 +67,14 @@ pub struct Identity {
     pub member: Member,
 }
 
+impl Identity {
+    /// A number that differs between boots, even if a restored disk gives them the same life number.
+    pub(crate) fn boot_digest(&self) -> u32 {
+        let mix = |sum: u32, byte| sum.wrapping_mul(257).wrapping_add(u32::from(byte));
+        self.life.id.bytes().fold(0, mix)
+    }
+}
+
 /// This node as a member of the cluster: the facts, the parts that act on them, and their outbox. It passes what one
 /// part returns to the next. It dereferences to the facts for reading only, so every change of them names `facts`.
 #[derive(Clone, Debug)]

@@ -44,8 +44,7 @@ impl Requests {
 
     pub(crate) fn new(identity: &Identity) -> Self {
         // A restored machine repeats the number of an earlier life, and must not get the answers that were kept for that.
-        let mix = |sum: u32, byte| sum.wrapping_mul(257).wrapping_add(u32::from(byte));
-        let boot = identity.life.id.bytes().fold(0, mix);
+        let boot = identity.boot_digest();
         Self {
             // Includes the Raft id: a machine that replaces another one counts its lives from 1 again.
             prefix: format!(

@@ -22,6 +22,8 @@ use std::{cmp::Reverse, collections::BTreeSet};
 const VOTING_MS: u64 = 5_000;
 /// How much longer it ignores the absent members: Raft reports a vote only when it is on the disk.
 const REPORTED_MS: u64 = 2_000;
+/// The number of generations among which the only voter chooses after a boot.
+const LEAPS: u64 = 251;
 
 /// This node's part in founding a generation.
 #[derive(Clone, Debug, Default)]
@@ -354,7 +356,12 @@ impl Facts {
             members.len().max(1) as u64,
             members.keys().filter(|node| *node < founder).count() as u64,
         );
-        let next = generation::of(term) + 1;
+        // A restored disk may have begun a generation from this very log before.
+        let leap = match self.doubts_own_log() {
+            true => u64::from(self.identity.boot_digest()) % LEAPS * count,
+            false => 0,
+        };
+        let next = generation::of(term) + 1 + leap;
         next + (rank + count - next % count) % count
     }
 
