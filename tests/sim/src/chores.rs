@@ -98,6 +98,7 @@ impl World<'_> {
                 _ if host.standing != Standing::Member => false,
                 Chore::Reinstall | Chore::Reimage | Chore::Remove if is_one_wiped => false,
                 Chore::Reinstall | Chore::Reimage if !self.is_data_elsewhere(node) => false,
+                Chore::Rollback if is_one_wiped => false,
                 Chore::Reimage => self.is_replaceable(node),
                 Chore::Remove => takes_changes && self.is_dispensable(node),
                 Chore::Reinstall => takes_changes && self.may_lose_disk(node),
