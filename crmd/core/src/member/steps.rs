@@ -27,7 +27,8 @@ impl Local {
     /// Acts on the signs of a rival cluster in a heartbeat.
     pub(crate) fn hears_leader(&mut self, from: &NodeName, beat: &Beat, ended_life: u64) {
         self.facts.split_brain.accepted_by(from);
-        match self.rival(from, beat, ended_life) {
+        let is_replaced = self.greetings.is_replaced(&self.facts, from);
+        match self.rival(from, beat, if is_replaced { 0 } else { ended_life }) {
             Some(Rival::Prevails(why)) => self.give_way(&why),
             Some(Rival::Yields) => {
                 let me = &self.facts.identity.node;

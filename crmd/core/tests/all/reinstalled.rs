@@ -7,6 +7,7 @@ use crmd_core::{
     Successor,
     entry::{Entry, Grade},
     input::Input,
+    message::PeerIdentity,
     request::Request,
 };
 use std::collections::BTreeSet;
@@ -129,4 +130,25 @@ fn three_members_do_not_become_a_pair_while_one_is_replaced() {
     stage.lose_b();
     stage.pass(60_000);
     assert!(stage.fenced.is_empty() && stage.took_over.is_empty());
+}
+
+#[test]
+fn a_leader_that_was_reinstalled_unseen_is_no_rival() {
+    let mut before = three();
+    before.fences_with = Some(Grade::VerifiedOff);
+    before.heard.remove("b");
+    before.pass(20_000);
+    assert_eq!(before.node.replicated().members["b"].ended, 1);
+
+    let mut stage = booted(&before, &[1, 2, 3]);
+    stage.tell(Input::Greeted {
+        from: "b".into(),
+        daemon: PeerIdentity {
+            life: life(1, "b"),
+            incarnation: 1,
+        },
+        member: Some(member("b", 4)),
+    });
+    stage.beat_as_leader("b", stage.term + 1);
+    assert!(!stage.distrusts_log);
 }

@@ -162,6 +162,12 @@ impl Greetings {
             .or(Some(recorded))
     }
 
+    /// Whether a later machine has greeted under a member's name. What the log says of that member's lives is not about it.
+    pub(crate) fn is_replaced(&self, facts: &Facts, node: &NodeName) -> bool {
+        let greeting = self.pending.get(node).or_else(|| self.followed.get(node));
+        greeting.is_some_and(|greeting| greeting.member.raft_id > facts.state.last_raft_id)
+    }
+
     /// The members that have greeted this node, and whose joins its log lacks.
     pub(crate) fn unknown_members<'a>(
         &'a self,
