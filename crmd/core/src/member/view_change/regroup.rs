@@ -371,7 +371,7 @@ impl Local {
     /// sender is off, also one from another generation.
     pub(crate) fn admits(&mut self, from: &NodeName, message: &Message) -> bool {
         if let Message::Position(position) = message {
-            if position.term == 0 {
+            if position.term == 0 && position.raft_id.is_some() {
                 let ms = self.ms();
                 self.facts.boot_guard.note_empty_log(ms, position.raft_id);
                 return false;
