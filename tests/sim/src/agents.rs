@@ -34,7 +34,7 @@ pub(crate) struct Exec {
     exec: ExecId,
     /// Run of the daemon that waits for it.
     epoch: u64,
-    action: AgentAction,
+    pub action: AgentAction,
     began_ms: u64,
     end: End,
     /// For a migration: its target, in the life that it had at the beginning.
@@ -505,7 +505,7 @@ impl World<'_> {
     }
 
     /// Returns whether a resource may be active in one place only. Not for a fence device: its "start" only registers it.
-    fn is_alone(&self, resource: &str) -> bool {
+    pub(crate) fn is_alone(&self, resource: &str) -> bool {
         let mut wanted = self.wanted.iter();
         wanted.any(|r| r.id == resource && !r.kind.is_everywhere())
     }

@@ -218,12 +218,22 @@ impl World<'_> {
         host.supervised = false;
         host.paused = false;
         host.backlog.clear();
-        host.execs.clear();
+        let killed = std::mem::take(&mut host.execs);
         let active = std::mem::take(&mut host.active).into_iter();
         let promoted = active.filter(|(_, activity)| activity.promoted);
         let now_ms = self.now;
         host.lost_promotions = promoted.map(|((r, _), _)| (r, now_ms)).collect();
         host.journal.clear();
+        for action in killed.into_values().map(|exec| exec.action) {
+            if self.is_alone(&action.resource) {
+                self.tell(ActualEvent::Ended {
+                    place: place.clone(),
+                    resource: action.resource,
+                    operation: action.operation,
+                    rc: None,
+                });
+            }
+        }
         self.tell(ActualEvent::Down(place));
     }
 }
