@@ -704,7 +704,10 @@ impl Lead<'_> {
                 );
                 return self.reply(&origin, refused(RefusalKind::Exists, text));
             }
-            if let Some(text) = self.runs_on_there(&node) {
+            if let Some(text) = self
+                .runs_on_there(&node)
+                .or_else(|| self.needs_vote_of(&node))
+            {
                 return self.reply(&origin, refused(RefusalKind::Other, text));
             }
         } else if let Some(text) = self.local.state.would_change_keys(&node) {
@@ -773,6 +776,22 @@ impl Lead<'_> {
         })
     }
 
+    /// Returns why a voter cannot be removed or replaced yet. If the entry were committed with its vote, nobody could take that
+    /// vote away afterwards.
+    fn needs_vote_of(&self, node: &NodeName) -> Option<String> {
+        let mut sets = self.local.raft.in_log.iter();
+        let is_here = |id: &&RaftId| {
+            let name = self.local.state.name_of(**id);
+            name.is_some_and(|name| name != node && self.local.may_return(name))
+        };
+        sets.any(|set| 2 * set.iter().filter(is_here).count() <= set.len())
+            .then(|| {
+                format!(
+                    "the members that run are no majority without {node}: start more of them first"
+                )
+            })
+    }
+
     fn remove_member(&mut self, origin: Origin, node: NodeName) {
         let Some(member) = self.local.state.members.get(&node) else {
             return self.reply(
@@ -795,7 +814,10 @@ impl Lead<'_> {
             };
             return self.reply(&origin, refused(RefusalKind::Other, text));
         }
-        if let Some(text) = self.runs_on_there(&node) {
+        if let Some(text) = self
+            .runs_on_there(&node)
+            .or_else(|| self.needs_vote_of(&node))
+        {
             return self.reply(&origin, refused(RefusalKind::Other, text));
         }
         if let Some(text) = self.local.state.would_change_keys(&node) {

@@ -152,3 +152,19 @@ fn a_leader_that_was_reinstalled_unseen_is_no_rival() {
     stage.beat_as_leader("b", stage.term + 1);
     assert!(!stage.distrusts_log);
 }
+
+#[test]
+fn a_voter_is_removed_only_by_a_majority_without_it() {
+    let mut stage = three();
+    stage.ask(option("last-man-standing", "false"));
+    let voters = vec![[1, 2, 3].into()];
+    stage.tell(Input::VotersInLog { voters });
+    stage.fences_with = Some(Grade::VerifiedOff);
+    for node in ["b", "c"] {
+        stage.heard.remove(node);
+        stage.pass(20_000);
+    }
+    stage.ask(Request::RemoveMember { node: "b".into() });
+    let answer = format!("{:?}", stage.answers.last());
+    assert!(answer.contains("no majority without b"), "{answer}");
+}
