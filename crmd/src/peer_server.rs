@@ -50,7 +50,7 @@ use transport::{
     hardware, hello,
     identity::Named,
     log::{Throttle, one_line},
-    members::Members,
+    members::{List, Members},
     tls::{self, Ending, PeerInfo},
 };
 
@@ -269,6 +269,14 @@ fn greeting(from: &str, request: &Request<Hello>) -> Input {
 }
 
 impl PeerCalls {
+    /// Returns whether a caller names a later Raft id than this node's list has, while that list may be out of date.
+    fn may_have_joined_since(&self, caller: &Named, greeting: &Request<Hello>) -> bool {
+        let said = wire::caller_of(greeting).map(|member| member.raft_id);
+        let lists = self.gate.members.lists();
+        let is_later = |list: &List| !list.is_current && said > Some(list.last_raft_id);
+        said == caller.raft_id && lists.borrow().as_ref().is_some_and(is_later)
+    }
+
     /// The greeting does not wait for the disk.
     fn remember_hardware(&self, greeting: &Request<Hello>) {
         let (hello, said) = (greeting.get_ref().clone(), wire::hardware_of(greeting));
@@ -295,7 +303,12 @@ impl Peer for PeerCalls {
         let peer = tls::peer(request.extensions())?;
         let node = &peer.named.node;
         self.gate.members.wait_for_list().await;
-        self.gate.members.admit(&peer.named)?;
+        let admitted = self.gate.members.admit(&peer.named);
+        if admitted.is_err() && self.may_have_joined_since(&peer.named, &request) {
+            // It gets nothing, but shows the core that its log may be old (safety.md, 34).
+            let _ = self.events.send(Event::Input(greeting(node, &request)));
+        }
+        admitted?;
         // The daemon of every release states its level.
         let level = match request.get_ref().feature_level {
             0 => 0,

@@ -218,6 +218,8 @@ impl Node {
                 daemon,
                 member,
             } => {
+                let by = member.as_ref().map_or(0, |member| member.raft_id);
+                self.local.facts.boot_guard.note_greeting(by);
                 let (facts, out) = (&self.local.facts, &mut self.local.out);
                 if self
                     .local

@@ -96,6 +96,9 @@ impl World<'_> {
         match (self.verdict(from, to), self.verdict(to, from)) {
             (Verdict::Accepted, Verdict::Accepted) => self.transmit(from, to, lane, parcel),
             (Verdict::Accepted, Verdict::Former) if lane == Lane::Beats => self.disown(from, to),
+            (Verdict::Accepted, Verdict::Unrecorded) if lane == Lane::Beats => {
+                self.greet_in_vain(from, to)
+            }
             _ => {}
         }
     }
@@ -109,6 +112,18 @@ impl World<'_> {
         }
     }
 
+    /// Tells a node without a quorum of a later member whose greeting it has refused.
+    fn greet_in_vain(&mut self, from: usize, node: usize) {
+        if self
+            .strangers_to(node)
+            .contains(&self.hosts[from].member.raft_id)
+            && let Some(epoch) = self.hosts[node].epoch()
+        {
+            let input = self.greeting_of(from);
+            self.after(1, Event::ForDaemon { node, epoch, input });
+        }
+    }
+
     /// Passes on the greeting with which a daemon begins its first connection to a node.
     fn greet(&mut self, from: usize, to: usize) {
         let (epoch, daemon) = (self.hosts[from].epoch(), self.hosts[to].daemon.as_mut());
@@ -116,16 +131,19 @@ impl World<'_> {
             return;
         };
         daemon.greeted[from] = epoch;
+        self.input(to, self.greeting_of(from));
+    }
+
+    fn greeting_of(&self, from: usize) -> Input {
         let host = &self.hosts[from];
-        let input = Input::Greeted {
+        Input::Greeted {
             from: host.name.clone(),
             daemon: PeerIdentity {
                 life: host.life.clone(),
                 incarnation: host.incarnation,
             },
             member: Some(host.member.clone()),
-        };
-        self.input(to, input);
+        }
     }
 
     fn transmit(&mut self, from: usize, to: usize, lane: Lane, parcel: Parcel) {

@@ -41,6 +41,8 @@ pub(crate) struct BootGuard {
     off: Option<(NodeName, u64, String)>,
     /// When each newcomer has last said that it has no log.
     empty_ms: BTreeMap<RaftId, u64>,
+    /// The highest Raft id that has greeted this node. If the log lacks it, the cluster has gone on without this log.
+    greeted_by: RaftId,
 }
 
 impl BootGuard {
@@ -54,6 +56,10 @@ impl BootGuard {
 
     pub(super) fn note_comparison(&mut self) {
         self.has_compared = true;
+    }
+
+    pub(crate) fn note_greeting(&mut self, by: RaftId) {
+        self.greeted_by = self.greeted_by.max(by);
     }
 
     pub(super) fn note_empty_log(&mut self, now_ms: u64, of: Option<RaftId>) {
@@ -236,7 +242,9 @@ impl Facts {
     fn missing_partner(&self) -> Option<&NodeName> {
         let members = &self.state.members;
         let other = members.keys().find(|node| *node != self.me())?;
-        let is_pair = members.len() == 2 && self.state.lineage.removals_missed_by(other) == 0;
+        let is_pair = members.len() == 2
+            && self.state.lineage.removals_missed_by(other) == 0
+            && self.boot_guard.greeted_by <= self.state.last_raft_id;
         let waits =
             || self.doubts_own_log() || !self.is_admitted() && self.replaced_partner().is_some();
         let is_missing = is_pair && waits() && self.is_gone(other);
