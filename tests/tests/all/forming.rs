@@ -255,6 +255,7 @@ fn a_node_that_lost_its_disk_in_a_blackout_returns_by_itself() {
             fs::remove_dir_all(disk.join(folder)).unwrap();
         }
         nodes.iter().for_each(|node| lab.must("on", &[node]));
+        eventually("beta has booted", || lab.sh("beta", "true").code == Some(0));
         machines.write("beta", listed);
         machines.start("beta");
         machines.are_online(listed);
