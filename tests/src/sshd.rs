@@ -234,12 +234,14 @@ fn prepare(dir: &Path, pretends: Pretends) {
     }
 }
 
+/// The login shell gets another home, because the user's own start-up files may be slow, or wait for a lock.
 fn configuration(dir: &Path, port: u16) -> String {
     let d = dir.display();
     format!(
         "Port {port}\nListenAddress 127.0.0.1\nHostKey {d}/host\nPidFile {d}/pid\n\
          AuthorizedKeysFile {d}/authorized\nStrictModes no\nUsePAM no\nPasswordAuthentication no\n\
-         KbdInteractiveAuthentication no\nPermitRootLogin yes\nUseDNS no\nForceCommand {d}/forced\n"
+         KbdInteractiveAuthentication no\nPermitRootLogin yes\nUseDNS no\nForceCommand {d}/forced\n\
+         SetEnv HOME={d}\n"
     )
 }
 
