@@ -24,13 +24,17 @@ use proto::tasks::{
     DispatchReply, DispatchRequest, Nothing, Outcome, Task, dispatcher_server::Dispatcher, outcome,
     performer_client::PerformerClient, task::Kind,
 };
-use std::{collections::BTreeSet, time::Duration};
-use tokio::time::timeout;
+use std::{collections::BTreeSet, error::Error as _, time::Duration};
+use tokio::time::{sleep, timeout};
 use tonic::{Code, Request, Response, Status};
 use transport::local::Caller;
 
 /// How long a task waits for the connection to a member whose daemon is being restarted.
 const CONNECT_LIMIT: Duration = Duration::from_secs(10);
+
+/// How often a task that changes nothing is sent if the connection breaks under it, and the pause in which the link notices that.
+const ATTEMPTS: usize = 3;
+const BETWEEN_ATTEMPTS: Duration = Duration::from_millis(500);
 
 /// The most nodes in one request. Each costs this daemon a copy of the task.
 const MOST_NODES: usize = 256;
@@ -121,7 +125,7 @@ impl TaskDispatcher {
         let answer = async {
             match node == self.own {
                 true => self.runner.perform(task).await,
-                false => self.call(node, task).await,
+                false => despite_broken_connections(&task, || self.call(node, task.clone())).await,
             }
         };
         let kind = match timeout(CONNECT_LIMIT + runner::LIMIT, answer).await {
@@ -153,5 +157,52 @@ impl TaskDispatcher {
         let mut peer =
             PerformerClient::new(channel).max_decoding_message_size(2 * runner::ANSWER_BYTES);
         Ok(peer.perform(task).await?.into_inner())
+    }
+}
+
+/// Sends a task again if its connection has broken, as happens when a busy node changes its link. A task that changes something is
+/// sent once, because it may have arrived.
+async fn despite_broken_connections<F: Future<Output = Result<Outcome, Status>>>(
+    task: &Task,
+    send: impl Fn() -> F,
+) -> Result<Outcome, Status> {
+    let may_repeat = matches!(task.kind, Some(Kind::Inventory(_) | Kind::Ready(_)));
+    for _ in 1..ATTEMPTS {
+        match send().await {
+            // Only an error of the transport has a cause. One that the other node has sent has none.
+            Err(status) if may_repeat && status.source().is_some() => sleep(BETWEEN_ATTEMPTS).await,
+            answer => return answer,
+        }
+    }
+    send().await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::{cell::Cell, io};
+
+    /// Whether a task succeeds whose first calls fail like this, and how often it is sent.
+    async fn sent(kind: Kind, failures: usize, error: fn() -> Status) -> (bool, usize) {
+        let calls = Cell::new(0);
+        let send = || async {
+            match calls.replace(calls.get() + 1) < failures {
+                true => Err(error()),
+                false => Ok(Outcome::default()),
+            }
+        };
+        let answer = despite_broken_connections(&Task { kind: Some(kind) }, send).await;
+        (answer.is_ok(), calls.get())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_task_that_changes_nothing_is_sent_again_and_only_over_a_new_connection() {
+        let broken = || Status::from_error(Box::new(io::Error::from(io::ErrorKind::BrokenPipe)));
+        let refused = || Status::unavailable("the daemon is ending");
+        let (ready, stop) = (|| Kind::Ready(Nothing {}), Kind::Stop(Nothing {}));
+        assert_eq!(sent(ready(), 1, broken).await, (true, 2));
+        assert_eq!(sent(ready(), 9, broken).await, (false, ATTEMPTS));
+        assert_eq!(sent(ready(), 1, refused).await, (false, 1));
+        assert_eq!(sent(stop, 1, broken).await, (false, 1));
     }
 }
