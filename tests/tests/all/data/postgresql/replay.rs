@@ -106,7 +106,8 @@ fn a_stopped_replay_is_shown_and_holds_up_neither_commits_nor_a_promotion() {
     database.wait_for_status("alpha", "a query there holds it up");
     database.site.switch_off(&["alpha"]);
     database.assert_nothing_is_lost();
-    database.wait_for_standbys(1);
+    // The fencing switches alpha on again.
+    database.wait_for_standbys(2);
 }
 
 #[test]
@@ -148,6 +149,7 @@ fn a_copy_that_has_lost_a_part_of_its_log_gets_no_address() {
     database.write();
     let cluster = &database.site.cluster;
     cluster.on("beta", &format!("rm {DATA}/pg_wal/{lost}"));
+    cluster.run("crm_attribute -n stonith-action -v off");
     database.site.switch_off(&["alpha"]);
     database.wait_for_status(
         "beta",
