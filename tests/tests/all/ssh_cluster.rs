@@ -60,9 +60,10 @@ monitor) test -e /run/stuck || exit 7 ;;
 esac
 "#;
 
+/// The login shell gets another home, because the user's own start-up files may be slow, or wait for a lock.
 const CONFIGURATION: &str = "Port 22\nHostKey /run/lab/ssh/host\nPidFile none\nAuthorizedKeysFile /run/lab/ssh/key.pub\n\
     StrictModes no\nUsePAM no\nPasswordAuthentication no\nKbdInteractiveAuthentication no\n\
-    PermitRootLogin yes\nUseDNS no\nForceCommand /run/lab/ssh/forced\n";
+    PermitRootLogin yes\nUseDNS no\nForceCommand /run/lab/ssh/forced\nSetEnv HOME=/run/lab/ssh\n";
 
 fn prepare(lab: &CommandLab) {
     let dir = lab.dir().join("shared/ssh");
