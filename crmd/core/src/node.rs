@@ -220,6 +220,7 @@ impl Node {
             } => {
                 let by = member.as_ref().map_or(0, |member| member.raft_id);
                 self.local.facts.boot_guard.note_greeting(by);
+                self.local.facts.membership.greeted(&from, &daemon.life);
                 let (facts, out) = (&self.local.facts, &mut self.local.out);
                 if self
                     .local

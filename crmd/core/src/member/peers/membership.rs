@@ -74,6 +74,8 @@ pub(crate) struct Peer {
     /// The boot id of a cloned machine: it was heard, and the older life has acknowledged a heartbeat since. After
     /// that, silence of the older life proves nothing.
     copy: Option<String>,
+    /// Another life has greeted since the last heartbeat that was accepted, so other messages may be from that one.
+    is_greeted_by_other: bool,
     /// The last life whose heartbeats were reported as ignored.
     ignored: Option<Life>,
     /// It is heard but did not answer a query: it counts as up again only when it has answered.
@@ -269,11 +271,17 @@ impl Membership {
         peers.for_each(|p| p.listen_anew(now_ms, counted_ms));
     }
 
+    /// Notes which life has opened a connection under a peer's name.
+    pub(crate) fn greeted(&mut self, from: &str, life: &Life) {
+        if let Some(peer) = self.peers.get_mut(from) {
+            peer.is_greeted_by_other |= peer.identity.as_ref().is_some_and(|i| i.life != *life);
+        }
+    }
+
     /// Counts any authenticated message from a peer that is up as a sign of life (safety.md, 6).
     pub(crate) fn message_from(&mut self, now_ms: u64, from: &str) {
         if let Some(peer) = self.peers.get_mut(from)
-            && peer.reach == Reach::Up
-            && peer.rival.is_none()
+            && peer.is_sole_speaker()
         {
             let silent_ms = now_ms.saturating_sub(peer.heard_ms);
             peer.lateness.note(now_ms, silent_ms, &self.settings);
@@ -366,7 +374,7 @@ impl Membership {
         }
         peer.speaks(now_ms);
         peer.closed_ms = None;
-        peer.rival = None;
+        (peer.rival, peer.is_greeted_by_other) = (None, false);
         let heard_since = |(_, since_ms): &(String, u64)| beat.echo_ms > Some(*since_ms);
         if let Some((copy, _)) = peer.rival_since.take_if(|r| heard_since(r)) {
             peer.copy = Some(copy).filter(|id| *id != life.id);
@@ -778,6 +786,11 @@ impl Peer {
         self.reach == Reach::Lost { proven: true } && self.host == Some(HostFinding::AllRefused)
     }
 
+    /// Whether it is up, and a message under its name can only be from the known life.
+    fn is_sole_speaker(&self) -> bool {
+        self.reach == Reach::Up && self.rival.is_none() && !self.is_greeted_by_other
+    }
+
     /// Whether the known life has ended, as far as can be seen: the peer is lost, or all its connections are closed.
     fn is_silent(&self) -> bool {
         matches!(self.reach, Reach::Lost { .. } | Reach::DaemonDown { .. })
@@ -830,6 +843,7 @@ impl Peer {
             rival: None,
             rival_since: None,
             copy: None,
+            is_greeted_by_other: false,
             ignored: None,
             owes_answer: false,
             unproven_ms: None,

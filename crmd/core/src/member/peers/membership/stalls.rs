@@ -78,8 +78,7 @@ impl Membership {
     /// Notes the silence that a peer ends, and logs it if it was a near miss.
     pub(crate) fn note_silence(&mut self, now_ms: u64, from: &str, out: &mut Vec<Command>) {
         let peer = self.peers.get_key_value(from);
-        let Some((node, peer)) = peer.filter(|(_, p)| p.reach == Reach::Up && p.rival.is_none())
-        else {
+        let Some((node, peer)) = peer.filter(|(_, p)| p.is_sole_speaker()) else {
             return;
         };
         let silent_ms = now_ms.saturating_sub(peer.spoke_ms.max(self.stalls.stood_ms));
