@@ -339,6 +339,7 @@ impl Lead<'_> {
         match (purpose, result) {
             (Purpose::Reply(origin, response), Ok(_)) => self.reply(&origin, response),
             (Purpose::Pause(origin), Ok(_)) => self.pause_committed(origin),
+            (Purpose::Removal(origin, id), Ok(_)) => self.c.work.removal_committed(origin, id),
             (_, Ok(_)) => {}
             (purpose, Err(error)) => self.proposal_failed(purpose, &error),
         }

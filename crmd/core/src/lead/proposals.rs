@@ -1,6 +1,11 @@
 //! What the coordinator has proposed to the log: why it has, and when it may propose the same again.
 
-use crate::{command::ProposalId, ids::NodeName, lead::Origin, request::Response};
+use crate::{
+    command::ProposalId,
+    ids::{NodeName, RaftId},
+    lead::Origin,
+    request::Response,
+};
 use std::collections::BTreeMap;
 
 /// The proposals of one term.
@@ -27,6 +32,8 @@ pub(crate) enum Purpose {
     Result(String),
     /// A node joins.
     Join(NodeName),
+    /// The member with this id is removed.
+    Removal(Origin, RaftId),
     /// A node is admitted.
     Admitted(NodeName),
     /// A node leaves.

@@ -43,6 +43,8 @@ pub(crate) struct Work {
     answers: Recent<Response>,
     accepted: BTreeSet<RequestId>,
     joining: BTreeMap<NodeName, Origin>,
+    /// Removals that are committed, and wait for the change of the voters.
+    removals: Vec<(Origin, RaftId)>,
 }
 
 /// See [`Request::Cleanup`].
@@ -75,6 +77,7 @@ impl Default for Work {
             answers: Recent::new(ANSWERS),
             accepted: BTreeSet::new(),
             joining: BTreeMap::new(),
+            removals: Vec::new(),
         }
     }
 }
@@ -83,6 +86,11 @@ impl Work {
     /// Whether a node's membership has been proposed and is not committed yet.
     pub(super) fn has_newcomers(&self) -> bool {
         !self.joining.is_empty()
+    }
+
+    /// The answer waits until the member has lost its vote. Until then, the others need a majority of the former members too.
+    pub(super) fn removal_committed(&mut self, origin: Origin, id: RaftId) {
+        self.removals.push((origin, id));
     }
 
     /// Whether the statuses may still show histories that a clean-up has erased.
@@ -297,7 +305,7 @@ impl Lead<'_> {
             Purpose::Changes => {
                 self.changes_failed((!lost).then(|| refused(RefusalKind::NoQuorum, text)));
             }
-            Purpose::Reply(origin, _) | Purpose::Pause(origin) => {
+            Purpose::Reply(origin, _) | Purpose::Pause(origin) | Purpose::Removal(origin, _) => {
                 self.forget_accepted(&origin.request_id);
                 if !lost {
                     self.reply(&origin, refused(RefusalKind::NoQuorum, text));
@@ -823,10 +831,18 @@ impl Lead<'_> {
         if let Some(text) = self.local.state.would_change_keys(&node) {
             return self.reply(&origin, refused(RefusalKind::Other, text));
         }
-        self.propose_for(origin, Entry::MemberRemoved { node });
+        let id = member.member.raft_id;
+        let proposal = self.propose(Entry::MemberRemoved { node });
+        self.remember(proposal, Purpose::Removal(origin, id));
     }
 
     pub(super) fn answer_waiters(&mut self) {
+        for (origin, id) in std::mem::take(&mut self.c.work.removals) {
+            match self.local.raft.may_vote(id) {
+                true => self.c.work.removals.push((origin, id)),
+                false => self.reply(&origin, Response::Done),
+            }
+        }
         if !self.c.is_idle(self.local) {
             return;
         }

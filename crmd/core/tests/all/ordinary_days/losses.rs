@@ -1,6 +1,7 @@
 //! What follows when the quorum or a node is lost in the middle of something.
 
 use super::*;
+use crmd_core::{message::PeerIdentity, request::Response};
 
 /// r is starting here when nobody is heard any more.
 fn alone_in_the_middle_of_a_start(policy: &str) -> Stage {
@@ -288,4 +289,47 @@ fn a_member_shows_a_lost_node_as_its_coordinator_does() {
     status.attributes.insert(STOPPED.to_owned(), "c".to_owned());
     member.publish("b");
     assert_eq!(shown(&member), shown(&coordinator));
+}
+
+/// Otherwise the old life would seem to run on, and the device that has switched it off would be blamed (24).
+#[test]
+fn the_first_messages_after_a_boot_are_no_sign_of_the_life_before() {
+    let mut stage = serving_on_b();
+    stage.heard.remove("b");
+    stage.cuts.push(["b", "c"]);
+    stage.pass(1_200);
+    stage.lives.insert("b", (2, "again", 1));
+    let daemon = PeerIdentity {
+        life: life(2, "again"),
+        incarnation: 1,
+    };
+    stage.tell(Input::Greeted {
+        from: "b".into(),
+        daemon,
+        member: None,
+    });
+    stage.publish("b");
+    stage.heard.insert("b");
+    stage.pass(600);
+    assert_eq!(stage.node.replicated().members["b"].ended, 1);
+}
+
+/// Until then, the loss of one more member would end the quorum, although the others are a majority of those that remain.
+#[test]
+fn a_removal_is_answered_only_when_the_member_has_lost_its_vote() {
+    let mut stage = serving_on_b();
+    (stage.fences_with, stage.keeps_voters) = (Some(Grade::VerifiedOff), true);
+    stage.heard.remove("c");
+    stage.pass(20_000);
+    stage.answers.clear();
+    stage.ask(Request::RemoveMember { node: "c".into() });
+    let mut voters_become = |voters| {
+        let learners = BTreeSet::new();
+        stage.tell(Input::RaftMembers { voters, learners });
+        stage.pass(500);
+        assert!(!stage.node.replicated().members.contains_key("c"));
+        stage.answers.clone()
+    };
+    assert_eq!(voters_become(vec![[1, 2, 3].into(), [1, 2].into()]), []);
+    assert_eq!(voters_become(vec![[1, 2].into()]), [Response::Done]);
 }
