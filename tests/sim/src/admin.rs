@@ -287,6 +287,12 @@ impl World<'_> {
                 }
                 Step::Until(at_ms) if at_ms <= self.now => self.step_over(),
                 Step::Until(_) => return,
+                // The node has been removed since this work was planned.
+                Step::Ask(Request::PauseFencing {
+                    node: Some(name), ..
+                }) if self.hosts.iter().any(|h| h.name == name && !h.is_member()) => {
+                    self.step_over()
+                }
                 Step::Ask(request) => return self.ask_for_step(None, request),
                 Step::Set(node, name, on) => {
                     if let Some(request) = self.attribute_of(node, name, on) {
