@@ -63,7 +63,7 @@ fn verb(action: &AgentAction, rc: i32) -> Option<&'static str> {
     let runs = [OcfCode::Success, OcfCode::RunningPromoted].map(OcfCode::number);
     match action.operation.as_str() {
         "stop" => Some("forget"),
-        "monitor" | "promote" | "demote" if runs.contains(&rc) => Some("observe"),
+        "start" | "monitor" | "promote" | "demote" if runs.contains(&rc) => Some("observe"),
         _ => None,
     }
 }

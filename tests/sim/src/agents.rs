@@ -12,6 +12,7 @@ use crate::{
 };
 use crmd_core::{
     command::{AgentAction, ExecId},
+    copies::{self, Report, State},
     input::{AgentOutcome, ExecStatus, Input},
     request::Request,
 };
@@ -245,6 +246,7 @@ impl World<'_> {
             ..
         } = running;
         let heard = self.hosts[node].epoch() == Some(epoch);
+        let observed = (heard && self.is_in_memory(&action.resource)).then(|| action.clone());
         if self.is_alone(&action.resource) {
             let place = self.hosts[node].place();
             self.tell(ActualEvent::Ended {
@@ -266,6 +268,41 @@ impl World<'_> {
             queue_ms: 0,
         };
         self.input(node, Input::AgentDone { exec, outcome });
+        if let Some(action) = observed {
+            self.observe(node, &action, rc);
+        }
+    }
+
+    /// Reports the state of a copy after the same operations as crmd does for Redis.
+    fn observe(&mut self, node: usize, action: &AgentAction, rc: i32) {
+        let service = self.meant(node, action);
+        let state = match (&*action.operation, rc) {
+            ("stop", _) => None,
+            ("start" | "monitor" | "promote" | "demote", 0 | OCF_RUNNING_PROMOTED) => self.hosts
+                [node]
+                .active
+                .get(&service)
+                .map(|copy| match copy.promoted {
+                    true => State::Primary,
+                    false if copy.full && self.reaches_primary(node, &service) => {
+                        State::Asynchronous
+                    }
+                    false => State::Waiting,
+                }),
+            _ => return,
+        };
+        let request = Request::Attribute {
+            node: self.hosts[node].name.clone(),
+            name: copies::attribute(&service.0),
+            value: state.map(|state| Report::of(state).to_value()),
+        };
+        self.ask_at(node, request, Purpose::Agent);
+    }
+
+    /// Whether an instance belongs to a database that keeps nothing on disk.
+    fn is_in_memory(&self, instance: &str) -> bool {
+        let resource = instance.split(':').next().unwrap_or(instance);
+        self.is_database(resource) && self.keeping(resource).is_none()
     }
 
     /// Applies the effect of an action to the resource, and returns its result.
@@ -383,14 +420,17 @@ impl World<'_> {
 
     /// Copies the data of the promoted instance, if it can be reached.
     fn copy(&mut self, node: usize, service: &Service) {
-        let mut hosts = self.hosts.iter().enumerate();
-        let source = hosts.any(|(n, h)| {
-            let promoted = h.active.get(service).is_some_and(|a| a.promoted);
-            promoted && n != node && h.power == Power::On && self.net.both_ways(node, n)
-        });
+        let source = self.reaches_primary(node, service);
         if let Some(a) = self.hosts[node].active.get_mut(service).filter(|_| source) {
             a.full = true;
         }
+    }
+
+    fn reaches_primary(&self, node: usize, service: &Service) -> bool {
+        self.hosts.iter().enumerate().any(|(n, h)| {
+            let promoted = h.active.get(service).is_some_and(|a| a.promoted);
+            promoted && n != node && h.power == Power::On && self.net.both_ways(node, n)
+        })
     }
 
     fn monitor(&self, node: usize, service: &Service) -> i32 {

@@ -2,7 +2,7 @@
 
 mod advice;
 pub(super) mod failed_starts;
-pub(super) mod first_sync;
+mod first_sync;
 mod upkeep;
 
 use super::{Coordinator, Lead};
@@ -16,17 +16,18 @@ use crate::{
     member::{
         Facts,
         reports::concerns::Finding,
-        view_change::holds::{Promotable, tickets},
+        view_change::holds::{Kind, Promotable, tickets},
     },
+    status::HeldStatus,
 };
 use cib::Element;
+use first_sync::FirstSync;
 use std::collections::BTreeSet;
 use upkeep::{Cluster, Member, Role};
 
 impl Lead<'_> {
     /// Brings the holds up to date. The change is evaluated before any other, so it undoes nothing that a person has just done.
     pub(super) fn holds_step(&mut self) {
-        self.c.first_syncs.update(self.local);
         self.failed_starts_step();
         let facts = &self.local.facts;
         let ahead = self.ahead();
@@ -134,10 +135,10 @@ impl Coordinator {
                     .status_of(node)
                     .and_then(|status| status.attributes.get(CARRIED))
                     .map(String::as_str),
-                unsynced: roles
+                first_syncs: roles
                     .clone()
-                    .map(|resource| &*resource.id)
-                    .filter(|id| self.first_syncs.is_awaited(id, node))
+                    .filter(|resource| holds.named(&resource.id, Kind::Outdates).contains(node))
+                    .filter_map(|r| Some((&*r.id, FirstSync::of(r, facts.status_of(node)?)?)))
                     .collect(),
                 roles: roles
                     .filter_map(|resource| Some((&*resource.id, role(facts, resource, node)?)))
@@ -167,12 +168,7 @@ fn may_be_left_out(facts: &Facts) -> bool {
 
 /// The role of a resource on a member, if it runs there. A promotion counts only when it has succeeded.
 fn role(facts: &Facts, resource: &Promotable, node: &NodeName) -> Option<Role> {
-    let status = facts.status_of(node)?;
-    let histories = resource.primitives.iter().flat_map(|id| {
-        let numbered =
-            (0..).map_while(move |number| status.resources.get(&format!("{id}:{number}")));
-        status.resources.get(id).into_iter().chain(numbered)
-    });
+    let histories = histories(resource, facts.status_of(node)?);
     let running = histories.filter(|history| scheduler::history::is_running(history));
     let role_of = |history: &Element| {
         let mut failures = history
@@ -188,4 +184,16 @@ fn role(facts: &Facts, resource: &Promotable, node: &NodeName) -> Option<Role> {
         }
     };
     running.map(role_of).max()
+}
+
+/// The histories of a resource's instances on one member.
+fn histories<'a>(
+    resource: &'a Promotable,
+    status: &'a HeldStatus,
+) -> impl Iterator<Item = &'a Element> {
+    resource.primitives.iter().flat_map(move |id| {
+        let numbered =
+            (0..).map_while(move |number| status.resources.get(&format!("{id}:{number}")));
+        status.resources.get(id).into_iter().chain(numbered)
+    })
 }

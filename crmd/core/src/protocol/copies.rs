@@ -1,7 +1,7 @@
 //! What a node says about its copy of a replicated service's data.
 //!
 //! Agents put a [`Report`] into a transient attribute of their node. The status, the metrics and the alerts show it. The cluster
-//! uses it only to keep a held copy of Redis from being promoted too early.
+//! uses it only to see when a held copy has received the primary's data.
 
 use cib::Element;
 use serde::{Deserialize, Serialize};

@@ -1,6 +1,9 @@
 //! Tells people why something is held, and what ends that.
 
-use super::upkeep::{Cluster, Member, Role};
+use super::{
+    first_sync::FirstSync,
+    upkeep::{Cluster, Member, Role},
+};
 use crate::{
     generation::STALE_DATA,
     ids::NodeName,
@@ -46,7 +49,7 @@ impl Cluster<'_> {
             .max();
         let wait = match highest {
             _ if holds.is_empty() => return None,
-            Some(Role::Primary) => return None,
+            Some(Role::Primary) => return self.of_unreported_copy(id),
             _ if holds.iter().any(|hold| hold.kind == Kind::Awaits) => {
                 self.for_return(Some(id), &self.holds.named(id, Kind::Awaits))
             }
@@ -94,6 +97,21 @@ impl Cluster<'_> {
             what,
             next,
         ))
+    }
+
+    /// A copy that stays held beside its primary, although nothing else shows a fault.
+    fn of_unreported_copy(&self, id: &str) -> Option<Finding> {
+        let node = self.members.keys().find(|node| {
+            self.role(id, node) == Some(Role::Replica)
+                && self.first_sync(id, node) == Some(FirstSync::Unreported)
+        })?;
+        let what = format!(
+            "The copy of {id} on {node} cannot take over, because {node} cannot find out whether it has received the data"
+        );
+        let next = format!(
+            "see whether root can run 'redis-cli info replication' on the server's socket there, and upgrade {node} if it has an earlier version"
+        );
+        Some(finding(STALE_DATA, node, SLOW_MS, what, next))
     }
 
     fn of_ticket(&self, ticket: &Element) -> Option<Finding> {

@@ -1,92 +1,46 @@
-//! Finds the held copies that run, but have not received the primary's data yet (safety.md, 36).
-//!
-//! Most agents give such a copy no promotion score. That of Redis does, so its hold lasts until its node reports that it follows.
+//! Finds out from a node's reports whether its held copy has received the primary's data (safety.md, 36).
 
-use super::role;
 use crate::{
-    copies::{self, Report},
+    copies::{self, Report, State},
     history,
-    ids::NodeName,
-    member::{Facts, view_change::holds::Kind},
+    member::view_change::holds::Promotable,
+    status::HeldStatus,
 };
-use std::collections::BTreeMap;
+use cib::Element;
 
-/// A node that has not reported on a running copy by then cannot read its state. The copy then counts like that of any other agent.
-const REPORT_MS: u64 = 30_000;
-
-/// The held copies of such agents, by the id of the promotable resource and the node.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct FirstSyncs(BTreeMap<(String, NodeName), Phase>);
-
+/// How far a held copy has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Phase {
-    Unreported { since_ms: u64 },
+pub(super) enum FirstSync {
+    /// It should have been reported on. Most agents give no promotion score to a copy that lacks the data, but that of Redis does.
+    Unreported,
+    /// It is reported not to follow a primary yet.
     UnderWay,
+    /// It has started without a failure, and is reported to follow a primary.
     Done,
 }
 
-impl Phase {
-    fn after(before: Option<Self>, now_ms: u64, report: Option<&Report>) -> Self {
-        match (report, before) {
-            (Some(report), _) if report.state.is_current() => Self::Done,
-            // A server that is loading the data may not answer.
-            (Some(_), _) | (None, Some(Self::UnderWay)) => Self::UnderWay,
-            (None, Some(Self::Unreported { since_ms })) if since_ms + REPORT_MS <= now_ms => {
-                Self::Done
-            }
-            (None, known) => known.unwrap_or(Self::Unreported { since_ms: now_ms }),
-        }
-    }
-}
-
-impl FirstSyncs {
-    pub(super) fn update(&mut self, facts: &Facts) {
-        let before = std::mem::take(&mut self.0);
-        for resource in &facts.holds.promotables {
-            let Some(primitive) = &resource.redis else {
-                continue;
-            };
+impl FirstSync {
+    /// Returns `None` if only the agent's own operations can tell.
+    pub(super) fn of(resource: &Promotable, status: &HeldStatus) -> Option<Self> {
+        let state_of = |primitive: &String| {
             let name = copies::attribute(primitive);
-            for node in facts.holds.named(&resource.id, Kind::Outdates) {
-                let status = facts.status_of(&node);
-                let value = status.and_then(|status| status.attributes.get(&name));
-                let report = value.and_then(|value| Some(Report::read(&name, value)?.1));
-                let history = status.and_then(|status| status.resources.get(primitive));
-                let runs = role(facts, resource, &node).is_some()
-                    && !history.is_some_and(history::is_pending);
-                let place = (resource.id.clone(), node);
-                let known = before.get(&place).copied().filter(|_| runs);
-                self.0
-                    .insert(place, Phase::after(known, facts.ms(), report.as_ref()));
-            }
+            Some(Report::read(&name, status.attributes.get(&name)?)?.1.state)
+        };
+        if resource.redis.iter().any(|id| state_of(id).is_none()) {
+            return Some(Self::Unreported);
         }
-    }
-
-    pub(super) fn is_awaited(&self, resource: &str, node: &NodeName) -> bool {
-        let mut all = self.0.iter();
-        all.any(|((id, at), phase)| id == resource && at == node && *phase != Phase::Done)
+        let mut states = resource.primitives.iter().map(state_of);
+        if states.clone().flatten().any(|state| !state.is_current()) {
+            return Some(Self::UnderWay);
+        }
+        let follows = states.all(|state| state.is_some_and(|state| state != State::Primary));
+        let is_done = follows && super::histories(resource, status).all(is_calm);
+        is_done.then_some(Self::Done)
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::copies::State;
-
-    /// Whether the wait is over after these reports, which come 20 s apart.
-    fn is_done(states: &[Option<State>]) -> bool {
-        let steps = (0..).step_by(20_000).zip(states);
-        let last = steps.fold(None, |before, (ms, state)| {
-            Some(Phase::after(before, ms, state.map(Report::of).as_ref()))
-        });
-        last == Some(Phase::Done)
-    }
-
-    #[test]
-    fn a_copy_is_awaited_until_it_follows_unless_its_node_never_reports() {
-        assert!(!is_done(&[None, None]));
-        assert!(is_done(&[None, None, None]));
-        assert!(!is_done(&[None, Some(State::Copying), None, None, None]));
-        assert!(is_done(&[Some(State::Copying), Some(State::Asynchronous)]));
-    }
+/// Whether nothing has failed, and nothing but a monitor is under way.
+fn is_calm(history: &Element) -> bool {
+    !history.children().any(scheduler::history::tells_of_failure)
+        && history::pending(history).all(|entry| entry.attr("operation") == Some("monitor"))
 }

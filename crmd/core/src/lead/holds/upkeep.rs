@@ -3,6 +3,7 @@
 //! A new generation awaits the members that may have served without it. A primary that serves while most members are away outdates
 //! the other copies. When an awaited member returns, it brings that knowledge along, and the wait ends.
 
+use super::first_sync::FirstSync;
 use crate::{
     broken::{self, Omission},
     ids::NodeName,
@@ -35,8 +36,8 @@ pub(super) struct Member<'a> {
     pub(super) is_new: bool,
     /// What it has brought along from other generations, in JSON.
     pub(super) carried: Option<&'a str>,
-    /// The resources whose held copies there have yet to receive the primary's data.
-    pub(super) unsynced: BTreeSet<&'a str>,
+    /// What is known of its held copies, by resource.
+    pub(super) first_syncs: BTreeMap<&'a str, FirstSync>,
     /// Its running instances, by resource.
     pub(super) roles: BTreeMap<&'a str, Role>,
 }
@@ -118,9 +119,13 @@ impl Cluster<'_> {
         self.members.get(node)?.roles.get(resource).copied()
     }
 
+    pub(super) fn first_sync(&self, resource: &str, node: &NodeName) -> Option<FirstSync> {
+        self.members.get(node)?.first_syncs.get(resource).copied()
+    }
+
     pub(super) fn is_unsynced(&self, resource: &str, node: &NodeName) -> bool {
-        let member = self.members.get(node);
-        member.is_some_and(|member| member.unsynced.contains(resource))
+        self.first_sync(resource, node)
+            .is_some_and(|sync| sync != FirstSync::Done)
     }
 
     /// While other copies are forbidden, an empty one could be the only one that is not. A reinstalled member also inherits whatever
@@ -213,6 +218,9 @@ impl Cluster<'_> {
     }
 
     /// Outdates the copies that an exposed primary serves without. A copy counts again once it has run beside a primary.
+    ///
+    /// One that is reported to follow does not wait for the rest of the transition. If the primary were lost meanwhile, it would be
+    /// promoted again after its boot, although a database in memory is empty then.
     fn follow_primary(&self, resource: &Promotable, draft: &mut Draft) {
         let (id, holds) = (&resource.id, self.holds);
         let is_primary = |node: &NodeName| self.role(id, node) == Some(Role::Primary);
@@ -228,11 +236,15 @@ impl Cluster<'_> {
         {
             return holds::write(self.edit(draft), &hold);
         }
-        let stays = |node: &NodeName| is_stopped(node) || self.is_unsynced(id, node);
+        let stays = |node: &NodeName| match self.first_sync(id, node) {
+            _ if is_stopped(node) => true,
+            Some(sync) => sync != FirstSync::Done,
+            None => !self.at_rest.contains(&**id),
+        };
         for hold in holds
             .on(id, Kind::Outdates)
             .filter(|hold| !super::failed_starts::owns(hold))
-            .filter(|hold| self.at_rest.contains(&**id) && !hold.nodes.iter().all(stays))
+            .filter(|hold| !hold.nodes.iter().all(stays))
         {
             let nodes = hold
                 .nodes
@@ -299,7 +311,7 @@ mod tests {
                     is_back: true,
                     is_new: false,
                     carried,
-                    unsynced: BTreeSet::new(),
+                    first_syncs: BTreeMap::new(),
                     roles,
                 },
             )
@@ -368,7 +380,11 @@ mod tests {
         let roles = [Role::Replica, Role::Replica, Role::Primary].map(Some);
         let cib = after(&served_alone(0), (0, false, true), roles, None, |c| {
             let (mut members, at_rest) = (c.members.clone(), c.at_rest.clone());
-            members.get_mut("b").unwrap().unsynced.insert(DB);
+            members
+                .get_mut("b")
+                .unwrap()
+                .first_syncs
+                .insert(DB, FirstSync::UnderWay);
             Cluster {
                 members,
                 at_rest,

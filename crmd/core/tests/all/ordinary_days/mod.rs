@@ -12,6 +12,7 @@ mod meddling;
 mod odd_text;
 mod renaming;
 mod retries;
+mod returning_copies;
 mod second_devices;
 mod sizes;
 use crate::stage;

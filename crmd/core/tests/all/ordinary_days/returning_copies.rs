@@ -1,0 +1,115 @@
+//! When the hold on a copy that was away ends (36).
+
+use super::*;
+use crmd_core::copies::{self, Report, State};
+
+const HOLD: &str = r##"<rsc_location id="systole-old-copies-db-0" rsc="db"><rule id="rule" role="Promoted" score="-INFINITY">
+    <expression id="a" attribute="#uname" operation="eq" value="a"/></rule></rsc_location>"##;
+
+fn set(stage: &mut Stage, node: &str, name: &str, value: &str) {
+    stage.ask(Request::Attribute {
+        node: node.into(),
+        name: name.to_owned(),
+        value: Some(value.to_owned()),
+    });
+}
+
+fn report(stage: &mut Stage, state: State) {
+    let value = Report::of(state).to_value();
+    set(stage, "a", &copies::attribute("r"), &value);
+    stage.pass(500);
+}
+
+fn is_held(stage: &Stage) -> bool {
+    let constraint = "systole-old-copies-db-0";
+    stage.node.configuration().find_id(constraint).is_some()
+}
+
+/// b is the primary of a database with this agent. The held copy on a has been probed, and is kept from starting.
+fn with_held_copy(agent: &str) -> Stage {
+    let mut stage = Stage::serving();
+    stage.fences_with = Some(Grade::VerifiedOff);
+    let db = format!(
+        r#"<clone id="db"><meta_attributes id="meta"><nvpair id="promotable" name="promotable" value="true"/></meta_attributes>
+        <primitive id="r" class="ocf" provider="heartbeat" type="{agent}">
+        <operations><op id="monitor" name="monitor" interval="20s" timeout="10min"/></operations></primitive></clone>"#
+    );
+    let ban = |node: &str| {
+        let ban =
+            format!(r#"<rsc_location id="not-{node}" rsc="db" node="{node}" score="-INFINITY"/>"#);
+        change("create", "constraints", &ban)
+    };
+    set(&mut stage, "a", "master-r", "5");
+    set(&mut stage, "b", "master-r", "10");
+    for request in [
+        options(),
+        option("stop-all-resources", "true"),
+        device(),
+        change("create", "resources", &db),
+        ban("a"),
+        ban("c"),
+        change("create", "constraints", HOLD),
+        option("stop-all-resources", "false"),
+    ] {
+        stage.ask(request);
+    }
+    stage.pass(3_000);
+    assert!(stage.was_ordered(0, "b", "promote") && is_held(&stage));
+    stage
+}
+
+fn start_copy(stage: &mut Stage) {
+    let ban = r#"<rsc_location id="not-a"/>"#;
+    stage.ask(change("delete", "constraints", ban));
+    stage.pass(1_000);
+    assert!(stage.ran.contains(&("r".into(), "start".into())));
+}
+
+/// If the hold outlasted the primary, that would be promoted again after its boot, when a database in memory is empty.
+#[test]
+fn a_copy_that_follows_counts_at_once_although_the_cluster_is_busy() {
+    let mut stage = with_held_copy("Store");
+    stage.hangs.insert("monitor");
+    start_copy(&mut stage);
+    report(&mut stage, State::Copying);
+    assert!(is_held(&stage));
+    report(&mut stage, State::Asynchronous);
+    assert!(!is_held(&stage));
+}
+
+#[test]
+fn a_report_ends_no_hold_before_the_start_has_succeeded() {
+    let mut stage = with_held_copy("Store");
+    report(&mut stage, State::Asynchronous);
+    assert!(is_held(&stage));
+    stage.hangs.insert("start");
+    start_copy(&mut stage);
+    assert!(is_held(&stage));
+}
+
+#[test]
+fn a_copy_whose_agent_never_reports_counts_after_its_first_monitor() {
+    let mut stage = with_held_copy("Store");
+    start_copy(&mut stage);
+    assert!(!is_held(&stage));
+}
+
+#[test]
+fn a_copy_of_redis_is_held_until_it_is_known_to_follow_and_the_status_says_so() {
+    let concerns = |stage: &Stage| format!("{:?}", stage.node.view(stage.moment()).concerns);
+    let mut stage = with_held_copy("redis");
+    start_copy(&mut stage);
+    stage.pass(120_000);
+    assert!(is_held(&stage));
+    assert!(concerns(&stage).contains("The copy of db on a cannot take over"));
+    report(&mut stage, State::Copying);
+    stage.pass(120_000);
+    assert!(is_held(&stage));
+    assert_eq!(
+        concerns(&stage),
+        "[]",
+        "the state of the copy is shown instead"
+    );
+    report(&mut stage, State::Asynchronous);
+    assert!(!is_held(&stage));
+}
