@@ -8,6 +8,7 @@ use crate::{
     invariant::{Checked, ensure},
     lead::RETRY_MS,
     member::{Facts, Outbox, fencing::power::Power},
+    membership::HEARD_BEATS,
 };
 use cib::fencing::Action;
 use rooms::Room;
@@ -70,7 +71,7 @@ impl Voters {
         self.note_cuts(facts, out);
         let voters = self.wanted(facts, power);
         // A change counts as soon as it is in the log. If the new voters cannot commit it, nothing can be undone either.
-        let can_end = facts.raft.is_settled(&voters) || facts.is_majority_here(&voters);
+        let can_end = facts.raft.is_settled(&voters) || is_majority_heard(facts, &voters);
         if voters.is_empty() || !can_end {
             return;
         }
@@ -298,4 +299,15 @@ impl Voters {
             .is_some_and(|i| i.life.number > ended);
         active || (facts.is_present(name) && alive && !facts.is_leaving(name))
     }
+}
+
+/// Whether most of these voters have just been heard. One that has failed still counts as up for the whole stall tolerance.
+fn is_majority_heard(facts: &Facts, voters: &BTreeSet<RaftId>) -> bool {
+    let fresh_ms = HEARD_BEATS * facts.settings.heartbeat_interval_ms;
+    let is_heard = |node: &&NodeName| {
+        *node == facts.me()
+            || facts.is_present(node) && facts.ms() < facts.membership.heartbeat_ms(node) + fresh_ms
+    };
+    let names = voters.iter().filter_map(|id| facts.state.name_of(*id));
+    2 * names.filter(is_heard).count() > voters.len()
 }

@@ -408,7 +408,7 @@ impl Facts {
     }
 
     /// Whether more than half of these voters are up, or only their daemons are briefly away.
-    pub(crate) fn is_majority_here(&self, voters: &BTreeSet<RaftId>) -> bool {
+    fn is_majority_here(&self, voters: &BTreeSet<RaftId>) -> bool {
         let names = voters.iter().filter_map(|id| self.state.name_of(*id));
         2 * names.filter(|node| self.may_return(node)).count() > voters.len()
     }

@@ -304,3 +304,19 @@ fn a_monitor_that_sets_an_attribute_does_not_wait_for_a_silent_coordinator() {
             .any(|e| e.attr("name") == Some("master-r"))
     );
 }
+
+/// If b had failed, nothing could be committed afterwards, not even its fencing.
+#[test]
+fn no_change_of_the_voters_begins_that_needs_a_silent_member() {
+    let mut stage = serving("a", Settings::default());
+    stage.voters.clear();
+    stage.heard.remove("b");
+    stage.pass(1_000);
+    stage.wishes_to_leave("c", true);
+    stage.pass(4_000);
+    assert!(!stage.node.replicated().members["c"].is_active());
+    assert!(stage.voters.is_empty(), "{:?}", stage.voters);
+    stage.heard.insert("b");
+    stage.pass(1_000);
+    assert_eq!(stage.voters.last(), Some(&[1, 2].into()));
+}
