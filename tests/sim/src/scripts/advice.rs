@@ -14,7 +14,7 @@ impl World<'_> {
         hosts.filter_map(|(n, h)| Some((n, h.daemon.as_ref()?.core.view(h.now(self.now)))))
     }
 
-    /// Returns the machines that are off and that the status asks to confirm, each with the node that shows this.
+    /// Returns the machines that are off and that the status asks to confirm, each with the node on which that is to be done.
     pub(crate) fn confirmations(&self) -> Vec<(usize, usize)> {
         let hosts = &self.hosts;
         let mut asked: Vec<(usize, usize)> = Vec::new();
@@ -31,6 +31,13 @@ impl World<'_> {
                     && view.members.iter().any(|m| m.node == hosts[*n].name)
                     || words.contains(&&*hosts[*n].name)
             };
+            let is_place =
+                |n: &usize| text.contains(&format!("on {}: stonith_admin", hosts[*n].name));
+            let node = [node]
+                .into_iter()
+                .chain(self.members())
+                .find(is_place)
+                .unwrap_or(node);
             for off in (0..hosts.len()).filter(is_named) {
                 if hosts[off].power == Power::Off && asked.iter().all(|(_, known)| *known != off) {
                     asked.push((node, off));

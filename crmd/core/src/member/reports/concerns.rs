@@ -245,8 +245,9 @@ impl Facts {
         missing.retain(|node| !self.may_return(node) && !self.membership.may_answer(node));
         let first = missing.first().unwrap_or(me);
         let names = Vec::from_iter(missing.iter().map(|node| &**node)).join(" and ");
-        let confirm =
-            format!("once you have seen that it is off, for each: stonith_admin --confirm {first}");
+        let confirm = format!(
+            "once you have seen that it is off, for each, on {me}: stonith_admin --confirm {first}"
+        );
         Some(match alone {
             Some(Alone::Disowned) => {
                 let what = format!(

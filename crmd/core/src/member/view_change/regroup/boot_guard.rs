@@ -147,7 +147,7 @@ impl BootGuard {
             names(&unknown)
         );
         let next = format!(
-            "start those nodes or repair the network; if you have seen that all of them are off, run for each, within a minute: stonith_admin --confirm {node}"
+            "start those nodes or repair the network; if you have seen that all of them are off, run for each, within a minute, on {me}: stonith_admin --confirm {node}"
         );
         Some(finding(ABSENT, node, LASTING_MS, what, next).hidden())
     }
