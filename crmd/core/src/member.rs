@@ -195,6 +195,7 @@ impl Local {
             self.takeover.note_position(node, status);
             return StatusUpdate::Nothing;
         }
+        self.note_forgotten_promotions(node, status);
         self.facts.others.full(node, status)
     }
 

@@ -160,6 +160,7 @@ impl Lead<'_> {
         let is_quorate = !self.c.full_stop.anticipates_loss(self.local);
         let mut cib = self.local.assembled(&standings, Some(&dc), is_quorate);
         self.revoke_expired_tickets(&mut cib);
+        self.c.vanished.ban(&mut cib);
         let cib = document::before_the_end_of_what_is_under_way(cib);
         let is_futile = self.local.is_last() || self.local.all_loop(&standings);
         let cib = match is_futile && !document::has_unfencing(&cib) {

@@ -4,6 +4,7 @@ mod advice;
 pub(super) mod failed_starts;
 mod first_sync;
 mod upkeep;
+pub(super) mod vanished;
 
 use super::{Coordinator, Lead};
 use crate::{
@@ -28,6 +29,10 @@ use upkeep::{Cluster, Member, Role};
 impl Lead<'_> {
     /// Brings the holds up to date. The change is evaluated before any other, so it undoes nothing that a person has just done.
     pub(super) fn holds_step(&mut self) {
+        if self.c.vanished.update(self.local) {
+            self.c
+                .dirty("a copy begins or ends its wait for a promotion elsewhere");
+        }
         self.failed_starts_step();
         let facts = &self.local.facts;
         let ahead = self.ahead();

@@ -1,10 +1,12 @@
 //! Remembers what was promoted in lives that have ended, because the next coordinator must know it (safety.md, 8).
 
-use crate::{attributes::LOST_PROMOTIONS, history, ids::NodeName, member::Local};
+use crate::{
+    attributes::LOST_PROMOTIONS, history, ids::NodeName, member::Local, message::NodeStatus,
+};
 use cib::Element;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The resources that a node recorded as promoted on machines whose lives have ended, read from its attributes. They
+/// The resources that a node recorded as promoted on machines whose lives have ended or whose journals are lost, read from its attributes. They
 /// may have been promoted elsewhere since.
 pub(crate) fn lost_promotions(attributes: &BTreeMap<String, String>) -> impl Iterator<Item = &str> {
     let lost = attributes.get(LOST_PROMOTIONS);
@@ -18,6 +20,18 @@ impl Local {
         let known = known.filter(|k| k.stamp.life.number <= ended);
         let histories = known.into_iter().flat_map(|k| k.resources.values());
         self.note_promotions(&histories.cloned().collect::<Vec<_>>());
+    }
+
+    /// Records what was promoted on a node whose daemon has restarted without its journal.
+    pub(crate) fn note_forgotten_promotions(&mut self, node: &NodeName, new: &NodeStatus) {
+        let earlier = self.others.get(node).filter(|known| {
+            known.stamp.life == new.stamp.life && known.stamp.incarnation < new.stamp.incarnation
+        });
+        let histories = earlier.into_iter().flat_map(|known| known.resources.iter());
+        let forgotten = histories.filter(|(id, _)| !new.resources.contains_key(*id));
+        self.note_promotions(&Vec::from_iter(
+            forgotten.map(|(_, history)| history.clone()),
+        ));
     }
 
     /// Records what a leaving node left promoted: if it is lost before it comes back, its own histories no longer show

@@ -1,4 +1,4 @@
-//! When the hold on a copy that was away ends (36).
+//! When a copy that was away may be promoted again (36).
 
 use super::*;
 use crmd_core::copies::{self, Report, State};
@@ -112,4 +112,34 @@ fn a_copy_of_redis_is_held_until_it_is_known_to_follow_and_the_status_says_so() 
     );
     report(&mut stage, State::Asynchronous);
     assert!(!is_held(&stage));
+}
+
+/// b's daemon restarts without its journal, and the primary there is gone. Returns where the orders since then begin.
+fn forget_primary(stage: &mut Stage) -> usize {
+    let since = stage.said.len();
+    stage.statuses.get_mut("b").unwrap().resources.clear();
+    stage.lives.insert("b", (1, "", 2));
+    stage.pass(2_000);
+    since
+}
+
+/// No failure is recorded, so the copy would be started and promoted again. A database in memory is empty then.
+#[test]
+fn a_primary_that_vanishes_with_its_journal_is_replaced_before_it_starts_again() {
+    let mut stage = with_held_copy("Store");
+    start_copy(&mut stage);
+    stage.hangs.insert("promote");
+    let since = forget_primary(&mut stage);
+    assert!(stage.ran.contains(&("r".into(), "promote".into())));
+    assert!(!stage.was_ordered(since, "b", "start"));
+}
+
+#[test]
+fn a_vanished_primary_starts_again_if_no_other_copy_takes_over() {
+    let mut stage = with_held_copy("Store");
+    start_copy(&mut stage);
+    set(&mut stage, "a", "master-r", "-INFINITY");
+    let since = forget_primary(&mut stage);
+    stage.pass(20_000);
+    assert!(stage.was_ordered(since, "b", "promote"));
 }
