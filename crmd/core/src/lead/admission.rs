@@ -7,7 +7,7 @@ use crate::{
     broken::{self, Breakage},
     command::Severity,
     entry::{Entry, Grade},
-    evaluate,
+    evaluate, history,
     ids::{Life, NodeName, RequestId},
     member::{Facts, Outbox, view_change::holds::Kind},
     promotions::lost_promotions,
@@ -89,9 +89,7 @@ impl Admissions {
         let awaited: BTreeSet<&str> = lost.chain(planned).collect();
         let is_served = |resource: &str| {
             is(resource, |history| {
-                let mut entries = history.children();
-                scheduler::history::is_promoted(history)
-                    && !entries.any(scheduler::history::tells_of_failure)
+                scheduler::history::is_promoted(history) && history::open_failure(history).is_none()
             })
         };
         // The data may be on a member that is silent at the moment.

@@ -176,12 +176,10 @@ fn role(facts: &Facts, resource: &Promotable, node: &NodeName) -> Option<Role> {
     let histories = histories(resource, facts.status_of(node)?);
     let running = histories.filter(|history| scheduler::history::is_running(history));
     let role_of = |history: &Element| {
-        let mut failures = history
-            .children()
-            .filter(|e| scheduler::history::tells_of_failure(e));
         let is_primary = scheduler::history::is_promoted(history)
             && !history::pending(history).any(|e| e.attr("operation") != Some("monitor"))
-            && !failures.any(|e| e.attr("operation") == Some("promote"));
+            && history::open_failure(history)
+                .is_none_or(|e| e.attr("operation") != Some("promote"));
         if is_primary {
             Role::Primary
         } else {

@@ -15,7 +15,7 @@ pub(super) enum FirstSync {
     Unreported,
     /// It is reported not to follow a primary yet.
     UnderWay,
-    /// It has started without a failure, and is reported to follow a primary.
+    /// It has started, has not failed since, and is reported to follow a primary.
     Done,
 }
 
@@ -39,8 +39,8 @@ impl FirstSync {
     }
 }
 
-/// Whether nothing has failed, and nothing but a monitor is under way.
+/// Whether no failure is open, and nothing but a monitor is under way.
 fn is_calm(history: &Element) -> bool {
-    !history.children().any(scheduler::history::tells_of_failure)
+    history::open_failure(history).is_none()
         && history::pending(history).all(|entry| entry.attr("operation") == Some("monitor"))
 }

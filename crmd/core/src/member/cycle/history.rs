@@ -261,6 +261,20 @@ pub(crate) fn last_call_id(history: &Element) -> i64 {
     ids.max().unwrap_or(0)
 }
 
+/// The failure that a history records, unless an operation other than a monitor has succeeded since.
+pub(crate) fn open_failure(history: &Element) -> Option<&Element> {
+    let call_id = |entry: &Element| entry.attr("call-id")?.parse::<i64>().ok();
+    let successes = history.children().filter(|entry| {
+        entry.attr("operation") != Some("monitor")
+            && [entry.attr("op-status"), entry.attr("rc-code")] == [Some("0"); 2]
+    });
+    let last_success = successes.filter_map(call_id).max();
+    let mut failures = history
+        .children()
+        .filter(|entry| scheduler::history::tells_of_failure(entry));
+    failures.find(|entry| call_id(entry) >= last_success)
+}
+
 /// Whether an operation is in progress, or was when the node was last heard.
 pub(crate) fn is_pending(history: &Element) -> bool {
     pending(history).next().is_some()

@@ -114,6 +114,20 @@ fn a_copy_of_redis_is_held_until_it_is_known_to_follow_and_the_status_says_so() 
     assert!(!is_held(&stage));
 }
 
+#[test]
+fn a_primary_counts_although_an_earlier_promotion_of_it_has_failed() {
+    let mut stage = with_held_copy("Store");
+    let failure = r#"<lrm_rsc_op id="r_last_failure_0" operation="promote" call-id="0" rc-code="1" op-status="0" interval="0"
+        transition-key="1:0:0:earlier" transition-magic="0:1;1:0:0:earlier"/>"#;
+    let status = stage.statuses.get_mut("b").unwrap();
+    let history = status.resources.get_mut("r").unwrap();
+    *history = history.replace("</lrm_resource>", &format!("{failure}</lrm_resource>"));
+    status.stamp.sequence += 1;
+    stage.publish("b");
+    start_copy(&mut stage);
+    assert!(!is_held(&stage));
+}
+
 /// b's daemon restarts without its journal, and the primary there is gone. Returns where the orders since then begin.
 fn forget_primary(stage: &mut Stage) -> usize {
     let since = stage.said.len();
