@@ -35,14 +35,14 @@ pub use run::{Run, RunOptions, run, run_with};
 pub use simulate::{Executed, Failing, Step, count_failure, simulate, simulate_with, updated};
 pub use value::{
     digest,
-    names::base_name,
+    names::{SERVICE, base_name},
     options::{NoQuorum, Options, STALL_TOLERANCE_MS},
 };
 pub use view::Reading;
 
 use cib::Element;
 use graph::Graph;
-pub use plan::stuck::{SERVICE, Stuck};
+pub use plan::stuck::Stuck;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What one run decided, and why.

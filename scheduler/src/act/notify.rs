@@ -11,6 +11,9 @@ use crate::{
     value::{names, score::INFINITY},
 };
 
+/// The time that a failed instance of a service has for a notification. Most agents ask their server then, which may hang.
+const FAILED_TIMEOUT_MS: i64 = 3_000;
+
 /// Creates the pseudo-actions around the notifications of one kind of change.
 pub(crate) fn create_pair(c: &mut Cluster, clone: RscIx, task: Task, begin: ActIx, end: ActIx) {
     let (optional, runnable) = (c.acts[begin].optional, c.acts[begin].runnable);
@@ -397,7 +400,7 @@ fn notify(
     );
     let optional = c.acts[frame].optional;
     let ix = actions::keyed_action(c, rsc, Task::Notify, key, Some(node), optional);
-    for (name, value) in own {
+    for (name, value) in own.iter().cloned() {
         // The first notification of an instance determines these values.
         let extra = &mut c.acts[ix].extra;
         if !extra.iter().any(|(known, _)| *known == name) {
@@ -405,9 +408,25 @@ fn notify(
         }
     }
     add_keys(c, ix, keys);
+    if matches!(value("notify_operation"), "demote" | "stop") {
+        hurry_if_failed(c, rsc, ix);
+    }
     order_actions(c, frame, ix, ar::ORDERED);
     order_actions(c, ix, done, ar::ORDERED);
     Some(ix)
+}
+
+/// Resources that no template has made keep their timeouts, as in Pacemaker.
+fn hurry_if_failed(c: &mut Cluster, rsc: RscIx, notification: ActIx) {
+    let (r, op) = (&c.rscs[rsc], c.acts[notification].op.as_ref());
+    let is_longer = op.is_none_or(|op| op.timeout_ms > FAILED_TIMEOUT_MS);
+    if r.has_failed() && r.meta.contains_key(names::SERVICE) && is_longer {
+        add_keys(
+            c,
+            notification,
+            &[("timeout", FAILED_TIMEOUT_MS.to_string())],
+        );
+    }
 }
 
 fn post_notify(

@@ -153,7 +153,9 @@ fn wanted(c: &Cluster, rsc: RscIx, node: NodeIx) -> bool {
     if c.nodes[node].bundle && !entry.is_some_and(|e| e.discover == Discover::Exclusive) {
         return false;
     }
-    if r.container.is_some() && !r.is_connection() || r.is_removed() {
+    // Our check can be asked where its container does not run. Otherwise a clean-up would leave it unknown.
+    let is_check = r.provider.as_deref() == Some("systole") && &*r.agent == "check";
+    if r.container.is_some() && !r.is_connection() && !is_check || r.is_removed() {
         return false;
     }
     !is_state_known(c, rsc, node)

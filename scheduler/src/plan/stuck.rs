@@ -6,11 +6,8 @@ use cib::options::resource;
 
 use crate::{
     model::{Cluster, Kind, Rsc},
-    value::names::base_name,
+    value::names::{SERVICE, base_name},
 };
-
-/// The meta attribute that names the service for which a template has made a resource.
-pub const SERVICE: &str = "systole-service";
 
 /// Something that waits for an administrator.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -1,6 +1,9 @@
-//! Comparing node names: runs of digits compare as numbers, and letters ignore case.
+//! Names of nodes, resources and services. In those of nodes, runs of digits compare as numbers, and letters ignore case.
 
 use std::cmp::Ordering;
+
+/// The meta attribute that names the service for which a template has made a resource.
+pub const SERVICE: &str = "systole-service";
 
 /// Compares two names in natural order: `node2` before `node10`.
 pub(crate) fn compare(a: &str, b: &str) -> Ordering {

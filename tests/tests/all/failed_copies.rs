@@ -20,7 +20,7 @@ case $1 in
 start) touch $state ;;
 stop) rm -f $state /run/hangs ;;
 monitor) [ -e $state ] || exit 7; [ ! -e /run/hangs ] ;;
-notify) [ ! -e /run/hangs ] || { "$HA_SBIN_DIR/attrd_updater" -n waited -U yes; sleep 4; } ;;
+notify) [ ! -e /run/hangs ] || { "$HA_SBIN_DIR/attrd_updater" -n waited -U yes; sleep "$(cat /run/hangs)"; } ;;
 meta-data) echo '<resource-agent name="Hanging"><version>1.1</version><parameters/><actions><action name="notify" timeout="30s"/>
 	<action name="monitor" interval="1s" timeout="30s"/></actions></resource-agent>' ;;
 validate-all) ;;
@@ -102,7 +102,7 @@ fn a_failure_outlasts_a_slow_recovery_and_expires_afterwards() {
     let agent = cluster.lab.dir().join("shared/agents/test/Hanging");
     put(&agent, HANGING.as_bytes(), 0o755);
     cluster.run("systole service add app --yes --hold 0 --clone --agent ocf:test:Hanging --meta failure-timeout=2s");
-    cluster.on("beta", "touch /run/hangs");
+    cluster.on("beta", "echo 4 >/run/seconds && mv /run/seconds /run/hangs");
     shows(
         &cluster,
         "beta",
@@ -115,4 +115,24 @@ fn a_failure_outlasts_a_slow_recovery_and_expires_afterwards() {
     });
     cluster.rest();
     cluster.on("beta", "test -e /run/hanging.state");
+}
+
+#[test]
+#[ignore = "needs a lab"]
+fn a_recovery_does_not_wait_for_the_notification_of_the_failed_instance() {
+    let Some(cluster) = pair() else { return };
+    let agent = cluster.lab.dir().join("shared/agents/test/Hanging");
+    put(&agent, HANGING.as_bytes(), 0o755);
+    cluster.run("systole service add app --yes --hold 0 --clone --agent ocf:test:Hanging --op notify.timeout=10min");
+    cluster.on(
+        "beta",
+        "echo 600 >/run/seconds && mv /run/seconds /run/hangs",
+    );
+    shows(
+        &cluster,
+        "beta",
+        "[ -e /run/hangs ] || echo stopped",
+        "stopped",
+    );
+    cluster.on("beta", "attrd_updater -n waited -Q");
 }
