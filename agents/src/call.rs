@@ -76,6 +76,16 @@ impl Call {
         self.parameter(&format!("CRM_meta_{name}"))
     }
 
+    /// Returns a parameter that is a time above zero, such as `2s`.
+    pub(crate) fn time(&self, name: &str) -> Result<Option<Duration>, Failure> {
+        let ms = self
+            .parameter(name)
+            .map(client::values::time_ms)
+            .transpose();
+        let wrong = |expected| Failure::new(OcfCode::ErrConfigured, format!("{name}: {expected}"));
+        Ok(ms.map_err(wrong)?.map(Duration::from_millis))
+    }
+
     pub(crate) fn is_recurring(&self) -> bool {
         self.meta("interval").is_some_and(|ms| ms != "0")
     }

@@ -64,6 +64,11 @@ impl Cluster {
         Ok(())
     }
 
+    /// The whole document, which is too much to read at every monitor.
+    pub(crate) fn document(&mut self) -> Result<Element, String> {
+        self.source.document().map_err(|failure| failure.text)
+    }
+
     /// The name by which people know the resource, which is that of its clone.
     pub(crate) fn service(&self) -> String {
         let is_around = |e: &&Element| {
@@ -95,7 +100,7 @@ impl Cluster {
     }
 
     /// The value that each node has for a transient attribute.
-    fn attribute(&self, name: &str) -> BTreeMap<&str, &str> {
+    pub(crate) fn attribute(&self, name: &str) -> BTreeMap<&str, &str> {
         let names = self.names();
         let sets = self.parts.descendants();
         let sets = sets.filter(|e| e.name() == "transient_attributes");
@@ -122,22 +127,32 @@ impl Cluster {
 
     /// Sets or deletes a transient attribute of this node, unless it already is as wanted.
     pub(crate) fn set(&mut self, name: &str, value: Option<&str>) -> Result<(), String> {
-        if self.attribute(name).get(&*self.me).copied() == value {
+        self.set_on(&self.me.clone(), name, value)
+    }
+
+    /// The same for any node.
+    pub(crate) fn set_on(
+        &mut self,
+        node: &str,
+        name: &str,
+        value: Option<&str>,
+    ) -> Result<(), String> {
+        if self.attribute(name).get(node).copied() == value {
             return Ok(());
         }
         if let Source::Live(daemon) = &mut self.source {
             let request = Request::Attribute {
-                node: self.me.as_str().into(),
+                node: node.into(),
                 name: name.to_owned(),
                 value: value.map(str::to_owned),
             };
             let answer = daemon.call(&request, Some(LIMIT));
             return answer.map(drop).map_err(|error| error.to_string());
         }
-        let own = self.names().into_iter().find(|(_, name)| *name == self.me);
+        let own = self.names().into_iter().find(|(_, name)| *name == node);
         let node = Node {
-            id: own.map_or(&*self.me, |(id, _)| id).to_owned(),
-            name: self.me.clone(),
+            id: own.map_or(node, |(id, _)| id).to_owned(),
+            name: node.to_owned(),
             kind: Kind::Cluster,
         };
         let set = self.source.set_transient(&node, name, value);

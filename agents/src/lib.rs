@@ -7,10 +7,15 @@
 extern crate anstream;
 
 mod call;
+pub mod check;
 mod cluster;
+pub mod hang;
 mod observe;
+mod outlook;
 pub mod postgresql;
+pub mod probe;
 mod programs;
+pub mod redis;
 
 use call::{Call, Failure};
 use ocf_runner::OcfCode;
@@ -21,6 +26,8 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
     let words: Vec<&str> = args.iter().filter_map(|word| word.to_str()).collect();
     let call = Call::from_environment();
     let result = match words.as_slice() {
+        ["check", action] => check::run(action, &call),
+        ["redis", action] => redis::run(action, &call),
         ["postgresql", action] => postgresql::run(action, &call),
         ["observe", kind] => observe::report(kind, &call),
         ["forget", _] => observe::forget(&call),

@@ -20,7 +20,7 @@ mod state;
 
 use crate::{
     call::{Call, Failure},
-    cluster,
+    cluster, hang,
     programs::Owner,
 };
 use cib::Element;
@@ -86,7 +86,10 @@ pub(crate) fn run(action: &str, call: &Call) -> Result<OcfCode, Failure> {
         "demote" => Instance::of(call)?.demote().map(done),
         "notify" => Instance::of(call).map(|mut it| it.notify()).map(done),
         "reload-agent" => Instance::of(call).map(|_| OcfCode::Success),
-        "validate-all" => settings::validate(call).map(done),
+        "validate-all" => call
+            .time(hang::TIMEOUT)
+            .and_then(|_| settings::validate(call))
+            .map(done),
         repair::ACTION => repair::work(call).map(done),
         _ => Err(Failure::new(
             OcfCode::ErrUnimplemented,

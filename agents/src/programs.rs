@@ -6,7 +6,7 @@ mod places;
 
 use nix::unistd::{User, geteuid, getgrouplist};
 use rustix::{
-    process::{Gid, Uid},
+    process::{Gid, Pid, Signal, Uid, kill_process},
     thread::{set_thread_groups, set_thread_res_gid, set_thread_res_uid},
 };
 use std::{
@@ -161,6 +161,11 @@ fn text_of(pipe: Option<impl Read>) -> String {
     // What has arrived before an error is still worth showing.
     let _ = pipe.map(|mut pipe| pipe.read_to_end(&mut bytes));
     String::from_utf8_lossy(&bytes).into_owned()
+}
+
+pub(crate) fn signal(pid: i32, kind: Signal) {
+    // It may have ended just now.
+    let _ = Pid::from_raw(pid).map(|pid| kill_process(pid, kind));
 }
 
 /// Joins the lines of a message.

@@ -10,6 +10,7 @@ pub const SHIPPED: &[(&str, &str)] = &[
     ("systole/HealthCPU", HEALTH_CPU),
     ("systole/Stateful", STATEFUL),
     ("systole/attribute", ATTRIBUTE),
+    ("systole/check", CHECK),
     ("systole/compare", COMPARE),
     ("systole/haresource", HARESOURCE),
     ("systole/health", HEALTH),
@@ -18,6 +19,7 @@ pub const SHIPPED: &[(&str, &str)] = &[
     ("systole/job", JOB),
     ("systole/ping", PING),
     ("systole/postgresql", POSTGRESQL),
+    ("systole/redis", REDIS),
     ("systole/rolling", ROLLING),
     ("systole/vip", VIP),
     ("pacemaker/ClusterMon", CLUSTER_MON),
@@ -43,6 +45,7 @@ const CLUSTER_MON: &str = include_str!("../../agents/ocf/systole/ClusterMon");
 const HEALTH_CPU: &str = include_str!("../../agents/ocf/systole/HealthCPU");
 const DUMMY: &str = include_str!("../../agents/ocf/systole/Dummy");
 const STATEFUL: &str = include_str!("../../agents/ocf/systole/Stateful");
+const CHECK: &str = include_str!("../../agents/ocf/systole/check");
 const COMPARE: &str = include_str!("../../agents/ocf/systole/compare");
 const HARESOURCE: &str = include_str!("../../agents/ocf/systole/haresource");
 const HEALTH: &str = include_str!("../../agents/ocf/systole/health");
@@ -51,5 +54,6 @@ const IPVS: &str = include_str!("../../agents/ocf/systole/ipvs");
 const JOB: &str = include_str!("../../agents/ocf/systole/job");
 const PING: &str = include_str!("../../agents/ocf/systole/ping");
 const POSTGRESQL: &str = include_str!("../../agents/ocf/systole/postgresql");
+const REDIS: &str = include_str!("../../agents/ocf/systole/redis");
 const ROLLING: &str = include_str!("../../agents/ocf/systole/rolling");
 const VIP: &str = include_str!("../../agents/ocf/systole/vip");

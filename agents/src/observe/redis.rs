@@ -1,30 +1,15 @@
 //! Reads the state of a server that `ocf:heartbeat:redis` runs.
 
 use super::fields;
-use crate::{
-    call::Call,
-    programs::{self, in_seconds},
-};
+use crate::{call::Call, programs::in_seconds, redis::client::Client};
 use crmd_core::copies::{Report, State};
-use std::{path::Path, process::Command};
 
-/// Where the agent looks for the configuration.
-const CONFIGS: [&str; 2] = ["/etc/redis.conf", "/etc/redis/redis.conf"];
+const QUESTION: [&str; 2] = ["info", "replication"];
 
 pub(super) fn look(call: &Call) -> Option<Report> {
-    let or = |name, usual| call.parameter(name).unwrap_or(usual);
-    let socket = Path::new(or("rundir", "/var/run/redis")).join(or("socket_name", "redis.sock"));
-    let password = password(call);
-    let ask = |place: &[&str]| {
-        let mut client = Command::new(or("client_bin", "/usr/bin/redis-cli"));
-        client.envs(password.iter().map(|word| ("REDISCLI_AUTH", word)));
-        programs::output(
-            client.args(place).args(["info", "replication"]),
-            in_seconds(2),
-        )
-        .ok()
-    };
-    let own = ask(&["-s", socket.to_str()?])?;
+    let client = Client::of(call);
+    let ask = |place: &[&str]| client.ask_at(place, &QUESTION, in_seconds(2)).ok();
+    let own = client.ask(&QUESTION, in_seconds(2)).ok()?;
     let report = Report::of(state(&own)?);
     if report.state != State::Asynchronous {
         return Some(report);
@@ -39,14 +24,6 @@ pub(super) fn look(call: &Call) -> Option<Report> {
         Some(bytes) => report.with_lag(bytes),
         None => report,
     })
-}
-
-fn password(call: &Call) -> Option<String> {
-    let mut files = call.parameter("config").into_iter().chain(CONFIGS);
-    let text = files.find_map(|file| cib::store::read_text(Path::new(file)).ok())?;
-    let mut lines = text.lines().rev();
-    let word = lines.find_map(|line| line.trim().strip_prefix("requirepass"))?;
-    Some(word.trim().trim_matches(['"', '\'']).to_owned())
 }
 
 fn field<'i>(info: &'i str, name: &str) -> Option<&'i str> {

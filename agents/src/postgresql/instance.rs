@@ -18,6 +18,7 @@ use super::{
 use crate::{
     call::{self, Call, Failure},
     cluster::Cluster,
+    hang::{self, Activity},
     programs::{Mishap, Owner, in_seconds},
 };
 use crmd_core::copies::{self, Advice, Report};
@@ -167,7 +168,7 @@ impl<'c> Instance<'c> {
             // A cluster that does not answer is no fault of the server.
             let is_running = self.state.phase == Phase::Running;
             if is_running && self.server.sql(&["select"], in_seconds(1)) == Err(Mishap::Late) {
-                return Err(self.failure(&text));
+                return Err(self.silence(&text));
             }
             eprintln!("{text}");
         }
@@ -175,6 +176,17 @@ impl<'c> Instance<'c> {
             true => OcfCode::RunningPromoted,
             false => OcfCode::Success,
         })
+    }
+
+    /// The result for a server that does not answer. With a `hang_timeout`, it is no failure while no other copy could take its place.
+    fn silence(&mut self, text: &str) -> Failure {
+        let is_primary = self.is_primary();
+        let is_spared = self.call.parameter(hang::TIMEOUT).is_some()
+            && hang::heir(self.call, is_primary).is_none();
+        match is_spared {
+            true => hang::left_alone(text, is_primary),
+            false => self.failure(text),
+        }
     }
 
     /// The failure of a server that still has processes.
@@ -269,7 +281,7 @@ impl<'c> Instance<'c> {
 
     /// Fails if the server runs and does not answer at all.
     pub(super) fn look(&mut self) -> Result<Look, String> {
-        let facts = match self.server.facts(self.call.after_percent(85)) {
+        let facts = match self.facts_unless_hung() {
             Err(Mishap::Late) => return Err("PostgreSQL does not answer".to_owned()),
             answer => answer.map_err(String::from),
         };
@@ -289,6 +301,29 @@ impl<'c> Instance<'c> {
             facts,
             replay,
         })
+    }
+
+    /// A server that is only busy has most of the operation's time. One whose postmaster does not even wake up for a new connection has
+    /// the `hang_timeout`.
+    fn facts_unless_hung(&self) -> Result<Facts, Mishap> {
+        let until = self.call.after_percent(85);
+        let Ok(Some(limit)) = self.call.time(hang::TIMEOUT) else {
+            return self.server.facts(until);
+        };
+        let began = Instant::now();
+        let within = |time| self.server.facts(until.min(began + time));
+        let activity = || Activity::of(self.server.postmaster()?.pid);
+        let is_late = |answer: &Result<_, _>| matches!(answer, Err(Mishap::Late));
+        // The server may have begun to hang in the middle of this question, so only the next one tells.
+        let first = within(limit / 3);
+        if !is_late(&first) {
+            return first;
+        }
+        let (before, second) = (activity(), within(limit));
+        match is_late(&second) && !Activity::stands_still(before, activity()) {
+            true => self.server.facts(until),
+            false => second,
+        }
     }
 
     /// Returns the record. If the cluster has an older one than this copy has seen, it gets the newer one back.

@@ -7,12 +7,12 @@ use super::{
 };
 use crate::{
     call::{Call, Failure},
-    programs::{self, MOMENT, Mishap, Owner, in_seconds},
+    programs::{self, MOMENT, Mishap, Owner, in_seconds, signal},
 };
 use process::remains::Process;
 use rustix::{
     fs::{MemfdFlags, memfd_create},
-    process::{Pid, Signal, kill_process},
+    process::Signal,
 };
 use serde::Deserialize;
 use std::{
@@ -104,7 +104,7 @@ impl Facts {
 /// The content of `postmaster.pid`, while that process runs.
 #[derive(Clone, Debug)]
 pub(super) struct Postmaster {
-    pid: i32,
+    pub(super) pid: i32,
     pub(super) port: u16,
     /// The directory of its socket, or else an address.
     host: String,
@@ -384,9 +384,4 @@ fn is_of(pid: i32, data: &Path, owner: Option<&Owner>) -> bool {
     ["postgres", "postmaster"].contains(&name.trim())
         && owner.is_none_or(runs_as)
         && (fs::read_link(about.join("cwd")).is_ok_and(|cwd| cwd == data) || was_given_it())
-}
-
-fn signal(pid: i32, kind: Signal) {
-    // It may have ended just now.
-    let _ = Pid::from_raw(pid).map(|pid| kill_process(pid, kind));
 }

@@ -1,0 +1,304 @@
+//! The agent `ocf:systole:check`: asks a server on this node what its clients would ask.
+//!
+//! Its meta attribute `container` names the server, so the cluster counts the check's failures as the server's. A failed monitor
+//! restarts the server, and a failed start moves it. The agent must never fail if that would leave the service without a node, or send
+//! it to a node on which the check has failed since it last passed anywhere. It then calls itself degraded, which changes nothing.
+
+mod listeners;
+pub mod settings;
+
+use crate::{
+    call::{Call, Failure},
+    cluster::Cluster,
+    outlook::{Outlook, Weight},
+    probe::Trier,
+};
+use client::time;
+use ocf_runner::OcfCode;
+use scheduler::view::View;
+use settings::Settings;
+use std::{
+    env, fs, io,
+    net::UdpSocket,
+    path::PathBuf,
+    thread,
+    time::{Duration, Instant},
+};
+use tokio::runtime::Runtime;
+
+/// The agent's name in a configuration.
+pub const AGENT: &str = "ocf:systole:check";
+
+/// The meta attribute that names the server.
+pub const SERVER: &str = "container";
+
+/// What follows the id of a check in the name of its node attribute. A node has that attribute if a newly started server has failed the
+/// check there, and the check has not passed on any node since.
+pub const FAILED: &str = "-failed";
+
+/// The pause between two attempts of a start.
+const START_PAUSE: Duration = Duration::from_millis(250);
+/// The time from one attempt of a probe to the next.
+const PROBE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The time that a server without data has for its shutdown after a failed check.
+const LAST_MOMENTS: Duration = Duration::from_secs(2);
+
+/// The contents of the file that a started check has.
+const PASSING: &str = "passing";
+const FAILING: &str = "failing";
+
+struct Check<'c> {
+    call: &'c Call,
+    settings: Settings,
+    trier: Trier,
+    runtime: Runtime,
+}
+
+pub(crate) fn run(action: &str, call: &Call) -> Result<OcfCode, Failure> {
+    let state = fs::read_to_string(file(call)).ok();
+    let done = match (action, state.as_deref()) {
+        ("start", _) => Check::of(call)?.start(),
+        ("stop", state) => stop(call, state == Some(FAILING)),
+        ("monitor", None) => return Ok(OcfCode::NotRunning),
+        ("monitor", Some(state)) => Check::of(call)?.monitor(state == FAILING),
+        ("validate-all", _) => Check::of(call)?.validate(),
+        _ => Err(Failure::new(
+            OcfCode::ErrUnimplemented,
+            format!("there is no action '{action}'"),
+        )),
+    };
+    done.map(|()| OcfCode::Success)
+}
+
+/// The server's own stop comes next.
+fn stop(call: &Call, has_failed: bool) -> Result<(), Failure> {
+    if let Some(program) = call.parameter(settings::PROGRAM).filter(|_| has_failed)
+        && let Ok(Settings { probe, .. }) = Settings::of(|name| call.parameter(name))
+        && let Some(address) = probe.address()
+        && is_server_stopping(call)
+    {
+        listeners::end(program, address.port(), LAST_MOMENTS);
+    }
+    match fs::remove_file(file(call)) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => {
+            Err(format!("cannot delete {}: {error}", file(call).display()).into())
+        }
+        _ => Ok(()),
+    }
+}
+
+/// A check is also stopped alone, as when it is changed.
+fn is_server_stopping(call: &Call) -> bool {
+    let document = Cluster::connect(call).and_then(|mut cluster| cluster.document());
+    let plan = document.map(|it| scheduler::schedule(&it, time::now_s()).graph.synapses);
+    let mut actions = plan
+        .into_iter()
+        .flatten()
+        .flat_map(|synapse| synapse.actions);
+    actions.any(|it| {
+        it.operation == "stop"
+            && it
+                .resource
+                .is_some_and(|it| Some(&*it.id) == call.meta(SERVER))
+    })
+}
+
+fn file(call: &Call) -> PathBuf {
+    call.scratch_dir.join(format!("check-{}.state", call.id))
+}
+
+impl<'c> Check<'c> {
+    fn of(call: &'c Call) -> Result<Self, Failure> {
+        let settings = Settings::of(|name| call.parameter(name));
+        let settings = settings.map_err(|text| Failure::new(OcfCode::ErrConfigured, text))?;
+        Ok(Self {
+            trier: settings.probe.prepare("systole-check", settings.timeout)?,
+            runtime: client::agents::runtime().map_err(|failure| failure.text)?,
+            call,
+            settings,
+        })
+    }
+
+    /// Waits for the server's first answers.
+    fn start(&self) -> Result<(), Failure> {
+        let until = Instant::now() + self.settings.grace;
+        let why = loop {
+            match self.passes_in_a_row(START_PAUSE) {
+                Ok(()) => return self.has_passed(),
+                Err(why) if Instant::now() >= until || self.is_late() => break why,
+                Err(_) => thread::sleep(START_PAUSE),
+            }
+        };
+        self.note(FAILING)?;
+        let moves = Cluster::connect(self.call).and_then(|mut cluster| {
+            cluster.set(&self.attribute(), Some("true"))?;
+            self.has_untried_node(&mut cluster)
+        });
+        match moves {
+            Ok(true) => Err(why.into()),
+            // The first monitor reports it.
+            Ok(false) | Err(_) => Ok(()),
+        }
+    }
+
+    fn monitor(&self, was_failing: bool) -> Result<(), Failure> {
+        let interval_ms = self.call.meta("interval").and_then(|ms| ms.parse().ok());
+        let interval = interval_ms
+            .filter(|ms| *ms > 0)
+            .map_or(PROBE_INTERVAL, Duration::from_millis);
+        if was_failing && !self.call.is_recurring() {
+            // A clean-up ends with a probe: somebody wants every node to be tried again.
+            self.forget_failures();
+        }
+        let why = match was_failing {
+            true => match self.passes_in_a_row(interval) {
+                Ok(()) => return self.has_passed(),
+                Err(why) => why,
+            },
+            false => match self.fails_in_a_row(interval) {
+                Some(why) => why,
+                None => return Ok(()),
+            },
+        };
+        self.note(FAILING)?;
+        match self
+            .reason_to_stay()
+            .unwrap_or_else(|text| Some(format!("the cluster cannot be asked: {text}")))
+        {
+            Some(reason) => Err(Failure::new(OcfCode::Degraded, format!("{reason}; {why}"))),
+            None => Err(why.into()),
+        }
+    }
+
+    /// A thorough validation tries a server that runs here already, so that a wrong check does not get it restarted.
+    fn validate(&self) -> Result<(), Failure> {
+        if !env::var("OCF_CHECK_LEVEL").is_ok_and(|level| level != "0") || !self.server_runs_here()
+        {
+            return Ok(());
+        }
+        match self.fails_in_a_row(START_PAUSE) {
+            Some(why) => Err(format!("the running server does not pass it: {why}").into()),
+            None => Ok(()),
+        }
+    }
+
+    fn server_runs_here(&self) -> bool {
+        let runs = |mut cluster: Cluster| {
+            let view = View::of(&cluster.document().ok()?, time::now_s());
+            let server = view.resources.get(view.find(self.call.meta(SERVER)?)?)?;
+            let mut nodes = server
+                .running_on
+                .iter()
+                .filter_map(|at| view.nodes.get(*at));
+            Some(nodes.any(|node| node.name == cluster.me))
+        };
+        Cluster::connect(self.call).ok().and_then(runs) == Some(true)
+    }
+
+    fn attempt(&self) -> Result<(), String> {
+        let probe = &self.settings.probe;
+        let is_foreign = |ip| {
+            UdpSocket::bind((ip, 0)).is_err_and(|e| e.kind() == io::ErrorKind::AddrNotAvailable)
+        };
+        let result = match probe.address().map(|address| address.ip()) {
+            Some(ip) if is_foreign(ip) => Err(format!("{ip} is not an address of this node")),
+            _ => self.runtime.block_on(self.trier.attempt()),
+        };
+        // A command may have a password in it, and more people read the status than the configuration.
+        result.map_err(|why| match probe.is_command() {
+            true => format!("the command: {why}"),
+            false => format!("{probe}: {why}"),
+        })
+    }
+
+    /// Makes so many attempts, which begin an `interval` apart. It makes fewer if the operation's timeout is too short for them.
+    fn attempts(&self, count: u32, interval: Duration) -> impl Iterator<Item = Result<(), String>> {
+        let mut next = Instant::now();
+        (0..count).map_while(move |number| {
+            let is_in_time =
+                next.max(Instant::now()) + self.settings.timeout < self.call.after_percent(90);
+            (number == 0 || is_in_time).then(|| {
+                thread::sleep(next.saturating_duration_since(Instant::now()));
+                next = Instant::now() + interval;
+                self.attempt()
+            })
+        })
+    }
+
+    fn passes_in_a_row(&self, interval: Duration) -> Result<(), String> {
+        self.attempts(self.settings.successes, interval).collect()
+    }
+
+    /// Returns the last reason if all attempts fail.
+    fn fails_in_a_row(&self, interval: Duration) -> Option<String> {
+        let reasons = self
+            .attempts(self.settings.failures, interval)
+            .map(Result::err);
+        reasons.collect::<Option<Vec<String>>>()?.pop()
+    }
+
+    fn is_late(&self) -> bool {
+        Instant::now() + self.settings.timeout >= self.call.after_percent(85)
+    }
+
+    /// Says why a failed monitor would do no good, if so.
+    fn reason_to_stay(&self) -> Result<Option<String>, String> {
+        let mut cluster = Cluster::connect(self.call)?;
+        let tried = self.tried(&cluster);
+        if !tried.contains(&cluster.me) {
+            let is_homeless = self.next_node(&mut cluster, Weight::One)?.is_none();
+            return Ok(is_homeless.then(|| {
+                "the next restart has to wait, and no other node can take over".to_owned()
+            }));
+        }
+        let stays = !self.has_untried_node(&mut cluster)?;
+        Ok(stays.then(|| format!("new starts on {} have not helped", tried.join(", "))))
+    }
+
+    fn has_untried_node(&self, cluster: &mut Cluster) -> Result<bool, String> {
+        let next = self.next_node(cluster, Weight::Barring)?;
+        Ok(next.is_some_and(|node| node != cluster.me && !self.tried(cluster).contains(&node)))
+    }
+
+    /// Where this check would run after its failure, and so the server.
+    fn next_node(&self, cluster: &mut Cluster, weight: Weight) -> Result<Option<String>, String> {
+        let document = cluster.document()?;
+        let outlook = Outlook::after(&document, &self.call.id, &cluster.me, weight, time::now_s());
+        Ok(outlook.node_of(&self.call.id))
+    }
+
+    fn attribute(&self) -> String {
+        format!("{}{FAILED}", self.call.id)
+    }
+
+    fn tried(&self, cluster: &Cluster) -> Vec<String> {
+        let nodes = cluster.attribute(&self.attribute()).into_keys();
+        nodes.map(str::to_owned).collect()
+    }
+
+    fn has_passed(&self) -> Result<(), Failure> {
+        // If the cluster does not answer now, the next monitor tells it.
+        self.note(if self.forget_failures() {
+            PASSING
+        } else {
+            FAILING
+        })
+    }
+
+    /// Deletes the attribute on all nodes. Returns whether that has worked.
+    fn forget_failures(&self) -> bool {
+        let forgotten = Cluster::connect(self.call).and_then(|mut cluster| {
+            let mut nodes = self.tried(&cluster).into_iter();
+            nodes.try_for_each(|node| cluster.set_on(&node, &self.attribute(), None))
+        });
+        forgotten.inspect_err(|text| eprintln!("{text}")).is_ok()
+    }
+
+    fn note(&self, state: &str) -> Result<(), Failure> {
+        let file = file(self.call);
+        let written =
+            fs::create_dir_all(&self.call.scratch_dir).and_then(|()| fs::write(&file, state));
+        Ok(written.map_err(|error| format!("cannot write {}: {error}", file.display()))?)
+    }
+}

@@ -1,0 +1,251 @@
+//! Tries a service once, as a client would. Drills measure outages with it, and checks decide whether a server works.
+
+use process::{End, Program};
+use reqwest::{Client, Url, redirect::Policy};
+use std::{
+    error::Error,
+    fmt, io,
+    net::{IpAddr, SocketAddr},
+    time::Duration,
+};
+use tokio::{
+    io::{AsyncReadExt as _, AsyncWriteExt as _},
+    net::TcpStream,
+    time::timeout,
+};
+
+/// A way to try a service.
+#[derive(Clone, Debug)]
+pub struct Probe(Kind);
+
+#[derive(Clone, Debug)]
+enum Kind {
+    /// Any status below 400 is an answer.
+    Http(Url),
+    /// The same from the server at this address, whatever the URL's name resolves to, and whatever certificate it has.
+    HttpAt(Url, IpAddr),
+    /// `HOST:PORT` accepts a connection.
+    Tcp(String),
+    /// The server also reacts to the connection. The kernel alone accepts one for a server that hangs.
+    Reaction(SocketAddr),
+    /// A shell command exits with 0.
+    Command(String),
+}
+
+impl Probe {
+    /// Parses `http://…`, `https://…` or `tcp://HOST:PORT`.
+    ///
+    /// # Errors
+    /// The text is none of them.
+    pub fn of_url(text: &str) -> Result<Self, String> {
+        let wrong = || "expected http://…, https://… or tcp://HOST:PORT".to_owned();
+        let url = Url::parse(text).map_err(|_| wrong())?;
+        match (url.scheme(), url.host_str(), url.port()) {
+            ("http" | "https", ..) => Ok(Self(Kind::Http(url.clone()))),
+            ("tcp", Some(host), Some(port)) => Ok(Self(Kind::Tcp(format!("{host}:{port}")))),
+            _ => Err(wrong()),
+        }
+    }
+
+    /// Returns the probe that runs a shell command.
+    #[must_use]
+    pub fn of_command(line: &str) -> Self {
+        Self(Kind::Command(line.to_owned()))
+    }
+
+    pub(crate) fn of_url_at(url: Url, ip: IpAddr) -> Self {
+        Self(Kind::HttpAt(url, ip))
+    }
+
+    pub(crate) fn of_port(address: SocketAddr) -> Self {
+        Self(Kind::Reaction(address))
+    }
+
+    /// Returns whether it runs a command.
+    #[must_use]
+    pub fn is_command(&self) -> bool {
+        matches!(self.0, Kind::Command(_))
+    }
+
+    /// Returns the address that it asks, if that is fixed.
+    #[must_use]
+    pub fn address(&self) -> Option<SocketAddr> {
+        match &self.0 {
+            Kind::HttpAt(url, ip) => Some(SocketAddr::new(*ip, url.port_or_known_default()?)),
+            Kind::Reaction(address) => Some(*address),
+            _ => None,
+        }
+    }
+
+    /// Returns what tries it, each time over a new connection and for at most `limit`. A web server logs the name `asker`.
+    ///
+    /// # Errors
+    /// The client for HTTP cannot be set up.
+    pub fn prepare(&self, asker: &str, limit: Duration) -> Result<Trier, String> {
+        let builder = || {
+            // This fails if a provider is installed already; any provider will do.
+            let _ = rustls::crypto::ring::default_provider().install_default();
+            Client::builder()
+                .user_agent(asker)
+                .no_proxy()
+                .pool_max_idle_per_host(0)
+                .redirect(Policy::none())
+        };
+        let builder = match &self.0 {
+            // A machine without certificates can still speak plain HTTP.
+            Kind::Http(url) if url.scheme() == "http" => Some(builder().tls_certs_only([])),
+            Kind::Http(_) => Some(builder()),
+            Kind::HttpAt(url, ip) => Some(
+                builder()
+                    .tls_danger_accept_invalid_certs(true)
+                    .resolve(url.host_str().unwrap_or_default(), SocketAddr::new(*ip, 0)),
+            ),
+            _ => None,
+        };
+        let client = builder.map(reqwest::ClientBuilder::build).transpose();
+        Ok(Trier {
+            kind: self.0.clone(),
+            client: client.map_err(|error| cause(&error))?,
+            limit,
+        })
+    }
+}
+
+impl fmt::Display for Probe {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.0 {
+            Kind::Http(url) | Kind::HttpAt(url, _) => {
+                let mut url = url.clone();
+                let _ = url.set_password(None);
+                url.fmt(f)
+            }
+            Kind::Tcp(address) => write!(f, "tcp://{address}"),
+            Kind::Reaction(address) => write!(f, "tcp://{address}"),
+            Kind::Command(command) => write!(f, "'{command}'"),
+        }
+    }
+}
+
+/// A probe that is ready for use.
+#[derive(Clone, Debug)]
+pub struct Trier {
+    kind: Kind,
+    client: Option<Client>,
+    limit: Duration,
+}
+
+impl Trier {
+    /// Tries the service once.
+    ///
+    /// # Errors
+    /// It has not answered as it should; the text says how.
+    pub async fn attempt(&self) -> Result<(), String> {
+        let in_words = |error: io::Error| error.to_string();
+        match &self.kind {
+            Kind::Command(command) => run(command, self.limit).await,
+            Kind::Http(url) | Kind::HttpAt(url, _) => self.in_time(self.get(url)).await?,
+            Kind::Tcp(address) => {
+                let connected = self.in_time(TcpStream::connect(address)).await?;
+                connected.map(drop).map_err(in_words)
+            }
+            Kind::Reaction(address) => self.in_time(provoke(*address)).await?.map_err(in_words),
+        }
+    }
+
+    async fn in_time<T>(&self, work: impl Future<Output = T>) -> Result<T, String> {
+        let ended = timeout(self.limit, work).await;
+        ended.map_err(|_| "no answer".to_owned())
+    }
+
+    async fn get(&self, url: &Url) -> Result<(), String> {
+        let client = self.client.as_ref().ok_or("there is no client for HTTP")?;
+        let answer = client.get(url.clone()).send().await;
+        match answer.map_err(|error| cause(&error))?.status() {
+            status if status.as_u16() < 400 => Ok(()),
+            status => Err(format!("HTTP status {status}")),
+        }
+    }
+}
+
+/// Connects, says that nothing will be sent, and waits until the server greets or hangs up.
+async fn provoke(address: SocketAddr) -> io::Result<()> {
+    let mut stream = TcpStream::connect(address).await?;
+    // An error is a reaction too: some servers reset a connection in place of closing it.
+    if stream.shutdown().await.is_ok() {
+        let _ = stream.read(&mut [0; 1024]).await;
+    }
+    Ok(())
+}
+
+async fn run(command: &str, limit: Duration) -> Result<(), String> {
+    let program = Program::new("/bin/sh").args(["-c", command]);
+    let ended = program.deadline(limit).run().await;
+    let ended = ended.map_err(|error| error.to_string())?;
+    match ended.end {
+        End::Exited(0) => Ok(()),
+        End::Exited(code) => {
+            let said = ended.stderr.text();
+            let last = said.lines().last().map(|line| format!(": {line}"));
+            Err(format!("exit code {code}{}", last.unwrap_or_default()))
+        }
+        _ => Err("it did not finish".to_owned()),
+    }
+}
+
+fn cause(error: &dyn Error) -> String {
+    error.source().map_or_else(|| error.to_string(), cause)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::{
+        io::{BufRead as _, BufReader, Write as _},
+        net::TcpListener,
+        thread,
+    };
+
+    fn attempt(probe: &Probe, limit_ms: u64) -> Result<(), String> {
+        let runtime = client::agents::runtime().unwrap();
+        let trier = probe.prepare("test", Duration::from_millis(limit_ms));
+        runtime.block_on(trier.unwrap().attempt())
+    }
+
+    #[test]
+    fn probes_are_urls_and_show_no_password() {
+        let shown = |text| Probe::of_url(text).map(|probe| probe.to_string());
+        assert_eq!(shown("tcp://[::1]:5432").unwrap(), "tcp://[::1]:5432");
+        assert_eq!(shown("http://me:secret@site/").unwrap(), "http://me@site/");
+        for wrong in ["site:80", "tcp://site", "ftp://site/", ""] {
+            assert!(shown(wrong).is_err(), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn a_port_that_only_the_kernel_serves_gives_no_answer() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let probe = Probe::of_port(listener.local_addr().unwrap());
+        assert_eq!(attempt(&probe, 200), Err("no answer".to_owned()));
+        thread::spawn(move || listener.incoming().for_each(drop));
+        assert_eq!(attempt(&probe, 20_000), Ok(()));
+    }
+
+    #[test]
+    fn a_name_is_sent_to_the_server_but_never_looked_up() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap();
+        let server = thread::spawn(move || {
+            let (mut stream, _) = listener.accept().unwrap();
+            let lines = BufReader::new(&stream).lines().map(Result::unwrap);
+            let head: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
+            let answer = b"HTTP/1.0 503 Service Unavailable\r\n\r\n";
+            stream.write_all(answer).unwrap();
+            head
+        });
+        let host = format!("shop.invalid:{}", address.port());
+        let url = Url::parse(&format!("http://{host}/health")).unwrap();
+        let result = attempt(&Probe::of_url_at(url, address.ip()), 20_000);
+        assert_eq!(result.unwrap_err(), "HTTP status 503 Service Unavailable");
+        assert!(server.join().unwrap().contains(&format!("host: {host}")));
+    }
+}
