@@ -27,6 +27,7 @@ pub use compat::{Answer, Change, Event, answer};
 pub use deed::{Deed, DrillStage};
 pub use event::{Details, Occurrence, What};
 pub use observer::{Committed, Observer};
+pub use outcomes::means_silence;
 
 use serde::{Deserialize, Serialize};
 use std::{

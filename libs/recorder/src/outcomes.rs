@@ -6,7 +6,7 @@ use crmd_core::{
     input::{AgentOutcome, ExecStatus},
     journal::JournalRecord,
 };
-use scheduler::history::{can_tell, is_found, is_found_promoted};
+use scheduler::history::{can_tell, is_degraded, is_found, is_found_promoted};
 use std::collections::BTreeMap;
 
 /// The longest reason or line of output that is kept, in characters.
@@ -16,10 +16,24 @@ const CHARACTERS: usize = 300;
 /// then the record has been told many times that it does not run.
 const REMEMBERED_MS: u64 = 24 * 3_600_000;
 
+/// The agents that call themselves degraded when their server does not answer, and a recovery would do no good.
+const WAITING_AGENTS: [&str; 3] = [
+    "ocf:systole:check",
+    "ocf:systole:postgresql",
+    "ocf:systole:redis",
+];
+
+/// Returns whether an agent says with this exit code that its server runs, but serves nobody.
+#[must_use]
+pub fn means_silence(agent: &str, rc: i32) -> bool {
+    is_degraded(rc) && WAITING_AGENTS.contains(&agent)
+}
+
 /// An action in progress.
 #[derive(Debug)]
 struct Begun {
     resource: String,
+    agent: String,
     name: String,
     transition: Option<u64>,
     expected_rc: i32,
@@ -76,6 +90,12 @@ impl Outcomes {
         let transition = transition.filter(|_| action.interval_ms == 0);
         let begun = Begun {
             resource: action.resource.clone(),
+            agent: format!(
+                "{}:{}:{}",
+                action.class,
+                action.provider.as_deref().unwrap_or_default(),
+                action.kind
+            ),
             name: name.to_owned(),
             transition: transition.and_then(|number| number.parse().ok()),
             expected_rc: *target_rc,
@@ -126,7 +146,8 @@ impl Outcomes {
             true => (role, failed) != (before.role, before.failed),
             false => failed || operation.name != "notify",
         };
-        let was_good = operation.is_check() && before.role.is_some();
+        let is_back = before.failed && !failed && role.is_some();
+        let was_good = operation.is_check() && (before.role.is_some() || is_back);
         operation.last_good_ms = before.last_good_ms.filter(|_| was_good);
         if operation.name != "notify" {
             let inherited_ms = self.inherited_ms.remove(&operation.resource);
@@ -208,7 +229,7 @@ impl Begun {
 
     fn role_after(&self, rc: Option<i32>, failed: bool, before: Option<Role>) -> Option<Role> {
         match &*self.name {
-            "monitor" | "probe" => found(rc?),
+            "monitor" | "probe" => found(rc.filter(|rc| !means_silence(&self.agent, *rc))?),
             "notify" => before,
             _ if failed => None,
             "stop" => None,
@@ -243,6 +264,7 @@ mod tests {
         let mut run = |now_ms, resource: &str, name: &str| {
             let begun = Begun {
                 resource: resource.to_owned(),
+                agent: String::new(),
                 name: name.to_owned(),
                 transition: None,
                 expected_rc: 0,

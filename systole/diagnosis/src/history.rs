@@ -79,7 +79,7 @@ impl Tool for Arguments {
                 "--json and --output-as=xml exclude each other",
             ));
         }
-        let timeline = self.timeline(&jiff::Zoned::now())?;
+        let (timeline, caveat) = self.timeline(&jiff::Zoned::now())?;
         if self.json {
             output.json(&timeline)?;
         } else if output.is_xml() {
@@ -90,6 +90,9 @@ impl Tool for Arguments {
             lines(&timeline, has_colour())
                 .iter()
                 .for_each(|line| output.line(line));
+            caveat
+                .iter()
+                .for_each(|text| output.line(&format!("({text})")));
         }
         Ok(exit::OK)
     }
@@ -100,7 +103,8 @@ impl Arguments {
         self.resource.as_ref().or(self.named.as_ref())
     }
 
-    fn timeline(&self, now: &jiff::Zoned) -> Result<Timeline, Failure> {
+    /// Returns the events, and a sentence on the services whose hangs would not be among them.
+    fn timeline(&self, now: &jiff::Zoned) -> Result<(Timeline, Option<String>), Failure> {
         let until_ms = self
             .until
             .as_ref()
@@ -115,7 +119,9 @@ impl Arguments {
         }
         let mut source = Story::source()?;
         let document = source.as_mut().map(Source::document).transpose()?;
-        let view = document.map(|document| View::of(&document, now.timestamp().as_second()));
+        let view = document
+            .as_ref()
+            .map(|document| View::of(document, now.timestamp().as_second()));
         let filter = Filter {
             since_ms,
             resources: self
@@ -142,7 +148,12 @@ impl Arguments {
         if timeline.events.is_empty() {
             view.map_or(Ok(()), |view| self.check_names(&view))?;
         }
-        Ok(timeline)
+        let mut unchecked = document
+            .as_ref()
+            .map(crate::checks::unchecked)
+            .unwrap_or_default();
+        unchecked.retain(|name| self.resource().is_none_or(|id| id == name));
+        Ok((timeline, crate::checks::caveat(&unchecked)))
     }
 
     /// "Nothing happened" must not be the answer to a misspelt name.

@@ -2,6 +2,7 @@
 
 mod advice_cost;
 mod by_hand;
+mod checks;
 mod copies;
 mod device_times;
 mod devices;
@@ -564,6 +565,7 @@ impl Answer {
         };
         problems.extend(copies::without_primary(&reported));
         problems.extend(copies::blocked(cib, view).filter(|_| cluster.quorum));
+        problems.extend(checks::silent(cib, view));
         problems.extend(services.down);
         problems.extend(copies::incomplete(&reported));
         if !is_limited {
@@ -643,6 +645,7 @@ impl Answer {
             notes.extend(fencing::notes(settled));
         }
         notes.extend(copies::notes(&reported));
+        notes.extend(checks::note(cib));
         notes.extend(split_address::notes(view));
         notes.extend(by_hand::notes(cib, view));
         notes.extend(Claim::find(cib).map(|claim| of_drill(&claim, now_s)));
@@ -921,7 +924,9 @@ fn resource(
             .cloned()
             .collect(),
         disabled: is_disabled(view, r),
-        failed: parts.iter().any(|part| in_service::has_failed(view, part)),
+        failed: parts.iter().any(|part| {
+            in_service::has_failed(view, part) || crate::checks::silent_on(view, part).is_some()
+        }),
     })
 }
 

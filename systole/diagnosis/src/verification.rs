@@ -3,7 +3,7 @@
 pub mod advice;
 pub mod data_loss;
 pub mod mistakes;
-mod retries;
+pub(crate) mod retries;
 
 /// The meta attribute that names the template from which a service was made.
 pub const TEMPLATE: &str = "systole-template";

@@ -6,7 +6,7 @@ use super::{
     problems::{self, Problem, problem},
 };
 use crate::{
-    history,
+    checks, history,
     view::{
         Lookup,
         in_service::{self, Change},
@@ -274,6 +274,13 @@ impl Failures {
     fn of(view: &View, revisions: &[Record], at: ResourceIndex) -> Option<Self> {
         let parts = view.primitives(at);
         let all = view.failures.iter().filter(|f| parts.contains(&f.resource));
+        // A server that is left alone has a problem of its own, for as long as it is silent.
+        let all = all.filter(|f| {
+            !view
+                .resources
+                .get(f.resource)
+                .is_some_and(|it| checks::says_silent(it, f.rc))
+        });
         let mut kinds: Vec<Vec<&Failure>> = Vec::new();
         for failure in all {
             let is_same = |kind: &&mut Vec<&Failure>| kind.iter().all(|f| is_same(f, failure));

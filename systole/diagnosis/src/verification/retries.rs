@@ -58,7 +58,7 @@ fn retried(service: &Element, primitive: &str) -> Problem {
     problem(setter, text, remedy)
 }
 
-fn meta<'e>(resource: &'e Element, name: &str) -> Option<&'e str> {
+pub(crate) fn meta<'e>(resource: &'e Element, name: &str) -> Option<&'e str> {
     let sets = resource.children_named("meta_attributes");
     let mut pairs = sets.flat_map(Element::children);
     pairs.find(|p| p.attr("name") == Some(name))?.attr("value")

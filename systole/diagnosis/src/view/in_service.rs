@@ -63,10 +63,19 @@ fn was_left_failed(view: &View, part: &Resource, node: NodeIndex) -> bool {
     if part.managed && !part.maintenance || part.failure_ignored {
         return false;
     }
-    let done = operations(view, part, node).filter(|o| o.rc != UNDER_WAY);
-    let last = done.max_by_key(|o| (o.call.parse::<i64>().ok(), o.last_change_s));
+    let last = last_operation(view, part, node);
     let runs = |rc: i64| i32::try_from(rc).is_ok_and(scheduler::history::is_found);
     last.is_some_and(|o| matches!(&*o.task, "monitor" | "probe") && !runs(o.rc))
+}
+
+/// The operation of an instance that has ended last on a node.
+pub(crate) fn last_operation<'v>(
+    view: &'v View,
+    part: &'v Resource,
+    node: NodeIndex,
+) -> Option<&'v Operation> {
+    let done = operations(view, part, node).filter(|o| o.rc != UNDER_WAY);
+    done.max_by_key(|o| (o.call.parse::<i64>().ok(), o.last_change_s))
 }
 
 /// The role in which an instance is in service. While being promoted it still counts as unpromoted.
