@@ -5,6 +5,7 @@ use clap::Parser;
 use client::{CommonArguments, Failure, Tool, exit, output::Output, source::Source};
 use dashboard::model::{Availability, Cost, Drill, Outage, Service, span};
 use diagnosis::{
+    checks,
     drill::record,
     history::{self, Story},
     view::plural,
@@ -93,7 +94,8 @@ impl Arguments {
         let period = self.period(now)?;
         let mut source = Source::from_environment()?;
         let config = source.live()?.config().clone();
-        let view = View::of_status(&source.document()?, now.timestamp().as_second());
+        let document = source.document()?;
+        let view = View::of_status(&document, now.timestamp().as_second());
         let since_ms = period.start.saturating_sub(LOOK_BACK_MS);
         let story = Story::read(&Query::since(since_ms), Some(&mut source), None);
         if let Some(failure) = story.unreadable {
@@ -152,6 +154,9 @@ impl Arguments {
                 report.gaps.push(gap);
             }
         }
+        let mut unchecked = checks::unchecked(&document);
+        unchecked.retain(|name| report.services.iter().any(|service| service.id == *name));
+        report.gaps.extend(checks::caveat(&unchecked));
         for file in &self.drill {
             report.drills.push(
                 drill(file, &report.services).map_err(|text| Failure::new(exit::DATA, text))?,

@@ -143,6 +143,12 @@ pub(crate) fn section<'e>(
     section.into_iter().flat_map(Element::children)
 }
 
+/// Whether the defaults for all resources have this meta attribute.
+pub(crate) fn has_default(document: &Element, name: &str) -> bool {
+    let mut defaults = section(document, "rsc_defaults").flat_map(Element::children);
+    defaults.any(|pair| pair.attr("name") == Some(name))
+}
+
 /// Adds what is in the sections of `new` to those of a configuration.
 pub(crate) fn merge(configuration: &mut Element, new: &Element) {
     for section in new.children() {

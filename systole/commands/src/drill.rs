@@ -2,6 +2,7 @@
 //!
 //! `plan` and `verdict` decide, and touch nothing. It must never cause anything that outlasts it: see `traces`.
 
+mod checks;
 mod firewall;
 mod guard;
 mod plan;
@@ -29,8 +30,9 @@ use diagnosis::{
     drill::{Forecast, claim::Claim},
     status,
 };
+use ocf_agents::probe::Probe;
 use plan::{Fault, Plan};
-use probe::{Probe, Probing};
+use probe::Probing;
 use recorder::{Deed, DrillStage};
 use report::Report;
 use scheduler::view::View;
@@ -89,7 +91,7 @@ struct Options {
     /// Go on although the cluster is not healthy, or a service would be lost.
     #[arg(long, global = true)]
     force: bool,
-    /// Measure what a client sees at http://…, https://… or tcp://HOST:PORT, 20 times a second; may be repeated.
+    /// Measure what a client sees at http://…, https://… or tcp://HOST:PORT, 20 times a second; may be repeated [default: the checks of the services].
     #[arg(long, global = true, value_name = "URL", value_parser = Probe::of_url)]
     probe: Vec<Probe>,
     /// Measure it with a shell command that exits with 0 while the service works; may be repeated.
@@ -192,6 +194,7 @@ struct Outlook {
     objections: Vec<String>,
     /// What it will leave for a person to mend.
     warnings: Vec<String>,
+    probes: Vec<Probe>,
 }
 
 impl Outlook {
@@ -221,14 +224,23 @@ impl Outlook {
                 objections.push(format!("Without {node} the rest would have no quorum."));
             }
         }
-        probe::check(&options.probes())?;
+        let mut probes = options.probes();
+        probe::check(&probes)?;
+        let mut unchecked = Vec::new();
+        if probes.is_empty() {
+            probes = checks::probes(&cib);
+            unchecked = diagnosis::checks::unchecked(&cib);
+        }
         let ends = |top: &str, id: &str| {
             let differs =
                 |name| forecast.before.get(name).promoted != forecast.during.get(name).promoted;
             differs(top) || differs(id)
         };
+        let mut warnings = crate::pgsql::warnings(&cib, ends);
+        warnings.extend(diagnosis::checks::caveat(&unchecked));
         Ok(Self {
-            warnings: crate::pgsql::warnings(&cib, ends),
+            warnings,
+            probes,
             plan,
             forecast,
             objections,
@@ -252,7 +264,10 @@ impl Outlook {
 
 impl Options {
     fn probes(&self) -> Vec<Probe> {
-        let commands = self.probe_command.iter().cloned().map(Probe::Command);
+        let commands = self
+            .probe_command
+            .iter()
+            .map(|line| Probe::of_command(line));
         self.probe.iter().cloned().chain(commands).collect()
     }
 }
@@ -286,11 +301,12 @@ fn carry_out(source: &mut Source, outlook: Outlook, options: &Options) -> Result
         plan,
         forecast,
         objections,
+        probes,
         ..
     } = outlook;
     let [limit, wait] = [options.limit, options.wait].map(Duration::from_millis);
     report::check_writable([&options.json, &options.junit].into_iter().flatten())?;
-    let probing = Probing::begin(options.probes())?;
+    let probing = Probing::begin(probes)?;
     let mut watch = Watch::begin(
         source,
         &plan,

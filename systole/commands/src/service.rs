@@ -3,6 +3,7 @@
 
 mod add;
 mod agents;
+mod check;
 mod control;
 mod convert;
 mod copies;

@@ -7,6 +7,7 @@ use client::{agents, exit, time};
 use diagnosis::{operation_input, view};
 use ocf_runner::Runner;
 use scheduler::Reading;
+use std::net::{IpAddr, SocketAddr};
 
 /// The exit codes with which an agent rejects its parameters, and not this node: `OCF_ERR_ARGS` and `OCF_ERR_CONFIGURED`.
 const REJECTIONS: [i32; 2] = [2, 6];
@@ -14,6 +15,8 @@ const REJECTIONS: [i32; 2] = [2, 6];
 pub(crate) struct Objection {
     rc: i32,
     pub(crate) reason: String,
+    /// The address that nginx could not listen on because this node does not have it. It tries that after it has accepted its files.
+    pub(crate) lacked_address: Option<IpAddr>,
 }
 
 /// Runs `validate-all`, if the agent can be asked. `depth` is the `OCF_CHECK_LEVEL`.
@@ -42,8 +45,15 @@ pub(crate) fn objection(
     let is_fine = [0, i32::from(exit::UNIMPLEMENTED)].contains(&outcome.rc);
     (!is_fine).then(|| Objection {
         rc: outcome.rc,
+        lacked_address: lacked_address(&outcome.stderr),
         reason: reason.unwrap_or_else(|| view::outcome(outcome.rc.into(), None)),
     })
+}
+
+fn lacked_address(output: &str) -> Option<IpAddr> {
+    let ending = format!(" failed ({}:", nix::libc::EADDRNOTAVAIL);
+    let (socket, _) = output.rsplit_once("bind() to ")?.1.split_once(&ending)?;
+    Some(socket.parse::<SocketAddr>().ok()?.ip())
 }
 
 /// The changed parameters that agents reject, in words. An agent that also objects to the old ones cannot judge on this node.

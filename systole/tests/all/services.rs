@@ -77,6 +77,122 @@ fn a_wrong_description_adds_nothing() {
 }
 
 #[test]
+fn a_check_is_added_changed_and_removed() {
+    let place = Place::new();
+    let add = "service add site --address 192.0.2.100 --unit haproxy";
+    let resources = |words| place.expect("cibadmin -Q -o resources", 0, words);
+    place.expect(add, 0, "");
+    place.settle();
+    assert!(place.run("status", &[]).out.contains("site has no check"));
+    place.expect("service set site --check 80", 0, "Start site-check");
+    place.settle();
+    assert!(!place.run("status", &[]).out.contains("no check"));
+    place.expect_no_change(&format!("{add} --check 80"), 0, "site is unchanged");
+    resources(r#"name="container" value="site-server""#);
+
+    let slow = "--check https://shop.example/ --check-interval 1min --check-failures 5";
+    place.expect(
+        &format!("service set site {slow} --op monitor.timeout=7s"),
+        0,
+        "",
+    );
+    assert!(!resources(r#"timeout="320s""#).contains(r#"name="port""#));
+    place.expect("service set site ip=192.0.2.101", 0, "");
+    assert_eq!(resources("").matches("192.0.2.101").count(), 2);
+    place.settle();
+    place.expect("service set site --no-check", 0, "Stop site-check");
+    assert!(!resources("").contains("site-check"));
+}
+
+#[test]
+fn a_lone_resource_moves_with_its_check() {
+    let place = Place::new();
+    place.expect("service add front --address 192.0.2.100 --check 53", 0, "");
+    place.settle();
+    place.expect("service move front", 0, "Move front-check");
+    place.expect("service remove front", 0, "");
+    assert!(
+        !place
+            .expect("cibadmin -Q -o resources", 0, "")
+            .contains("front")
+    );
+}
+
+#[test]
+fn a_service_has_several_addresses() {
+    let two = "--address 192.0.2.100 --address 2001:db8::100/64";
+    for (rest, says) in [
+        ("", "new: these run on one node"),
+        (
+            "--unit nginx --check http://[2001:db8::100]/",
+            "new-address-2: ocf:systole:vip",
+        ),
+        (
+            "--template redis --force",
+            "new-address-2 runs with the primary of new",
+        ),
+    ] {
+        let place = Place::new();
+        let add = format!("service add new {two} {rest}");
+        place.expect(&add, 0, says);
+        place.expect_no_change(&add, 0, "new is unchanged");
+        place.expect_no_change("service set new ip=192.0.2.7", 109, "new-address-2");
+        place.expect("service set new-address-2 ip=2001:db8::7 --force", 0, "");
+        assert!(!place.cib().contains(r#"value="2001:db8::100""#));
+        place.expect("service remove new", 0, "");
+        assert!(
+            !place
+                .expect("cibadmin -Q -o configuration", 0, "")
+                .contains("new-address")
+        );
+    }
+    let twice = "service add new --address 192.0.2.100 --address 192.0.2.100";
+    Place::new().expect_no_change(twice, 78, "already brings up the address");
+}
+
+#[test]
+fn a_wrong_check_adds_nothing() {
+    let place = Place::new();
+    let web = "--address 192.0.2.100 --unit nginx";
+    for (service, check, says) in [
+        (web, "--check localhost:80", "without a host"),
+        (web, "--check ftp://localhost/", "expected a URL"),
+        (web, "--check 70000", "1 to 65535"),
+        (web, "--check http://192.0.2.7/", "asks its own node"),
+        (web, "--check 80 --check-failures 0", "1 to 100"),
+        (web, "--check 80 --check-interval 0", "--check-interval"),
+        (web, "--check-failures 2", "say what to ask"),
+        ("--agent systemd:a --clone", "--check 80", "several nodes"),
+        (
+            "--template redis --address 192.0.2.100",
+            "--check 80",
+            "by itself",
+        ),
+    ] {
+        place.expect_no_change(&format!("service add new {service} {check}"), 64, says);
+    }
+}
+
+#[test]
+fn a_redis_that_an_earlier_release_has_added_is_unchanged() {
+    let place = Place::new();
+    // Otherwise the times would depend on which agents this machine has.
+    let times = ["start", "stop", "promote", "demote", "monitor"]
+        .map(|op| format!(" --op {op}.timeout=2min"));
+    let add = &format!(
+        "service add cache --template redis --address 192.0.2.100{}",
+        times.concat()
+    );
+    place.expect(&format!("{add} --force"), 0, "ocf:systole:redis");
+    let earlier = place
+        .cib()
+        .replace(r#""systole" type="redis""#, r#""heartbeat" type="redis""#);
+    assert_ne!(earlier, place.cib());
+    place.write("cib.xml", &earlier);
+    place.expect_no_change(add, 0, "cache is unchanged");
+}
+
+#[test]
 fn what_was_made_in_xml_is_listed_and_changed() {
     let place = Place::new();
     place.expect(

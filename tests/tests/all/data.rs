@@ -5,6 +5,7 @@
 
 mod postgresql;
 
+use crate::checks::assert_noticed;
 use std::{ops::RangeInclusive, path::Path, time::Duration};
 use tests::{
     Wait, assert_has,
@@ -77,6 +78,12 @@ impl Site {
 
     fn status(&self, node: &str) -> String {
         self.cluster.lab.sh(node, "systole status").text
+    }
+
+    /// Runs a command that makes the server on a node hang. The status must soon have these words.
+    fn hang(&self, node: &str, command: &str, words: &[&str]) {
+        self.cluster.on(node, command);
+        assert_noticed(|| self.status(other(node)), words);
     }
 }
 
@@ -188,6 +195,84 @@ fn redis_keeps_confirmed_writes_when_one_primary_after_the_other_is_killed() {
     redis.kill_process();
     assert_eq!(redis.count(), 1100);
     assert_has(&redis.0.added, "appendonly yes");
+}
+
+const FREEZE_REDIS: &str = "kill -STOP $(cat /run/redis/redis-server.pid)";
+
+#[test]
+#[ignore = "needs a lab"]
+fn a_frozen_redis_is_named_and_replaced_unless_it_has_the_only_copy() {
+    let Some(redis) = Redis::up("frozen Redis", SNAPSHOTS, "--meta failure-timeout=1h") else {
+        return;
+    };
+    let (site, first) = (&redis.0, redis.0.primary());
+    redis.write(1..=100, 2);
+    site.hang(
+        first,
+        FREEZE_REDIS,
+        &[&format!("failed on {first}"), "Redis does not answer"],
+    );
+    assert_eq!(redis.count(), 100);
+
+    redis.wait_for_replicas(1);
+    let second = site.primary();
+    let third = NODES
+        .into_iter()
+        .find(|node| ![first, second].contains(node));
+    site.cluster.run(&format!(
+        "crm_standby -N {} -v on && crm_resource --wait",
+        third.unwrap()
+    ));
+    redis.write(101..=200, 0);
+    site.hang(
+        second,
+        FREEZE_REDIS,
+        &[&format!("db HANGS on {second}"), "left alone"],
+    );
+    site.cluster.rest();
+    // These writes are only in the memory of that process.
+    site.cluster
+        .on(second, &FREEZE_REDIS.replace("STOP", "CONT"));
+    assert_eq!((redis.count(), site.cluster.fenced()), (200, 0));
+    WAIT.until("the status sees that it answers", || {
+        !site.status(second).contains("HANGS")
+    });
+}
+
+#[test]
+#[ignore = "soak: slow"]
+fn a_busy_redis_is_left_alone_and_one_that_ignores_its_stop_is_killed() {
+    let Some(redis) = Redis::up(
+        "busy Redis",
+        "logfile /run/node/redis/log",
+        "--meta failure-timeout=1h",
+    ) else {
+        return;
+    };
+    let (site, first) = (&redis.0, redis.0.primary());
+    redis.write(1..=100, 2);
+    let script = r#"local t = redis.call("time")[1] + 20 while redis.call("time")[1] + 0 < t do end return 7"#;
+    assert_eq!(
+        site.cluster
+            .on(first, &format!("redis-cli eval '{script}' 0"))
+            .trim(),
+        "7"
+    );
+    redis.wait_for_replicas(2);
+    assert_has(&site.status(first), "Nothing is wrong");
+    assert_eq!(site.primary(), first);
+
+    // Redis opens its log for every line, also for the one about a signal, and nobody reads this pipe.
+    let block = "cd /run/node/redis; rm log; mkfifo -m 666 log; timeout 1 redis-cli save; true";
+    site.hang(first, block, &["Redis does not answer"]);
+    assert_eq!((redis.count(), site.cluster.fenced()), (100, 0));
+    assert!(
+        site.cluster
+            .lab
+            .sh(first, "pgrep -x redis-server")
+            .text
+            .is_empty()
+    );
 }
 
 #[test]

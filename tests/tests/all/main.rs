@@ -5,6 +5,7 @@ mod agents;
 mod alerts;
 mod bad_days;
 mod booth;
+mod checks;
 mod config;
 mod damage;
 mod data;

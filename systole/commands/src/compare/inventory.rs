@@ -23,6 +23,7 @@ use scheduler::{
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet},
+    net::IpAddr,
     path::{Path, PathBuf},
 };
 
@@ -128,6 +129,7 @@ impl Inventory {
 }
 
 /// A primitive, with those of its parameters that are paths.
+#[derive(Clone)]
 struct Need {
     id: String,
     agent: String,
@@ -322,6 +324,12 @@ impl Taker {
         }
         for (name, path) in &need.paths {
             self.parameter(need, name, path, true);
+        }
+        if need.agent == ocf_agents::redis::AGENT {
+            self.resource(&Need {
+                agent: ocf_agents::redis::INNER_AGENT.to_owned(),
+                ..need.clone()
+            });
         }
         if need.agent == config::DRBD_AGENT {
             self.folder(need, Path::new("/etc/drbd.d"));
@@ -602,9 +610,20 @@ impl Taker {
         if needs_a_mount || need.is_on_drbd() || self.items.values().any(lacks) {
             return;
         }
-        let depth = (need.agent == config::ADDRESS_AGENT).then_some("20");
+        let is_thorough = [config::ADDRESS_AGENT, ocf_agents::check::AGENT].contains(&&*need.agent);
+        let depth = is_thorough.then_some("20");
+        // A server may listen on an address that the cluster brings up before it.
+        let is_brought_up = |lacked: IpAddr| {
+            let all = config::section(document, "resources").flat_map(config::with_descendants);
+            let addresses = all
+                .filter(|it| it.attr("type") == Some(config::agent_parts(config::ADDRESS_AGENT).2));
+            addresses
+                .filter_map(|it| config::parameter(it, "ip"))
+                .any(|ip| ip.parse() == Ok(lacked))
+        };
+        let objection = validation::objection(document, &need.id, node, depth);
         if let Some(Objection { reason, .. }) =
-            validation::objection(document, &need.id, node, depth)
+            objection.filter(|it| !it.lacked_address.is_some_and(is_brought_up))
         {
             self.remarks.insert(Remark {
                 fails: true,

@@ -1,20 +1,16 @@
 //! Measures what a client sees: tries a service again and again, and finds the times without an answer.
 
 use client::{Failure, exit};
-use process::{End, Program};
-use reqwest::{Client, Url, redirect::Policy};
+use ocf_agents::probe::{Probe, Trier};
 use serde::Serialize;
 use std::{
-    error::Error,
-    fmt,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     thread,
     time::{Duration, Instant},
 };
 use tokio::{
-    net::TcpStream,
     runtime::{Builder, Runtime},
-    time::{sleep, timeout},
+    time::sleep,
 };
 
 /// The time between two attempts, which is how exact the figures are.
@@ -27,114 +23,13 @@ const COMMAND_LIMIT: Duration = Duration::from_secs(10);
 /// Without a failed attempt, a time between two answers is an outage if it exceeds twice the usual one by this much.
 const HICCUP_MS: i64 = 400;
 
-/// A way to try a service.
-#[derive(Clone, Debug)]
-pub(super) enum Probe {
-    /// Any status below 400 is an answer.
-    Http(Url),
-    /// `HOST:PORT` accepts a connection.
-    Tcp(String),
-    /// A shell command exits with 0.
-    Command(String),
-}
-
-impl Probe {
-    pub(super) fn of_url(text: &str) -> Result<Self, String> {
-        let wrong = || "expected http://…, https://… or tcp://HOST:PORT".to_owned();
-        let url = Url::parse(text).map_err(|_| wrong())?;
-        match (url.scheme(), url.host_str(), url.port()) {
-            ("http" | "https", ..) => Ok(Self::Http(url.clone())),
-            ("tcp", Some(host), Some(port)) => Ok(Self::Tcp(format!("{host}:{port}"))),
-            _ => Err(wrong()),
-        }
-    }
-
-    /// Returns what tries it, each time over a new connection.
-    fn prepare(&self) -> Result<Trier, Failure> {
-        let Self::Http(url) = self else {
-            return Ok(Trier(self.clone(), None));
-        };
-        // This fails if a provider is installed already; any provider will do.
-        let _ = rustls::crypto::ring::default_provider().install_default();
-        let mut client = Client::builder()
-            .user_agent("systole-drill")
-            .no_proxy()
-            .pool_max_idle_per_host(0)
-            .redirect(Policy::none());
-        if url.scheme() == "http" {
-            // A machine without certificates can still speak plain HTTP.
-            client = client.tls_certs_only([]);
-        }
-        let client = client.build().map_err(|error| {
-            Failure::new(
-                exit::ERROR,
-                format!("cannot probe {self}: {}", cause(&error)),
-            )
-        })?;
-        Ok(Trier(self.clone(), Some(client)))
-    }
-}
-
-impl fmt::Display for Probe {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Http(url) => {
-                let mut url = url.clone();
-                let _ = url.set_password(None);
-                url.fmt(f)
-            }
-            Self::Tcp(address) => write!(f, "tcp://{address}"),
-            Self::Command(command) => write!(f, "'{command}'"),
-        }
-    }
-}
-
-#[derive(Clone)]
-struct Trier(Probe, Option<Client>);
-
-impl Trier {
-    async fn attempt(&self) -> Result<(), String> {
-        let over_network = async {
-            match self {
-                Self(Probe::Http(url), Some(client)) => {
-                    let answer = client.get(url.clone()).send().await;
-                    match answer.map_err(|error| cause(&error))?.status() {
-                        status if status.as_u16() < 400 => Ok(()),
-                        status => Err(format!("HTTP status {status}")),
-                    }
-                }
-                Self(probe, _) => {
-                    let address = probe.to_string().replacen("tcp://", "", 1);
-                    let connected = TcpStream::connect(address).await;
-                    connected.map(drop).map_err(|error| error.to_string())
-                }
-            }
-        };
-        match &self.0 {
-            Probe::Command(command) => run(command).await,
-            _ => (timeout(NETWORK_LIMIT, over_network).await)
-                .unwrap_or_else(|_| Err("no answer".to_owned())),
-        }
-    }
-}
-
-async fn run(command: &str) -> Result<(), String> {
-    let program = Program::new("/bin/sh").args(["-c", command]);
-    let ended = program.deadline(COMMAND_LIMIT).run().await;
-    let ended = ended.map_err(|error| error.to_string())?;
-    match ended.end {
-        End::Exited(0) => Ok(()),
-        End::Exited(code) => {
-            let said = ended.stderr.text();
-            let last = said.lines().last().map(|line| format!(": {line}"));
-            Err(format!("exit code {code}{}", last.unwrap_or_default()))
-        }
-        _ => Err("it did not finish".to_owned()),
-    }
-}
-
-fn cause(error: &dyn Error) -> String {
-    error.source().map_or_else(|| error.to_string(), cause)
+fn prepare(probe: &Probe) -> Result<Trier, Failure> {
+    let limit = match probe.is_command() {
+        true => COMMAND_LIMIT,
+        false => NETWORK_LIMIT,
+    };
+    let trier = probe.prepare("systole-drill", limit);
+    trier.map_err(|why| Failure::new(exit::ERROR, format!("cannot probe {probe}: {why}")))
 }
 
 fn runtime() -> Result<Runtime, Failure> {
@@ -149,7 +44,7 @@ fn runtime() -> Result<Runtime, Failure> {
 pub(super) fn check(probes: &[Probe]) -> Result<(), Failure> {
     probes.iter().try_for_each(|probe| {
         runtime()?
-            .block_on(probe.prepare()?.attempt())
+            .block_on(prepare(probe)?.attempt())
             .map_err(|why| {
                 let text = format!("the probe {probe} fails even before the drill: {why}");
                 Failure::new(exit::UNSAFE, text)
@@ -184,7 +79,12 @@ impl Probing {
         let (runtime, began, mut logs) = (runtime()?, Instant::now(), Vec::new());
         for probe in probes {
             let log = Log::default();
-            runtime.spawn(keep_trying(probe.prepare()?, began, log.clone()));
+            runtime.spawn(keep_trying(
+                prepare(&probe)?,
+                probe.is_command(),
+                began,
+                log.clone(),
+            ));
             logs.push((probe.to_string(), log));
         }
         let probing = Self {
@@ -231,7 +131,7 @@ fn ms(time: Duration) -> i64 {
 }
 
 /// An attempt over the network does not wait for the one before, which may hang long after the service is back.
-async fn keep_trying(trier: Trier, origin: Instant, log: Log) {
+async fn keep_trying(trier: Trier, is_command: bool, origin: Instant, log: Log) {
     loop {
         let (own, log) = (trier.clone(), log.clone());
         let attempt = tokio::spawn(async move {
@@ -244,7 +144,7 @@ async fn keep_trying(trier: Trier, origin: Instant, log: Log) {
                 result,
             });
         });
-        if matches!(trier.0, Probe::Command(_)) {
+        if is_command {
             let _ = attempt.await;
         }
         sleep(INTERVAL).await;
@@ -317,15 +217,5 @@ mod tests {
     fn a_slow_command_is_no_outage() {
         let slow = [(0, 900, true), (950, 1_850, true), (1_900, 2_900, true)];
         assert_eq!(outages(&slow, 3_000), [0; 0]);
-    }
-
-    #[test]
-    fn probes_are_urls_and_show_no_password() {
-        let shown = |text| Probe::of_url(text).map(|probe| probe.to_string());
-        assert_eq!(shown("tcp://[::1]:5432").unwrap(), "tcp://[::1]:5432");
-        assert_eq!(shown("http://me:secret@site/").unwrap(), "http://me@site/");
-        for wrong in ["site:80", "tcp://site", "ftp://site/", ""] {
-            assert!(shown(wrong).is_err(), "{wrong}");
-        }
     }
 }

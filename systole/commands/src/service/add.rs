@@ -5,7 +5,7 @@ use super::{
     list::Service,
     outline, outlook,
     settings::PARAMETERS,
-    template,
+    template::{self, Edition},
     wish::{Template, Wish},
 };
 use crate::{
@@ -57,9 +57,11 @@ impl Add {
         let mut source = Source::from_environment()?;
         let (name, template) = self.wish.complete(report)?;
         let document = source.document()?;
-        let mut new = template::make(&name, template, &self.wish, &document)?;
+        let make = |edition| template::make(&name, template, &self.wish, &document, edition);
+        let (mut new, earlier) = (make(Edition::Present)?, make(Edition::Earlier)?);
         let is_never_retried = template::is_never_retried(template, &self.wish);
         if is_present(&document, &new)
+            || is_present(&document, &earlier)
             || is_never_retried && self.differs_only_in_retries(&name, &document, &new)
         {
             let service = Service::of(&name, &document, &View::of(&document, time::now_s()));
@@ -290,8 +292,9 @@ fn does_not_run(document: &Element, view: &View, service: &Service, is_late: boo
         let brief = explain::in_brief(document, time::now_s(), name);
         why.extend(brief.map(|brief| format!("\n  {brief}")));
     }
+    let verb = if service.is_silent { "answer" } else { "run" };
     let text = format!(
-        "{name} was added, but does not run{yet}{why}\nTo see why: systole explain {name}\n\
+        "{name} was added, but does not {verb}{yet}{why}\nTo see why: systole explain {name}\n\
          To try again: systole service cleanup {name}\nTo undo this: systole service remove {name}"
     );
     Failure::new(code, text)

@@ -9,6 +9,7 @@ use crate::{
 use cib::Element;
 use client::{Failure, exit, source::Source, time};
 use diagnosis::{
+    checks,
     copies::{self, Copy},
     view::in_service,
 };
@@ -21,11 +22,16 @@ use std::collections::BTreeSet;
 pub(super) struct Service {
     pub(super) name: String,
     template: String,
+    /// The first of its addresses.
     address: Option<String>,
+    addresses: Vec<String>,
     /// Its resources that are not part of another.
     pub(super) resources: Vec<String>,
     /// Whether all its parts are in service, and a primary exists if it needs one.
     pub(super) runs: bool,
+    /// It is left running although its server does not answer.
+    #[serde(skip)]
+    pub(super) is_silent: bool,
     /// Where it runs, or has its primary.
     node: Option<String>,
     /// All such nodes: a clone has several.
@@ -133,18 +139,22 @@ impl Service {
             let nodes = meant.flat_map(|part| in_service::serves_on(view, part));
             nodes.map(|node| node.name.clone()).collect()
         };
-        let runs =
-            !resources.is_empty() && parts::places(view, &resources).all(|top| serves(view, top));
+        let is_silent = parts
+            .iter()
+            .any(|part| checks::silent_on(view, part).is_some());
+        let runs = !resources.is_empty()
+            && !is_silent
+            && parts::places(view, &resources).all(|top| serves(view, top));
+        let inside = tops.iter().copied().flat_map(config::with_descendants);
+        let addresses: Vec<String> = inside.filter_map(address).collect();
         let template = tops.iter().find_map(|r| config::meta(r, TEMPLATE));
         Self {
             name: name.to_owned(),
             template: template.unwrap_or_default().to_owned(),
-            address: tops
-                .iter()
-                .copied()
-                .flat_map(config::with_descendants)
-                .find_map(address),
+            address: addresses.first().cloned(),
+            addresses,
             runs,
+            is_silent,
             node: nodes(false).pop_first(),
             nodes: nodes(false),
             standbys: nodes(true),
@@ -171,12 +181,15 @@ impl Service {
     }
 
     pub(super) fn state(&self) -> String {
+        if self.is_silent {
+            return "DOES NOT ANSWER; to see why: systole status".to_owned();
+        }
         if !self.runs || self.nodes.is_empty() {
             return format!("DOES NOT RUN; to see why: systole explain {}", self.name);
         }
         let mut state = format!("runs on {}", crate::forecast::listed(&self.nodes));
-        if let Some(address) = &self.address {
-            state.push_str(&format!(" at {address}"));
+        if !self.addresses.is_empty() {
+            state.push_str(&format!(" at {}", self.addresses.join(", ")));
         }
         let follows = |node: &&String| {
             let mut own = self.copies.iter().filter(|copy| copy.node == **node);

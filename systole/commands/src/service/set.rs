@@ -2,6 +2,7 @@
 
 use super::{
     agents,
+    check::{self, Check},
     relations::{self, Dependent, Relations},
     settings::{self, META, PARAMETERS, Settings},
     subject::Subject,
@@ -13,7 +14,7 @@ use crate::{
     order::{Manner, Order},
     report::Report,
 };
-use cib::{Element, describe, suggest};
+use cib::{Element, describe, options::resource::MIGRATION_THRESHOLD, suggest};
 use clap::{ArgGroup, Args};
 use client::{Failure, exit, source::Source, time, values};
 use scheduler::view::View;
@@ -24,6 +25,7 @@ use std::collections::BTreeSet;
 #[command(override_usage = "systole service set <NAME> [PARAMETER=VALUE]... [OPTIONS]")]
 #[command(group = ArgGroup::new("change").required(true).multiple(true).args([
     "parameters", "unset", "meta", "unset_meta", "op", "after", "with", "apart_from", "independent_of",
+    "check", "check_interval", "check_timeout", "check_failures", "check_successes", "check_grace", "no_check",
 ]))]
 pub(super) struct Set {
     /// A service, one of its parts, or any other resource.
@@ -39,6 +41,11 @@ pub(super) struct Set {
     /// Delete a meta attribute. Can be repeated.
     #[arg(long, value_name = "NAME")]
     unset_meta: Vec<String>,
+    #[command(flatten)]
+    check: Check,
+    /// Remove the check.
+    #[arg(long, conflicts_with = "Check")]
+    no_check: bool,
     #[command(flatten)]
     relations: Relations,
     /// No longer run it after, with or apart from this service or resource. Can be repeated.
@@ -72,6 +79,7 @@ impl Set {
             return Err(Failure::new(exit::QUORUM, text));
         }
         let mut unfit = self.edit(after.child_or_insert("configuration"), &subject, &view)?;
+        self.edit_check(&before, after.child_or_insert("configuration"))?;
         unfit.extend(postponed_restarts(&view, &before, &after));
         report.list(
             "changes",
@@ -82,9 +90,15 @@ impl Set {
             report.line(&format!("{} is unchanged.", self.name));
             return Ok(exit::OK);
         }
+        if !(self.force || source.is_file() || source.is_partial()) {
+            unfit.extend(check::trial(&mut source, &before, &after)?);
+        }
         let mut order = Order::between(&source, &before, Some(after.clone()));
         order.checks.problems.extend(unfit);
-        let stopping = order.forecast.iter().filter(|f| !f.stops.is_empty());
+        let stopping = order
+            .forecast
+            .iter()
+            .filter(|f| f.stops.iter().any(|id| *id != check::id(&self.name)));
         order
             .checks
             .problems
@@ -103,9 +117,24 @@ impl Set {
         if let Some((document, view)) =
             order.act(&mut source, &self.manner, report, write, |_| Goal::Reached)?
         {
+            if self.no_check {
+                check::forget(&mut source, &self.name)?;
+            }
             subject.conclude(&document, &view, Goal::Reached, report)?;
         }
         Ok(exit::OK)
+    }
+
+    fn edit_check(&self, before: &Element, configuration: &mut Element) -> Result<(), Failure> {
+        if let Some(old) = check::of(configuration, &self.name)
+            .filter(|_| self.no_check)
+            .cloned()
+        {
+            config::prune(configuration, &|element| *element == old);
+        }
+        check::follow_addresses(before, configuration)?;
+        let has_threshold = config::has_default(before, MIGRATION_THRESHOLD.name);
+        self.check.apply(configuration, &self.name, has_threshold)
     }
 
     /// Returns the values that do not fit their agents, in words.
@@ -118,6 +147,9 @@ impl Set {
         let ids = subject
             .ids
             .iter()
+            .filter(|id| {
+                **id != check::id(&self.name) || check::of(configuration, &self.name).is_none()
+            })
             .flat_map(|id| settings::primitives(configuration, id));
         let parts: Vec<Part> = ids
             .filter_map(|id| Part::of(id, configuration, view))

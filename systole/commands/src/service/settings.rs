@@ -4,6 +4,7 @@ use crate::configuration as config;
 use cib::{Element, options::operation::INTERVAL, secrets};
 use clap::Args;
 use client::{Failure, exit, names, values};
+use diagnosis::checks::is_check;
 
 pub(super) const PARAMETERS: &str = "instance_attributes";
 pub(super) const META: &str = "meta_attributes";
@@ -42,14 +43,14 @@ impl Settings {
     }
 }
 
-/// The ids of the primitives that a resource is or has.
+/// The ids of the primitives that a resource is or has. A check has options of its own, so it counts only if it is named.
 pub(super) fn primitives(configuration: &Element, id: &str) -> Vec<String> {
     let resource = configuration
         .child("resources")
         .and_then(|all| all.find_id(id));
     let inside = resource.into_iter().flat_map(config::with_descendants);
     inside
-        .filter(|e| e.name() == "primitive")
+        .filter(|e| e.name() == "primitive" && (e.id() == Some(id) || !is_check(e)))
         .filter_map(Element::id)
         .map(str::to_owned)
         .collect()
@@ -111,7 +112,7 @@ pub(super) fn put(
     Ok(())
 }
 
-fn put_in_operation(
+pub(super) fn put_in_operation(
     configuration: &mut Element,
     id: &str,
     [action, name, value]: &[String; 3],

@@ -19,10 +19,10 @@ use cib::{
     },
 };
 use client::{Failure, time, values};
-use ocf_agents::postgresql;
+use ocf_agents::{hang, postgresql, redis};
 use ocf_runner::metadata::ActionInfo;
 use scheduler::view::{NodeKind, View};
-use std::{collections::BTreeMap, path::Path};
+use std::{collections::BTreeMap, iter::once, path::Path};
 
 /// The timeout of operations for which no agent recommends one. systemd itself waits 90 seconds for a unit.
 const TIMEOUT_S: u64 = 100;
@@ -41,6 +41,14 @@ const NO_RESTART_IN_PLACE: (&str, &str) = (MIGRATION_THRESHOLD.name, "1");
 /// When it is notified, a replica waits for its link, even to a primary that is dead. The failover waits for that.
 const REDIS_NOTIFY_S: u64 = 10;
 
+/// Which form of the templates is meant.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Edition {
+    Present,
+    /// That of release 0.3.0, in which no agent watches for hangs. It is only compared with existing services.
+    Earlier,
+}
+
 /// Returns the `<configuration>` to add to `document`.
 ///
 /// # Errors
@@ -50,40 +58,48 @@ pub(super) fn make(
     template: Template,
     wish: &Wish,
     document: &Element,
+    edition: Edition,
 ) -> Result<Element, Failure> {
     let maker = Maker {
         name,
         template,
         wish,
         document,
+        edition,
         view: View::of_status(document, time::now_s()),
     };
     let (resources, mut constraints) = match template {
         Template::Agents => maker.of_agents()?,
-        Template::Address => (
-            vec![maker.alone(maker.address().with_all(wish))],
-            Vec::new(),
-        ),
+        Template::Address => {
+            let all = maker.addresses().map(|address| address.with_all(wish));
+            (vec![maker.together(&Vec::from_iter(all))], Vec::new())
+        }
         Template::Web => (
-            vec![maker.group([maker.address(), maker.web_server()])],
+            vec![maker.group(maker.addresses().chain([maker.web_server()]))],
             Vec::new(),
         ),
         // The address comes last: clients wait for a server that does not answer, but not for one that refuses.
         Template::Nfs => (
-            vec![maker.group([maker.nfs_server(), maker.address()])],
+            vec![maker.group(once(maker.nfs_server()).chain(maker.addresses()))],
             Vec::new(),
         ),
         Template::Drbd => (
-            vec![maker.group([maker.unit(), maker.address()]), maker.mirror()],
+            vec![
+                maker.group(once(maker.unit()).chain(maker.addresses())),
+                maker.mirror(),
+            ],
             maker.on_mirror(),
         ),
-        Template::Vm => (vec![maker.alone(maker.machine())], Vec::new()),
-        Template::Job => (vec![maker.alone(maker.job())], Vec::new()),
+        Template::Vm => (vec![maker.together(&[maker.machine()])], Vec::new()),
+        Template::Job => (vec![maker.together(&[maker.job()])], Vec::new()),
         Template::Redis => (
-            maker.replicated(&maker.redis(), &maker.address(), &[NO_RESTART_IN_PLACE]),
-            vec![maker.with_primary()],
+            maker.replicated(&maker.redis(), maker.addresses(), &[NO_RESTART_IN_PLACE]),
+            maker.for_each_address(|id| [maker.with_primary(id)]),
         ),
-        Template::Postgresql => (maker.postgresql()?, maker.around_primary()),
+        Template::Postgresql => (
+            maker.postgresql()?,
+            maker.for_each_address(|id| maker.around_primary(id)),
+        ),
     };
     let own = Dependent {
         id: name,
@@ -100,6 +116,8 @@ pub(super) fn make(
         .with_child(section("resources", resources))
         .with_child(section("constraints", constraints));
     wish.settings.apply(&mut new, name)?;
+    let has_threshold = config::has_default(document, MIGRATION_THRESHOLD.name);
+    wish.check.apply(&mut new, name, has_threshold)?;
     Ok(new)
 }
 
@@ -236,6 +254,12 @@ impl Part {
     }
 }
 
+fn ip_and_bits(address: &str) -> (&str, Option<&str>) {
+    address
+        .split_once('/')
+        .map_or((address, None), |(ip, bits)| (ip, Some(bits)))
+}
+
 fn actions(agent: &str) -> Vec<ActionInfo> {
     config::metadata(agent).unwrap_or_default().actions
 }
@@ -245,27 +269,28 @@ struct Maker<'m> {
     template: Template,
     wish: &'m Wish,
     document: &'m Element,
+    edition: Edition,
     view: View,
 }
 
 /// The parts.
 impl Maker<'_> {
-    fn ip_and_bits(&self) -> (&str, Option<&str>) {
-        let address = self.wish.address.as_deref().unwrap_or_default();
-        address
-            .split_once('/')
-            .map_or((address, None), |(ip, bits)| (ip, Some(bits)))
-    }
-
     fn config_or<'c>(&'c self, usual: &'c str) -> &'c str {
         self.wish.config.as_deref().unwrap_or(usual)
     }
 
-    fn address(&self) -> Part {
-        let (ip, bits) = self.ip_and_bits();
-        Part::new("address", ADDRESS_AGENT)
-            .with("ip", ip)
-            .with_any("cidr_netmask", bits)
+    /// The parts `address`, `address-2` and so on.
+    fn addresses(&self) -> impl Iterator<Item = Part> {
+        self.wish.address.iter().zip(1..).map(|(address, number)| {
+            let role = match number {
+                1 => "address".to_owned(),
+                _ => format!("address-{number}"),
+            };
+            let (ip, bits) = ip_and_bits(address);
+            Part::new(&role, ADDRESS_AGENT)
+                .with("ip", ip)
+                .with_any("cidr_netmask", bits)
+        })
     }
 
     fn file_system(&self) -> Option<Part> {
@@ -337,9 +362,13 @@ impl Maker<'_> {
 
     /// The agent does not compare the copies. Once all have stopped, only the last primary is known to have every write.
     fn redis(&self) -> Part {
+        let agent = match self.edition {
+            Edition::Present => redis::AGENT,
+            Edition::Earlier => redis::INNER_AGENT,
+        };
         let server = Part {
             notify_timeout_s: Some(REDIS_NOTIFY_S),
-            ..Part::new("server", "ocf:heartbeat:redis")
+            ..Part::new("server", agent)
         };
         server
             .with("config", self.config_or("/etc/redis/redis.conf"))
@@ -357,15 +386,18 @@ impl Maker<'_> {
         };
         if self.needs_pgsql() {
             let server = self.pgsql(server(Part::new("server", pgsql::AGENT)), &layout);
-            return Ok(self.replicated(&server, &self.address(), &[]));
+            return Ok(self.replicated(&server, self.addresses(), &[]));
         }
+        let hang_timeout =
+            (self.edition == Edition::Present).then(|| format!("{}s", hang::USUAL_TIMEOUT_S));
         let server = server(Part::postgresql())
+            .with_any(hang::TIMEOUT, hang_timeout.as_deref())
             .with_any("logfile", layout.log.as_deref())
             .with_any("without_standby", self.wish.without_standby.as_deref())
             .with_all(self.wish);
         // Asking the network whether the address is free would take longer than a switchover. It is asked when the address is set.
-        let address = self.address().with("nodad", "true");
-        Ok(self.replicated(&server, &address, &[]))
+        let addresses = self.addresses().map(|it| it.with("nodad", "true"));
+        Ok(self.replicated(&server, addresses, &[]))
     }
 
     /// Whether a parameter was given that only Debian's agent has.
@@ -392,7 +424,10 @@ impl Maker<'_> {
             .with("socketdir", "/run/postgresql")
             .with("rep_mode", "sync")
             .with("node_list", &nodes.join(" "))
-            .with("master_ip", self.ip_and_bits().0)
+            .with_any(
+                "master_ip",
+                self.wish.address.first().map(|it| ip_and_bits(it).0),
+            )
             .with("primary_conninfo_opt", KEEPALIVES)
             .with_all(self.wish)
     }
@@ -404,21 +439,37 @@ impl Maker<'_> {
         format!("{}-{role}", self.name)
     }
 
-    fn alone(&self, part: Part) -> Element {
-        self.marked(part.primitive(self.name, false), self.stickiness())
+    /// One resource for parts that run on one node.
+    fn together(&self, parts: &[Part]) -> Element {
+        let main = match parts {
+            [only] => only.primitive(self.name, false),
+            _ => self.grouped(self.name, parts),
+        };
+        self.marked(main, self.stickiness())
     }
 
-    fn group(&self, parts: [Part; 2]) -> Element {
+    fn group(&self, parts: impl Iterator<Item = Part>) -> Element {
         let parts: Vec<Part> = self.file_system().into_iter().chain(parts).collect();
         self.marked(self.grouped(self.name, &parts), self.stickiness())
     }
 
-    fn replicated(&self, server: &Part, address: &Part, meta: &[(&str, &str)]) -> Vec<Element> {
+    fn replicated(
+        &self,
+        server: &Part,
+        addresses: impl Iterator<Item = Part>,
+        meta: &[(&str, &str)],
+    ) -> Vec<Element> {
         let clone = config::element("clone", self.name);
         let clone = clone.with_child(server.primitive(&self.id(&server.role), true));
-        let address = address.primitive(&self.id("address"), false);
         let meta = [&PROMOTABLE, meta].concat();
-        vec![self.marked(clone, &meta), self.marked(address, &[])]
+        self.beside(self.marked(clone, &meta), addresses)
+    }
+
+    /// A clone, and a resource for each address that follows its primary.
+    fn beside(&self, clone: Element, addresses: impl Iterator<Item = Part>) -> Vec<Element> {
+        let addresses =
+            addresses.map(|it| self.marked(it.primitive(&self.id(&it.role), false), &[]));
+        once(clone).chain(addresses).collect()
     }
 
     fn chosen_parts(&self) -> Result<Vec<Part>, Failure> {
@@ -447,26 +498,18 @@ impl Maker<'_> {
     /// The resources and constraints for agents of the user's choice.
     fn of_agents(&self) -> Result<(Vec<Element>, Vec<Element>), Failure> {
         let mut parts = self.chosen_parts()?;
-        let address = self.wish.address.as_ref().map(|_| self.address());
         if !self.wish.clone && !self.wish.promotable {
-            parts.splice(..0, address);
-            let main = match parts.as_slice() {
-                [only] => only.primitive(self.name, false),
-                _ => self.grouped(self.name, &parts),
-            };
-            return Ok((vec![self.marked(main, self.stickiness())], Vec::new()));
+            parts.splice(..0, self.addresses());
+            return Ok((vec![self.together(&parts)], Vec::new()));
         }
-        let clone = self.cloned(&parts);
-        let Some(address) = address else {
-            return Ok((vec![clone], Vec::new()));
-        };
-        let id = self.id(&address.role);
-        let constraints = vec![
-            self.with_primary(),
-            order((self.name, "promote"), (&id, "start")),
-        ];
+        let constraints = self.for_each_address(|id| {
+            [
+                self.with_primary(id),
+                order((self.name, "promote"), (id, "start")),
+            ]
+        });
         Ok((
-            vec![clone, self.marked(address.primitive(&id, false), &[])],
+            self.beside(self.cloned(&parts), self.addresses()),
             constraints,
         ))
     }
@@ -512,7 +555,10 @@ impl Maker<'_> {
         let mut all = [marks.as_slice(), meta].concat();
         let timeout = format!("{}s", self.failure_timeout_s(&resource));
         let is_copy = resource.name() == "clone" && is_never_retried(self.template, self.wish);
-        match (is_copy, self.has_default(FAILURE_TIMEOUT.name)) {
+        match (
+            is_copy,
+            config::has_default(self.document, FAILURE_TIMEOUT.name),
+        ) {
             (false, false) => all.push((FAILURE_TIMEOUT.name, &timeout)),
             (true, true) => all.push((FAILURE_TIMEOUT.name, "0")),
             (false, true) | (true, false) => {}
@@ -531,33 +577,36 @@ impl Maker<'_> {
         FAILURE_TIMEOUT_S.max(turn_s * nodes_between as u64)
     }
 
-    fn has_default(&self, name: &str) -> bool {
-        let mut defaults =
-            config::section(self.document, "rsc_defaults").flat_map(Element::children);
-        defaults.any(|pair| pair.attr("name") == Some(name))
-    }
-
     /// A service should not be interrupted only because a node has returned. A default of the cluster takes precedence.
     fn stickiness(&self) -> &'static [(&'static str, &'static str)] {
-        match self.has_default(RESOURCE_STICKINESS.name) {
+        match config::has_default(self.document, RESOURCE_STICKINESS.name) {
             true => &[],
             false => &[(RESOURCE_STICKINESS.name, "100")],
         }
     }
 
-    fn with_primary(&self) -> Element {
-        colocation(&self.id("address"), self.name).with_attr("with-rsc-role", "Promoted")
+    /// Collects the constraints for the id of each address.
+    fn for_each_address<const N: usize>(
+        &self,
+        constraints: impl Fn(&str) -> [Element; N],
+    ) -> Vec<Element> {
+        self.addresses()
+            .flat_map(|it| constraints(&self.id(&it.role)))
+            .collect()
+    }
+
+    fn with_primary(&self, address: &str) -> Element {
+        colocation(address, self.name).with_attr("with-rsc-role", "Promoted")
     }
 
     /// The address stays during the demotion, so that clients learn at once that their connections have ended. With Debian's agent,
     /// the standbys also need it for the last data.
-    fn around_primary(&self) -> Vec<Element> {
-        let address = self.id("address");
+    fn around_primary(&self, address: &str) -> [Element; 3] {
         let ordered = |first, then| {
-            order((self.name, first), (&address, then)).with_attr("symmetrical", "false")
+            order((self.name, first), (address, then)).with_attr("symmetrical", "false")
         };
-        vec![
-            self.with_primary(),
+        [
+            self.with_primary(address),
             ordered("promote", "start"),
             // Otherwise the address could never stop once no instance is left to demote.
             ordered("demote", "stop").with_attr("kind", "Optional"),
@@ -587,7 +636,14 @@ mod tests {
         );
         let mut wish = Wish::default();
         wish.unit = Some("backup".to_owned());
-        let made = make("job", Template::Job, &wish, &Element::parse(&xml).unwrap()).unwrap();
+        let made = make(
+            "job",
+            Template::Job,
+            &wish,
+            &Element::parse(&xml).unwrap(),
+            Edition::Present,
+        )
+        .unwrap();
         let mut all = made.descendants();
         let pair = all.find(|e| e.attr("name") == Some(FAILURE_TIMEOUT.name))?;
         pair.attr("value").map(str::to_owned)

@@ -1,6 +1,6 @@
 //! What the user wants: the options of `systole service add`, completed by asking.
 
-use super::{relations::Relations, settings::Settings};
+use super::{check::Check, relations::Relations, settings::Settings};
 use crate::{configuration::DRBD_DEVICES, report::Report};
 use clap::{Args, ValueEnum};
 use client::{Failure, values};
@@ -41,9 +41,9 @@ pub(super) struct Wish {
     /// The kind of service [default: what the other options or the name suggest].
     #[arg(short, long)]
     template: Option<Template>,
-    /// The address at which clients reach it: a free one in the network of the nodes.
+    /// The address at which clients reach it: a free one in the network of the nodes. Can be repeated.
     #[arg(long, value_name = "IP[/BITS]", value_parser = address)]
-    pub(super) address: Option<String>,
+    pub(super) address: Vec<String>,
     /// web, nfs, drbd, job: the systemd unit to run.
     #[arg(long, conflicts_with_all = ["server", "config", "command", "every", "user", "parameter"])]
     pub(super) unit: Option<String>,
@@ -93,6 +93,8 @@ pub(super) struct Wish {
     /// With --agent: run it on every node, with one primary. An --address follows the primary.
     #[arg(long)]
     pub(super) promotable: bool,
+    #[command(flatten)]
+    pub(super) check: Check,
     #[command(flatten)]
     pub(super) relations: Relations,
     #[command(flatten)]
@@ -164,7 +166,7 @@ impl Wish {
 
     fn given(&self) -> impl Iterator<Item = &'static str> + use<> {
         let options = [
-            ("address", self.address.is_some()),
+            ("address", !self.address.is_empty()),
             ("unit", self.unit.is_some()),
             ("server", self.server.is_some()),
             ("config", self.config.is_some()),
@@ -203,7 +205,9 @@ impl Wish {
         if template.options().contains(&"address") && template != Template::Agents {
             let question =
                 "Address at which clients reach it (a free one in the network of the nodes)";
-            need(report, &mut self.address, "--address", question, address)?;
+            let mut last = self.address.pop();
+            need(report, &mut last, "--address", question, address)?;
+            self.address.extend(last);
         }
         let needs_disk = matches!(template, Template::Nfs | Template::Drbd);
         if needs_disk || self.device.is_some() || self.directory.is_some() {

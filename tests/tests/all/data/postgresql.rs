@@ -200,6 +200,43 @@ fn every_copy_follows_after_planned_work_and_a_loss() {
 
 #[test]
 #[ignore = "needs a lab"]
+fn a_frozen_primary_is_named_and_replaced_unless_it_has_the_only_copy() {
+    let Some(mut database) = Database::up("frozen PostgreSQL", "--meta failure-timeout=1h") else {
+        return;
+    };
+    let signal = |kind| {
+        format!(
+            "pid=$(head -n 1 {DATA}/postmaster.pid); kill -{kind} $pid $(pgrep -P $pid) || true"
+        )
+    };
+    database.wait_for_standbys(2);
+    database.write();
+    let words = ["failed on alpha", "PostgreSQL does not answer"];
+    database.site.hang("alpha", &signal("STOP"), &words);
+    database.assert_nothing_is_lost();
+
+    database.wait_for_standbys(2);
+    let last = database.site.primary();
+    database.standby(
+        &Vec::from_iter(NODES.into_iter().filter(|node| *node != last)),
+        "on",
+    );
+    database.write();
+    let started = || database.sql("select pg_postmaster_start_time()");
+    let before = started();
+    database.site.hang(
+        last,
+        &signal("STOP"),
+        &[&format!("db HANGS on {last}"), "left alone"],
+    );
+    database.site.cluster.rest();
+    database.site.cluster.on(last, &signal("CONT"));
+    database.assert_nothing_is_lost();
+    assert_eq!((started(), database.site.cluster.fenced()), (before, 0));
+}
+
+#[test]
+#[ignore = "needs a lab"]
 fn an_old_copy_is_promoted_only_by_a_person() {
     let programs = postgresql_programs();
     let Some(mut database) = Database::up("PostgreSQL without its newest copy", "") else {
