@@ -1,4 +1,5 @@
-//! Finds the resources that replicate with the agent `ocf:heartbeat:redis`, and reads the settings that decide what becomes of their data.
+//! Finds the resources that replicate with the agent `ocf:heartbeat:redis`, directly or through ours, and reads the settings that decide
+//! what becomes of their data.
 //!
 //! That agent never compares the copies, and every replica replaces its data with that of whichever instance is promoted.
 
@@ -7,10 +8,9 @@ use cib::{
     options::{operation::ON_FAIL, resource::MIGRATION_THRESHOLD},
     value,
 };
+use ocf_agents::redis::{AGENT, INNER_AGENT};
 use scheduler::Reading;
 use std::collections::BTreeSet;
-
-const AGENT: &str = "ocf:heartbeat:redis";
 
 /// The parameter with which the agent lets only the last primary be promoted once all instances have stopped.
 pub(crate) const WAIT_FOR_LAST_PRIMARY: &str = "wait_last_known_master";
@@ -41,7 +41,7 @@ pub(crate) fn servers(document: &Element, now_s: i64) -> Vec<Server<'_>> {
     let instances = view
         .resources
         .iter()
-        .filter(|r| r.agent == AGENT && r.in_promotable);
+        .filter(|r| [AGENT, INNER_AGENT].contains(&&*r.agent) && r.in_promotable);
     let ids: BTreeSet<&str> = instances.filter_map(|r| r.name.split(':').next()).collect();
     let servers = elements()
         .filter(|e| e.name() == "primitive")

@@ -180,7 +180,7 @@ fn a_redis_that_an_earlier_release_has_added_is_unchanged() {
     let times = ["start", "stop", "promote", "demote", "monitor"]
         .map(|op| format!(" --op {op}.timeout=2min"));
     let add = &format!(
-        "service add cache --template redis --address 192.0.2.100{}",
+        "service add cache --template redis --address 192.0.2.100 --meta failure-timeout=1min{}",
         times.concat()
     );
     place.expect(&format!("{add} --force"), 0, "ocf:systole:redis");

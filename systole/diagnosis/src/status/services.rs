@@ -189,7 +189,8 @@ impl Service<'_> {
         let name = &self.resource.name;
         Some(problem(
             format!(
-                "{name} is running but not promoted anywhere: clients that need the promoted instance get no service."
+                "{name} is running but not promoted anywhere: clients that need the promoted instance get no service.{}",
+                self.before()
             ),
             format!("see why: systole explain {name} --promoted"),
         ))
@@ -197,10 +198,7 @@ impl Service<'_> {
 
     fn changing(&self, changes: &[Change], effect: &str) -> Problem {
         let changes: Vec<String> = changes.iter().map(ToString::to_string).collect();
-        let before = self.failures.as_ref().map(|f| &f.description);
-        let before = before.map_or_else(String::new, |description| {
-            format!(" Before that: {description}.")
-        });
+        let before = self.before();
         problem(
             format!(
                 "{} is {}: {effect}.{before}",
@@ -209,6 +207,14 @@ impl Service<'_> {
             ),
             "wait; crm_resource --wait returns when the cluster has finished",
         )
+    }
+
+    /// The sentence with the failures that have led to its state, if there are any.
+    fn before(&self) -> String {
+        let failures = self.failures.as_ref();
+        failures.map_or_else(String::new, |it| {
+            format!(" Before that: {}.", it.description)
+        })
     }
 
     /// The failures of a resource that is in service again, or need not be.
