@@ -671,6 +671,13 @@ impl Lead<'_> {
         self.local.may_be_left_out() && self.local.could_go_on(away.map(|(node, _)| node))
     }
 
+    /// The other node of a pair, if this one has begun a generation without it. Its own log may say that it ran last (safety.md, 34).
+    fn left_out_partner(&self) -> Option<&NodeName> {
+        let state = &self.local.state;
+        let mut left_out = state.lineage.left_out();
+        left_out.find(|node| state.members.len() == 2 && !state.lineage.is_replacement(node))
+    }
+
     /// Makes a node a member. A token is good for one node with one key; a node that got no answer may retry with both.
     fn join(
         &mut self,
@@ -724,6 +731,13 @@ impl Lead<'_> {
         // They would not know that they have to fence the newcomer.
         if self.is_majority_away(&node) {
             let text = "no node can join while most members are away: start them, or remove those that are gone for good: systole cluster leave --node NAME";
+            return self.reply(&origin, refused(RefusalKind::Other, text));
+        }
+        if let Some(other) = self.left_out_partner().filter(|other| **other != node) {
+            let text = format!(
+                "no node can join while {other} is away, because it may go on alone without knowing of the newcomer: start it, or \
+                 remove it if it is gone for good: systole cluster leave --node {other}"
+            );
             return self.reply(&origin, refused(RefusalKind::Other, text));
         }
         if let Some(text) = self.brought_up_by_a_resource(&member) {

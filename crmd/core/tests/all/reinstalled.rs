@@ -5,7 +5,7 @@
 use crate::stage::{Stage, device, life, member, option, options};
 use crmd_core::{
     Successor,
-    entry::{Entry, Grade},
+    entry::{Entry, Grade, Ports},
     input::Input,
     message::PeerIdentity,
     request::Request,
@@ -167,4 +167,41 @@ fn a_voter_is_removed_only_by_a_majority_without_it() {
     stage.ask(Request::RemoveMember { node: "b".into() });
     let answer = format!("{:?}", stage.answers.last());
     assert!(answer.contains("no majority without b"), "{answer}");
+}
+
+/// If the disk of a was restored, b takes itself for the last of a pair. It would go on once a is off, beside the newcomer.
+#[test]
+fn no_third_node_joins_a_pair_that_has_gone_on_without_its_other_node() {
+    let mut stage = Stage::pair();
+    stage.wishes_to_leave("b", true);
+    stage.pass(2_000);
+    stage.heard.clear();
+    stage.pass(20_000);
+    let mut alone = booted(&stage, &[1]);
+    alone.power = Some(("power", false));
+    alone.pass(30_000);
+    let mut entries = alone.applied.into_iter();
+    stage.apply(entries.find(|e| matches!(e, Entry::Continued(_))).unwrap());
+    stage.pass(2_000);
+    let join = |stage: &mut Stage| {
+        let (digest, valid_s) = ("token".to_owned(), 60);
+        stage.ask(Request::MakeToken { digest, valid_s });
+        stage.ask(Request::Join {
+            digest: "token".to_owned(),
+            key: "key".to_owned(),
+            node: "d".into(),
+            addresses: vec!["192.0.2.4".to_owned()],
+            ports: Ports::default(),
+            witness: false,
+        });
+        format!("{:?}", stage.answers.last())
+    };
+    let answer = join(&mut stage);
+    assert!(
+        answer.contains("no node can join while b is away"),
+        "{answer}"
+    );
+    stage.ask(Request::RemoveMember { node: "b".into() });
+    let answer = join(&mut stage);
+    assert!(answer.contains("Joined"), "{answer}");
 }
