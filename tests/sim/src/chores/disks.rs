@@ -74,10 +74,16 @@ impl World<'_> {
         let is_behind =
             |h: &&Host| h.name != host.name && h.has_identity() && h.log().last() < surviving;
         let behind = self.hosts.iter().filter(is_behind).count();
-        let fewest = self
-            .members()
-            .count()
-            .min(image.store.state().members.len());
+        // Each of these logs counts a majority by its own voters, which may be fewer than the members.
+        let old_logs = self
+            .hosts
+            .iter()
+            .filter(is_behind)
+            .map(Host::log)
+            .chain([&image.store]);
+        let voters = old_logs
+            .flat_map(|log| Vec::from_iter(log.config().1.voters.iter().map(BTreeSet::len)));
+        let fewest = voters.fold(self.members().count(), usize::min);
         let votes_alone = image
             .store
             .config()
