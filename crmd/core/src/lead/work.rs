@@ -674,8 +674,7 @@ impl Lead<'_> {
     /// The other node of a pair, if this one has begun a generation without it. Its own log may say that it ran last (safety.md, 34).
     fn left_out_partner(&self) -> Option<&NodeName> {
         let state = &self.local.state;
-        let mut left_out = state.lineage.left_out();
-        left_out.find(|node| state.members.len() == 2 && !state.lineage.is_replacement(node))
+        state.lineage.left_out().find(|_| state.members.len() == 2)
     }
 
     /// Makes a node a member. A token is good for one node with one key; a node that got no answer may retry with both.
