@@ -5,6 +5,7 @@
 //! of them can start the cluster.
 
 use crate::{
+    document::Standing,
     generation::FULL_STOP,
     ids::{NodeName, RaftId},
     member::Facts,
@@ -55,9 +56,13 @@ impl FullStop {
     }
 
     /// Whether the scheduler is to decide as if the quorum were gone already. Resources that the policy leaves running are better
-    /// moved to the nodes that stay, and `fence` would ask for the nodes to be fenced.
+    /// moved to the nodes that stay, and `fence` would ask for the nodes to be fenced. A lost node is fenced first: the scheduler
+    /// orders that only with a quorum, and the stops wait for it.
     pub(super) fn anticipates_loss(&self, facts: &Facts) -> bool {
-        self.ends_quorum && matches!(facts.options.no_quorum, NoQuorum::Stop | NoQuorum::Demote)
+        let is_unclean = |node| facts.standing(node) == Standing::Unclean;
+        self.ends_quorum
+            && matches!(facts.options.no_quorum, NoQuorum::Stop | NoQuorum::Demote)
+            && !(facts.options.fencing && facts.state.members.keys().any(is_unclean))
     }
 
     /// Whether the voters stay as they are.

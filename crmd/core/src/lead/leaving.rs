@@ -3,12 +3,12 @@
 //! If the others have no quorum without it, it stays until the log records the same about them. Their daemons run on, and are
 //! admitted again when a majority is back. Until then they can be switched off, and nobody has to fence them.
 
-use super::{Lead, proposals::Purpose};
+use super::{Lead, proposals::Purpose, voters};
 use crate::{
     command::{ProposalId, Severity},
     entry::Entry,
     history,
-    ids::NodeName,
+    ids::{NodeName, RaftId},
     member::cycle::renamed,
 };
 
@@ -83,7 +83,11 @@ impl Lead<'_> {
             if quiet && self.has_finished(name) && (!is_me || self.successors().is_empty()) {
                 self.record_leave(name, "is leaving");
             }
-        } else if !quiet || leavers.clone().any(is_active) || !self.idle_minority().is_empty() {
+        } else if !quiet
+            || !self.c.fencing.is_empty()
+            || leavers.clone().any(is_active)
+            || !self.idle_minority().is_empty()
+        {
             // Its vote is still needed.
         } else if is_me {
             self.local.facts.exiting |= leavers.all(|node| node == name);
@@ -112,7 +116,7 @@ impl Lead<'_> {
         let id = member.member.raft_id;
         let concerned = match together {
             true => self.c.full_stop.needs_votes(self.local),
-            false => self.c.voters.involves(self.local, id),
+            false => self.c.voters.involves(self.local, id) || self.needs_silent_voter(id),
         };
         if !member.is_active() {
             if name == self.local.me() {
@@ -132,6 +136,15 @@ impl Lead<'_> {
         if quiet && !must_hand_over && self.has_finished(name) {
             self.record_leave(name, "is leaving");
         }
+    }
+
+    /// Whether the voters besides this one are a majority only with one that has fallen silent. If that has failed, the leaving
+    /// node's vote is needed to fence it. The wait ends when it is heard again, or counts as lost.
+    fn needs_silent_voter(&self, leaving: RaftId) -> bool {
+        let is_heard = |id: &&RaftId| **id != leaving && voters::is_heard(self.local, **id);
+        let mut sets = self.local.raft.voters.iter();
+        self.local.keeps_votes()
+            && sets.any(|set| 2 * set.iter().filter(is_heard).count() <= set.len())
     }
 
     /// Commits that a member runs nothing that the cluster manages. `next` is what it does then, for people.

@@ -301,13 +301,15 @@ impl Voters {
     }
 }
 
-/// Whether most of these voters have just been heard. One that has failed still counts as up for the whole stall tolerance.
 fn is_majority_heard(facts: &Facts, voters: &BTreeSet<RaftId>) -> bool {
+    2 * voters.iter().filter(|id| is_heard(facts, **id)).count() > voters.len()
+}
+
+/// Whether a member has just been heard. One that has failed still counts as up for the whole stall tolerance.
+pub(super) fn is_heard(facts: &Facts, id: RaftId) -> bool {
     let fresh_ms = HEARD_BEATS * facts.settings.heartbeat_interval_ms;
-    let is_heard = |node: &&NodeName| {
-        *node == facts.me()
+    facts.state.name_of(id).is_some_and(|node| {
+        node == facts.me()
             || facts.is_present(node) && facts.ms() < facts.membership.heartbeat_ms(node) + fresh_ms
-    };
-    let names = voters.iter().filter_map(|id| facts.state.name_of(*id));
-    2 * names.filter(is_heard).count() > voters.len()
+    })
 }

@@ -3,7 +3,12 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // nothing here but tests
 
 use crate::stage::{Stage, change, device, member, option, options, prefers, resource};
-use crmd_core::{entry::Entry, settings::Settings};
+use crmd_core::{
+    entry::{Entry, Grade},
+    message::{Message, OrderKind},
+    request::Request,
+    settings::Settings,
+};
 
 /// The minority, some seconds after it has begun to follow `no-quorum-policy`.
 fn parted(has_fencing: bool) -> Stage {
@@ -104,4 +109,39 @@ fn the_wait_ends_after_the_time_outs_and_without_fencing_after_the_stop_budget()
         stage.pass(limit_ms);
         assert!(has_stopped(&stage));
     }
+}
+
+/// Without b, the others could not record the fencing, and the resources of d would wait for a person.
+#[test]
+fn a_leaving_node_lends_its_vote_until_a_node_that_has_just_failed_is_fenced() {
+    let mut stage = Stage::serving();
+    stage.heard.insert("d");
+    stage.apply(Entry::MemberAdded(member("d", 4)));
+    stage.pass(2_000);
+    for request in [
+        options(),
+        option("last-man-standing", "false"),
+        device(),
+        resource(),
+        prefers("d"),
+    ] {
+        stage.ask(request);
+        stage.pass(1_000);
+    }
+    let is_dismissed = |stage: &Stage| {
+        let mut said = stage.said.iter();
+        said.any(|(_, message)| matches!(message, Message::Order { order, .. } if matches!(order.kind, OrderKind::Leave)))
+    };
+    stage.heard.remove("d");
+    stage.pass(800);
+    stage.wishes_to_leave("b", true);
+    stage.pass(3_000);
+    assert_eq!(stage.fenced, ["d"]);
+    assert!(!is_dismissed(&stage));
+
+    let (target, origin) = ("d".into(), "root".to_owned());
+    stage.fences_with = Some(Grade::VerifiedOff);
+    stage.ask(Request::ConfirmDown { target, origin });
+    stage.pass(120_000);
+    assert!(is_dismissed(&stage));
 }

@@ -188,7 +188,8 @@ async fn struck_off(
         if Instant::now() >= until {
             return Err(format!(
                 "this node has stopped but is still listed as a member ({reasons}); try again, or run \
-                 `systole cluster leave --node {}` on another member",
+                 `systole cluster leave --node {}` on another member; if the others have no quorum without this node, first run \
+                 `systole cluster start` here",
                 config.node.name
             )
             .into());

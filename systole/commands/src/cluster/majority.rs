@@ -8,13 +8,16 @@ use crmd_core::{
 use std::time::Duration;
 use transport::config::Config;
 
+/// A member that has been silent for this long may have failed, although it does not count as lost yet.
+const SILENT_MS: u64 = 2_000;
+
 /// Says how many members must run, if this node has a quorum and takes it along when it stops.
 pub(super) async fn ends_with_this_node(config: &Config) -> Option<String> {
     let view = call::state(config).await.ok().filter(|view| view.quorate)?;
     let voters = view.members.iter().filter(|m| m.votes);
     let all = voters.clone().count();
     let others = voters
-        .filter(|m| m.is_here() && *m.node != *view.node)
+        .filter(|m| m.is_here() && m.silent_ms < SILENT_MS && *m.node != *view.node)
         .count();
     if all <= 2 || others == 0 || 2 * others > all {
         return None;
