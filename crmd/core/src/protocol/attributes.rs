@@ -22,6 +22,9 @@ pub(crate) const TAKEN_FOR_STOPPED: &str = "private:systole-taken-for-stopped";
 /// The resources that were promoted on machines whose lives have ended.
 pub(crate) const LOST_PROMOTIONS: &str = "private:systole-lost-promotions";
 
+/// The last member whose daemon this node has seen restart without its journal, and what was promoted there.
+pub(crate) const FORGOTTEN_PROMOTIONS: &str = "private:systole-forgotten-promotions";
+
 /// How long this node would take to stop its resources without a quorum, in milliseconds, or that it would not.
 pub(crate) const WITHOUT_QUORUM: &str = "private:systole-without-quorum";
 

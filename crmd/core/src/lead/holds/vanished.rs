@@ -7,7 +7,7 @@ use super::{histories, role, upkeep::Role};
 use crate::{
     ids::NodeName,
     member::{Facts, view_change::holds::Promotable},
-    promotions::lost_promotions,
+    promotions::forgotten_promotions,
 };
 use cib::Element;
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The id of a promotable resource, and a node.
 type Place = (String, NodeName);
 
-/// The copies that may have been primaries.
+/// The copies that were primaries.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Vanished {
     /// Until when each waits for another copy to be promoted.
@@ -27,18 +27,11 @@ impl Vanished {
     /// Returns whether other copies are delayed than before.
     pub(super) fn update(&mut self, facts: &Facts) -> bool {
         let before = std::mem::take(self);
-        for resource in facts
-            .holds
-            .promotables
-            .iter()
-            .filter(|r| needs_successor(facts, r))
-        {
-            for node in facts
-                .state
-                .members
-                .keys()
-                .filter(|n| is_forgotten(facts, resource, n))
-            {
+        for resource in &facts.holds.promotables {
+            let members = facts.state.members.keys();
+            for node in members.filter(|node| {
+                is_forgotten(facts, resource, node) && has_only_replicas(facts, resource)
+            }) {
                 let place = (resource.id.clone(), node.clone());
                 let until_ms = before.until_ms.get(&place).copied();
                 let until_ms =
@@ -65,21 +58,25 @@ impl Vanished {
     }
 }
 
-/// Whether a member has seen a primary get lost, and only replicas run.
-fn needs_successor(facts: &Facts, resource: &Promotable) -> bool {
+fn has_only_replicas(facts: &Facts, resource: &Promotable) -> bool {
     let members = facts.state.members.keys();
-    let statuses = members.clone().filter_map(|node| facts.status_of(node));
-    let mut lost = statuses.flat_map(|status| lost_promotions(&status.attributes));
-    lost.any(|id| resource.primitives.iter().any(|primitive| primitive == id))
-        && members.filter_map(|node| role(facts, resource, node)).max() == Some(Role::Replica)
+    members.filter_map(|node| role(facts, resource, node)).max() == Some(Role::Replica)
 }
 
-/// Whether a node's daemon has restarted, and knows of its copy at most that a probe has not found it.
+/// Whether a node's daemon has forgotten that its copy was the primary, and knows at most that a probe has not found it.
 fn is_forgotten(facts: &Facts, resource: &Promotable, node: &NodeName) -> bool {
-    facts.status_of(node).is_some_and(|status| {
-        let mut entries = histories(resource, status).flat_map(Element::children);
-        status.stamp.incarnation > 1
-            && role(facts, resource, node).is_none()
-            && entries.all(|entry| entry.attr("operation") == Some("monitor"))
-    })
+    let Some(status) = facts.status_of(node).filter(|it| it.stamp.incarnation > 1) else {
+        return false;
+    };
+    let others = facts
+        .state
+        .members
+        .keys()
+        .filter_map(|other| facts.status_of(other));
+    let mut forgotten =
+        others.flat_map(|other| forgotten_promotions(&other.attributes, node, &status.stamp));
+    let mut entries = histories(resource, status).flat_map(Element::children);
+    forgotten.any(|id| resource.primitives.iter().any(|primitive| primitive == id))
+        && role(facts, resource, node).is_none()
+        && entries.all(|entry| entry.attr("operation") == Some("monitor"))
 }

@@ -1,16 +1,31 @@
 //! Remembers what was promoted in lives that have ended, because the next coordinator must know it (safety.md, 8).
 
 use crate::{
-    attributes::LOST_PROMOTIONS, history, ids::NodeName, member::Local, message::NodeStatus,
+    attributes::{FORGOTTEN_PROMOTIONS, LOST_PROMOTIONS},
+    history,
+    ids::{NodeName, Stamp},
+    member::Local,
+    message::NodeStatus,
 };
 use cib::Element;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The resources that a node recorded as promoted on machines whose lives have ended or whose journals are lost, read from its attributes. They
+/// The resources that a node recorded as promoted on machines whose lives have ended, read from its attributes. They
 /// may have been promoted elsewhere since.
 pub(crate) fn lost_promotions(attributes: &BTreeMap<String, String>) -> impl Iterator<Item = &str> {
     let lost = attributes.get(LOST_PROMOTIONS);
     lost.into_iter().flat_map(|names| names.split(' '))
+}
+
+/// The resources that were promoted on a member before this run of its daemon lost its journal, read from another node's attributes.
+pub(crate) fn forgotten_promotions<'a>(
+    attributes: &'a BTreeMap<String, String>,
+    node: &NodeName,
+    run: &Stamp,
+) -> impl Iterator<Item = &'a str> + use<'a> {
+    let value = attributes.get(FORGOTTEN_PROMOTIONS);
+    let names = value.and_then(|value| value.strip_prefix(&daemon_prefix(node, run)));
+    names.into_iter().flat_map(|names| names.split(' '))
 }
 
 impl Local {
@@ -29,9 +44,12 @@ impl Local {
         });
         let histories = earlier.into_iter().flat_map(|known| known.resources.iter());
         let forgotten = histories.filter(|(id, _)| !new.resources.contains_key(*id));
-        self.note_promotions(&Vec::from_iter(
-            forgotten.map(|(_, history)| history.clone()),
-        ));
+        let promoted = forgotten.filter(|(_, history)| was_promoted(history));
+        let names = Vec::from_iter(promoted.map(|(id, _)| id.as_str())).join(" ");
+        if !names.is_empty() {
+            let value = format!("{}{names}", daemon_prefix(node, &new.stamp));
+            self.set_attribute(FORGOTTEN_PROMOTIONS, Some(value));
+        }
     }
 
     /// Records what a leaving node left promoted: if it is lost before it comes back, its own histories no longer show
@@ -42,11 +60,7 @@ impl Local {
     }
 
     fn note_promotions(&mut self, histories: &[Element]) {
-        let is_promoted = |history: &&Element| {
-            let before = history::before_its_end(history);
-            scheduler::history::is_promoted(before.as_ref().unwrap_or(history))
-        };
-        let promoted = histories.iter().filter(is_promoted);
+        let promoted = histories.iter().filter(|history| was_promoted(history));
         let mut lost: BTreeSet<&str> = promoted.filter_map(|h| h.id()).collect();
         if lost.is_empty() {
             return;
@@ -55,4 +69,13 @@ impl Local {
         let lost = lost.into_iter().collect::<Vec<_>>().join(" ");
         self.set_attribute(LOST_PROMOTIONS, Some(lost));
     }
+}
+
+fn was_promoted(history: &Element) -> bool {
+    let before = history::before_its_end(history);
+    scheduler::history::is_promoted(before.as_ref().unwrap_or(history))
+}
+
+fn daemon_prefix(node: &NodeName, run: &Stamp) -> String {
+    format!("{node} {} {} ", run.life.id, run.incarnation)
 }
