@@ -5,6 +5,7 @@
 
 use super::{Lead, proposals::Purpose, voters};
 use crate::{
+    attributes::ARRIVING,
     command::{ProposalId, Severity},
     entry::Entry,
     history,
@@ -177,6 +178,7 @@ impl Lead<'_> {
         transition.is_some_and(|t| !t.unfinished_nodes().contains(&**name))
             && self.is_ready(name)
             && self.local.unseen_on(name).next().is_none()
+            && self.local.named_by(name, ARRIVING).next().is_none()
             && histories.all(|(resource, e)| {
                 !history::is_pending(e)
                     && (!scheduler::history::is_running(e)

@@ -333,3 +333,21 @@ fn a_removal_is_answered_only_when_the_member_has_lost_its_vote() {
     assert_eq!(voters_become(vec![[1, 2, 3].into(), [1, 2].into()]), []);
     assert_eq!(voters_become(vec![[1, 2].into()]), [Response::Done]);
 }
+
+/// No history shows the resource there yet, so it would be started elsewhere too.
+#[test]
+fn a_node_does_not_leave_while_a_migrated_resource_may_have_arrived_there() {
+    let (mut stage, arriving) = (serving_on_b(), "private:systole-arriving");
+    let status = stage.statuses.entry("c".to_owned()).or_default();
+    status
+        .attributes
+        .insert(arriving.to_owned(), "r".to_owned());
+    stage.wishes_to_leave("c", true);
+    stage.pass(5_000);
+    assert!(stage.node.replicated().members["c"].is_active());
+    let status = stage.statuses.entry("c".to_owned()).or_default();
+    status.attributes.remove(arriving);
+    stage.wishes_to_leave("c", true);
+    stage.pass(5_000);
+    assert!(!stage.node.replicated().members["c"].is_active());
+}
