@@ -171,12 +171,9 @@ fn a_node_that_the_witness_heard_fall_silent_gets_no_time_to_boot() {
     sets(&cluster, "beta", "alone");
     cluster.lab.must("silence", &["beta"]);
     cluster.lab.must("on", &["alpha"]);
-    shows(
-        &cluster,
-        "alpha",
-        "stonith_admin --history beta",
-        "reboot of beta",
-    );
+    // The history need not show it: beta may be back and lead before the others have voted.
+    let before = cluster.fenced();
+    eventually("beta is fenced", || cluster.fenced() > before);
     assert!(!cluster.lab.log("alpha").contains("may be booting"));
 }
 
