@@ -146,6 +146,17 @@ enum Verb {
         #[arg(long)]
         link: Option<usize>,
     },
+    /// Pull the cables of nodes, so that their interfaces lose the carrier, until `heal` or their next boot.
+    Unplug {
+        #[command(flatten)]
+        at: Where,
+        /// Names of the nodes.
+        #[arg(required = true)]
+        nodes: Vec<String>,
+        /// Pull only the cable to this network, numbered from 0.
+        #[arg(long)]
+        link: Option<usize>,
+    },
     /// Suspend every process of a node. Its kernel keeps answering.
     Pause {
         #[command(flatten)]
@@ -327,6 +338,7 @@ fn act(verb: Verb) -> Result<ExitCode, LabError> {
             one_way,
             link,
         } => open(&at)?.cut(&from, &to, !one_way, link)?,
+        Verb::Unplug { at, nodes, link } => open(&at)?.unplug(nodes, link)?,
         Verb::Pause { at, node } => open(&at)?.pause(&node, true)?,
         Verb::Resume { at, node } => open(&at)?.pause(&node, false)?,
         Verb::Lose { at, percent } => open(&at)?.lose(percent)?,

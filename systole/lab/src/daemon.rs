@@ -15,6 +15,7 @@ use std::{
     collections::BTreeMap,
     fs,
     io::{self, Read},
+    ops::Range,
     os::unix::{
         fs::{MetadataExt, PermissionsExt},
         net::{UnixListener, UnixStream},
@@ -191,6 +192,7 @@ impl Lab {
                 both,
                 link,
             } => self.cut(from, to, *both, *link).map(|()| done),
+            Ask::Unplug { nodes, link } => self.unplug(nodes, *link).map(|()| done),
             Ask::Pause { node, paused } => self.pause(node, *paused).map(|()| done),
             Ask::Lose { percent } => {
                 let event = Event::now("loss").detail(format!("of {percent} % of all packets"));
@@ -317,13 +319,7 @@ impl Lab {
     fn cut(&self, from: &str, to: &str, both: bool, link: Option<usize>) -> Result<(), LabError> {
         self.spec.number(from)?;
         self.spec.number(to)?;
-        if link.is_some_and(|l| l >= self.spec.links) {
-            return said(format!(
-                "this lab's links are numbered 0 to {}",
-                self.spec.links.saturating_sub(1)
-            ));
-        }
-        let links = (0..self.spec.links).filter(|l| link.is_none_or(|only| only == *l));
+        let links = self.links(link)?;
         let ways = [(from, to)].into_iter().chain(both.then_some((to, from)));
         let cuts = links.flat_map(|link| {
             ways.clone().map(move |(from, to)| Cut {
@@ -337,6 +333,28 @@ impl Lab {
         self.change_faults(event, |f| f.cuts.extend(cuts))
     }
 
+    fn unplug(&self, nodes: &[String], link: Option<usize>) -> Result<(), LabError> {
+        let mut cables = Vec::new();
+        for node in nodes {
+            let number = self.spec.number(node)?;
+            cables.extend(self.links(link)?.map(|link| (number, link)));
+        }
+        let event = Event::now("unplug").detail(nodes.join(", "));
+        self.change_faults(event, |f| f.pulled_cables.extend(cables))
+    }
+
+    /// The numbers of all links, or only this one.
+    fn links(&self, only: Option<usize>) -> Result<Range<usize>, LabError> {
+        match only {
+            None => Ok(0..self.spec.links),
+            Some(link) if link < self.spec.links => Ok(link..link + 1),
+            Some(_) => said(format!(
+                "this lab's links are numbered 0 to {}",
+                self.spec.links.saturating_sub(1)
+            )),
+        }
+    }
+
     fn change_faults(
         &self,
         event: Event,
@@ -345,10 +363,8 @@ impl Lab {
         let mut faults = locked(&self.faults);
         let mut wanted = faults.clone();
         change(&mut wanted);
-        if wanted != *faults {
-            network::drop_only(&self.spec, &wanted)?;
-            *faults = wanted;
-        }
+        network::change(&self.spec, &faults, &wanted)?;
+        *faults = wanted;
         self.log(event);
         Ok(())
     }

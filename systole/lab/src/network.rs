@@ -44,6 +44,8 @@ pub(crate) struct Faults {
     pub(crate) loss_percent: u8,
     /// Nodes whose fence device does not answer.
     pub(crate) broken_devices: BTreeSet<String>,
+    /// The interfaces without a carrier, by the numbers of their node and their link.
+    pub(crate) pulled_cables: BTreeSet<(u8, usize)>,
 }
 
 /// Creates the bridges. Each has its own hardware address: otherwise a bridge uses that of a port and changes it when that port
@@ -123,8 +125,22 @@ fn inner(link: usize) -> String {
     format!("link{link}")
 }
 
+/// Replaces one set of faults by another.
+pub(crate) fn change(spec: &Spec, old: &Faults, new: &Faults) -> Result<(), LabError> {
+    for (number, link) in &old.pulled_cables | &new.pulled_cables {
+        let is_plugged = !new.pulled_cables.contains(&(number, link));
+        // A node that is off has no cables.
+        let _ = netlink::set_up(&outer(number, link), is_plugged);
+    }
+    let drops = |it: &Faults| (it.cuts.clone(), it.loss_percent, it.broken_devices.clone());
+    match drops(old) == drops(new) {
+        true => Ok(()),
+        false => drop_only(spec, new),
+    }
+}
+
 /// Drops exactly the traffic that these faults affect, and nothing else.
-pub(crate) fn drop_only(spec: &Spec, faults: &Faults) -> Result<(), LabError> {
+fn drop_only(spec: &Spec, faults: &Faults) -> Result<(), LabError> {
     let mut rules = String::from("add table bridge lab\ndelete table bridge lab\n");
     rules.push_str("table bridge lab {\n chain cut {\n  type filter hook forward priority 0;\n");
     for cut in &faults.cuts {

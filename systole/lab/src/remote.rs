@@ -105,6 +105,11 @@ impl Lab {
         .map(drop)
     }
 
+    /// Takes the carrier from one link of these nodes, or from all.
+    pub(crate) fn unplug(&self, nodes: Vec<String>, link: Option<usize>) -> Result<(), LabError> {
+        self.ask(&Ask::Unplug { nodes, link }).map(drop)
+    }
+
     /// Suspends every process of a node, or lets them continue.
     pub fn pause(&self, node: &str, paused: bool) -> Result<(), LabError> {
         let node = node.into();

@@ -72,6 +72,13 @@ pub(crate) enum Ask {
         /// The link, or all.
         link: Option<usize>,
     },
+    /// Take the carrier from links of these nodes (only from outside).
+    Unplug {
+        /// Names of the nodes.
+        nodes: Vec<String>,
+        /// The link, or all.
+        link: Option<usize>,
+    },
     /// Suspend every process of a node, or let them continue (only from outside).
     Pause {
         /// Name of the node.
