@@ -96,7 +96,7 @@ for address in 192.0.2.1/24 2001:db8::1/64; do
 	! knows "$mac" || fail 'the neighbour knows too early'
 	expect 0 '' start
 	if [ "$address" != 192.0.2.1/24 ] || [ "${said#*cannot be announced}" = "$said" ]; then
-		knows "$mac" || fail "$address was not announced"
+		until_true knows "$mac"
 	fi
 	ip address show dev net1 | grep -q " $address " || fail "$address has another mask: $(ip address show dev net1)"
 	expect 0 '' start
@@ -110,6 +110,24 @@ for address in 192.0.2.1/24 2001:db8::1/64; do
 	expect 0 '' stop
 	expect 0 '' stop
 	expect 7 '' monitor
+done
+
+# The first of several addresses probes the others too. A note that one is free serves one start, and a duplicate gets none.
+on $other ip address add 192.0.2.3/24 dev net3
+OCF_RESKEY_ip=192.0.2.1 OCF_RESKEY_CRM_meta_next_addresses='192.0.2.2%net1 192.0.2.3 2001:db8::2' expect 0 '' start
+OCF_RESKEY_ip=192.0.2.3 expect 1 'in use by another machine' start
+on $other ip address add 192.0.2.2/24 dev net3
+OCF_RESKEY_ip=192.0.2.2 expect 0 '' start
+OCF_RESKEY_ip=192.0.2.2 expect 0 '' stop
+OCF_RESKEY_ip=192.0.2.2 expect 1 'in use by another machine' start
+[ -e "$HA_RSCTMP/vip-2001:db8::2-net1.free" ] || fail 'the IPv6 address was not probed'
+OCF_RESKEY_ip=2001:db8::2 expect 0 '' start
+[ "$(cat /proc/sys/net/ipv6/conf/net1/accept_dad)" = 1 ] || fail 'the kernel no longer checks IPv6 addresses'
+
+# The network is not asked about an address that the cluster knows to be free.
+OCF_RESKEY_ip=192.0.2.3 OCF_RESKEY_CRM_meta_address_is_free=true expect 0 '' start
+for address in 192.0.2.1 192.0.2.3 2001:db8::2; do
+	OCF_RESKEY_ip=$address expect 0 '' stop
 done
 
 # Real servers have the address of the virtual service on lo, and do not announce it.
