@@ -5,4 +5,5 @@ pub(crate) mod colocation;
 pub(crate) mod containers;
 pub(crate) mod instances;
 pub(crate) mod promotion;
+mod repeated_failures;
 pub(crate) mod utilization;

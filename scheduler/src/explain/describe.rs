@@ -176,6 +176,10 @@ fn named(c: &mut Cluster, rsc: RscIx, node: NodeIx, why: &str) -> Reason {
             Reason::new(Why::Stickiness, text).id(resource::RESOURCE_STICKINESS.name)
         }
         "__fail_limit__" => fail_count(c, rsc, node),
+        _ if why == resource::MOVE_AFTER_FAILURES.name => {
+            let text = format!("{why}: {} keeps failing on another node", base(c, rsc));
+            Reason::new(Why::Other, text).id(why)
+        }
         _ if why == resource::TARGET_ROLE.name => stopped(c, rsc),
         "__loss_of_ticket__" => ticket(c, rsc),
         _ if why == cluster::SHUTDOWN_LOCK.name => {

@@ -10,7 +10,7 @@ use cib::{
 use crate::{
     ledger::{reasons, scores::add_node_score},
     model::{self, Cluster, Discover, Kind, NodeIx, Role, RscIx, Table, Task, causes},
-    place::{colocation, containers, instances, utilization},
+    place::{colocation, containers, instances, repeated_failures, utilization},
     read::{failures, histories},
     value::{
         merge_sort, names,
@@ -52,6 +52,7 @@ pub(crate) fn apply_criteria(c: &mut Cluster) {
             }
             apply_exclusive(c, rsc, node);
         }
+        repeated_failures::apply(c, rsc);
     }
     for at in 0..c.top.len() {
         apply_stickiness(c, c.top[at]);

@@ -179,6 +179,11 @@ pub(super) fn failures(seen: &mut Seen) {
             1: web_stop_0 alpha > web_start_0 beta > web_monitor_10000 beta
             2: web_stop_0 alpha > web_start_0 alpha > web_monitor_10000 alpha
         "#]]);
+    seen.plans(resource::MOVE_AFTER_FAILURES, &["1", "2"], of_resource)
+        .are(expect![[r#"
+            1: web_stop_0 alpha > web_start_0 beta > web_monitor_10000 beta
+            2: web_stop_0 alpha > web_start_0 alpha > web_monitor_10000 alpha
+        "#]]);
     // In a history of our own, it would be recovered first.
     let elsewhere = [("alpha", failed[0].1.replace("-0000-4000-", "-1111-4111-"))];
     let of_pacemaker = Small {

@@ -15,7 +15,9 @@ use cib::{
     Element,
     options::{
         clone::{CLONE_MAX, INTERLEAVE},
-        resource::{FAILURE_TIMEOUT, MIGRATION_THRESHOLD, RESOURCE_STICKINESS},
+        resource::{
+            FAILURE_TIMEOUT, MIGRATION_THRESHOLD, MOVE_AFTER_FAILURES, RESOURCE_STICKINESS,
+        },
     },
 };
 use client::{Failure, time, values};
@@ -45,7 +47,7 @@ const REDIS_NOTIFY_S: u64 = 10;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Edition {
     Present,
-    /// That of release 0.3.0, in which no agent watches for hangs. It is only compared with existing services.
+    /// That of release 0.3.0, in which no agent watches for hangs, and crashes move nothing. It is only compared with existing services.
     Earlier,
 }
 
@@ -445,12 +447,12 @@ impl Maker<'_> {
             [only] => only.primitive(self.name, false),
             _ => self.grouped(self.name, parts),
         };
-        self.marked(main, self.stickiness())
+        self.marked(main, &self.placement())
     }
 
     fn group(&self, parts: impl Iterator<Item = Part>) -> Element {
         let parts: Vec<Part> = self.file_system().into_iter().chain(parts).collect();
-        self.marked(self.grouped(self.name, &parts), self.stickiness())
+        self.marked(self.grouped(self.name, &parts), &self.placement())
     }
 
     fn replicated(
@@ -577,12 +579,16 @@ impl Maker<'_> {
         FAILURE_TIMEOUT_S.max(turn_s * nodes_between as u64)
     }
 
-    /// A service should not be interrupted only because a node has returned. A default of the cluster takes precedence.
-    fn stickiness(&self) -> &'static [(&'static str, &'static str)] {
-        match config::has_default(self.document, RESOURCE_STICKINESS.name) {
-            true => &[],
-            false => &[(RESOURCE_STICKINESS.name, "100")],
-        }
+    /// A service should not be interrupted only because a node has returned, and should leave a node on which it keeps crashing.
+    /// A default of the cluster takes precedence.
+    fn placement(&self) -> Vec<(&'static str, &'static str)> {
+        // A failed run of a job is no crash. Only DRBD's agent knows which node has the current data.
+        let moves = self.edition == Edition::Present
+            && !matches!(self.template, Template::Job | Template::Drbd);
+        let mut meta = vec![(RESOURCE_STICKINESS.name, "100")];
+        meta.extend(moves.then_some((MOVE_AFTER_FAILURES.name, "3")));
+        meta.retain(|(name, _)| !config::has_default(self.document, name));
+        meta
     }
 
     /// Collects the constraints for the id of each address.
