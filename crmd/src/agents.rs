@@ -3,6 +3,7 @@
 mod copies;
 mod declared;
 mod shortage;
+mod units;
 mod verify;
 
 use crate::{
@@ -41,6 +42,7 @@ pub(crate) struct Agents {
     events: Events,
     declared: ReportedAgents,
     observers: copies::Observers,
+    units: units::UnitWatcher,
     life: Arc<str>,
     simulated: Option<Arc<dyn SimulatedAgents>>,
     running: Arc<Mutex<BTreeMap<ExecId, Handle>>>,
@@ -75,6 +77,7 @@ impl Agents {
         Self {
             runner,
             devices,
+            units: units::UnitWatcher::start(events.clone()),
             events,
             declared: ReportedAgents::default(),
             observers: copies::Observers::default(),
@@ -132,6 +135,7 @@ impl Agents {
             }
         };
         let ordered = to_runner(action.clone(), mark(&self.life, exec));
+        self.units.follow(&self.runner, &ordered);
         let execution = Execution {
             exec,
             record,

@@ -221,6 +221,7 @@ impl Driver {
     fn take(&mut self, event: Event) {
         match event {
             Event::Input(input) => self.take_input(input),
+            Event::Host(event) => self.node.notice(self.now(), event),
             Event::Client {
                 client,
                 request,

@@ -4,6 +4,7 @@ use cib::Element;
 use crmd_core::{
     Successor,
     command::{ExecId, RunId},
+    host::HostEvent,
     input::{ClientId, Input},
     metrics::Figures,
     request::{Request, Response},
@@ -17,6 +18,8 @@ use tokio::sync::{mpsc, oneshot, watch};
 pub(crate) enum Event {
     /// An input to pass to the core unchanged.
     Input(Input),
+    /// A change on this host.
+    Host(HostEvent),
     /// A request from a local caller.
     Client {
         /// The caller's number, counted by [`crate::calls::Calls`].

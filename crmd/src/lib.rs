@@ -9,6 +9,7 @@ mod alerts;
 mod audit_trail;
 mod calls;
 mod carried;
+mod carriers;
 mod cib_file;
 mod corosync_conf;
 pub mod daemon;
@@ -146,6 +147,7 @@ async fn start(config: &Config) -> Result<Daemon, StartError> {
     let daemon = started?;
     sbd::hold(config);
     sbd::watch(config, daemon.events());
+    carriers::watch(&config.node.addresses, daemon.events());
     ocf_runner::keep_files_private();
     tokio::spawn(end_on_signal(daemon.events()));
     tokio::spawn(feed_systemd(daemon.events()));

@@ -30,6 +30,9 @@ use std::{
 /// The parent process of each boot.
 const BOOT: &str = include_str!("host.sh");
 
+/// The first two networks of a lab.
+const NETWORKS: [&str; 2] = ["192.0.2", "198.51.100"];
+
 /// Path of systemd in Debian and most other distributions.
 const SYSTEMD: &str = "/usr/lib/systemd/systemd";
 
@@ -84,6 +87,8 @@ pub struct Hosts {
     /// How often each host has shut down for a reboot.
     reboots: Arc<Mutex<BTreeMap<String, u32>>>,
     ending: Arc<Mutex<bool>>,
+    nodes: &'static [&'static str],
+    links: usize,
     machines: Vec<JoinHandle<()>>,
     groups: String,
 }
@@ -92,11 +97,32 @@ impl Hosts {
     /// Boots the hosts with our package and `more` files (path below `/usr`, content, mode) installed, but without a cluster.
     /// Prints the reason and returns `None` if systemd is missing or cannot run.
     pub fn boot(test: &str, program: &Path, more: &[(&str, &str, u32)]) -> Option<Self> {
+        Self::boot_some(test, program, more, &NODES, 1)
+    }
+
+    /// The same for two hosts with this many networks between them.
+    pub fn boot_pair(
+        test: &str,
+        program: &Path,
+        more: &[(&str, &str, u32)],
+        links: usize,
+    ) -> Option<Self> {
+        Self::boot_some(test, program, more, &NODES[..2], links)
+    }
+
+    fn boot_some(
+        test: &str,
+        program: &Path,
+        more: &[(&str, &str, u32)],
+        nodes: &'static [&'static str],
+        links: usize,
+    ) -> Option<Self> {
         if let Some(reason) = hindrance() {
             println!("skipped: {test}: {reason}");
             return None;
         }
-        let lab = Arc::new(CommandLab::up(program, &["--bare", "--guests", "1"]));
+        let shape = format!("--bare --guests 1 --nodes {} --links {links}", nodes.len());
+        let lab = Arc::new(CommandLab::up(program, &Vec::from_iter(shape.split(' '))));
         let shared = lab.dir().join("shared");
         // Several tests of one process may have hosts at the same time.
         static LABS: AtomicU32 = AtomicU32::new(0);
@@ -112,15 +138,17 @@ impl Hosts {
             off: Arc::default(),
             reboots: Arc::default(),
             ending: Arc::default(),
+            nodes,
+            links,
             machines: Vec::new(),
             groups,
             lab,
         };
-        for node in NODES {
+        for node in nodes {
             installed(&hosts.lab.dir().join("nodes").join(node).join("host"), node);
             hosts.machines.push(hosts.machine(node));
         }
-        for node in NODES {
+        for node in nodes {
             hosts.wait_up(node);
         }
         Some(hosts)
@@ -162,11 +190,15 @@ impl Hosts {
 
     /// Creates a cluster with the usual commands.
     pub fn form_cluster(&self, name: &str) {
-        let [first, others @ ..] = NODES;
-        for node in NODES {
+        let (first, others) = self.nodes.split_first().unwrap();
+        let addresses = |number: u8| {
+            let networks = NETWORKS[..self.links].iter();
+            String::from_iter(networks.map(|network| format!(" --address {network}.{number}")))
+        };
+        for node in self.nodes {
             self.on(node, CONFIGURE);
         }
-        let init = format!("systole cluster init --name {name} --address 192.0.2.1");
+        let init = format!("systole cluster init --name {name}{}", addresses(1));
         self.on(first, &init);
         self.on(first, "systemctl enable --now systole");
         for (number, node) in (2..).zip(others) {
@@ -176,11 +208,13 @@ impl Hosts {
             });
             let token = fs::read_to_string(self.lab.dir().join("shared/token")).unwrap();
             let join = token.lines().find(|l| l.contains("systole cluster join"));
-            let join = format!("{} --address 192.0.2.{number}", join.unwrap().trim());
+            let join = join.unwrap().trim().to_owned() + &addresses(number);
             self.on(node, &join);
             self.on(node, "systemctl enable --now systole");
         }
-        eventually("all are members", || NODES.iter().all(|n| self.sees_all(n)));
+        eventually("all are members", || {
+            self.nodes.iter().all(|n| self.sees_all(n))
+        });
     }
 
     /// Configures these resources and the lab's fencing, and nothing else.
@@ -198,7 +232,7 @@ impl Hosts {
     /// Returns whether this node sees every node as a member that is not leaving.
     pub fn sees_all(&self, node: &str) -> bool {
         let status = self.sh(node, "crm_mon -1").text;
-        status.contains("Online: [ alpha beta gamma ]")
+        status.contains(&format!("Online: [ {} ]", self.nodes.join(" ")))
     }
 
     /// Runs a shell command on a host.

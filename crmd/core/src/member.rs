@@ -26,7 +26,9 @@ use crate::{
     view::MemberView,
 };
 use cib::Element;
-use cycle::{showing::Showing, status::StatusUpdate, unseen::ProbeTimer};
+use cycle::{
+    free_addresses::FreeAddresses, showing::Showing, status::StatusUpdate, unseen::ProbeTimer,
+};
 use fencing::{
     boots::Boots, devices::Devices, fence_times::Stopwatch, own_orders::OwnOrders, power::Power,
     watchdog::Watchdog, wiring::Wiring,
@@ -102,6 +104,7 @@ pub(crate) struct Local {
     pub(crate) counters: Counters,
     journal_records: usize,
     told_plain_majority: Option<bool>,
+    free_addresses: FreeAddresses,
     pub(crate) showing: Showing,
     pub(crate) startup: Startup,
     pub(crate) probes: ProbeTimer,
@@ -143,6 +146,7 @@ impl Local {
             counters: Counters::default(),
             journal_records: 0,
             told_plain_majority: None,
+            free_addresses: FreeAddresses::default(),
             showing: Showing::default(),
             startup: Startup::default(),
             probes: ProbeTimer::default(),
@@ -417,6 +421,7 @@ impl Local {
     ) {
         self.isolated.moved(&self.facts, node);
         self.note_arrivals(changes);
+        self.note_addresses(node, changes);
         let history = |r: &JournalRecord| matches!(r, JournalRecord::Resource { .. });
         if node == self.me() && changes.iter().any(history) {
             self.rehearse_soon();

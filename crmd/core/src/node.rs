@@ -9,6 +9,7 @@ use crate::{
     command::{Command, RunId, Severity},
     entry::{self, Entry, Member},
     evaluate, history,
+    host::HostEvent,
     ids::{Index, NodeName, Now, RaftId, Term},
     input::{FenceOutcome, Input},
     invariant::ensure,
@@ -144,6 +145,13 @@ impl Node {
         self.due_ms = self.next_deadline();
     }
 
+    /// Handles a change on this host.
+    pub fn notice(&mut self, now: Now, event: HostEvent) {
+        self.handle(now, Input::Tick);
+        self.local.notice(event);
+        self.handle(now, Input::Tick);
+    }
+
     /// Checks what holds after every input. For tests and simulators.
     ///
     /// # Errors
@@ -190,6 +198,7 @@ impl Node {
         let deadlines = [
             Some(local.membership.deadline(local.ms(), patience_ms)),
             local.executor.deadline(),
+            local.carriers.deadline(local.ms()),
             local.requests.deadline(),
             local.dampened.deadline(),
             local.isolated.deadline(local, &local.takeover),
@@ -492,6 +501,7 @@ impl Node {
         }
         self.local.wiring.forgive(entry);
         self.local.time_fencing(entry);
+        self.local.free_fenced_addresses(entry);
         self.local.log_records(entry);
         if !known {
             self.local.boots.note_reset(&self.local.facts, entry);
@@ -625,7 +635,10 @@ impl Node {
         let me = self.local.me().clone();
         let coordinator = Coordinator::new(&self.local);
         self.local.facts.obeyed = Some((term, me.clone()));
-        self.local.facts.membership.restart_silence_clocks(ms);
+        // A generation that has begun without proofs cannot hear those that it has left out, and fences none of them.
+        let (is_unproven, facts) = (self.local.ignores_quorum(), &mut self.local.facts);
+        let is_given_up = |node: &NodeName| is_unproven && facts.state.lineage.has_left_out(node);
+        facts.membership.restart_silence_clocks(ms, is_given_up);
         self.local.wait_for_late_nodes();
         self.local.facts.membership.hurry(ms);
         // The status that an earlier run of this daemon kept may be of a machine that has been replaced since.
@@ -775,6 +788,7 @@ impl Node {
         self.local
             .greetings
             .step(&self.local.facts, &mut self.local.out);
+        self.local.carriers_step();
         let (facts, out) = (&mut self.local.facts, &mut self.local.out);
         facts.executor.tick(facts.now, &mut facts.own, out);
         self.dampened_tick();

@@ -8,6 +8,7 @@ pub mod confirmation;
 pub mod copies;
 pub mod entry;
 pub mod generation;
+pub mod host;
 pub mod ids;
 pub mod input;
 pub mod journal;

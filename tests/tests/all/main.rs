@@ -11,6 +11,7 @@ mod damage;
 mod data;
 mod demo;
 mod drills;
+mod events;
 mod everyday;
 mod failed_copies;
 mod failover_address;

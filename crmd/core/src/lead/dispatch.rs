@@ -215,7 +215,7 @@ impl Lead<'_> {
             self.c.planner.end_step((transition, action.id), true);
             return;
         };
-        let agent = self.as_it_left(agent);
+        let mut agent = self.as_it_left(agent);
         let number = |name: &str| {
             action
                 .attributes
@@ -226,6 +226,7 @@ impl Lead<'_> {
         let Some(t) = self.c.planner.transition() else {
             return;
         };
+        self.local.add_address_hints(t, action, &mut agent);
         let key = format!("{}:{transition}:{target_rc}:{}", action.id, self.uuid());
         let offset = fail_offset(t.graph(), action).to_owned();
         let delay_ms = t.graph().cluster_delay_ms;

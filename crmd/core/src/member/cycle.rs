@@ -1,7 +1,9 @@
 //! The cycle of ask, decide and carry out, as a member takes part in it: its executor, and the statuses of all members.
 
+pub(crate) mod carriers;
 pub(crate) mod document;
 pub(crate) mod executor;
+pub(crate) mod free_addresses;
 pub(crate) mod history;
 pub(super) mod migrations;
 pub(crate) mod promotions;

@@ -5,6 +5,7 @@
 use super::{
     Identity,
     cycle::{
+        carriers::Carriers,
         document::{self, Shown, Standing},
         executor::Executor,
         showing::Appearance,
@@ -55,6 +56,7 @@ pub(crate) struct Facts {
     pub(crate) others: Others,
     pub(crate) membership: Membership,
     pub(crate) executor: Executor,
+    pub(crate) carriers: Carriers,
     pub(crate) raft: Raft,
     /// The coordinator that this node's executor obeys, with its term.
     pub(crate) obeyed: Option<(Term, NodeName)>,
@@ -110,6 +112,7 @@ impl Facts {
             others: Others::default(),
             membership: Membership::new(me.clone(), settings.clone(), now.mono_ms),
             executor: Executor::new(me.clone(), life, incarnation),
+            carriers: Carriers::default(),
             devices: Devices::default(),
             primitives: BTreeSet::new(),
             holds: Holds::default(),

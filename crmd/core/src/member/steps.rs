@@ -4,6 +4,7 @@ use crate::{
     attributes::{COMMITTED, CONCERNS, IMPORTANCE, UNSEEN, WATCHDOG, WITHOUT_QUORUM},
     command::{AgentAction, Command, RunId, Severity},
     entry::Entry,
+    host::HostEvent,
     ids::{Life, NodeName},
     input::ClientId,
     member::{
@@ -24,6 +25,20 @@ use scheduler::Decision;
 const NOTABLE_S: i64 = 10;
 
 impl Local {
+    /// Passes a change on this host to the part that it concerns.
+    pub(crate) fn notice(&mut self, event: HostEvent) {
+        match event {
+            HostEvent::UnitEnded { resource } => {
+                let now_ms = self.ms();
+                self.facts.executor.unit_ended(now_ms, &resource);
+            }
+            HostEvent::Carriers {
+                missing,
+                has_cluster_link,
+            } => self.carriers_changed(missing, has_cluster_link),
+        }
+    }
+
     /// Acts on the signs of a rival cluster in a heartbeat.
     pub(crate) fn hears_leader(&mut self, from: &NodeName, beat: &Beat, ended_life: u64) {
         self.facts.split_brain.accepted_by(from);

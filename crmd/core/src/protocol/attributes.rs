@@ -81,5 +81,8 @@ pub(crate) const CARRIED: &str = "private:systole-carried";
 /// This node's sbd daemon: a [`crate::entry::SbdDaemon`] in JSON.
 pub(crate) const SBD: &str = "private:systole-sbd";
 
+/// An interface of this node has lost its carrier within the failure timeout.
+pub(crate) const LOST_CARRIER: &str = "private:systole-lost-carrier";
+
 /// When this node was unfenced in this life. The scheduler reads it, so it is the only one that is not private.
 pub(crate) const UNFENCED: &str = "#node-unfenced";

@@ -84,6 +84,38 @@ fn fires_after_timeouts(home: &str, timeouts: usize) -> u64 {
     fires_at(&mut stage, cut_ms)
 }
 
+/// When this node fences after it has lost the other, if it is without its link for so long.
+fn fires_unplugged(home: &str, unplugged_ms: Option<u64>) -> u64 {
+    let mut stage = pair(home);
+    stage.lacks_carriers(&[]);
+    let cut_ms = stage.now_ms;
+    stage.lose_b();
+    if let Some(ms) = unplugged_ms {
+        stage.lacks_carriers(&["eth0"]);
+        stage.pass(ms.min(1_000));
+        if ms <= 1_000 {
+            stage.lacks_carriers(&[]);
+        }
+    }
+    fires_at(&mut stage, cut_ms)
+}
+
+#[test]
+fn a_node_without_a_link_leaves_the_first_shot_to_the_other() {
+    let [first, second] = ["a", "b"].map(|home| fires_unplugged(home, None));
+    // A switch may pass no packet for half a minute after the carrier is back.
+    for unplugged_ms in [1_000, u64::MAX] {
+        let [late_first, late_second] =
+            ["a", "b"].map(|home| fires_unplugged(home, Some(unplugged_ms)));
+        let order = [first, second, late_first, late_second];
+        assert!(
+            order.windows(2).all(|two| two[0] + 9_000 <= two[1]),
+            "{order:?}"
+        );
+        assert!(late_second < 60_000, "each does fire: {order:?}");
+    }
+}
+
 #[test]
 fn devices_that_answer_late_do_not_make_both_fire() {
     // One side may miss one question more than the other, or only one side any.

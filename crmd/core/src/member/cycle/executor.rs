@@ -7,6 +7,7 @@
 mod arrivals;
 mod departures;
 mod due;
+mod events;
 mod forget;
 mod job;
 mod killed;
@@ -32,6 +33,7 @@ use arrivals::Arrivals;
 use cib::Element;
 pub(crate) use departures::Departure;
 use departures::Held;
+use events::{EarlyRuns, LinkTrouble, NO_CARRIER};
 use job::{count_failure, has_left, is_in_history, not_seen};
 pub(crate) use job::{evaluated, start_delay_ms};
 use reports::Reports;
@@ -86,6 +88,7 @@ pub(crate) struct Executor {
     held: BTreeMap<String, Held>,
     declarations: Declarations,
     reports: Reports,
+    link_trouble: LinkTrouble,
     /// The state of `started` and of the histories at which these were last found to cover everything that may run
     /// here.
     all_seen: Option<(u64, u64)>,
@@ -103,6 +106,7 @@ struct Slot {
     delayed: Vec<Job>,
     current: Option<Current>,
     recurring: BTreeMap<(String, u64), Recurring>,
+    early_runs: EarlyRuns,
 }
 
 #[derive(Clone, Debug)]
@@ -139,6 +143,8 @@ struct Recurring {
     job: Job,
     /// When it runs next; `None` while it is queued or running.
     due_ms: Option<u64>,
+    /// When it runs next at the latest, because the host has reported a change while it was queued or running.
+    again_ms: Option<u64>,
     /// The last recorded result and its transition key. A coordinator that orders the same monitor again waits for a
     /// result of its own.
     last: Option<(i32, ExecStatus, String)>,
@@ -176,6 +182,7 @@ impl Executor {
             held: BTreeMap::new(),
             declarations: Declarations::default(),
             reports: Reports::default(),
+            link_trouble: LinkTrouble::default(),
             all_seen: None,
             stop_limits_ms: BTreeMap::new(),
             left_alone: BTreeSet::new(),
@@ -344,13 +351,7 @@ impl Executor {
                 true
             }
             OrderKind::ForgetFailure { resource } => {
-                let history = own.status().resources.get(&resource).cloned();
-                if let Some(mut history) =
-                    history.filter(|h| h.children().any(history::is_last_failure))
-                {
-                    history.retain_children(|entry| !history::is_last_failure(entry));
-                    own.set_resource(&resource, Some(history), out);
-                }
+                forget::last_failure(&resource, own, out);
                 true
             }
             OrderKind::SetAttribute { name, value } => {
@@ -696,9 +697,13 @@ impl Executor {
         let Some(recurring) = slot.recurring.get_mut(&key) else {
             return false;
         };
-        let due_ms = now.mono_ms + action.interval_ms;
+        let again_ms = recurring.again_ms.take().unwrap_or(u64::MAX);
+        let due_ms = again_ms.clamp(now.mono_ms, now.mono_ms + action.interval_ms);
         recurring.due_ms = Some(due_ms);
         self.due.insert((due_ms, action.resource.clone()));
+        if self.link_trouble.excuses(&current.job, outcome) {
+            return false;
+        }
         let key = current.job.transition_key.clone();
         let result = Some((outcome.rc, outcome.status, key));
         if recurring.job.transition_key == current.job.transition_key {
@@ -732,6 +737,8 @@ impl Executor {
             let marks = self.declarations.marks(&job.action).into_iter();
             record.extend(marks.map(|(name, value)| (name.to_owned(), value)));
         }
+        let no_carrier = self.link_trouble.mark(&job.action).filter(|_| failed);
+        record.extend(no_carrier.map(|names| (NO_CARRIER.to_owned(), names)));
         // Two results of one monitor must differ in their numbers, or only their times would say which is the newer.
         let call_id = current.call_id.unwrap_or(self.next_call);
         self.next_call = self.next_call.max(call_id + 1);

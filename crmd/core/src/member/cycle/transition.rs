@@ -387,6 +387,13 @@ impl Transition {
         self.graph.synapses.get(synapse)?.actions.get(place)
     }
 
+    /// The actions that wait for this one directly.
+    pub(crate) fn followers(&self, id: u32) -> impl Iterator<Item = &Action> {
+        let places = self.steps.get(&id).into_iter().flat_map(|step| &step.next);
+        let synapses = places.filter_map(|place| self.graph.synapses.get(*place));
+        synapses.flat_map(|synapse| &synapse.actions)
+    }
+
     /// The actions in progress whose deadline has passed.
     pub(crate) fn overdue(&self, now_ms: u64) -> Vec<u32> {
         let due = |deadline: &Option<u64>| deadline.is_some_and(|d| d <= now_ms);

@@ -264,11 +264,19 @@ impl Membership {
     }
 
     /// Restarts the timing of silence, because this node has become the coordinator. A life that another has followed
-    /// gets no more time: its node cannot be admitted until it has run out.
-    pub(crate) fn restart_silence_clocks(&mut self, now_ms: u64) {
+    /// gets no more time: its node cannot be admitted until it has run out. Nor does a lost peer that `is_given_up`.
+    pub(crate) fn restart_silence_clocks(
+        &mut self,
+        now_ms: u64,
+        is_given_up: impl Fn(&NodeName) -> bool,
+    ) {
         let counted_ms = self.failure_timeout_ms() - self.listening_ms();
-        let peers = self.peers.values_mut().filter(|p| !p.has_booted());
-        peers.for_each(|p| p.listen_anew(now_ms, counted_ms));
+        for (name, peer) in &mut self.peers {
+            let stays_lost = matches!(peer.reach, Reach::Lost { .. }) && is_given_up(name);
+            if !peer.has_booted() && !stays_lost {
+                peer.listen_anew(now_ms, counted_ms);
+            }
+        }
     }
 
     /// Notes which life has opened a connection under a peer's name.

@@ -224,7 +224,8 @@ impl Takeover {
         let side = half.with.iter().chain([&me]);
         let first = side.min_by_key(|n| facts.raft_id_of(n)).unwrap_or(&me);
         for rival in &half.rivals {
-            let next = match (facts.may_shoot(), facts.turn_ms(half)) {
+            let unplugged_ms = self.unplugged_ms(facts, half);
+            let next = match (facts.may_shoot(), facts.turn_ms(half) + unplugged_ms) {
                 (true, _) if left_s > 0 => format!(
                     "fencing is disabled for another {left_s} s, so {me} keeps its resources running but starts \
                      nothing; to continue now, make sure that {rival} is off, then run: stonith_admin --confirm {rival}"
@@ -234,6 +235,9 @@ impl Takeover {
                      that it is off, then run: stonith_admin --confirm {rival}"
                 ),
                 (true, 0) => format!("{first} fences it now, then takes over"),
+                (true, wait_ms) if unplugged_ms > 0 => format!(
+                    "{me} has lost all its links, so it leaves the first shot to {rival}, and fences it only in {wait_ms} ms"
+                ),
                 (true, wait_ms) => format!(
                     "if it is up, it will fence {me} first; otherwise {first} will fence it in {wait_ms} ms, then take \
                      over"

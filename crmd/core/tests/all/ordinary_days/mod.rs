@@ -6,6 +6,7 @@
 mod addresses;
 mod clocks;
 mod concerns;
+mod host_events;
 mod left_running;
 mod losses;
 mod meddling;

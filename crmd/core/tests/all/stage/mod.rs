@@ -7,6 +7,7 @@ use crmd_core::{
     Identity, Node,
     command::{AgentAction, Command, Progress, ProposalId, Series, Takeover},
     entry::{Entry, Grade, Member, Ports},
+    host::HostEvent,
     ids::{Life, NodeName, Now, RaftId, Stamp},
     input::{AgentOutcome, DeviceSays, ExecStatus, FenceOutcome, HostFinding, Input, ProposeError},
     journal::JournalRecord,
@@ -319,6 +320,23 @@ impl Stage {
 
     pub(crate) fn tell(&mut self, input: Input) {
         self.node.handle(self.moment(), input);
+        self.carry_out_all();
+    }
+
+    pub(crate) fn notice(&mut self, event: HostEvent) {
+        self.node.notice(self.moment(), event);
+        self.carry_out_all();
+    }
+
+    /// These interfaces have no carrier. The only link to the other members is on eth0.
+    pub(crate) fn lacks_carriers(&mut self, interfaces: &[&str]) {
+        self.notice(HostEvent::Carriers {
+            missing: interfaces.iter().map(|name| (*name).to_owned()).collect(),
+            has_cluster_link: !interfaces.contains(&"eth0"),
+        });
+    }
+
+    fn carry_out_all(&mut self) {
         assert_eq!(self.node.check_invariants(), Ok(()));
         while let Some(command) = self.node.poll_command() {
             self.carry_out(command);

@@ -89,6 +89,7 @@ impl Executor {
             let recurring = Recurring {
                 job: job.clone(),
                 due_ms: None,
+                again_ms: None,
                 last: None,
             };
             slot.recurring.insert(key, recurring);

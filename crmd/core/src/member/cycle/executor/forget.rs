@@ -2,6 +2,15 @@
 
 use super::*;
 
+/// Takes the entry of a resource's last failure out of its history.
+pub(super) fn last_failure(resource: &str, own: &mut Own, out: &mut Vec<Command>) {
+    let history = own.status().resources.get(resource).cloned();
+    if let Some(mut history) = history.filter(|h| h.children().any(history::is_last_failure)) {
+        history.retain_children(|entry| !history::is_last_failure(entry));
+        own.set_resource(resource, Some(history), out);
+    }
+}
+
 impl Executor {
     /// Ends a recurring operation.
     pub(super) fn cancel(

@@ -127,6 +127,7 @@ impl Executor {
             Recurring {
                 job,
                 due_ms: Some(due_ms),
+                again_ms: None,
                 last: number("rc-code").filter(|_| is_newest).and_then(|rc| {
                     let rc = i32::try_from(rc).ok()?;
                     let key = entry.attr("transition-key").unwrap_or_default().to_owned();

@@ -318,9 +318,20 @@ fn an_old_life_runs_out_although_the_lead_keeps_changing() {
     let mut out = Vec::new();
     m.beat(0, &name("b"), beat(1, 1), 0, &mut out);
     m.beat(500, &name("b"), beat(2, 1), 0, &mut out);
-    m.restart_silence_clocks(1_000);
+    m.restart_silence_clocks(1_000, |_| false);
     let events = m.tick(1_500, 1_500, &mut out);
     assert_eq!(events, [Event::NewLife(name("b")), Event::Up(name("b"))]);
+}
+
+#[test]
+fn a_new_coordinator_listens_anew_except_for_a_peer_that_is_given_up() {
+    let (mut m, mut out) = (membership(), Vec::new());
+    m.beat(0, &name("b"), beat(1, 1), 0, &mut out);
+    m.beat(0, &name("c"), beat(1, 1), 0, &mut out);
+    assert_eq!(m.tick(1_500, 1_500, &mut out).len(), 2);
+    m.restart_silence_clocks(1_600, |node| **node == *"b");
+    let reach = ["b", "c"].map(|node| m.peer(node).unwrap().reach);
+    assert_eq!(reach, [Reach::Lost { proven: false }, Reach::Unknown]);
 }
 
 /// Its resources may run on unattended, however silent the host is later.

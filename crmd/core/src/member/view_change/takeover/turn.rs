@@ -36,6 +36,32 @@ impl Takeover {
         half: &Half,
         rival: &NodeName,
     ) -> Option<u64> {
+        let due_ms = self.usual_shot_ms(facts, power, half, rival)?;
+        Some(due_ms + self.unplugged_ms(facts, half))
+    }
+
+    /// How much longer this node waits because it has had no link since it last heard the other half, and so probably serves nobody.
+    ///
+    /// The preferred node then fires a turn after the other. If both have lost their links, both add the same, and keep their order.
+    pub(super) fn unplugged_ms(&self, facts: &Facts, half: &Half) -> u64 {
+        let heard_ms = half.rivals.iter().map(|n| facts.membership.last_word_ms(n));
+        let was_unplugged = facts
+            .carriers
+            .was_unplugged_since(heard_ms.max().unwrap_or(0));
+        if !was_unplugged || facts.is_out(half) {
+            return 0;
+        }
+        let patience_ms = facts.patience_of_rivals_ms(half) + self.extra_patience_ms(facts);
+        2 * facts.one_turn_ms() + patience_ms + facts.tolerance_lead_ms()
+    }
+
+    fn usual_shot_ms(
+        &self,
+        facts: &Facts,
+        power: &Power,
+        half: &Half,
+        rival: &NodeName,
+    ) -> Option<u64> {
         if !facts.may_shoot() || facts.is_over_in_log(rival) {
             return None;
         }
@@ -189,25 +215,14 @@ impl Facts {
         if self.is_out(half) {
             return 0;
         }
-        // `None`: it cannot be read, and the worst is assumed.
-        let said = |rival: &NodeName, name: &str| -> Option<u64> {
-            let value = self.status_of(rival).and_then(|k| k.attributes.get(name));
-            value.map_or(Some(0), |v| v.parse().ok())
-        };
         let mut rivals = half.rivals.iter();
-        let is_agreed = rivals.all(|n| said(n, PREFERENCE) == Some(self.preference()));
+        let is_agreed = rivals.all(|n| self.number_of(n, PREFERENCE) == Some(self.preference()));
         let turns_ms = match (is_agreed, self.is_preferred(half)) {
             (true, true) => return 0,
             (true, false) => self.agreed_turn_ms(half),
             // The preference has just changed, and one of the two may not know it yet.
             (false, _) => (2 + u64::from(!self.has_first_voter(half))) * self.one_turn_ms(),
         };
-        let most_ms = ECHO_MAX_MS + self.settings.failure_timeout_max_ms;
-        let patience_ms = half
-            .rivals
-            .iter()
-            .map(|n| said(n, PATIENCE).unwrap_or(most_ms))
-            .max();
         // If this daemon has restarted behind the cut, the other half has begun to count only after waiting for it.
         let has_met = half.rivals.iter().any(|n| self.identity_of(n).is_some());
         let grace_ms = if has_met {
@@ -215,9 +230,25 @@ impl Facts {
         } else {
             self.settings.daemon_grace_ms
         };
-        // While the stall tolerance changes, the other half may be the more patient one.
-        let later_ms = self.membership.longest_timeout_ms() - self.membership.failure_timeout_ms();
-        turns_ms + patience_ms.unwrap_or(0) + grace_ms + later_ms
+        turns_ms + self.patience_of_rivals_ms(half) + grace_ms + self.tolerance_lead_ms()
+    }
+
+    /// The number in an attribute of a node, or 0 if it has none. `None`: it cannot be read, and the worst is assumed.
+    fn number_of(&self, node: &NodeName, name: &str) -> Option<u64> {
+        let value = self.status_of(node).and_then(|k| k.attributes.get(name));
+        value.map_or(Some(0), |v| v.parse().ok())
+    }
+
+    /// How much later than usual the other half has said that it will act.
+    fn patience_of_rivals_ms(&self, half: &Half) -> u64 {
+        let most_ms = ECHO_MAX_MS + self.settings.failure_timeout_max_ms;
+        let said = half.rivals.iter().map(|n| self.number_of(n, PATIENCE));
+        said.map(|ms| ms.unwrap_or(most_ms)).max().unwrap_or(0)
+    }
+
+    /// While the stall tolerance changes, the other half may be more patient by this much.
+    fn tolerance_lead_ms(&self) -> u64 {
+        self.membership.longest_timeout_ms() - self.membership.failure_timeout_ms()
     }
 
     /// The time that a half is given to fence the other.

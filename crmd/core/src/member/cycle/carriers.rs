@@ -1,0 +1,212 @@
+//! Decides what follows when a network interface of this node loses or regains its carrier.
+//!
+//! A pulled cable affects one node, and its addresses should move at once. A restarting switch affects all nodes, and stopping anything
+//! would only lengthen the outage. So a loss is a *stall* until another node is known to have lost nothing, or the failure timeout has
+//! passed (safety.md, 31). The failures that a loss has caused are cleared when the carrier returns.
+
+use crate::{
+    attributes::LOST_CARRIER,
+    member::{Facts, Local},
+};
+use std::collections::BTreeSet;
+
+/// The time within which the ports of one switch go down, or come up.
+const SPREAD_MS: u64 = 200;
+/// How often an open question is looked at. The heartbeats that answer it do not wake the node's parts.
+const POLL_MS: u64 = 50;
+
+/// The carriers of this node's interfaces.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Carriers {
+    /// The interfaces without a carrier; `None`: the shell has not reported them yet.
+    missing: Option<BTreeSet<String>>,
+    loss: Option<Loss>,
+    /// The return of a carrier, until the failures that its loss has caused are cleared.
+    recovery: Option<Recovery>,
+    is_unplugged: bool,
+    /// When this node last regained a link to the other members, after having had none.
+    replugged_ms: Option<u64>,
+}
+
+/// A loss that is younger than the failure timeout.
+#[derive(Clone, Debug)]
+struct Loss {
+    since_ms: u64,
+    /// Never empty.
+    interfaces: BTreeSet<String>,
+    is_stall: bool,
+}
+
+#[derive(Clone, Debug)]
+struct Recovery {
+    since_ms: u64,
+    interfaces: BTreeSet<String>,
+}
+
+/// What this node knows of the others.
+struct Surroundings {
+    failure_timeout_ms: u64,
+    /// When a node that has lost no carrier was last heard.
+    unaffected_ms: Option<u64>,
+    /// Whether this node has a quorum, and hears every member that may run something.
+    is_whole: bool,
+}
+
+/// What the executor is to do now.
+#[derive(Debug, Default, PartialEq, Eq)]
+struct Steps {
+    monitors: bool,
+    clears_failures: bool,
+}
+
+impl Carriers {
+    /// Takes a report. Returns whether a carrier has returned.
+    fn note(&mut self, now_ms: u64, missing: BTreeSet<String>, has_cluster_link: bool) -> bool {
+        if std::mem::replace(&mut self.is_unplugged, !has_cluster_link) && has_cluster_link {
+            self.replugged_ms = Some(now_ms);
+        }
+        let Some(before) = self.missing.replace(missing.clone()) else {
+            // A carrier may have returned while the daemon was restarting.
+            self.recover(now_ms, BTreeSet::new());
+            return false;
+        };
+        let (lost, returned) = (&missing - &before, &before - &missing);
+        if !lost.is_empty() {
+            // A second loss does not lengthen a stall.
+            let earlier = self.loss.take().filter(|loss| loss.is_stall);
+            let (since_ms, earlier) = earlier.map(|it| (it.since_ms, it.interfaces)).unzip();
+            self.loss = Some(Loss {
+                since_ms: since_ms.unwrap_or(now_ms),
+                interfaces: &lost | &earlier.unwrap_or_default(),
+                is_stall: true,
+            });
+        }
+        self.loss.take_if(|loss| {
+            loss.interfaces.retain(|name| missing.contains(name));
+            loss.interfaces.is_empty()
+        });
+        let has_returned = !returned.is_empty();
+        if has_returned {
+            self.recover(now_ms, returned);
+        }
+        has_returned
+    }
+
+    fn recover(&mut self, since_ms: u64, mut interfaces: BTreeSet<String>) {
+        interfaces.extend(
+            self.recovery
+                .take()
+                .into_iter()
+                .flat_map(|it| it.interfaces),
+        );
+        self.recovery = Some(Recovery {
+            since_ms,
+            interfaces,
+        });
+    }
+
+    fn step(&mut self, now_ms: u64, around: &Surroundings) -> Steps {
+        let is_over = |since_ms| since_ms + around.failure_timeout_ms <= now_ms;
+        let mut steps = Steps::default();
+        if let Some(loss) = &mut self.loss {
+            let is_alone = around.unaffected_ms >= Some(loss.since_ms + SPREAD_MS);
+            steps.monitors = loss.is_stall && (is_alone || is_over(loss.since_ms));
+            loss.is_stall &= !steps.monitors;
+        }
+        self.loss.take_if(|loss| is_over(loss.since_ms));
+        // A node that starts an address before it has met the others again may find it in use, which bars it anew.
+        let is_due = |it: &mut Recovery| {
+            around.is_whole && it.since_ms + SPREAD_MS <= now_ms || is_over(it.since_ms)
+        };
+        steps.clears_failures = self.recovery.take_if(is_due).is_some();
+        steps
+    }
+
+    /// The interfaces that may be the cause of a failure now. An agent may have looked just before one of them returned.
+    fn suspects(&self) -> BTreeSet<String> {
+        let returned = self.recovery.iter().flat_map(|it| &it.interfaces);
+        let all = self.missing.iter().flatten().chain(returned);
+        all.cloned().collect()
+    }
+
+    fn is_stall(&self) -> bool {
+        self.loss.as_ref().is_some_and(|loss| loss.is_stall)
+    }
+
+    fn is_settled(&self) -> bool {
+        self.loss.is_none() && self.recovery.is_none()
+    }
+
+    /// Whether this node has been without any link to the other members at some time since then.
+    pub(crate) fn was_unplugged_since(&self, since_ms: u64) -> bool {
+        self.is_unplugged || self.replugged_ms >= Some(since_ms)
+    }
+
+    /// When the next step is due.
+    pub(crate) fn deadline(&self, now_ms: u64) -> Option<u64> {
+        (!self.is_settled()).then_some(now_ms + POLL_MS)
+    }
+}
+
+impl Surroundings {
+    fn of(facts: &Facts) -> Self {
+        let members = facts.state.members.iter();
+        let mut runners = members
+            .filter(|(node, m)| *node != facts.me() && m.is_active() && !facts.is_witness(node))
+            .map(|(node, _)| node);
+        let unaffected_ms = runners.clone().filter_map(|node| {
+            let (peer, status) = (facts.membership.peer(node)?, facts.status_of(node)?);
+            let is_current = peer.beat.as_ref()?.stamp <= status.stamp;
+            (is_current && !status.attributes.contains_key(LOST_CARRIER)).then_some(peer.spoke_ms)
+        });
+        Self {
+            failure_timeout_ms: facts.membership.failure_timeout_ms(),
+            unaffected_ms: unaffected_ms.max(),
+            is_whole: facts.has_lease() && runners.all(|node| facts.is_present(node)),
+        }
+    }
+}
+
+impl Local {
+    /// Takes a report of the interfaces without a carrier.
+    pub(crate) fn carriers_changed(&mut self, missing: BTreeSet<String>, has_cluster_link: bool) {
+        let facts = &mut self.facts;
+        let now_ms = facts.now.mono_ms;
+        if facts.carriers.note(now_ms, missing, has_cluster_link) {
+            facts.executor.monitor_link_users(now_ms);
+        }
+        self.tell_carriers();
+    }
+
+    /// Has the monitors run once a loss is no stall, and the failures cleared once a carrier is back.
+    pub(crate) fn carriers_step(&mut self) {
+        if self.carriers.is_settled() {
+            return;
+        }
+        let around = Surroundings::of(&self.facts);
+        let (facts, out) = (&mut self.facts, &mut self.out);
+        let now_ms = facts.now.mono_ms;
+        let steps = facts.carriers.step(now_ms, &around);
+        if steps.clears_failures {
+            let missing = facts.carriers.suspects();
+            for resource in facts.executor.failed_for_links(&facts.own, &missing) {
+                let counts = facts.fail_counts(facts.me(), &resource);
+                facts
+                    .executor
+                    .clear_failures(&resource, &counts, &mut facts.own, out);
+            }
+        }
+        if steps.monitors || steps.clears_failures {
+            facts.executor.monitor_link_users(now_ms);
+        }
+        self.tell_carriers();
+    }
+
+    fn tell_carriers(&mut self) {
+        let facts = &mut self.facts;
+        let (suspects, is_stall) = (facts.carriers.suspects(), facts.carriers.is_stall());
+        facts.executor.set_link_trouble(suspects, is_stall);
+        let has_lost = self.carriers.loss.is_some().then(|| "true".to_owned());
+        self.set_attribute(LOST_CARRIER, has_lost);
+    }
+}

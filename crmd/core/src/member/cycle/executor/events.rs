@@ -1,0 +1,145 @@
+//! Runs monitors early when the host reports a change, and keeps track of the failures that a missing carrier has caused.
+
+use super::{Executor, Job};
+use crate::{
+    command::{AgentAction, Command, Severity},
+    history,
+    input::AgentOutcome,
+    status::Own,
+};
+use std::collections::{BTreeSet, VecDeque};
+
+/// The types of the agents whose monitors depend on a network link.
+const LINK_USERS: [&str; 5] = ["IPaddr2", "IPv6addr", "ethmonitor", "ping", "vip"];
+
+/// The attribute of a failure in a history that names the interfaces that had no carrier, separated by spaces.
+pub(super) const NO_CARRIER: &str = "no-carrier";
+
+/// The end of a unit has its monitor run early this often within [`BURST_MS`]. By default, systemd refuses the sixth start in that time,
+/// and a failed start bars the node.
+const BURST: usize = 3;
+const BURST_MS: u64 = 10_000;
+
+/// What is wrong with this node's interfaces.
+#[derive(Clone, Debug, Default)]
+pub(super) struct LinkTrouble {
+    /// The interfaces that may be the cause of a failure.
+    suspects: BTreeSet<String>,
+    /// The loss of a carrier may be a stall of the network, so a monitor that fails does not count yet.
+    is_stall: bool,
+}
+
+/// When the last monitors of a unit were run early.
+#[derive(Clone, Debug, Default)]
+pub(super) struct EarlyRuns(VecDeque<u64>);
+
+impl EarlyRuns {
+    /// Returns when the next one may run, and counts it.
+    fn take(&mut self, now_ms: u64) -> u64 {
+        let oldest_ms = (self.0.len() >= BURST).then(|| self.0.pop_front());
+        let at_ms = oldest_ms.flatten().map_or(0, |ms| ms + BURST_MS);
+        self.0.push_back(at_ms.max(now_ms));
+        at_ms.max(now_ms)
+    }
+}
+
+impl LinkTrouble {
+    /// Whether a result is dropped, because the monitor runs again when the stall is over.
+    pub(super) fn excuses(&self, job: &Job, outcome: &AgentOutcome) -> bool {
+        // A coordinator waits for the first result of a monitor that it has ordered.
+        let is_routine = job.action.interval_ms > 0 && job.order.is_none();
+        self.is_stall && is_routine && uses_link(&job.action) && job.has_failed(outcome)
+    }
+
+    /// The value of [`NO_CARRIER`] for a failure of this action.
+    pub(super) fn mark(&self, action: &AgentAction) -> Option<String> {
+        let needs_link = action.operation == "start" || action.interval_ms > 0;
+        let names = Vec::from_iter(self.suspects.iter().map(String::as_str));
+        (needs_link && uses_link(action) && !names.is_empty()).then(|| names.join(" "))
+    }
+}
+
+fn uses_link(action: &AgentAction) -> bool {
+    action.class == "ocf" && LINK_USERS.contains(&&*action.kind)
+}
+
+impl Executor {
+    /// Has a resource monitored, because its unit has ended. After a stop, there is no monitor.
+    pub(crate) fn unit_ended(&mut self, now_ms: u64, resource: &str) {
+        let slot = self.slots.get_mut(resource);
+        if let Some(slot) = slot.filter(|slot| !slot.recurring.is_empty()) {
+            let at_ms = slot.early_runs.take(now_ms);
+            self.monitor_by(at_ms, resource);
+        }
+    }
+
+    /// Has every resource monitored that depends on a link.
+    pub(crate) fn monitor_link_users(&mut self, now_ms: u64) {
+        let users = self.slots.iter().filter(|(_, slot)| {
+            let mut monitors = slot.recurring.values();
+            monitors.any(|monitor| uses_link(&monitor.job.action))
+        });
+        for resource in Vec::from_iter(users.map(|(name, _)| name.clone())) {
+            self.monitor_by(now_ms, &resource);
+        }
+    }
+
+    /// Has the most frequent monitor of a resource run at this time at the latest. One that is running may have looked too early.
+    fn monitor_by(&mut self, at_ms: u64, resource: &str) {
+        let recurring = self.slots.get_mut(resource).map(|it| &mut it.recurring);
+        let mut all = recurring.into_iter().flat_map(|it| it.values_mut());
+        let Some(monitor) = all.find(|it| it.job.action.operation == "monitor") else {
+            return;
+        };
+        match &mut monitor.due_ms {
+            Some(due_ms) => {
+                *due_ms = at_ms.min(*due_ms);
+                self.due.insert((*due_ms, resource.to_owned()));
+            }
+            None => monitor.again_ms = Some(at_ms),
+        }
+    }
+
+    /// Sets what is wrong with this node's interfaces.
+    pub(crate) fn set_link_trouble(&mut self, suspects: BTreeSet<String>, is_stall: bool) {
+        self.link_trouble = LinkTrouble { suspects, is_stall };
+    }
+
+    /// The resources that have last failed while an interface had no carrier that now has one.
+    pub(crate) fn failed_for_links(&self, own: &Own, missing: &BTreeSet<String>) -> Vec<String> {
+        let histories = own.status().resources.iter();
+        let failed = histories.filter(|(_, history)| {
+            let failures = history.children().filter(|e| history::is_last_failure(e));
+            let marks = failures.filter_map(|entry| entry.attr(NO_CARRIER));
+            let mut interfaces = marks.flat_map(str::split_whitespace);
+            interfaces.any(|name| !missing.contains(name))
+        });
+        failed.map(|(resource, _)| resource.clone()).collect()
+    }
+
+    /// Erases the last failure of a resource, and these attributes, which count its failures.
+    pub(crate) fn clear_failures(
+        &mut self,
+        resource: &str,
+        counts: &[String],
+        own: &mut Own,
+        out: &mut Vec<Command>,
+    ) {
+        out.push(Command::Log {
+            severity: Severity::Info,
+            text: format!(
+                "{resource}: its failures on {} are cleared, because a link is back",
+                self.me
+            ),
+        });
+        for name in counts {
+            own.set_attribute(name, None, out);
+        }
+        super::forget::last_failure(resource, own, out);
+        // If the monitor still fails, that is recorded anew.
+        let monitors = self.slots.get_mut(resource).map(|it| &mut it.recurring);
+        for monitor in monitors.into_iter().flat_map(|it| it.values_mut()) {
+            monitor.last = None;
+        }
+    }
+}

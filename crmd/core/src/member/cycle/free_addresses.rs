@@ -1,0 +1,165 @@
+//! Knows which addresses the cluster has just taken off a node, so that their next start need not ask the network whether they are free.
+//!
+//! Only an address that was up counts: the stop after a failed start says nothing about the machine that may have it.
+
+use super::{history, transition::Transition};
+use crate::{
+    command::AgentAction,
+    entry::{Entry, Grade},
+    ids::NodeName,
+    journal::JournalRecord,
+    member::Local,
+};
+use cib::Element;
+use scheduler::graph::Action;
+use std::collections::BTreeMap;
+
+/// The type of the agent that reads the two hints below.
+const AGENT: &str = "vip";
+/// The hint that no machine has the address.
+const IS_FREE: &str = "CRM_meta_address_is_free";
+/// The hint that names the addresses that start next on the node, as `ADDRESS` or `ADDRESS%INTERFACE`, separated by spaces.
+const NEXT: &str = "CRM_meta_next_addresses";
+/// The most addresses in that hint. The agent probes them all at once.
+const MOST_NEXT: usize = 64;
+/// After this time, somebody may have given the address to another machine.
+const FREE_FOR_MS: u64 = 10_000;
+
+/// What is known about the addresses, by their resources.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct FreeAddresses(BTreeMap<String, Known>);
+
+#[derive(Clone, Debug)]
+struct Known {
+    /// Of the parameters with which it was up.
+    digest: String,
+    state: State,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum State {
+    UpOn(NodeName),
+    FreeSince(u64),
+}
+
+impl FreeAddresses {
+    /// Takes note of a node's history of a resource; `None`: it was erased.
+    fn note(&mut self, now_ms: u64, node: &NodeName, resource: &str, history: Option<&Element>) {
+        let up_here = State::UpOn(node.clone());
+        let was_up_here = self.0.get(resource).is_some_and(|it| it.state == up_here);
+        let last = history.and_then(|history| history.find_id(&format!("{resource}_last_0")));
+        let done = last.filter(|e| [e.attr("op-status"), e.attr("rc-code")] == [Some("0"); 2]);
+        // If the address has vanished, somebody may have moved it by hand.
+        let failure = history.and_then(history::open_failure);
+        let has_vanished = failure.is_some_and(|entry| entry.attr("rc-code") == Some("7"));
+        match done.and_then(|entry| entry.attr("operation").zip(entry.attr("op-digest"))) {
+            _ if was_up_here && (has_vanished || history.is_none()) => {
+                self.0.remove(resource);
+            }
+            Some(("start" | "monitor", digest)) if !has_vanished => {
+                let (digest, state) = (digest.to_owned(), up_here);
+                self.0.insert(resource.to_owned(), Known { digest, state });
+            }
+            Some(("stop", _)) if was_up_here => {
+                let known = self.0.get_mut(resource).into_iter();
+                known.for_each(|it| it.state = State::FreeSince(now_ms));
+            }
+            _ => {}
+        }
+    }
+
+    fn note_off(&mut self, now_ms: u64, node: &NodeName) {
+        let up_there = State::UpOn(node.clone());
+        let known = self.0.values_mut().filter(|it| it.state == up_there);
+        known.for_each(|it| it.state = State::FreeSince(now_ms));
+    }
+
+    fn is_free(&self, now_ms: u64, resource: &str, digest: &str) -> bool {
+        let known = self.0.get(resource).filter(|it| it.digest == digest);
+        known
+            .is_some_and(|it| matches!(it.state, State::FreeSince(ms) if now_ms < ms + FREE_FOR_MS))
+    }
+}
+
+impl Local {
+    /// Takes note of the addresses that a node has started or stopped.
+    pub(crate) fn note_addresses(&mut self, node: &NodeName, changes: &[JournalRecord]) {
+        let facts = &self.facts;
+        for change in changes {
+            let JournalRecord::Resource { resource, .. } = change else {
+                continue;
+            };
+            let history = facts
+                .status_of(node)
+                .and_then(|it| it.resources.get(resource));
+            if history.is_none_or(|it| it.attr("type") == Some(AGENT)) {
+                self.free_addresses
+                    .note(facts.ms(), node, resource, history);
+            }
+        }
+    }
+
+    /// Takes note of a fencing that has switched a node off. One that is only cut off, or off by a person's word, may have its addresses.
+    pub(crate) fn free_fenced_addresses(&mut self, entry: &Entry) {
+        if let Entry::FenceResult {
+            target,
+            life_number,
+            result: Ok(grade),
+            device,
+            ..
+        } = entry
+            && grade.frees_resources()
+            && *grade != Grade::Human
+            && !self.devices.has_cut_off(device, *grade)
+            && let Some(status) = self.status_of(target)
+            && status.stamp.life.number <= *life_number
+        {
+            self.free_addresses.note_off(self.facts.ms(), target);
+        }
+    }
+
+    /// Tells the start of an address that it is free, or else which addresses can be probed with it.
+    pub(crate) fn add_address_hints(
+        &self,
+        transition: &Transition,
+        action: &Action,
+        agent: &mut AgentAction,
+    ) {
+        if !starts_address(action) {
+            return;
+        }
+        let digest = scheduler::history::params_digest(action);
+        // Without fencing, a lost node may have started it unseen.
+        let is_certain =
+            self.options.fencing || !self.state.members.keys().any(|n| self.is_lost(n));
+        if is_certain
+            && self
+                .free_addresses
+                .is_free(self.ms(), &agent.resource, &digest)
+        {
+            agent
+                .parameters
+                .insert(IS_FREE.to_owned(), "true".to_owned());
+            return;
+        }
+        let next = |before: &&Action| {
+            let mut followers = transition.followers(before.id);
+            followers.find(|it| starts_address(it) && it.node == action.node)
+        };
+        let chain = std::iter::successors(Some(action), next).skip(1);
+        let names = Vec::from_iter(chain.take(MOST_NEXT).filter_map(place));
+        if !names.is_empty() {
+            agent.parameters.insert(NEXT.to_owned(), names.join(" "));
+        }
+    }
+}
+
+fn starts_address(action: &Action) -> bool {
+    action.operation == "start" && action.resource.as_ref().is_some_and(|it| it.kind == AGENT)
+}
+
+fn place(start: &Action) -> Option<String> {
+    let ip = start.attributes.get("ip")?;
+    let nic = start.attributes.get("nic");
+    Some(nic.map_or_else(|| ip.clone(), |nic| format!("{ip}%{nic}")))
+}

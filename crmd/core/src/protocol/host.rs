@@ -1,0 +1,21 @@
+//! What the kernel and systemd report about this host between two monitors.
+
+use std::collections::BTreeSet;
+
+/// A change on this host, passed to [`crate::Node::notice`]. It only has monitors run early: their results decide what has failed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum HostEvent {
+    /// The systemd unit of a resource is no longer active.
+    UnitEnded {
+        /// The resource.
+        resource: String,
+    },
+    /// The state of the network interfaces. It is reported at the start, and whenever it changes.
+    Carriers {
+        /// The interfaces that have or had an address, and are down or have no carrier.
+        missing: BTreeSet<String>,
+        /// Whether that leaves this node any of its links to the other members.
+        has_cluster_link: bool,
+    },
+}
