@@ -10,6 +10,7 @@ mod calls;
 mod compare;
 mod data;
 mod fence_agents;
+pub(crate) mod keepalived;
 mod known;
 mod namespaces;
 pub(crate) mod patroni;

@@ -60,7 +60,7 @@ enum Task {
     Bench {
         /// What to measure.
         what: Benchmark,
-        /// For `stalls` and `patroni`: measure only the rows whose names contain this text.
+        /// For `stalls`, `keepalived` and `patroni`: measure only the rows whose names contain this text.
         #[arg(
             long,
             value_name = "TEXT",
@@ -68,7 +68,7 @@ enum Task {
             hide_default_value = true
         )]
         only: String,
-        /// Number of runs [default: 10, and 5 for `patroni`].
+        /// Number of runs [default: 10, and 5 for `keepalived` and `patroni`].
         #[arg(long)]
         runs: Option<u32>,
         #[command(flatten)]
@@ -77,6 +77,9 @@ enum Task {
     /// Answer a simulated BMC of `machines`.
     #[command(hide = true)]
     Bmc(machines::BmcArgs),
+    /// Be the client of `bench keepalived`, and print the answers.
+    #[command(hide = true)]
+    Ask,
     /// Measure one run of a program.
     #[command(hide = true)]
     Measure {
@@ -97,6 +100,8 @@ enum Benchmark {
     Scheduler,
     /// The longest stall that is ridden out and the time to fail over, beside Debian's Pacemaker and keepalived.
     Stalls,
+    /// The time without an answer from HAProxy behind an address, in six faults of a pair, beside Debian's keepalived.
+    Keepalived,
     /// The time without writes to PostgreSQL in a power loss, a switchover, a restart and a blackout, beside Debian's Patroni.
     Patroni,
     /// Memory and processor time of an idle node, beside Debian's Pacemaker.
@@ -126,6 +131,7 @@ fn main() -> ExitCode {
         Task::Soak { minutes } => tally = soak::soak(minutes, tally),
         Task::Machines(args) => machines::machines(&args, &mut tally),
         Task::Bmc(args) => return machines::answer_bmc(&args),
+        Task::Ask => return beside::keepalived::client::ask(),
         Task::Bench {
             what,
             only,
@@ -133,13 +139,14 @@ fn main() -> ExitCode {
             peer,
         } => {
             let runs = runs.unwrap_or(match what {
-                Benchmark::Patroni => 5,
+                Benchmark::Keepalived | Benchmark::Patroni => 5,
                 _ => 10,
             });
             return match what {
                 Benchmark::Cluster => bench_cluster::cluster(runs),
                 Benchmark::Scheduler => bench_scheduler::scheduler(runs, peer),
                 Benchmark::Stalls => beside::stalls::stalls(runs, &only),
+                Benchmark::Keepalived => beside::keepalived::keepalived(runs, &only),
                 Benchmark::Patroni => beside::patroni::patroni(runs, &only),
                 Benchmark::Idle => beside::stalls::idle(),
                 Benchmark::Tools => bench_tools::tools(runs),
