@@ -1,5 +1,5 @@
-//! `systole fence`: sets up fence devices, checks or tests whether each node can be fenced, and takes fencing out of service
-//! for maintenance.
+//! `systole fence`: sets up fence devices, checks or tests whether each node can be fenced, takes fencing out of service
+//! for maintenance, and records that a cluster needs none.
 
 mod check;
 mod device_pause;
@@ -10,6 +10,7 @@ mod route;
 mod sbd_unit;
 mod setup;
 mod status;
+mod waive;
 
 use clap::{Parser, Subcommand};
 use client::{
@@ -44,6 +45,8 @@ enum Verb {
     Enable(pause::Enable),
     /// Cancel a fencing request that waits for the end of a pause.
     Cancel(pause::Cancel),
+    /// Declare that this cluster needs no fencing, because no service has data. No option is changed.
+    Waive(waive::Waive),
     /// Show which server a Hetzner failover address is routed to, or route it to another one.
     Route(route::RouteArguments),
     /// For systemd: start or stop the sbd daemon.
@@ -61,6 +64,9 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
     let result = match arguments.verb {
         Verb::Setup(setup) => {
             return crate::report::run(NAME, setup.json, |output| setup.run(output));
+        }
+        Verb::Waive(waive) => {
+            return crate::report::run(NAME, waive.json, |report| waive.run(report));
         }
         Verb::Check(check) => check.run(&mut output),
         Verb::Test(test) => test.run(&mut output),

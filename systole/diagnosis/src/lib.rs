@@ -16,4 +16,5 @@ mod settled_state;
 pub mod status;
 pub mod verification;
 pub mod view;
+pub mod waiver;
 pub mod what_if;

@@ -523,6 +523,7 @@ impl Answer {
             ports_in_file,
         } = asked;
         let mut fencing = fencing.unwrap_or_else(|| Fencing::of(view));
+        fencing.waived = crate::waiver::holds(cib, view);
         let live = live.as_ref();
         let rolling = by_hand::rolling(cib, now_s);
         let keeps_votes =
@@ -630,8 +631,10 @@ impl Answer {
         notes.extend(live.and_then(|live| fencing.unknown_times(live)));
         notes.extend(live.and_then(network::late));
         notes.extend(live.and_then(network::near_misses));
-        let runs_twice = live.and_then(|live| lost_voters::runs_twice(view, live));
-        notes.extend(runs_twice.or_else(|| problems::ignores_quorum(view)));
+        if !fencing.waived {
+            let runs_twice = live.and_then(|live| lost_voters::runs_twice(view, live));
+            notes.extend(runs_twice.or_else(|| problems::ignores_quorum(view)));
+        }
         notes.extend(live.and_then(|live| lost_voters::waits_unasked(cib, live, now_s)));
         notes.extend(
             live.and_then(|live| {
@@ -639,7 +642,7 @@ impl Answer {
             }),
         );
         notes.extend(problems::stays_off(view, cib));
-        notes.extend(problems::first_step(view));
+        notes.extend(problems::first_step(view).filter(|_| !fencing.waived));
         if cluster.quorum {
             // Without quorum all monitors have been stopped.
             notes.extend(fencing::notes(settled));

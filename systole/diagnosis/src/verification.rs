@@ -2,6 +2,7 @@
 
 pub mod advice;
 pub mod data_loss;
+mod lapsed_waiver;
 pub mod mistakes;
 pub(crate) mod retries;
 

@@ -15,3 +15,4 @@ mod place;
 mod services;
 mod users_files;
 mod views;
+mod waiver;

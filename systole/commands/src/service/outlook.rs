@@ -3,7 +3,7 @@
 use crate::compare::findings::Finding;
 use cib::{Element, schema::Problem};
 use client::{Failure, source::Source, time};
-use diagnosis::status;
+use diagnosis::{status, waiver};
 use scheduler::view::{NodeKind, View};
 
 const SET_UP_FENCING: &str = "systole fence setup";
@@ -86,7 +86,8 @@ fn standstill(view: &View) -> Option<Finding> {
 fn losses(source: &mut Source, document: &Element, view: &View) -> Vec<Finding> {
     let (now_s, nodes) = (time::now_s(), online(view));
     let mut found = Vec::new();
-    if !view.summary.options.fencing {
+    // If the new service ends the declaration, that is among the risks.
+    if !view.summary.options.fencing && !waiver::holds(document, view) {
         let what = "Fencing is disabled: a node that hangs may still run the service when another starts it.";
         found.push(Finding::warning(what, SET_UP_FENCING));
     }

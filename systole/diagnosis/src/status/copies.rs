@@ -12,7 +12,7 @@ use scheduler::view::{NodeIndex, Role, View};
 
 /// The ways in which the configuration would lose data.
 pub(super) fn risks(cib: &Element) -> impl Iterator<Item = Problem> {
-    let risks = data_loss::find(cib).into_iter();
+    let risks = data_loss::of_copies(cib).into_iter();
     risks.map(|risk| problem(format!("{}.", risk.text), risk.expected))
 }
 

@@ -36,6 +36,9 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(5);
 pub(super) struct Fencing {
     /// Fencing is enabled.
     pub(super) enabled: bool,
+    /// It is disabled on purpose, and no resource has data.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(super) waived: bool,
     /// The configured devices.
     pub(super) devices: Vec<String>,
     /// Devices that do not work: they do not answer, or every start failed.
@@ -208,6 +211,7 @@ impl Fencing {
     /// The line on the screen.
     pub(super) fn line(&self) -> String {
         let state = match self.devices.as_slice() {
+            _ if self.waived => "none, on purpose: no service here has data".to_owned(),
             _ if !self.enabled => "OFF".to_owned(),
             [] if !self.watchdogs.is_empty() => "on, without a device".to_owned(),
             [] => "NO DEVICE".to_owned(),
@@ -402,6 +406,7 @@ impl Fenceable {
     pub fn ask(source: &mut Source) -> Result<Self, Failure> {
         let Now { cib, view, live } = Now::look(source)?;
         let mut fencing = Fencing::of(&view);
+        fencing.waived = crate::waiver::holds(&cib, &view);
         fencing.ask(&view, source);
         let settled = settled_state::of(&cib, &|_| true, Limit::new(time::now_s()));
         let settled = settled.as_ref().unwrap_or(&view);
@@ -426,10 +431,10 @@ impl Fenceable {
         })
     }
 
-    /// Returns whether fencing is enabled and works, without any problem.
+    /// Returns whether fencing is enabled and works, or is waived, without any problem.
     pub fn is_well(&self) -> bool {
         let can_fence = self.fencing.works() || !self.fencing.watchdogs.is_empty();
-        self.fencing.enabled && can_fence && self.problems.is_empty()
+        (self.fencing.enabled && can_fence || self.fencing.waived) && self.problems.is_empty()
     }
 
     /// Returns the lines for people.
@@ -573,6 +578,7 @@ mod tests {
             only_trusted: Vec::new(),
             watchdogs: Vec::new(),
             enabled: true,
+            waived: false,
             devices: vec!["ipmi-alpha".to_owned()],
             idle: Vec::new(),
             resting: Vec::new(),

@@ -3,7 +3,7 @@
 use super::{Cluster, pauses, pending};
 use crate::drill::claim::Claim;
 pub(super) use crate::view::in_service::is_device;
-use crate::{verification::advice, view::in_service, what_if::Edit};
+use crate::{verification::advice, view::in_service, waiver, what_if::Edit};
 use cib::{
     Element,
     options::{self, cluster, node, resource},
@@ -95,17 +95,8 @@ pub(super) fn whole(cib: &Element, view: &View, cluster: &Cluster) -> Vec<Proble
         found.push(finding.by(option(cluster::MAINTENANCE_MODE.name, "false")));
     }
     found.extend(stopped_by_options(view));
-    if !options.fencing {
-        let device = match has_fence_device(view) {
-            true => "",
-            false => "configure a fence device, then: ",
-        };
-        let name = name_in_use(cib, &cluster::FENCING_ENABLED);
-        let finding = problem(
-            "Fencing is disabled: nothing proves that a lost node is down, so its resources have to wait or may run twice.",
-            format!("{device}crm_attribute -n {name} -v true"),
-        );
-        found.push(finding.by(option(name, "true")));
+    if !options.fencing && !waiver::holds(cib, view) {
+        found.push(fencing_disabled(cib, view));
     }
     if starts_nothing(view) && !view.resources.is_empty() && !cluster.is_limited {
         let effect = match cluster.is_last {
@@ -118,6 +109,26 @@ pub(super) fn whole(cib: &Element, view: &View, cluster: &Cluster) -> Vec<Proble
         ));
     }
     found
+}
+
+/// The problem of disabled fencing, with the reason if a declaration that none is needed has lapsed.
+fn fencing_disabled(cib: &Element, view: &View) -> Problem {
+    let device = match has_fence_device(view) {
+        true => "",
+        false => "configure a fence device, then: ",
+    };
+    let name = name_in_use(cib, &cluster::FENCING_ENABLED);
+    let mut finding = problem(
+        "Fencing is disabled: nothing proves that a lost node is down, so its resources have to wait or may run twice.",
+        format!("{device}crm_attribute -n {name} -v true"),
+    );
+    if let Some(obstacle) = waiver::lapses(cib, view).first() {
+        finding.what += &format!(" The declaration that none is needed has lapsed: {obstacle}.");
+        if obstacle.is_only_undeclared() {
+            finding.next += "; or, if no service has data: systole fence waive";
+        }
+    }
+    finding.by(option(name, "true"))
 }
 
 /// Returns the name under which a cluster option is already set. Using its other name would set the option twice.

@@ -1,11 +1,18 @@
 //! Finds configurations in which an ordinary failure erases acknowledged writes from every copy.
 
-use super::{advice::problem, retries};
+use super::{advice::problem, lapsed_waiver, retries};
 use crate::redis::{self, Server, WAIT_FOR_LAST_PRIMARY};
 use cib::{Element, options::resource::MIGRATION_THRESHOLD, schema::Problem};
 
 /// Returns each risk with its remedy.
 pub fn find(document: &Element) -> Vec<Problem> {
+    let mut found = of_copies(document);
+    found.extend(lapsed_waiver::find(document, client::time::now_s()));
+    found
+}
+
+/// Returns the risks of replicated services.
+pub(crate) fn of_copies(document: &Element) -> Vec<Problem> {
     let servers = redis::servers(document, client::time::now_s());
     let constraints = document
         .child("configuration")

@@ -1,0 +1,242 @@
+//! The declaration that a cluster has no fencing on purpose, and whether it still holds.
+//!
+//! It changes only what people are told: no daemon reads it. It must never hold while a resource may have data.
+
+use crate::view::in_service::is_device;
+use cib::Element;
+use scheduler::{
+    base_name,
+    view::{Kind, Resource, ResourceIndex, View},
+};
+use std::{collections::BTreeSet, fmt};
+
+/// The cluster property that holds the declaration. Its value is [`Waiver::value`].
+pub const PROPERTY: &str = "systole-fencing-waived";
+
+/// The value of [`PROPERTY`] if the user's word was needed for no resource.
+const NO_SERVERS: &str = "true";
+
+/// The OCF agents that keep no data, by provider: addresses, routes, proxies, web servers and observers.
+const STATELESS_AGENTS: [(&str, &str); 3] = [
+    (
+        "systole",
+        "vip hetzner-failover-ip ipvs check ping health HealthCPU attribute ClusterMon Dummy compare rolling",
+    ),
+    (
+        "heartbeat",
+        "IPaddr IPaddr2 IPv6addr IPsrcaddr SendArp Route ethmonitor ldirectord apache nginx pound varnish MailTo Dummy",
+    ),
+    ("pacemaker", "ping HealthCPU attribute ClusterMon Dummy"),
+];
+
+/// The OCF agents that run whatever program they are given.
+const OPEN_AGENTS: [&str; 2] = ["ocf:heartbeat:anything", "ocf:systole:job"];
+
+/// The units and init scripts of proxies and web servers.
+const STATELESS_UNITS: [&str; 5] = ["haproxy", "nginx", "apache2", "httpd", "varnish"];
+
+/// How the names of units begin that are known to have data.
+const DATA_UNITS: &str = "postgres mysql mariadb redis valkey mongo etcd influx elasticsearch opensearch rabbitmq slapd \
+                          dovecot cyrus postfix exim nfs smb samba drbd iscsi tgt lvm zfs libvirt virtqemu qemu lxc";
+
+/// The kinds of units that stand for storage.
+const STORAGE_UNITS: [&str; 3] = [".mount", ".automount", ".swap"];
+
+/// A declaration, with the servers that its author has said to be without data.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Waiver {
+    /// Each is `ID=AGENT`, so that another unit under the same id is not covered.
+    servers: BTreeSet<String>,
+}
+
+/// A resource that a declaration does not cover.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Obstacle {
+    /// The id of the outermost resource.
+    service: String,
+    cause: Cause,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Cause {
+    Promotable,
+    Bundle,
+    /// This agent has data, or is not known to have none.
+    Agent(String),
+    /// This agent may run anything, and nobody has said that it has no data.
+    Undeclared(String),
+}
+
+/// What the name of an agent says about its data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Data {
+    Absent,
+    /// Only the user knows.
+    Unknown,
+    Assumed,
+}
+
+impl Waiver {
+    /// Returns the declaration in a document, whether it holds or not.
+    #[must_use]
+    pub fn find(document: &Element) -> Option<Self> {
+        let words = crate::copies::property(document, PROPERTY)?.split_whitespace();
+        let servers = words.filter(|word| *word != NO_SERVERS);
+        Some(Self {
+            servers: servers.map(str::to_owned).collect(),
+        })
+    }
+
+    /// Returns the declaration that the present servers have no data, as far as that is for the user to say.
+    #[must_use]
+    pub fn of(view: &View) -> Self {
+        let parts = view.top.iter().flat_map(|top| parts(view, *top));
+        let open = parts.filter(|part| data(&part.agent) == Data::Unknown);
+        Self {
+            servers: open.map(entry).collect(),
+        }
+    }
+
+    /// Returns the servers for which it takes the user's word, each as `ID=AGENT`.
+    pub fn servers(&self) -> impl Iterator<Item = &str> {
+        self.servers.iter().map(String::as_str)
+    }
+
+    /// Returns it in the form in which it is stored.
+    #[must_use]
+    pub fn value(&self) -> String {
+        match self.servers.is_empty() {
+            true => NO_SERVERS.to_owned(),
+            false => Vec::from_iter(self.servers()).join(" "),
+        }
+    }
+
+    /// Returns the services that it does not cover, those with data first. A stopped one counts, because it can be started.
+    #[must_use]
+    pub fn obstacles(&self, view: &View) -> Vec<Obstacle> {
+        let tops = view.top.iter();
+        let mut all = Vec::from_iter(tops.filter_map(|top| self.obstacle(view, *top)));
+        all.sort_by_key(Obstacle::is_only_undeclared);
+        all
+    }
+
+    fn obstacle(&self, view: &View, top: ResourceIndex) -> Option<Obstacle> {
+        let service = view.resources.get(top).filter(|it| !it.removed)?;
+        let with = |kind| parts(view, top).filter(move |part| data(&part.agent) == kind);
+        let cause = if service.kind == Kind::Bundle {
+            Cause::Bundle
+        } else if service.promotable {
+            Cause::Promotable
+        } else if let Some(part) = with(Data::Assumed).next() {
+            Cause::Agent(part.agent.clone())
+        } else {
+            let new = with(Data::Unknown).find(|part| !self.servers.contains(&entry(part)))?;
+            Cause::Undeclared(new.agent.clone())
+        };
+        let service = service.id.clone();
+        Some(Obstacle { service, cause })
+    }
+}
+
+/// Returns whether fencing is disabled, and a declaration covers every resource.
+#[must_use]
+pub fn holds(document: &Element, view: &View) -> bool {
+    in_force(document, view).is_some_and(|waiver| waiver.obstacles(view).is_empty())
+}
+
+/// Returns the services because of which a declaration has lapsed.
+pub(crate) fn lapses(document: &Element, view: &View) -> Vec<Obstacle> {
+    in_force(document, view).map_or_else(Vec::new, |waiver| waiver.obstacles(view))
+}
+
+/// A declaration means nothing while fencing is enabled.
+fn in_force(document: &Element, view: &View) -> Option<Waiver> {
+    Waiver::find(document).filter(|_| !view.summary.options.fencing)
+}
+
+impl Obstacle {
+    pub(crate) fn service(&self) -> &str {
+        &self.service
+    }
+
+    /// Whether a new declaration would cover it.
+    pub(crate) fn is_only_undeclared(&self) -> bool {
+        matches!(self.cause, Cause::Undeclared(_))
+    }
+}
+
+impl fmt::Display for Obstacle {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let service = &self.service;
+        match &self.cause {
+            Cause::Promotable => write!(f, "{service} has a primary, so it counts as having data"),
+            Cause::Bundle => write!(f, "{service} is a bundle, so it counts as having data"),
+            Cause::Agent(agent) => write!(f, "{service} uses {agent}, which counts as having data"),
+            Cause::Undeclared(agent) => {
+                write!(f, "{service} uses {agent}, which is new and may have data")
+            }
+        }
+    }
+}
+
+/// The configured primitives of a resource, without fence devices.
+fn parts(view: &View, top: ResourceIndex) -> impl Iterator<Item = &Resource> {
+    let all = view.primitives(top).into_iter();
+    all.filter_map(|at| view.resources.get(at))
+        .filter(|part| !part.removed && !is_device(part))
+}
+
+fn entry(part: &Resource) -> String {
+    let agent = part.agent.replace(char::is_whitespace, "_");
+    format!("{}={agent}", base_name(&part.id))
+}
+
+fn data(agent: &str) -> Data {
+    match agent.split_once(':') {
+        Some(("systemd" | "service" | "lsb", unit)) => data_of_unit(unit),
+        Some(("ocf", _)) if OPEN_AGENTS.contains(&agent) => Data::Unknown,
+        Some(("ocf", name)) if is_stateless_agent(name) => Data::Absent,
+        _ => Data::Assumed,
+    }
+}
+
+fn is_stateless_agent(name: &str) -> bool {
+    let (provider, kind) = name.split_once(':').unwrap_or_default();
+    let mut lists = STATELESS_AGENTS.iter().filter(|(of, _)| *of == provider);
+    lists.any(|(_, kinds)| kinds.split(' ').any(|known| known == kind))
+}
+
+fn data_of_unit(unit: &str) -> Data {
+    let is_storage = STORAGE_UNITS.iter().any(|kind| unit.ends_with(kind));
+    if is_storage || DATA_UNITS.split(' ').any(|start| unit.starts_with(start)) {
+        Data::Assumed
+    } else if STATELESS_UNITS.contains(&unit.trim_end_matches(".service")) {
+        Data::Absent
+    } else {
+        Data::Unknown
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_known_agents_are_taken_to_have_no_data() {
+        for (agent, expected) in [
+            ("ocf:systole:vip", Data::Absent),
+            ("systemd:haproxy.service", Data::Absent),
+            ("systemd:unbound", Data::Unknown),
+            ("lsb:nginx-uploads", Data::Unknown),
+            ("ocf:heartbeat:anything", Data::Unknown),
+            ("systemd:postgresql@15-main", Data::Assumed),
+            ("systemd:srv.mount", Data::Assumed),
+            ("ocf:heartbeat:Filesystem", Data::Assumed),
+            ("ocf:heartbeat:VirtualDomain", Data::Assumed),
+            ("ocf:own:vip", Data::Assumed),
+            ("", Data::Assumed),
+        ] {
+            assert_eq!(data(agent), expected, "{agent}");
+        }
+    }
+}
