@@ -17,11 +17,12 @@ use cib::Element;
 use crate::{
     ledger::{actions::op_meta, params},
     model::{Cluster, Rsc, RscIx, Task},
-    read::constraints,
+    read::{constraints, failures},
     run::{self, Run, RunOptions, finish, read},
 };
 
 pub use crate::model::{NodeIndex, ResourceIndex, Role, Table};
+pub use crate::read::failures::Expiry;
 
 /// Everything a status tool can show.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -674,6 +675,13 @@ impl<'a> Reading<'a> {
             _ => return None,
         };
         u64::try_from(op_meta(&mut self.0, rsc, task, 0).timeout_ms).ok()
+    }
+
+    /// Returns when the failures of a primitive on a node expire, or `None` if the node has counted none.
+    pub fn expiry(&mut self, resource: &str, node: &str) -> Option<Expiry> {
+        let rsc = resource_or_instance(&self.0, resource)?;
+        let node = *self.0.node_names.get(node)?;
+        failures::expiry(&mut self.0, rsc, node)
     }
 
     /// Runs the scheduler and records what is requested.

@@ -30,6 +30,31 @@ pub(crate) struct FailCount {
     pub(crate) last_s: i64,
 }
 
+/// When the failures of a resource on a node stop counting.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum Expiry {
+    /// At this time, in seconds since the epoch.
+    At(i64),
+    /// The time is not known until the cluster has recovered the resource.
+    AfterRecovery,
+    /// Time alone does not end them.
+    Never,
+}
+
+/// Returns when the failures of a resource on a node expire, or `None` if the node has counted none.
+pub(crate) fn expiry(c: &mut Cluster, rsc: RscIx, node: NodeIx) -> Option<Expiry> {
+    let found = Some(total(c, rsc, node)).filter(|found| found.count > 0)?;
+    let history = histories::on_node(c, node, c.history_id(rsc));
+    let entries = history.map(histories::read_entries).unwrap_or_default();
+    let lasts = entries.iter().any(Entry::agent_missing) || failure_blocks(c, rsc, node, None);
+    if lasts || found.last_s <= 0 || !can_expire(c, rsc) {
+        return Some(Expiry::Never);
+    }
+    let until_s = counts_until_s(c, rsc, node, found);
+    Some(until_s.map_or(Expiry::AfterRecovery, |s| Expiry::At(s.saturating_add(1))))
+}
+
 /// Adds up the fail counts of a resource on a node. With `effective`, failures older than `failure-timeout` are
 /// ignored, unless one of the node's failures blocks the resource (`on-fail=block`).
 pub(crate) fn count(c: &mut Cluster, rsc: RscIx, node: NodeIx, effective: bool) -> FailCount {

@@ -287,7 +287,7 @@ fn conclude(c: &mut Cluster, rsc: RscIx, node: NodeIx, on_fail: OnFail, saved_ro
     }
 }
 
-fn read_entries(resource: &Element) -> Vec<Entry<'_>> {
+pub(crate) fn read_entries(resource: &Element) -> Vec<Entry<'_>> {
     let entries = resource.children().filter(|x| x.is(word::LRM_RSC_OP));
     entries.filter_map(read_entry).collect()
 }
