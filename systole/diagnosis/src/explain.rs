@@ -20,7 +20,9 @@ use crmd_core::view::NodeView;
 use scheduler::{explain::Explanation, view::View};
 
 use crate::{
-    history, status,
+    history,
+    next_start::NextStarts,
+    no_primary, status,
     what_if::{Edit, status::NodeChange},
 };
 use client::{
@@ -337,6 +339,10 @@ struct Answer {
     edits: Vec<Edit>,
     /// The explanation without the assumed changes.
     before: Option<Explanation>,
+    /// Why it has no primary with the assumed changes, and without them. It is used only where that is so.
+    no_primary: [String; 2],
+    /// When it is tried again where it has failed, in sentences.
+    next_starts: Vec<String>,
     /// Actions that the assumed changes add to the plan for other resources.
     elsewhere: Vec<String>,
 }
@@ -393,9 +399,24 @@ fn answer(
     let elsewhere = before.map_or_else(Vec::new, |before| {
         plan_differences(before, cib, now_s, &explanation)
     });
+    let (view, leader) = (
+        View::of(cib, now_s),
+        reasons::leader(cib, now_s, &explanation),
+    );
+    let why = |view: &View, of: &Explanation| no_primary::why(view, of, view.summary.quorate);
+    let earlier = before.map(explained).transpose()?;
+    let why_earlier = before
+        .zip(earlier.as_ref())
+        .map(|(cib, of)| why(&View::of_status(cib, now_s), of));
+    let decisive = view.find(&leader.as_ref().unwrap_or(&explanation).resource);
+    let next_starts = decisive
+        .filter(|_| view.summary.quorate)
+        .map(|at| NextStarts::new(cib, &view, now_s).of(at));
     Ok(Answer {
-        before: before.map(explained).transpose()?,
-        leader: reasons::leader(cib, now_s, &explanation),
+        no_primary: [why(&view, &explanation), why_earlier.unwrap_or_default()],
+        next_starts: next_starts.unwrap_or_default(),
+        before: earlier,
+        leader,
         now_s,
         explanation,
         on: on.map(str::to_owned),
@@ -452,7 +473,13 @@ pub fn as_acted_on(cib: &Element, now_s: i64, source: &mut Source) -> Element {
 /// Returns the answer in one line; `None` if there is no such resource.
 pub fn in_brief(cib: &Element, now_s: i64, resource: &str) -> Option<String> {
     let explanation = reasons::explained(cib, now_s, resource)?;
-    Some(render::headline(&explanation, None))
+    let headline = render::headline(&explanation, None);
+    if !no_primary::applies(&explanation) {
+        return Some(headline);
+    }
+    let view = View::of_status(cib, now_s);
+    let why = no_primary::why(&view, &explanation, view.summary.quorate);
+    Some(format!("{headline} It has no primary: {why}."))
 }
 
 /// Prints the answer as text, for `crm_resource --why --verbose`.

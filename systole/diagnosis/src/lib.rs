@@ -9,6 +9,8 @@ pub mod drill;
 pub mod explain;
 pub mod fence_agents;
 pub mod history;
+mod next_start;
+mod no_primary;
 pub mod operation_input;
 mod redis;
 pub mod rolling;

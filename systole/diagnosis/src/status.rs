@@ -549,7 +549,7 @@ impl Answer {
         };
         let cuts = live.map_or_else(Vec::new, network::cuts);
         let own = cluster.node.as_deref().unwrap_or_default();
-        let services = Services::of(view, &revisions, cluster.quorum, now_s);
+        let services = Services::of(cib, view, &revisions, cluster.quorum, now_s);
         // Worst first: problems of the whole cluster, then what is down, then what is only a restriction.
         let mut problems = problems::whole(cib, view, &cluster);
         problems.extend(live.and_then(|live| network::edited(live, &in_file, ports_in_file?)));

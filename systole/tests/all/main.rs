@@ -11,6 +11,7 @@ mod install;
 mod job;
 mod mistakes;
 mod ocf_runner;
+mod outlook;
 mod place;
 mod services;
 mod users_files;

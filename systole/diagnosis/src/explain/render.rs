@@ -8,7 +8,7 @@ use scheduler::{
 use serde_json::{Value, json};
 
 use super::{Answer, reasons, remedy::Goal, remedy::Remedy};
-use crate::{status::can_fence, what_if::Edit};
+use crate::{no_primary, status::can_fence, what_if::Edit};
 use client::output::Output;
 
 /// The most actions on other resources that are printed.
@@ -122,8 +122,12 @@ fn first_line(answer: &Answer, e: &Explanation) -> String {
             format!("{name} is promoted on {}.", promoted.join(", "))
         }
         (None, _) => {
-            let first = e.promotion.iter().find_map(|row| row.blockers.first());
-            let why = first.map_or_else(|| "no instance runs".to_owned(), named);
+            let [now, before] = &answer.no_primary;
+            let why = if *e == answer.explanation {
+                now
+            } else {
+                before
+            };
             format!("{name} is not promoted anywhere: {why}.")
         }
     }
@@ -261,6 +265,11 @@ pub(super) fn text(answer: &Answer, cib: &Element, output: &mut Output) {
         output.line(&format!("If {}:", all.join(", and ")));
     }
     output.line(&first_line(answer, e));
+    if !answer.promoted && no_primary::applies(e) {
+        let [why, _] = &answer.no_primary;
+        output.line(&format!("It has no primary: {why}."));
+    }
+    answer.next_starts.iter().for_each(|line| output.line(line));
     if let Some(before) = &answer.before {
         let was = first_line(answer, before);
         output.line(&format!("Without that: {was}"));
@@ -538,6 +547,9 @@ pub(super) fn json(answer: &Answer, cib: &Element) -> String {
     if let Some(object) = value.as_object_mut() {
         if let Some(member) = &e.member {
             object.insert("member".to_owned(), json!(member));
+        }
+        if !answer.next_starts.is_empty() {
+            object.insert("next_starts".to_owned(), json!(answer.next_starts));
         }
         if let Some(node) = &answer.on {
             object.insert("on".to_owned(), json!(node));

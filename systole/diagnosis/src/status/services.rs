@@ -7,14 +7,20 @@ use super::{
 };
 use crate::{
     checks, history,
+    next_start::NextStarts,
+    no_primary,
     view::{
         Lookup,
         in_service::{self, Change},
     },
 };
+use cib::Element;
 use crmd_core::record::Record;
-use scheduler::view::{Failure, NodeIndex, Resource, ResourceIndex, Role, View};
-use std::collections::BTreeSet;
+use scheduler::{
+    explain::{self, Explanation},
+    view::{Failure, NodeIndex, Resource, ResourceIndex, Role, View},
+};
+use std::{cell::LazyCell, collections::BTreeSet};
 
 /// The time in which the first monitor of a started resource should have finished.
 const FIRST_LOOK_S: i64 = 2;
@@ -30,19 +36,43 @@ pub(super) struct Services {
 
 impl Services {
     /// Finds the problems. Without quorum a node does not know what runs elsewhere, so only failures are reported.
-    pub(super) fn of(view: &View, revisions: &[Record], quorum: bool, now_s: i64) -> Self {
+    pub(super) fn of(
+        cib: &Element,
+        view: &View,
+        revisions: &[Record],
+        quorum: bool,
+        now_s: i64,
+    ) -> Self {
         let mut services = Self::default();
+        let mut next_starts = NextStarts::new(cib, view, now_s);
+        // The scheduler runs only if a primary is missing.
+        let explanations: LazyCell<Vec<Explanation>, _> =
+            LazyCell::new(|| explain::everything(cib, now_s));
         for at in in_service::configured(view) {
             let Some(resource) = view.resources.get(at) else {
                 continue;
             };
             let failures = Failures::of(view, revisions, at);
             let is_wanted = resource.stopped_by.is_none() && !is_disabled(view, resource);
+            let lacks_primary = resource.promotable
+                && is_wanted
+                && in_service::role(view, at) != Some(Role::Promoted);
+            let explanation =
+                lacks_primary.then(|| explanations.iter().find(|it| it.resource == resource.id));
             let service = Service {
                 view,
                 at,
                 resource,
                 failures,
+                // Without a quorum, the cluster does not act on a failure that expires.
+                next_starts: if quorum {
+                    next_starts.of(at)
+                } else {
+                    Vec::new()
+                },
+                no_primary: explanation
+                    .flatten()
+                    .map(|it| no_primary::why(view, it, quorum)),
             };
             match service.trouble(quorum, now_s).filter(|_| is_wanted) {
                 Some(trouble) => services.down.push(trouble),
@@ -135,6 +165,10 @@ struct Service<'v> {
     at: ResourceIndex,
     resource: &'v Resource,
     failures: Option<Failures>,
+    /// When it is tried again where it has failed, in sentences.
+    next_starts: Vec<String>,
+    /// Why it has no primary, if it needs one.
+    no_primary: Option<String>,
 }
 
 impl Service<'_> {
@@ -160,13 +194,13 @@ impl Service<'_> {
         if let Some(failures) = &self.failures {
             let all = &failures.description;
             return Some(problem(
-                format!("{name} is down: {all}.{}", self.blocked()),
+                format!("{name} is down: {all}.{}{}", self.blocked(), self.outlook()),
                 self.clean_up(),
             ));
         }
         quorum.then(|| {
             problem(
-                format!("{name} is not running anywhere."),
+                format!("{name} is not running anywhere.{}", self.why_no_primary()),
                 format!("see why: systole explain {name}"),
             )
         })
@@ -184,16 +218,31 @@ impl Service<'_> {
             return None;
         }
         if !changes.is_empty() {
-            return Some(self.changing(changes, "it is not promoted anywhere yet"));
+            let mut waiting = self.changing(changes, "it is not promoted anywhere yet");
+            if changes.iter().all(|change| change.operation != "promote") {
+                waiting.what += &self.why_no_primary();
+            }
+            return Some(waiting);
         }
         let name = &self.resource.name;
         Some(problem(
             format!(
-                "{name} is running but not promoted anywhere: clients that need the promoted instance get no service.{}",
-                self.before()
+                "{name} is running but not promoted anywhere: clients that need the promoted instance get no service.{}{}{}",
+                self.why_no_primary(),
+                self.before(),
+                self.outlook()
             ),
             format!("see why: systole explain {name} --promoted"),
         ))
+    }
+
+    fn why_no_primary(&self) -> String {
+        let why = self.no_primary.as_ref();
+        why.map_or_else(String::new, |why| format!(" It has no primary: {why}."))
+    }
+
+    fn outlook(&self) -> String {
+        self.next_starts.iter().map(|it| format!(" {it}")).collect()
     }
 
     fn changing(&self, changes: &[Change], effect: &str) -> Problem {
@@ -231,7 +280,12 @@ impl Service<'_> {
             None => self.blocked().to_owned(),
         };
         Some(problem(
-            format!("{}: {}.{now}", self.resource.name, failures.description),
+            format!(
+                "{}: {}.{now}{}",
+                self.resource.name,
+                failures.description,
+                self.outlook()
+            ),
             self.clean_up(),
         ))
     }

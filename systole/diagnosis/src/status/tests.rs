@@ -614,7 +614,7 @@ fn with_a_dead_fence_device_everything_waits() {
           fence  Stopped
           web    Started on alpha
 
-        1. fence is down: start failed on alpha, beta, gamma (exit code 1).
+        1. fence is down: start failed on alpha, beta, gamma (exit code 1). fence will not be tried again on alpha, beta, gamma until you clean it up.
            -> fix the cause, then: crm_resource --cleanup -r fence
         2. No fence device is running: if a node is lost, its resources wait until it has rebooted or you confirm that it is off.
            -> see why: systole explain fence
@@ -636,7 +636,7 @@ fn what_does_not_run_now_does_not_survive() {
           web     Started on alpha
           server  Stopped
 
-        1. server is down: start failed on alpha, beta, gamma (exit code 1).
+        1. server is down: start failed on alpha, beta, gamma (exit code 1). server will not be tried again on alpha, beta, gamma until you clean it up.
            -> fix the cause, then: crm_resource --cleanup -r server"#]].assert_eq(&spare_section(&never_starts(&text, "server", kind)));
 }
 
