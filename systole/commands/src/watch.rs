@@ -12,16 +12,17 @@ use client::{
 use crmd_core::view::NodeView;
 use dashboard::{
     commands::Command,
-    model::{Entry, Picture, Problem},
+    model::{Entry, Picture, Problem, Scene},
     terminal::{Screen, Terminal, Wish, keys},
 };
 use diagnosis::{
-    explain,
+    addresses, explain,
     history::{Past, Story},
     status::glance::{self, Watcher},
 };
 use recorder::search::Query;
 use std::{
+    collections::BTreeMap,
     ffi::OsString,
     process::ExitCode,
     sync::mpsc,
@@ -81,8 +82,8 @@ impl Tool for Arguments {
             _ => eyes.look()?.unwrap_or_default(),
         };
         if self.json {
-            let print = |picture: &Picture| {
-                serde_json::to_string(picture).is_ok_and(|json| print_if_read(&format!("{json}\n")))
+            let print = |scene: &Scene| {
+                serde_json::to_string(scene).is_ok_and(|json| print_if_read(&format!("{json}\n")))
             };
             if print(&first) && !self.once {
                 eyes.follow(first, print);
@@ -92,7 +93,7 @@ impl Tool for Arguments {
         match Keyboard::take().filter(|_| !self.once) {
             Some(keyboard) => interact(&keyboard, eyes, first),
             None => {
-                let lines = Screen::default().draw(&first, terminal());
+                let lines = Screen::default().draw(&first.picture, terminal());
                 print_if_read(&format!(
                     "{}\n",
                     lines
@@ -107,25 +108,27 @@ impl Tool for Arguments {
     }
 }
 
-fn past(time: &str) -> Result<Picture, Failure> {
+fn past(time: &str) -> Result<Scene, Failure> {
     let past = Past::at(time)?;
     let name = Config::load(&config::path(None)).map(|config| config.cluster.name);
-    Ok(Picture {
+    let picture = Picture {
         cluster: name.unwrap_or_default(),
         timeline: events(past.at_ms, None),
         ..glance::then(&past.document, past.view, past.at_s)
-    })
+    };
+    Ok(Scene::new(picture, addresses::by_resource(&past.document)))
 }
 
-fn supposed(change: &str) -> Result<Picture, Failure> {
+fn supposed(change: &str) -> Result<Scene, Failure> {
     let now_s = time::now_s();
     let document = explain::suppose(Source::from_environment()?.document()?, change, now_s)?;
-    glance::settled(&document, now_s).ok_or_else(|| {
+    let picture = glance::settled(&document, now_s).ok_or_else(|| {
         Failure::new(
             exit::TIMEOUT,
             "the cluster is too large to simulate in time",
         )
-    })
+    })?;
+    Ok(Scene::new(picture, addresses::by_resource(&document)))
 }
 
 fn events(until_ms: i64, source: Option<&mut Source>) -> Vec<Entry> {
@@ -148,7 +151,7 @@ struct Eyes {
 
 impl Eyes {
     /// Returns a picture, unless it would be the last one again.
-    fn look(&mut self) -> Result<Option<Picture>, Failure> {
+    fn look(&mut self) -> Result<Option<Scene>, Failure> {
         let mut source = self
             .source
             .take()
@@ -179,30 +182,31 @@ impl Eyes {
             ..self.watcher.now(source, &document, live, time::now_s())
         };
         let is_calm = is_same && picture.resources.iter().all(|r| r.progress.is_none());
+        let scene = Scene::new(picture, addresses::by_resource(&document));
         self.seen = Some((
             document,
             steady,
             Instant::now() + if is_calm { REFRESH } else { PAUSE },
         ));
-        Ok(Some(picture))
+        Ok(Some(scene))
     }
 
     /// Passes on every new picture, until `take` returns false.
-    fn follow(mut self, mut last: Picture, take: impl Fn(&Picture) -> bool) {
+    fn follow(mut self, mut last: Scene, take: impl Fn(&Scene) -> bool) {
         let mut pause = PAUSE;
         loop {
             thread::sleep(pause);
             let began = Instant::now();
-            let picture = self.look().unwrap_or_else(|failure| {
+            let scene = self.look().unwrap_or_else(|failure| {
                 self.seen = None;
-                Some(blind(&last, failure))
+                Some(Scene::new(blind(&last.picture, failure), BTreeMap::new()))
             });
             pause = (began.elapsed() * 4).clamp(PAUSE, REFRESH.max(began.elapsed()));
-            if let Some(picture) = picture.filter(|picture| *picture != last) {
-                if !take(&picture) {
+            if let Some(scene) = scene.filter(|scene| *scene != last) {
+                if !take(&scene) {
                     return;
                 }
-                last = picture;
+                last = scene;
             }
         }
     }
@@ -234,10 +238,10 @@ fn terminal() -> Terminal {
 }
 
 /// Keys are answered while the cluster is looked at, which may take long.
-fn interact(keyboard: &Keyboard, eyes: Eyes, mut picture: Picture) {
+fn interact(keyboard: &Keyboard, eyes: Eyes, first: Scene) {
     let (sender, pictures) = mpsc::channel();
-    let first = picture.clone();
-    thread::spawn(move || eyes.follow(first, |picture| sender.send(picture.clone()).is_ok()));
+    let mut picture = first.picture.clone();
+    thread::spawn(move || eyes.follow(first, |scene| sender.send(scene.picture.clone()).is_ok()));
     let (mut screen, mut drawn) = (Screen::default(), Vec::new());
     // Switch to the second screen, and hide the cursor.
     print_if_read("\x1b[?1049h\x1b[?25l");

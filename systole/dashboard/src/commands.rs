@@ -32,6 +32,15 @@ impl Command {
         self
     }
 
+    /// Adds the arguments that are not options. Nothing can be added after them.
+    pub(crate) fn on(mut self, operands: &[&str]) -> Self {
+        if operands.iter().any(|operand| operand.starts_with('-')) {
+            self.0.push("--".to_owned());
+        }
+        self.0.extend(operands.iter().map(|it| (*it).to_owned()));
+        self
+    }
+
     /// Prepares to run it. All our programs are this one executable under different names.
     #[must_use]
     pub fn process(&self) -> process::Command {
@@ -80,12 +89,9 @@ pub fn availability() -> Command {
 /// Why a resource is where it is; with a time, where it was.
 #[must_use]
 pub fn why(resource: &str, at: &str) -> Command {
-    let mut command = Command::of(&["systole", "explain"]).with("at", at);
-    if resource.starts_with('-') {
-        command.0.push("--".to_owned());
-    }
-    command.0.push(resource.to_owned());
-    command
+    Command::of(&["systole", "explain"])
+        .with("at", at)
+        .on(&[resource])
 }
 
 /// What the cluster would do after a change such as `standby beta`.

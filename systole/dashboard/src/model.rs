@@ -1,6 +1,7 @@
 //! What is shown. It is also what `systole watch`, `history` and `availability` print with `--json`.
 
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// What a colour means. The words next to it always say the same.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -74,6 +75,30 @@ impl Picture {
     pub fn on(&self, node: &str) -> Vec<&Resource> {
         let is_there = |r: &&Resource| r.nodes.iter().any(|n| n == node);
         self.resources.iter().filter(is_there).collect()
+    }
+}
+
+/// A picture with the addresses of its resources.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Scene {
+    /// The cluster.
+    #[serde(flatten)]
+    pub picture: Picture,
+    /// The IP addresses, by the id of their resource.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub addresses: BTreeMap<String, Vec<String>>,
+}
+
+impl Scene {
+    /// Adds the addresses to a picture.
+    #[must_use]
+    pub fn new(picture: Picture, addresses: BTreeMap<String, Vec<String>>) -> Self {
+        Self { picture, addresses }
+    }
+
+    pub(crate) fn addresses_of(&self, resource: &str) -> &[String] {
+        self.addresses.get(resource).map_or(&[], Vec::as_slice)
     }
 }
 

@@ -5,6 +5,7 @@
 //! user's access control lists, and the history has their name.
 
 mod accounts;
+mod actions;
 mod calls;
 mod certificate;
 mod front;

@@ -3,6 +3,7 @@
 //!
 //! It must never change a cluster.
 
+pub mod addresses;
 pub mod checks;
 pub mod copies;
 pub mod drill;

@@ -1,9 +1,9 @@
 //! What the process that faces visitors may ask of the privileged one, and how.
 //!
 //! Each call has a pair of sockets of its own, of which one end is sent over the channel between the processes. A call and its
-//! answers are lines of JSON. Closing the socket cancels the call.
+//! answers are lines of JSON. Closing the socket cancels the call, unless it is a [`Job::Act`].
 
-use super::listen::Visitor;
+use super::{actions::Action, listen::Visitor};
 use crate::commands::{self, Command};
 use rustix::net::{
     RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer,
@@ -94,6 +94,8 @@ pub(super) enum Job {
         node: String,
         on: bool,
     },
+    Predict(Action),
+    Act(Action),
 }
 
 impl Job {
@@ -121,6 +123,8 @@ impl Job {
             Self::Why { resource, at } => commands::why(resource, at),
             Self::WhatIf { supposed } => commands::what_if(supposed),
             Self::Standby { node, on } => commands::standby(node, *on),
+            Self::Predict(action) => action.prediction(),
+            Self::Act(action) => action.command(),
         }
     }
 }

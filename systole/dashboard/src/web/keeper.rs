@@ -30,6 +30,9 @@ const CALLS: usize = 2_048;
 /// The most commands that run at the same time to make pages.
 const COMMANDS: usize = 4;
 
+/// The most moves, restarts and clean-ups at the same time. They can take minutes, so they leave the turns of the pages alone.
+const ACTIONS: usize = 4;
+
 /// The most pages that update themselves at the same time.
 const LIVE_PAGES: usize = 16;
 
@@ -43,6 +46,7 @@ pub(super) struct Keeper {
     attempts: Attempts,
     calls: Arc<Semaphore>,
     commands: Semaphore,
+    actions: Semaphore,
     live_pages: Semaphore,
 }
 
@@ -54,6 +58,7 @@ impl Keeper {
             attempts: Attempts::default(),
             calls: Arc::new(Semaphore::new(CALLS)),
             commands: Semaphore::new(COMMANDS),
+            actions: Semaphore::new(ACTIONS),
             live_pages: Semaphore::new(LIVE_PAGES),
         })
     }
@@ -91,6 +96,11 @@ impl Keeper {
             Call::LogOut(pass) => {
                 self.sessions.end(&self.session(&pass, false).await?.id);
                 line.send(&()).await
+            }
+            // Never cancelled, because the command may still have to bring a service back.
+            Call::Run(pass, job @ Job::Act(_)) => {
+                let account = self.session(&pass, false).await?.account;
+                line.send(&self.act(&account, &job).await).await
             }
             Call::Run(pass, job) => {
                 let account = self.session(&pass, false).await?.account;
@@ -134,6 +144,17 @@ impl Keeper {
 
     async fn run(&self, account: &Account, job: &Job) -> Result<String, String> {
         let _turn = self.commands.acquire().await;
+        self.output(account, job).await
+    }
+
+    /// An action that waited for its turn could begin long after its visitor has given up.
+    async fn act(&self, account: &Account, job: &Job) -> Result<String, String> {
+        let busy = |_| "Nothing was changed: too many changes are under way. Try again later.";
+        let _turn = self.actions.try_acquire().map_err(busy)?;
+        self.output(account, job).await
+    }
+
+    async fn output(&self, account: &Account, job: &Job) -> Result<String, String> {
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         let done = self.process(account, &job.command()).output().await;
         let done = done.map_err(|error: io::Error| error.to_string())?;

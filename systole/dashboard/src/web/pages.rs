@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     commands::Command,
-    model::{Availability, Drill, Entry, Picture, Resource, Timeline},
+    model::{Availability, Drill, Entry, Picture, Resource, Scene, Timeline},
 };
 use askama::Template;
 use std::{cmp::Reverse, collections::BTreeMap};
@@ -50,7 +50,7 @@ pub(super) struct Failure {
 #[template(path = "overview.html")]
 pub(super) struct Overview<'a> {
     pub(super) frame: Frame,
-    pub(super) picture: Picture,
+    pub(super) scene: Scene,
     /// The time that is visited; empty for the present.
     pub(super) at: &'a str,
 }
@@ -59,7 +59,7 @@ pub(super) struct Overview<'a> {
 #[derive(Template)]
 #[template(path = "glance.html")]
 pub(super) struct Glance<'a> {
-    pub(super) picture: Picture,
+    pub(super) scene: Scene,
     pub(super) at: &'a str,
 }
 
@@ -134,6 +134,32 @@ impl WhatIf<'_> {
         all.filter(|r| runs(&self.now, &r.id) && !runs(&self.then, &r.id))
             .collect()
     }
+}
+
+/// The nodes to which a resource might be moved. The prediction says whether it would run there.
+#[derive(Template)]
+#[template(path = "destinations.html")]
+pub(super) struct Destinations<'a> {
+    pub(super) frame: Frame,
+    pub(super) now: Picture,
+    pub(super) resource: &'a str,
+}
+
+#[derive(Template)]
+#[template(path = "prediction.html")]
+pub(super) struct Prediction<'a> {
+    pub(super) frame: Frame,
+    pub(super) shown: Shown,
+    /// What would make it so.
+    pub(super) command: Command,
+    pub(super) asked: &'a Asked,
+}
+
+#[derive(Template)]
+#[template(path = "outcome.html")]
+pub(super) struct Outcome {
+    pub(super) frame: Frame,
+    pub(super) shown: Shown,
 }
 
 #[derive(Template)]

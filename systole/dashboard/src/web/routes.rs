@@ -2,11 +2,12 @@
 
 use super::{
     Site,
+    actions::Action,
     calls::{Call, Job, LogIn, Pass, User},
     listen::Visitor,
     pages::{self, Frame, Shown},
 };
-use crate::model::{Availability, Picture, Timeline};
+use crate::model::{Availability, Picture, Scene, Timeline};
 use askama::Template;
 use axum::{
     Extension, Router,
@@ -51,6 +52,8 @@ pub(super) fn all(site: Arc<Site>) -> Router {
         .route("/availability", get(availability))
         .route("/drills", get(drills))
         .route("/standby", post(standby))
+        .route("/move", get(destinations))
+        .route("/action", get(predict).post(act))
         .route("/login", get(login_form).post(log_in))
         .route("/logout", post(log_out))
         .route("/style.css", file("text/css", pages::STYLE))
@@ -115,6 +118,10 @@ pub(super) struct Asked {
 impl Asked {
     fn read(text: &[u8]) -> Self {
         serde_urlencoded::from_bytes(text).unwrap_or_default()
+    }
+
+    fn action(&self) -> Option<Action> {
+        Action::read(&self.change, &self.resource, &self.node)
     }
 }
 
@@ -222,9 +229,9 @@ type Answer = Result<Response, Response>;
 
 async fn overview(visit: Visit) -> Answer {
     let at = &visit.asked.at;
-    let picture: Picture = visit.read(picture(at, "")).await?;
+    let scene: Scene = visit.read(picture(at, "")).await?;
     let frame = visit.frame(if at.is_empty() { "Now" } else { "Then" });
-    Ok(page(&pages::Overview { frame, picture, at }))
+    Ok(page(&pages::Overview { frame, scene, at }))
 }
 
 fn picture(at: &str, supposed: &str) -> Job {
@@ -256,8 +263,8 @@ async fn live(visit: Visit) -> Result<Response, StatusCode> {
 }
 
 fn update(json: &str) -> Option<String> {
-    let picture = serde_json::from_str(json).ok()?;
-    let html = pages::Glance { picture, at: "" }.render().ok()?;
+    let scene = serde_json::from_str(json).ok()?;
+    let html = pages::Glance { scene, at: "" }.render().ok()?;
     Some(format!("data: {}\n\n", html.replace(['\n', '\r'], " ")))
 }
 
@@ -331,6 +338,36 @@ async fn standby(visit: Visit, body: Bytes) -> Answer {
     let job = visit.form(&body).as_ref().and_then(standby_job);
     visit.run(job.ok_or_else(forged)?).await?;
     Ok(Redirect::to("/").into_response())
+}
+
+async fn destinations(visit: Visit) -> Answer {
+    let resource = &visit.asked.resource;
+    let now: Picture = visit.read(picture("", "")).await?;
+    Ok(page(&pages::Destinations {
+        frame: visit.frame(&format!("Move {resource}")),
+        now,
+        resource,
+    }))
+}
+
+async fn predict(visit: Visit) -> Answer {
+    let unknown = || (StatusCode::NOT_FOUND, "There is no such action.").into_response();
+    let action = visit.asked.action().ok_or_else(unknown)?;
+    Ok(page(&pages::Prediction {
+        frame: visit.frame(&format!("{}?", action.title())),
+        command: action.command(),
+        shown: visit.run(Job::Predict(action)).await?,
+        asked: &visit.asked,
+    }))
+}
+
+async fn act(visit: Visit, body: Bytes) -> Answer {
+    let action = visit.form(&body).and_then(|form| form.action());
+    let action = action.ok_or_else(forged)?;
+    Ok(page(&pages::Outcome {
+        frame: visit.frame(&format!("Done: {}", action.title())),
+        shown: visit.run(Job::Act(action)).await?,
+    }))
 }
 
 async fn availability(visit: Visit) -> Answer {

@@ -75,6 +75,19 @@ await shows("in reality at worst");
 await check("drills");
 
 await click("Now");
+await shows("192.0.2.100");
+await click("Move site…");
+await check("move");
+await click(`Move to ${victim === "alpha" ? "beta" : "alpha"}…`);
+await shows("The cluster will:");
+await check("prediction");
+await click("Now");
+await click("Clean up site…");
+await Promise.all([page.waitForEvent("load"), page.locator("#do").click()]);
+await shows("The failures are forgotten");
+await check("outcome");
+
+await click("Now");
 await click(`Take ${victim} away…`);
 await shows("web (comes here)");
 await check("what-if");

@@ -95,6 +95,8 @@ fn only_members_get_in_and_their_lists_apply() {
         "/timeline",
         "/resource?resource=web",
         "/what-if",
+        "/move?resource=site",
+        "/action?change=restart&resource=site",
         "/availability",
         "/drills",
     ] {
@@ -170,6 +172,9 @@ fn only_members_get_in_and_their_lists_apply() {
         "access control lists",
     );
 
+    let restart = format!("change=restart&resource=site&{}", bob.token());
+    assert_has(&bob.post("/action", &restart), "access control lists");
+
     lab.on(
         "alpha",
         "sed 's/^ann:/ann:!/' /etc/shadow > /run/locked && cat /run/locked > /etc/shadow",
@@ -183,6 +188,73 @@ fn only_members_get_in_and_their_lists_apply() {
     lab.on("guest1", "cp /tmp/bob.jar /tmp/eve.jar");
     bob.post("/logout", &token);
     assert_has(&eve.curl("/", ""), "location: /login");
+}
+
+#[test]
+#[ignore = "needs a lab"]
+fn a_service_is_moved_restarted_and_cleaned_up_after_a_prediction() {
+    let Some(lab) = lab_with_haclient("the page's actions") else {
+        return;
+    };
+    let url = serve(&lab, "alpha");
+    let ann = Visitor {
+        lab: &lab,
+        url: &url,
+        name: "ann",
+    };
+    ann.log_in("sesame");
+    let overview = ann.curl("/", "");
+    assert_has(&overview, "address <code>192.0.2.100</code>");
+    assert_has(&overview, "/move?resource=site");
+    let from = lab.server();
+    let to = others(&from)[0];
+    assert_has(
+        &ann.curl("/move?resource=site", ""),
+        &format!("Move to {to}"),
+    );
+    let predict = |form: &str| ann.curl(&format!("/action?{form}"), "");
+    let act = |form: &str| ann.post("/action", &format!("{form}&{}", ann.token()));
+
+    let moving = format!("change=move&resource=site&node={to}");
+    assert_has(&predict(&moving), "The cluster will:");
+    assert_has(&ann.post("/action", &moving), "403 Forbidden");
+    assert!(!lab.on("alpha", "cibadmin -Q").contains("cli-prefer"));
+    assert_has(&act(&moving), &format!("site runs on {to}"));
+    assert_eq!(lab.server(), to);
+    assert_has(&act("change=clear&resource=site"), "200 OK");
+    assert!(!lab.on("alpha", "cibadmin -Q").contains("cli-prefer"));
+
+    let restart = "change=restart&resource=site";
+    assert_has(&predict(restart), "Nothing was changed");
+    assert_has(&act(restart), "site was restarted");
+
+    let node = lab.server();
+    lab.on("alpha", &format!("crm_resource --fail -r web -N {node}"));
+    eventually("the failure is shown", || {
+        ann.curl("/", "").contains("running again")
+    });
+    assert_has(
+        &act("change=cleanup&resource=site"),
+        "The failures are forgotten",
+    );
+    assert_has(&ann.curl("/", ""), "Nothing is wrong");
+
+    let marked = "resource=%3Cb%3Esite";
+    for path in ["/move?", "/action?change=restart&"] {
+        assert!(!ann.curl(&format!("{path}{marked}"), "").contains("<b>site"));
+    }
+
+    // A visitor who leaves does not cut a restart short.
+    let restarts = || {
+        lab.on("alpha", "systole history")
+            .matches("web started on")
+            .count()
+    };
+    let (before, form) = (restarts(), format!("{restart}&{}", ann.token()));
+    let leave =
+        format!("curl -ks -m 1 -b /tmp/ann.jar -H 'Origin: {url}' -d '{form}' {url}/action");
+    lab.lab.sh("guest1", &leave);
+    eventually("the site is started again", || restarts() > before);
 }
 
 #[test]
