@@ -6,6 +6,7 @@ use crmd_core::{
     record::{History, Record, RecordKind},
     request::{Request, Response},
 };
+use recorder::ledger::says_deleted;
 use scheduler::view::{ResourceIndex, View};
 
 /// A configuration change at most this long before a failure may be its cause.
@@ -53,8 +54,15 @@ fn last_change(
     let named = parts.iter().chain([&at]);
     let named = named.filter_map(|part| view.resources.get(*part));
     let names: Vec<&str> = named.map(|r| r.name.as_str()).collect();
-    let recent = revisions.iter().rev().filter(|r| when(failed_s - r.at_s));
+    // What came before a deletion concerns an earlier resource of the same name.
+    let own = revisions.iter().rev().take_while(|r| !deletes(r, &names));
+    let recent = own.filter(|r| when(failed_s - r.at_s));
     recent.filter_map(|r| concerning(r, &names)).next()
+}
+
+fn deletes(record: &Record, names: &[&str]) -> bool {
+    let says_so = |what: &String| names.iter().any(|name| says_deleted(what, name));
+    record.what.iter().any(says_so)
 }
 
 /// Returns who did what; `None` if the access control lists do not let this user know.
@@ -82,7 +90,7 @@ fn concerning(record: &Record, names: &[&str]) -> Option<Record> {
 
 /// Returns the last change that deleted this resource.
 pub(crate) fn deletion(daemon: &mut Daemon, resource: &str) -> Option<Record> {
-    let is_wanted = |what: &str| recorder::ledger::says_deleted(what, resource);
+    let is_wanted = |what: &str| says_deleted(what, resource);
     let changes = changes(daemon);
     changes
         .iter()
@@ -164,5 +172,13 @@ mod tests {
             changed(50, "db: port 82"),
         ];
         assert_eq!(suspects(&several), [cause, None], "the last one");
+        let of_a_predecessor = [
+            changed(30, "web: target-role Stopped"),
+            changed(20, "web deleted"),
+            changed(10, "site created"),
+        ];
+        assert_eq!(suspects(&of_a_predecessor), [None, None]);
+        let of_its_own = [changed(20, "web deleted"), changed(10, "web: port 81")];
+        assert!(suspects(&of_its_own)[0].is_some());
     }
 }
