@@ -569,6 +569,7 @@ impl Answer {
         problems.extend(checks::silent(cib, view));
         problems.extend(services.down);
         problems.extend(copies::incomplete(&reported));
+        problems.extend(copies::held_and_starting(view));
         if !is_limited {
             problems.extend(fencing.problems(view, &cluster.stopped));
         }

@@ -185,3 +185,16 @@ fn a_held_copy_that_is_starting_is_no_primary() {
     place.expect("status", 1, "db is starting on beta");
     both_say(&place, "db", "the copy is held back");
 }
+
+#[test]
+fn a_held_copy_that_is_starting_beside_the_primary_is_a_problem() {
+    let primary = Node::default().did("last", "promote", 0, FAILED_S);
+    let starting = Node::default().did("last", "start", 193, FAILED_S);
+    let nodes = [primary.with("master-it", "10"), starting];
+    let hold =
+        no_promotion("systole-old-copies-db-3").replace(r#""defined""#, r#""eq" value="beta""#);
+    let words = "The copy of db on beta could not take over yet";
+    db("", &hold, nodes.clone()).expect("status", 1, words);
+    let unheld = db("", "", nodes).expect("status", 1, "starting on beta");
+    assert!(!unheld.contains(words), "{unheld}");
+}

@@ -5,9 +5,13 @@ use crate::{
     copies::Copy,
     redis::{self, Server},
     verification::data_loss,
+    view::in_service,
 };
 use cib::Element;
-use crmd_core::copies::{Advice, State};
+use crmd_core::{
+    copies::{Advice, State},
+    generation::is_hold,
+};
 use scheduler::view::{NodeIndex, Role, View};
 
 /// The ways in which the configuration would lose data.
@@ -69,6 +73,26 @@ pub(super) fn incomplete(copies: &[Copy]) -> impl Iterator<Item = Problem> {
             .as_ref()
             .filter(|_| report.state != State::Waiting);
         told.map(of_advice).or(late)
+    })
+}
+
+/// The held copies that are starting beside a primary. Their nodes report nothing on them yet.
+pub(super) fn held_and_starting(view: &View) -> impl Iterator<Item = Problem> {
+    let starting = view
+        .resources
+        .indexed()
+        .filter(|(_, it)| it.shown_role == "Starting");
+    starting.filter_map(|(at, copy)| {
+        let (top, node) = (view.top_of(at), copy.pending_on?);
+        let mut holds = view.bans.iter().filter(|ban| is_hold(&ban.id));
+        let is_held = holds.any(|hold| hold.node == node && view.top_of(hold.resource) == top);
+        let (resource, node) = (&view.resources.get(top)?.name, &view.nodes.get(node)?.name);
+        (is_held && in_service::role(view, top) == Some(Role::Promoted)).then(|| {
+            problem(
+                format!("The copy of {resource} on {node} could not take over yet: it is starting, and is held back until it has run beside the primary."),
+                "wait; crm_resource --wait returns when the cluster has finished",
+            )
+        })
     })
 }
 
