@@ -59,6 +59,10 @@ pub fn is_promoted(history: &Element) -> bool {
 /// affects no decision.
 pub const RELOADED: &str = "reloaded";
 
+/// The attribute of a failed entry that names the interfaces that had no carrier, separated by spaces. Its node clears the failure when one
+/// of them has a carrier again.
+pub const NO_CARRIER: &str = "no-carrier";
+
 /// Returns the operation under which a completed operation is recorded. A reload counts as a start with the new
 /// parameters, or as a promotion if the resource is promoted, because a reload does not change the role.
 #[must_use]

@@ -4,6 +4,7 @@ use crate::view::in_service;
 use cib::{Element, value::INFINITY};
 use scheduler::{
     Reading,
+    history::{NO_CARRIER, is_last_failure},
     view::{Expiry, Failure, Resource, ResourceIndex, View},
 };
 use std::{
@@ -37,8 +38,17 @@ impl<'d> NextStarts<'d> {
         let (view, parts) = (self.view, self.view.primitives(resource));
         let own = view.failures.iter().filter(|f| parts.contains(&f.resource));
         let mut barred: BTreeMap<(Expiry, &str), BTreeSet<&str>> = BTreeMap::new();
+        let mut unplugged = BTreeSet::new();
         for failure in own.filter(|failure| is_the_obstacle(view, failure)) {
             let (part, node) = (&view.resources[failure.resource], &view.nodes[failure.node]);
+            if let Some(interfaces) = without_carrier(self.document, &part.name, &node.name) {
+                let (name, node, interfaces) =
+                    (&part.name, &node.name, interfaces.replace(' ', " or "));
+                unplugged.insert(format!(
+                    "{name} is allowed on {node} again as soon as {interfaces} has a carrier there."
+                ));
+                continue;
+            }
             let read = || Reading::of(self.document, self.now_s);
             let reading = self.reading.get_or_insert_with(read);
             if let Some(expiry) = reading.expiry(&part.id, &node.name) {
@@ -50,8 +60,18 @@ impl<'d> NextStarts<'d> {
             let nodes = Vec::from_iter(nodes).join(", ");
             sentence(name, &nodes, expiry, runs_elsewhere(view, name))
         });
-        sentences.collect()
+        unplugged.into_iter().chain(sentences).collect()
     }
+}
+
+/// The interfaces that had no carrier when a resource last failed on a node.
+fn without_carrier<'d>(document: &'d Element, resource: &str, node: &str) -> Option<&'d str> {
+    let mut states = document.child("status")?.children();
+    let state = states.find(|it| it.attr("uname") == Some(node))?;
+    let mut histories = state.descendants().filter(|it| it.name() == "lrm_resource");
+    let history = histories.find(|it| it.id() == Some(resource))?;
+    let mut failures = history.children().filter(|it| is_last_failure(it));
+    failures.find_map(|it| it.attr(NO_CARRIER))
 }
 
 fn sentence(name: &str, nodes: &str, expiry: Expiry, runs_elsewhere: bool) -> Option<String> {

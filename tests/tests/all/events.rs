@@ -5,6 +5,7 @@
 
 use std::{thread::sleep, time::Duration};
 use tests::{
+    assert_has,
     cluster::{Cluster, eventually},
     executable,
     hosts::Hosts,
@@ -100,6 +101,11 @@ fn an_address_leaves_a_pulled_cable_and_may_return_with_it() {
         cluster.lab.must("unplug", &[&serves, "--link", "0"]);
         eventually("the address has moved", || holds(&cluster, other(&serves)));
         assert!(has_failures(&cluster) && !holds(&cluster, &serves));
+        let status = cluster.lab.sh(other(&serves), "systole status").text;
+        assert_has(
+            &status,
+            &format!("on {serves} again as soon as link0 has a carrier"),
+        );
         cluster.lab.must("heal", &[]);
         eventually("the bar is lifted", || !has_failures(&cluster));
         cluster.rest();

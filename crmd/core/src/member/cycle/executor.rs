@@ -33,11 +33,11 @@ use arrivals::Arrivals;
 use cib::Element;
 pub(crate) use departures::Departure;
 use departures::Held;
-use events::{EarlyRuns, LinkTrouble, NO_CARRIER};
+use events::{EarlyRuns, LinkTrouble};
 use job::{count_failure, has_left, is_in_history, not_seen};
 pub(crate) use job::{evaluated, start_delay_ms};
 use reports::Reports;
-use scheduler::view::StopLimits;
+use scheduler::{history::NO_CARRIER, view::StopLimits};
 use started::Started;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

@@ -7,13 +7,11 @@ use crate::{
     input::AgentOutcome,
     status::Own,
 };
+use scheduler::history::NO_CARRIER;
 use std::collections::{BTreeSet, VecDeque};
 
 /// The types of the agents whose monitors depend on a network link.
 const LINK_USERS: [&str; 5] = ["IPaddr2", "IPv6addr", "ethmonitor", "ping", "vip"];
-
-/// The attribute of a failure in a history that names the interfaces that had no carrier, separated by spaces.
-pub(super) const NO_CARRIER: &str = "no-carrier";
 
 /// The end of a unit has its monitor run early this often within [`BURST_MS`]. By default, systemd refuses the sixth start in that time,
 /// and a failed start bars the node.
