@@ -3,9 +3,12 @@
 //! Its meta attribute `container` names the server, so the cluster counts the check's failures as the server's. A failed monitor
 //! restarts the server, and a failed start moves it. The agent must never fail if that would leave the service without a node, or send
 //! it to a node on which the check has failed since it last passed anywhere. It then calls itself degraded, which changes nothing.
+//!
+//! With the parameter `attribute`, it has no server, and is a `tracker`.
 
 mod listeners;
 pub mod settings;
+mod tracker;
 
 use crate::{
     call::{Call, Failure},
@@ -73,6 +76,9 @@ pub(crate) fn run(action: &str, call: &Call) -> Result<OcfCode, Failure> {
 
 /// The server's own stop comes next.
 fn stop(call: &Call, has_failed: bool) -> Result<(), Failure> {
+    if let Some(attribute) = call.parameter(settings::ATTRIBUTE) {
+        tracker::stop(call, attribute);
+    }
     if let Some(program) = call.parameter(settings::PROGRAM).filter(|_| has_failed)
         && let Ok(Settings { probe, .. }) = Settings::of(|name| call.parameter(name))
         && let Some(address) = probe.address()
@@ -122,6 +128,9 @@ impl<'c> Check<'c> {
 
     /// Waits for the server's first answers.
     fn start(&self) -> Result<(), Failure> {
+        if let Some(attribute) = self.call.parameter(settings::ATTRIBUTE) {
+            return tracker::start(self, attribute);
+        }
         let until = Instant::now() + self.settings.grace;
         let why = loop {
             match self.passes_in_a_row(START_PAUSE) {
@@ -147,6 +156,9 @@ impl<'c> Check<'c> {
         let interval = interval_ms
             .filter(|ms| *ms > 0)
             .map_or(PROBE_INTERVAL, Duration::from_millis);
+        if let Some(attribute) = self.call.parameter(settings::ATTRIBUTE) {
+            return tracker::monitor(self, attribute, was_failing, interval);
+        }
         if was_failing && !self.call.is_recurring() {
             // A clean-up ends with a probe: somebody wants every node to be tried again.
             self.forget_failures();

@@ -26,6 +26,10 @@ pub const SUCCESSES: &str = "successes";
 pub const GRACE: &str = "grace";
 /// The parameter with the name of the server's processes, if they have no data and may be killed.
 pub const PROGRAM: &str = "stateless_program";
+/// The parameter with the node attribute that gets the result. A check that has it restarts nothing.
+pub const ATTRIBUTE: &str = "attribute";
+/// The parameter that keeps the failures of such a check out of the status.
+pub(super) const QUIET: &str = "quiet";
 
 /// The most attempts in a row that can be asked for.
 const MOST_ATTEMPTS: u32 = 100;
