@@ -43,7 +43,7 @@ const SUBCOMMANDS: Applets = &[
     ("install", install::main, "install this executable with its links, agents and unit, or remove them"),
     ("lab", lab::lab, "create a test cluster on this machine"),
     ("manual", manual::main, "write man pages and completions, for packages"),
-    ("migrate", migrate::main, "convert the configuration of Pacemaker or Heartbeat"),
+    ("migrate", migrate::main, "convert the configuration of Pacemaker, Heartbeat or keepalived"),
     ("node", node::main, "put a node into standby or maintenance; reboot one after the other"),
     ("service", service::main, "add, change, list, move, start, stop and remove services, without XML"),
     ("status", status::main, "show the state of the cluster, problems and what to do"),

@@ -1,4 +1,4 @@
-//! `systole migrate`: converts the configuration of a Pacemaker or Heartbeat installation on this machine. Reports what was
+//! `systole migrate`: converts the configuration of a Pacemaker, Heartbeat or keepalived installation. Reports what was
 //! taken over, what was changed and what has no equivalent, checks the result, and only then says which commands to run next.
 //!
 //! It only reads files and writes one. No cluster is contacted, created or changed, except by its last step, `finish`.
@@ -12,6 +12,7 @@ mod found;
 mod haresources;
 mod heartbeat;
 mod installation;
+mod keepalived;
 mod nodes;
 mod report;
 mod scripts;
@@ -32,7 +33,7 @@ use std::{
     process::ExitCode,
 };
 
-/// Convert the configuration of a Pacemaker or Heartbeat installation. Shows what is different, checks the result, and says which
+/// Convert the configuration of a Pacemaker, Heartbeat or keepalived installation. Shows what is different, checks the result, and says which
 /// commands to run next. Nothing else is changed on this machine.
 #[derive(Debug, Parser)]
 #[command(name = "systole migrate", version, disable_version_flag = true)]
@@ -40,6 +41,10 @@ pub struct Arguments {
     /// Root directory of the other installation, which contains its etc and var.
     #[arg(long, value_name = "DIR", default_value = "/")]
     from: PathBuf,
+    /// Convert keepalived: the host name of a node, and its keepalived.conf or a copy of its /etc/keepalived. Repeat it for every node.
+    /// If its keepalived runs with --config-id, write NODE@ID.
+    #[arg(long, value_name = "NODE=PATH", value_parser = keepalived::given)]
+    keepalived: Vec<keepalived::Given>,
     /// Write the configuration to this file.
     #[arg(short, long, value_name = "FILE", default_value = "migrated.xml")]
     write: PathBuf,
@@ -47,7 +52,7 @@ pub struct Arguments {
     #[arg(long)]
     strict: bool,
     /// In the new cluster: compare it with the old one's status in this file, take over its attributes and tickets, and end maintenance.
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["from", "write", "strict"])]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["from", "keepalived", "write", "strict"])]
     finish: Option<PathBuf>,
     /// With --finish: go on even if there are differences, or services would be disturbed.
     #[arg(long, requires = "finish")]
@@ -72,7 +77,7 @@ impl Tool for Arguments {
         if let Some(file) = &self.finish {
             return finish::run(file, self.force, output);
         }
-        let migration = Migration::of(installation::read(&self.from)?, &look_up, time::now_s());
+        let migration = Migration::of(self.read()?, &look_up, time::now_s());
         let is_below = |dir: &str| {
             let both = self
                 .write
@@ -97,6 +102,20 @@ impl Tool for Arguments {
             true => exit::CONFIG,
             false => exit::OK,
         })
+    }
+}
+
+impl Arguments {
+    fn read(&self) -> Result<Installation, Failure> {
+        let root = &self.from;
+        let has_keepalived = root.join(installation::KEEPALIVED).exists();
+        match self.keepalived.as_slice() {
+            [] if has_keepalived && !installation::has_resources(root) => {
+                keepalived::read(&[keepalived::of_this_node(root)], root)
+            }
+            [] => installation::read(root),
+            nodes => keepalived::read(nodes, root),
+        }
     }
 }
 
@@ -158,7 +177,14 @@ impl Migration {
         let name = name(found.name.as_deref().or(in_document), &mut report);
         surroundings::of_resources(&document, &mut report);
         shared_storage::check(&document, old.sbd.as_ref(), &mut report);
-        let checked = check::check(&document, &members, old.runs_on, now_s, &mut report);
+        let checked = check::check(
+            &document,
+            &members,
+            old.stack,
+            old.runs_on,
+            now_s,
+            &mut report,
+        );
         Self {
             files: old.files,
             stack: old.stack,

@@ -3,6 +3,7 @@
 
 mod add;
 mod agents;
+pub(crate) mod assembly;
 mod check;
 mod control;
 mod convert;

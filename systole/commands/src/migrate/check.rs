@@ -3,18 +3,22 @@
 use super::{
     document,
     elements::set,
+    installation::Stack,
     nodes::Member,
     report::{Fate, Report},
 };
+use crate::configuration as config;
 use cib::{
     Element,
     options::cluster,
     schema::{self, Severity},
 };
 use diagnosis::{
+    checks::is_check,
     verification::mistakes,
     what_if::status::{NodeChange, change_node},
 };
+use ocf_agents::check::settings;
 use scheduler::{
     Options, Reading, base_name,
     view::{Role, Values},
@@ -39,6 +43,7 @@ pub(super) struct Checked {
 pub(super) fn check(
     document: &Element,
     members: &[Member],
+    stack: Stack,
     runs_on: bool,
     now_s: i64,
     report: &mut Report,
@@ -46,6 +51,9 @@ pub(super) fn check(
     verify(document, now_s, report);
     references(document, members, report);
     let mut checked = placed(&started(document, members, now_s), now_s);
+    if stack == Stack::Keepalived {
+        return checked;
+    }
     if !runs_on && checked.places.is_empty() {
         report.wrong("nothing would start once Heartbeat has stopped the services");
     }
@@ -124,7 +132,7 @@ fn started(document: &Element, members: &[Member], now_s: i64) -> Element {
     cib
 }
 
-/// The attributes that agents set on a healthy node: every instance may be promoted, and every host answers pings.
+/// The attributes that agents set on a healthy node: every instance may be promoted, every host answers pings, and every check passes.
 fn assumed(document: &Element, now_s: i64) -> BTreeMap<String, String> {
     let mut attributes = BTreeMap::new();
     let all = document.descendants();
@@ -134,6 +142,10 @@ fn assumed(document: &Element, now_s: i64) -> BTreeMap<String, String> {
         .filter_map(Element::id)
     {
         attributes.insert(format!("master-{id}"), "1".to_owned());
+    }
+    let checks = document::definitions(document).filter(|it| is_check(it));
+    for name in checks.filter_map(|check| config::parameter(check, settings::ATTRIBUTE)) {
+        attributes.insert(name.to_owned(), "1".to_owned());
     }
     let is_ping = |e: &&Element| matches!(e.attr("type"), Some("ping" | "pingd"));
     let pings = document::definitions(document).filter(is_ping);

@@ -8,6 +8,16 @@ pub(super) fn element(name: &str, attributes: &[(&str, &str)]) -> Element {
     attributes.iter().fold(Element::new(name), with)
 }
 
+/// The first document of a cluster with this configuration.
+pub(super) fn document(configuration: Element) -> Element {
+    Element::new("cib")
+        .with_attr("validate-with", cib::upgrade::TARGET.to_string())
+        .with_attr("admin_epoch", "0")
+        .with_attr("epoch", "1")
+        .with_attr("num_updates", "0")
+        .with_child(configuration)
+}
+
 /// A set of pairs. Their ids are made of `prefix` and their names.
 pub(super) fn set(
     kind: &str,

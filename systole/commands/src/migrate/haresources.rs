@@ -286,12 +286,7 @@ impl Builder<'_> {
             .with_child(self.constraints)
             .with_child(Element::new("rsc_defaults").with_child(stickiness))
             .with_child(Element::new("op_defaults").with_child(timeout));
-        Element::new("cib")
-            .with_attr("validate-with", cib::upgrade::TARGET.to_string())
-            .with_attr("admin_epoch", "0")
-            .with_attr("epoch", "1")
-            .with_attr("num_updates", "0")
-            .with_child(configuration)
+        elements::document(configuration)
     }
 
     /// Adds the clone that replaces `ipfail`. One host outweighs the home and the stickiness of everything together.

@@ -22,12 +22,13 @@ pub(super) const CIBS: [&str; 2] = [
     "var/lib/pacemaker/cib/cib.xml",
     "var/lib/heartbeat/crm/cib.xml",
 ];
+pub(super) const KEEPALIVED: &str = "etc/keepalived/keepalived.conf";
 /// The directory of Heartbeat. Debian links the second name to the first, and a copy may have either.
 const HEARTBEAT: [&str; 2] = ["etc/ha.d", "etc/heartbeat"];
 const HOST_CACHE: &str = "var/lib/heartbeat/hostcache";
 
 /// Files that are only reported.
-const NOT_READ: [(&str, (Fate, &str)); 7] = [
+const NOT_READ: [(&str, (Fate, &str)); 8] = [
     ("etc/ha.d/authkeys", report::KEYS),
     ("etc/corosync/authkey", report::KEYS),
     ("etc/corosync/service.d", report::INTERNAL),
@@ -35,6 +36,13 @@ const NOT_READ: [(&str, (Fate, &str)); 7] = [
     ("etc/cluster/cluster.conf", OTHER_FORMAT),
     ("etc/corosync/corosync.xml", OTHER_FORMAT),
     ("etc/ais/openais.conf", OTHER_FORMAT),
+    (
+        KEEPALIVED,
+        (
+            Fate::Open,
+            "not read; it is converted on its own, with --keepalived",
+        ),
+    ),
 ];
 const OTHER_FORMAT: (Fate, &str) = (
     Fate::Open,
@@ -46,6 +54,7 @@ const OTHER_FORMAT: (Fate, &str) = (
 pub(super) enum Stack {
     Corosync,
     Heartbeat,
+    Keepalived,
 }
 
 /// The other installation.
@@ -66,7 +75,20 @@ pub(super) struct Installation {
     pub(super) found: Found,
 }
 
-/// Reads the installation below a directory.
+/// Whether Pacemaker or Heartbeat has a file with resources below a directory.
+pub(super) fn has_resources(root: &Path) -> bool {
+    let groups = HEARTBEAT.map(|place| root.join(place).join("haresources"));
+    !cibs(root).is_empty() || groups.iter().any(|file| file.exists())
+}
+
+/// Systole's own file in these places, for other programs, is a link.
+fn cibs(root: &Path) -> Vec<PathBuf> {
+    let mut cibs = CIBS.map(|place| root.join(place)).to_vec();
+    cibs.retain(|file| file.exists() && !file.is_symlink());
+    cibs
+}
+
+/// Reads the installation of Pacemaker or Heartbeat below a directory.
 pub(super) fn read(root: &Path) -> Result<Installation, Failure> {
     let directories = HEARTBEAT.map(|place| root.join(place));
     let has_files = |d: &&PathBuf| d.join("ha.cf").exists() || d.join("haresources").exists();
@@ -76,9 +98,7 @@ pub(super) fn read(root: &Path) -> Result<Installation, Failure> {
         .unwrap_or(&directories[0]);
     let (ha_cf, groups) = (directory.join("ha.cf"), directory.join("haresources"));
     let mut reader = Reader::default();
-    // Systole's own file there, for other programs, is a link.
-    let mut cibs = CIBS.map(|place| root.join(place)).to_vec();
-    cibs.retain(|file| file.exists() && !file.is_symlink());
+    let cibs = cibs(root);
     let stored = cibs.first().map(|file| source::read_file(file));
     let stored = stored.transpose()?;
     let stack = stack(root, &ha_cf, stored.as_ref());
@@ -157,7 +177,7 @@ fn nothing(root: &Path) -> Failure {
         exit::NO_INPUT,
         format!(
             "no configuration of another cluster manager found: beside corosync.conf or ha.cf, it needs one of {}; to look \
-             below another directory: --from DIR",
+             below another directory: --from DIR; for keepalived: --keepalived NODE=PATH",
             places.join(", ")
         ),
     )
@@ -193,7 +213,7 @@ impl Reader {
     fn settings(&mut self, root: &Path, ha_cf: &Path, stack: Stack) -> Result<(), Failure> {
         let (file, read): (_, fn(&str, &mut Found)) = match stack {
             Stack::Corosync => (root.join(COROSYNC), corosync::read),
-            Stack::Heartbeat => (ha_cf.to_owned(), heartbeat::read),
+            _ => (ha_cf.to_owned(), heartbeat::read),
         };
         match self.text(&file)? {
             Some(text) => read(&text, &mut self.found),

@@ -53,6 +53,14 @@ impl Report {
         entry.subjects.push(subject.into());
     }
 
+    /// The same for a subject that the files of several nodes may have.
+    pub(super) fn about_once(&mut self, subject: &str, (fate, text): (Fate, &str)) {
+        let subjects = &mut self.entry(fate, text.to_owned()).subjects;
+        if subjects.iter().all(|known| known != subject) {
+            subjects.push(subject.to_owned());
+        }
+    }
+
     /// Returns the lines of one kind.
     pub(super) fn lines(&self, fate: Fate) -> Vec<String> {
         let line = |entry: &Entry| match entry.subjects.as_slice() {

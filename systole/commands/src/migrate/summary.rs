@@ -8,6 +8,9 @@ use std::path::Path;
 const STATUS: &str = "/root/pacemaker-status.xml";
 const END: &str = "crm_attribute -n maintenance-mode -D";
 
+/// A sentence, and the lines below it.
+type Step = (String, Vec<String>);
+
 pub(super) fn lines(migration: &Migration, written: &Path) -> Vec<String> {
     let files = migration.files.iter().map(|f| f.display().to_string());
     let mut lines = vec![format!("Read {}.", files.collect::<Vec<_>>().join(", "))];
@@ -32,8 +35,12 @@ pub(super) fn lines(migration: &Migration, written: &Path) -> Vec<String> {
         let members = migration.members.iter().map(|member| member.options());
         section("The nodes would join with", members.collect());
         section("The check has failed", report.lines(Fate::Wrong));
+        let copy = match migration.stack {
+            Stack::Keepalived => "the copies of the files",
+            _ => "the old cluster or in a copy of its files (--from DIR)",
+        };
         vec![format!(
-            "Stop nothing yet. Correct this in the old cluster or in a copy of its files (--from DIR), and migrate again. \
+            "Stop nothing yet. Correct this in {copy}, and migrate again. \
              A draft is in {file}."
         )]
     };
@@ -56,7 +63,7 @@ fn places(migration: &Migration) -> Vec<String> {
     places.chain(stopped).collect()
 }
 
-/// The commands that replace the cluster. Each step is a sentence and the lines below it.
+/// The commands that replace the cluster.
 fn steps(migration: &Migration, file: &str) -> Vec<String> {
     let Some((first, others)) = migration.members.split_first() else {
         return Vec::new();
@@ -64,7 +71,7 @@ fn steps(migration: &Migration, file: &str) -> Vec<String> {
     let start = "systole cluster start".to_owned();
     let (name, at) = (&migration.name, &first.name);
     let init = format!("systole cluster init --name {name} {}", first.options());
-    let mut steps = vec![stopping(migration)];
+    let mut steps = Vec::from_iter(stopping(migration));
     steps.push((format!("On {at}:"), vec![init, start.clone()]));
     steps.extend(others.iter().map(|other| {
         let name = &other.name;
@@ -78,6 +85,44 @@ fn steps(migration: &Migration, file: &str) -> Vec<String> {
             "systole compare".to_owned(),
         ],
     ));
+    steps.extend(match migration.stack {
+        Stack::Keepalived => switching(at),
+        _ => ending(migration, at),
+    });
+    let mut lines = vec![format!(
+        "The configuration is in {file}. It verifies, and the names of its nodes agree. Next:"
+    )];
+    for (number, (text, commands)) in (1..).zip(steps) {
+        lines.push(format!("  {number}. {text}"));
+        lines.extend(commands.iter().map(|command| format!("       {command}")));
+    }
+    lines
+}
+
+/// The last steps after keepalived, which has kept running so far.
+fn switching(at: &str) -> Vec<Step> {
+    let stop = "So far the cluster changes nothing, because maintenance-mode is on. Leave your servers running. On each node, and last \
+                on the one that has the addresses:";
+    let start = format!("The addresses are now gone, so at once on {at}:");
+    vec![
+        (
+            stop.to_owned(),
+            vec!["systemctl disable --now keepalived".to_owned()],
+        ),
+        (
+            start,
+            vec!["crm_resource --refresh".to_owned(), END.to_owned()],
+        ),
+        (
+            "For a drill and the way back, see docs/keepalived.md.".to_owned(),
+            Vec::new(),
+        ),
+    ]
+}
+
+/// The last steps after Pacemaker or Heartbeat.
+fn ending(migration: &Migration, at: &str) -> Vec<Step> {
+    let mut steps = Vec::new();
     if !migration.checked.fences {
         let commands = [
             "systole fence setup",
@@ -101,23 +146,18 @@ fn steps(migration: &Migration, file: &str) -> Vec<String> {
         format!("So far the cluster changes nothing, because maintenance-mode is on. {purpose}"),
         vec![command],
     ));
-    let mut lines = vec![format!(
-        "The configuration is in {file}. It verifies, and the names of its nodes agree. Next:"
-    )];
-    for (number, (text, commands)) in (1..).zip(steps) {
-        lines.push(format!("  {number}. {text}"));
-        lines.extend(commands.iter().map(|command| format!("       {command}")));
-    }
-    lines
+    steps
 }
 
-fn stopping(migration: &Migration) -> (String, Vec<String>) {
+/// The first step, unless the old installation keeps running while the new cluster is set up.
+fn stopping(migration: &Migration) -> Option<Step> {
     let (stop, services) = match migration.stack {
         Stack::Corosync => (
             "systemctl stop pacemaker corosync",
             "Pacemaker and Corosync",
         ),
         Stack::Heartbeat => ("service heartbeat stop", "Heartbeat"),
+        Stack::Keepalived => return None,
     };
     let (before, effect) = match migration.runs_on {
         true => (
@@ -135,5 +175,5 @@ fn stopping(migration: &Migration) -> (String, Vec<String>) {
     let kept = kept
         .into_iter()
         .filter(|_| migration.runs_on && migration.stack == Stack::Corosync);
-    (text, kept.chain([stop.to_owned(), after]).collect())
+    Some((text, kept.chain([stop.to_owned(), after]).collect()))
 }

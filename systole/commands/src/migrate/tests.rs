@@ -2,6 +2,7 @@
 
 mod of_corosync;
 mod of_heartbeat;
+mod of_keepalived;
 
 use super::*;
 use installation::{CIBS, COROSYNC};
@@ -23,14 +24,17 @@ fn migrated(files: &[(&str, impl AsRef<[u8]>)]) -> Done {
         fs::create_dir_all(file.parent().unwrap()).unwrap();
         fs::write(file, content).unwrap();
     }
-    let old = installation::read(root.path()).unwrap();
-    let migration = Migration::of(old, &|_| Vec::new(), 1_800_000_000);
-    let summary = summary::lines(&migration, Path::new("new.xml")).join("\n");
-    let summary = summary.replace(&root.path().display().to_string(), "");
-    Done { migration, summary }
+    Done::of(installation::read(root.path()).unwrap(), root.path())
 }
 
 impl Done {
+    fn of(old: Installation, root: &Path) -> Self {
+        let migration = Migration::of(old, &|_| Vec::new(), 1_800_000_000);
+        let summary = summary::lines(&migration, Path::new("new.xml")).join("\n");
+        let summary = summary.replace(&root.display().to_string(), "");
+        Self { migration, summary }
+    }
+
     /// Asserts that the check has passed, and that the summary has these parts.
     #[track_caller]
     fn passes(&self, parts: &[&str]) -> &Self {
@@ -45,7 +49,7 @@ impl Done {
     #[track_caller]
     fn fails(&self, reason: &str) {
         self.tells(Fate::Wrong, &[reason]);
-        self.hides(&["heartbeat stop", "systemctl stop"]);
+        self.hides(&["heartbeat stop", "systemctl stop", "systemctl disable"]);
     }
 
     #[track_caller]
