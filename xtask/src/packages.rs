@@ -18,6 +18,7 @@ pub const TOOLS: &[&str] = &[
     "ipmitool",
     "iproute2",
     "iputils-ping",
+    "keepalived",
     "libxml2-utils",
     "nftables",
     "openipmi",

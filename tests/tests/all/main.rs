@@ -22,6 +22,7 @@ mod fence_setup;
 mod first_steps;
 mod forming;
 mod ipmi;
+mod keepalived;
 mod lab;
 mod live_drills;
 mod lost_voters;
