@@ -4,14 +4,19 @@ use super::problems::{Problem, problem};
 use crate::checks;
 use cib::Element;
 use ocf_agents::check;
-use scheduler::view::View;
+use scheduler::view::{Kind, View};
 
 pub(super) fn silent(cib: &Element, view: &View) -> Vec<Problem> {
     let problems = view.resources.indexed().filter_map(|(at, part)| {
         let node = checks::silent_on(view, part)?;
         let why = checks::reason(cib, part, node).unwrap_or("no reason was given");
-        let (name, node) = (&view.resources.get(view.top_of(at))?.name, &node.name);
+        let top = view.resources.get(view.top_of(at))?;
+        let (name, node) = (&top.name, &node.name);
         Some(match part.agent == check::AGENT {
+            true if top.kind == Kind::Clone => problem(
+                format!("The check {} FAILS on {node}, so the services that follow it avoid that node: {why}.", part.name),
+                "repair the server there; the cluster does not restart it, and the check goes on",
+            ),
             true => problem(
                 format!("The check {} FAILS on {node}, where the service stays up without a restart: {why}.", part.name),
                 format!("repair the server or what it depends on; the check goes on. To try every node again: systole service cleanup {name}"),
