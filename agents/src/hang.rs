@@ -35,7 +35,7 @@ impl Activity {
         Some(Self::parse(pid, &String::from_utf8_lossy(&status)))
     }
 
-    fn parse(pid: i32, status: &str) -> Self {
+    pub(crate) fn parse(pid: i32, status: &str) -> Self {
         let fields = || status.lines().filter_map(|line| line.split_once(":\t"));
         let counts = fields().filter(|(name, _)| name.ends_with("ctxt_switches"));
         Self {

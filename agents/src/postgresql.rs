@@ -7,14 +7,18 @@
 //! All decisions are pure functions in `rules`. The other modules read the server and carry the decisions out. The agent must never
 //! delete a data directory, nor change one that has another database.
 
+mod archive;
 mod control;
 mod directory;
 mod instance;
+mod overrides;
 mod primary;
 mod repair;
+mod resumption;
 mod rules;
 mod server;
 mod settings;
+mod slots;
 mod standby;
 mod state;
 
@@ -36,6 +40,59 @@ pub const AGENT: &str = "ocf:systole:postgresql";
 
 /// What follows the id of the primitive in the name of the cluster property with the record.
 pub const RECORD: &str = "-copies";
+
+/// The parameter with PostgreSQL's settings for every copy.
+pub const SETTINGS: &str = "settings";
+
+/// The parameter that names the nodes whose standbys no commit waits for, and which are never promoted.
+pub const ASYNCHRONOUS: &str = "asynchronous";
+
+/// The parameter that has the agent keep the node attribute [`READABLE`].
+pub const READERS: &str = "readers";
+
+/// What follows the id of the primitive in the name of the node attribute with the score of an address for readers.
+pub const READABLE: &str = "-readable";
+
+/// Returns the value of the parameter [`SETTINGS`] with one setting changed, or removed.
+///
+/// # Errors
+/// The present value is malformed, or a service cannot have that setting.
+pub fn with_setting(present: &str, name: &str, value: Option<&str>) -> Result<String, String> {
+    let (mut values, name) = (
+        rules::overrides::read(present)?,
+        rules::overrides::checked_name(name)?,
+    );
+    match value {
+        Some(value) => values.insert(name, value.to_owned()),
+        None => values.remove(&name),
+    };
+    Ok(rules::overrides::written(&values))
+}
+
+/// What a copy has said for the commands that change its service.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Remarks {
+    /// The settings that take effect at the server's next start.
+    pub pending: Vec<String>,
+    /// It is a standby that can take them over only after the primary.
+    pub restarts_last: bool,
+    /// It is a primary, and another would lack these logical slots.
+    pub slots_at_risk: Vec<String>,
+}
+
+impl Remarks {
+    /// Reads them from the copy's report.
+    #[must_use]
+    pub fn of(report: &crmd_core::copies::Report) -> Self {
+        let hints = rules::advice::Hints::of(report);
+        Self {
+            pending: hints.pending,
+            restarts_last: hints.restarts_last,
+            slots_at_risk: hints.slots_at_risk,
+        }
+    }
+}
 
 /// Returns the `<cluster_property_set>` that makes the data on a node the only complete copy of a primitive's database. All other
 /// copies are then set aside and replaced. `present` is the value of the property, if it exists.
@@ -85,15 +142,22 @@ pub(crate) fn run(action: &str, call: &Call) -> Result<OcfCode, Failure> {
         "promote" => Instance::of(call)?.promote().map(done),
         "demote" => Instance::of(call)?.demote().map(done),
         "notify" => Instance::of(call).map(|mut it| it.notify()).map(done),
-        "reload-agent" => Instance::of(call).map(|_| OcfCode::Success),
-        "validate-all" => call
-            .time(hang::TIMEOUT)
-            .and_then(|_| settings::validate(call))
-            .map(done),
+        "reload-agent" => Instance::of(call).map(|mut it| it.reload()).map(done),
+        "validate-all" => validate(call).map(done),
         repair::ACTION => repair::work(call).map(done),
         _ => Err(Failure::new(
             OcfCode::ErrUnimplemented,
             format!("there is no action '{action}'"),
         )),
     }
+}
+
+fn validate(call: &Call) -> Result<(), Failure> {
+    call.time(hang::TIMEOUT)?;
+    let server = Server {
+        settings: settings::validate(call)?,
+    };
+    let values = server.settings.overrides.clone();
+    let checked = values.and_then(|values| server.check_settings(&values));
+    checked.map_err(|text| Failure::new(OcfCode::ErrConfigured, text))
 }

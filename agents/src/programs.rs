@@ -168,6 +168,27 @@ pub(crate) fn signal(pid: i32, kind: Signal) {
     let _ = Pid::from_raw(pid).map(|pid| kill_process(pid, kind));
 }
 
+/// Whether a process has been sent SIGKILL, and is held up in the kernel. It will run none of its own code any more.
+pub(crate) fn is_doomed(pid: i32) -> bool {
+    let threads = fs::read_dir(format!("/proc/{pid}/task"))
+        .into_iter()
+        .flatten()
+        .flatten();
+    let mut statuses =
+        threads.filter_map(|thread| fs::read_to_string(thread.path().join("status")).ok());
+    statuses.any(|status| {
+        let field = |name: &str| {
+            status
+                .lines()
+                .find_map(|line| line.strip_prefix(name))
+                .unwrap_or_default()
+                .trim()
+        };
+        let pending = u64::from_str_radix(field("SigPnd:"), 16).unwrap_or(0);
+        field("State:").starts_with('D') && pending >> (Signal::KILL.as_raw() - 1) & 1 == 1
+    })
+}
+
 /// Joins the lines of a message.
 pub(crate) fn in_one_line(text: &str) -> String {
     Vec::from_iter(text.split_whitespace()).join(" ")

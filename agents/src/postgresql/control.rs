@@ -76,6 +76,10 @@ impl Control {
         ["in archive recovery", "shut down in recovery"].contains(&state)
     }
 
+    pub(super) fn is_in_crash_recovery(&self) -> bool {
+        self.text("Database cluster state") == "in crash recovery"
+    }
+
     /// A position up to which the log has been replayed.
     pub(super) fn position(&self) -> u64 {
         let recovered = position(self.text("Minimum recovery ending location"));

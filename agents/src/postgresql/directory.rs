@@ -3,13 +3,17 @@
 use super::{
     control::Control,
     rules::{
+        archive::{self, Ledger},
         copy::{self, Copy},
+        overrides::Values,
         record::Record,
         synchronous::SLOT,
     },
     settings::{Settings, beside},
 };
+use serde::{Deserialize, Serialize};
 use std::{
+    collections::BTreeMap,
     fs,
     io::{self, Write as _},
     os::unix::fs::{MetadataExt as _, OpenOptionsExt as _},
@@ -18,6 +22,10 @@ use std::{
 
 /// The last record that the agent has seen with this copy. A new copy and a rewound one have the primary's.
 pub(super) const REMEMBERED: &str = "systole.record";
+/// What else the agent has to remember about this copy across a boot: its [`Notes`].
+const NOTES: &str = "systole.notes";
+/// Where the archiver finds an empty file `NAME.ready` for each file that it has to take, and renames it to `NAME.done`.
+const ARCHIVE_STATUS: &str = "pg_wal/archive_status";
 /// PostgreSQL reads this file last, so what the agent sets here overrides the configuration.
 const OVERRIDES: &str = "postgresql.auto.conf";
 /// The standby's password. The server would write it into its log if it were in a setting.
@@ -44,6 +52,19 @@ pub(super) struct Segment {
     pub(super) timeline: u32,
     /// The position at which it begins.
     pub(super) position: u64,
+}
+
+/// A new copy and a rewound one have the primary's notes, as they have its `postgresql.auto.conf`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Notes {
+    /// The service's settings, as they were last applied.
+    pub(super) settings: Values,
+    /// The limit of the slots that the agent has set last, which is empty if it has set none.
+    pub(super) slot_limit: Option<String>,
+    pub(super) archive: Option<Ledger>,
+    /// The logical slots that the copy has had as a primary.
+    pub(super) logical_slots: Vec<String>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -91,6 +112,11 @@ impl<'s> Directory<'s> {
         copy.system = control.system();
         copy.position = control.position();
         copy.is_standby = control.is_of_standby();
+        let recovers = [STANDBY, RESTORE, "backup_label"]
+            .iter()
+            .any(|name| self.has(name));
+        copy.is_primary = !copy.is_standby && !recovers;
+        copy.is_shut_down = control.is_shut_down();
         copy.is_pristine = control.is_pristine();
         Ok(Some((copy, Some(control))))
     }
@@ -116,17 +142,81 @@ impl<'s> Directory<'s> {
 
     pub(super) fn segments(self, control: &Control) -> Vec<Segment> {
         let segments = self.entries("pg_wal").into_iter().filter_map(|file| {
-            let name = file.file_name()?.to_str()?.to_owned();
-            let part = |at: usize| u32::from_str_radix(name.get(at..at + 8)?, 16).ok();
-            let low = u64::from(part(16)?) * control.segment_bytes();
-            let segment = Segment {
+            let (timeline, position) =
+                archive::segment(file.file_name()?.to_str()?, control.segment_bytes())?;
+            Some(Segment {
                 file,
-                timeline: part(0)?,
-                position: (u64::from(part(8)?) << 32) + low,
-            };
-            (name.len() == 24).then_some(segment)
+                timeline,
+                position,
+            })
         });
         segments.collect()
+    }
+
+    /// The folder to which `pg_wal` is a link, if it is one.
+    pub(super) fn log_place(self) -> Option<PathBuf> {
+        let link = self
+            .settings
+            .owner
+            .run(|| fs::read_link(self.path.join("pg_wal")));
+        Some(self.path.join(link.ok()?))
+    }
+
+    /// The files that the archiver has yet to take, each with the seconds for which it has waited.
+    pub(super) fn unarchived(self) -> BTreeMap<String, u64> {
+        let waiting = |mark: PathBuf| {
+            let file = mark.file_name()?.to_str()?.strip_suffix(".ready")?;
+            let since = fs::metadata(&mark)
+                .and_then(|about| about.modified())
+                .ok()?;
+            Some((
+                file.to_owned(),
+                since.elapsed().unwrap_or_default().as_secs(),
+            ))
+        };
+        let all = self.settings.owner.run(|| {
+            let marks = list(&self.path.join(ARCHIVE_STATUS))?;
+            Ok(marks.into_iter().filter_map(waiting).collect())
+        });
+        all.unwrap_or_default()
+    }
+
+    /// Has the archiver take a file of the log, or leave it. Returns false if there is no such file.
+    pub(super) fn mark_for_archive(self, file: &str, is_wanted: bool) -> Result<bool, String> {
+        if !self.has(Path::new("pg_wal").join(file)) {
+            return Ok(false);
+        }
+        let folder = self.path.join(ARCHIVE_STATUS);
+        let [ready, done] = ["ready", "done"].map(|ending| folder.join(format!("{file}.{ending}")));
+        let (new, old) = if is_wanted {
+            (ready, done)
+        } else {
+            (done, ready)
+        };
+        let marked = self.settings.owner.run(|| {
+            fs::File::create(&new)?;
+            // The archiver may have renamed it just now.
+            let _ = fs::remove_file(old);
+            fs::File::open(&folder)?.sync_all()
+        });
+        marked
+            .map(|()| true)
+            .map_err(|error| format!("cannot write {}: {error}", new.display()))
+    }
+
+    pub(super) fn notes(self) -> Notes {
+        serde_json::from_str(&self.text(NOTES)).unwrap_or_default()
+    }
+
+    /// Changes the notes. They are written only if that makes a difference.
+    pub(super) fn note(self, change: impl FnOnce(&mut Notes)) -> Result<(), String> {
+        let old = self.notes();
+        let mut new = old.clone();
+        change(&mut new);
+        match new == old {
+            true => Ok(()),
+            false => self.write(NOTES, &serde_json::to_vec(&new).unwrap_or_default()),
+        }
     }
 
     pub(super) fn remembered(self) -> Option<Record> {
@@ -238,10 +328,18 @@ impl<'s> Directory<'s> {
 
     /// Returns the value with which a setting is overridden, which is empty if it is not.
     pub(super) fn overriding(self, name: &str) -> String {
+        self.override_of(name).unwrap_or_default()
+    }
+
+    pub(super) fn override_of(self, name: &str) -> Option<String> {
         let text = self.text(OVERRIDES);
-        let line = text.lines().rfind(|line| sets(line.as_bytes(), name));
-        let value = line.and_then(|line| line.split('\'').nth(1));
-        value.unwrap_or_default().to_owned()
+        let line = text.lines().rfind(|line| sets(line.as_bytes(), name))?;
+        Some(value_in(line.trim_start().get(name.len()..)?))
+    }
+
+    /// Whether the agent has started a server with this directory, or with the one that it was copied from.
+    pub(super) fn was_run_by_agent(self) -> bool {
+        self.override_of("wal_retrieve_retry_interval").is_some()
     }
 
     /// What the agent has replaced, and nobody has deleted yet.
@@ -304,6 +402,39 @@ fn sets(line: &[u8], name: &str) -> bool {
         .is_some_and(|word| word.eq_ignore_ascii_case(name.as_bytes()))
 }
 
+/// Reads what follows the name in a line of settings.
+fn value_in(rest: &str) -> String {
+    let rest = rest.trim_start().trim_start_matches('=').trim_start();
+    let Some(quoted) = rest.strip_prefix('\'') else {
+        return rest
+            .split([' ', '\t', '#'])
+            .next()
+            .unwrap_or_default()
+            .to_owned();
+    };
+    let (mut value, mut chars) = (String::new(), quoted.chars());
+    loop {
+        value.push(match chars.next() {
+            Some('\\') => match chars.next() {
+                Some('n') => '\n',
+                Some('r') => '\r',
+                other => other.unwrap_or('\\'),
+            },
+            Some('\'') if chars.next() == Some('\'') => '\'',
+            Some('\'') | None => return value,
+            Some(c) => c,
+        });
+    }
+}
+
+/// Returns a file of settings that has only these.
+pub(super) fn settings_file(values: &Values) -> Vec<u8> {
+    overridden(
+        b"",
+        &Vec::from_iter(values.iter().map(|(name, value)| (&**name, Some(&**value)))),
+    )
+}
+
 /// Returns a file of settings with these changed. All other lines stay as they are, and so does a file that already says this.
 fn overridden(old: &[u8], settings: &[(&str, Option<&str>)]) -> Vec<u8> {
     let mut lines: Vec<Vec<u8>> = old
@@ -345,6 +476,14 @@ mod tests {
             b"# Do not edit\r\nwork_mem = '8MB' # gr\xf6\xdfer\nprimary_conninfo = 'user=''a\\\\b'''\n"
         );
         assert_eq!(overridden(&new, &wanted), new);
+    }
+
+    #[test]
+    fn a_value_is_read_as_it_was_written() {
+        let value = "cp '%p' a\\b\n# c";
+        let line = String::from_utf8(overridden(b"", &[("x", Some(value))])).unwrap();
+        assert_eq!(value_in(&line[1..]), value);
+        assert_eq!(value_in(" 500GB # for the consumer"), "500GB");
     }
 
     #[test]

@@ -1,13 +1,14 @@
 //! The operations of the agent. `primary` and `standby` have what each role does all the time.
 
 use super::{
-    RECORD,
+    READABLE, READERS, RECORD,
     control::Control,
-    directory::Directory,
+    directory::{self, Directory},
     repair,
     rules::{
         advice::Hints,
         copy::Copy,
+        readers,
         record::{Nodes, Record},
         replay::{Replay, Sample},
     },
@@ -28,6 +29,9 @@ use std::time::{Duration, Instant};
 /// The promotion score of a copy that must not be promoted. No constraint outweighs it.
 pub(super) const NEVER: &str = "-INFINITY";
 
+/// With less room than this, the server may be unable to begin the next file of its log.
+const LEAST_ROOM_BYTES: u64 = 32 << 20;
+
 /// The instance on this node, for the time of one operation.
 pub(super) struct Instance<'c> {
     pub(super) call: &'c Call,
@@ -35,6 +39,11 @@ pub(super) struct Instance<'c> {
     pub(super) state: Locked,
     /// Clients are waiting for this operation to end, so it does not wait for a server that it starts.
     pub(super) is_hurried: bool,
+    /// What this operation has found besides the state of the copy, for its report. The first problem is the gravest.
+    pub(super) problems: Vec<Advice>,
+    pub(super) notes: Vec<Advice>,
+    /// How a primary that answers has been stuck for the `hang_timeout`, if it has.
+    pub(super) stuck: Option<&'static str>,
     cluster: Option<Cluster>,
 }
 
@@ -47,6 +56,8 @@ pub(super) struct Look {
     pub(super) facts: Result<Facts, String>,
     /// Of a standby that has answered.
     pub(super) replay: Option<Replay>,
+    /// The copy has no server, because its promotion will start that as a primary.
+    pub(super) resumes: bool,
 }
 
 /// Needs nothing but the path of the data, and leaves no process, because a stop that fails gets the node fenced.
@@ -71,6 +82,7 @@ pub(super) fn stop(call: &Call) -> Result<(), Failure> {
         **state = State {
             has_crashed: state.has_crashed,
             replay: state.replay.clone(),
+            failed_start: state.failed_start.take(),
             ..State::default()
         };
     }
@@ -90,6 +102,7 @@ fn clean_until(call: &Call, has_failed: bool) -> Instant {
 
 fn withdraw(cluster: &mut Cluster, call: &Call) -> Result<(), String> {
     cluster.set(&score_attribute(call), None)?;
+    cluster.set(&format!("{}{READABLE}", call.id), None)?;
     cluster.report(None)
 }
 
@@ -115,6 +128,9 @@ impl<'c> Instance<'c> {
             server: Server { settings },
             state: Locked::take(call)?,
             is_hurried: false,
+            problems: Vec::new(),
+            notes: Vec::new(),
+            stuck: None,
             cluster: None,
         })
     }
@@ -122,6 +138,8 @@ impl<'c> Instance<'c> {
     /// A start succeeds even if the copy cannot run yet: the instance then gets a new one in the background, or says what it needs.
     pub(super) fn start(&mut self) -> Result<(), Failure> {
         self.server.settings.check_start()?;
+        self.check_last_start()?;
+        self.server.check_no_doomed_process()?;
         if self.is_primary() {
             self.state.phase = Phase::Running;
             return Ok(self.lead(&Nodes::new(), Duration::ZERO)?);
@@ -133,7 +151,23 @@ impl<'c> Instance<'c> {
         Ok(self.follow(true, Duration::ZERO)?)
     }
 
+    /// Takes over changed parameters at once, so that a command sees their effect. A monitor finds whatever goes wrong.
+    pub(super) fn reload(&mut self) {
+        let tended = self
+            .see_to_settings()
+            .and_then(|()| match self.is_primary() {
+                true => self.lead(&Nodes::new(), Duration::ZERO),
+                false if self.is_alive() => self.follow(true, Duration::ZERO),
+                false => Ok(()),
+            });
+        tended.unwrap_or_else(|text| eprintln!("{text}"));
+    }
+
     fn monitor(&mut self) -> Result<OcfCode, Failure> {
+        if !self.call.is_recurring() {
+            // A clean-up ends with a probe.
+            (self.state.setback, self.state.failed_start, self.state.gap) = (None, None, None);
+        }
         let postmaster = self.server.postmaster();
         match (postmaster, self.state.phase) {
             _ if self.state.repair.is_some() => {}
@@ -141,7 +175,13 @@ impl<'c> Instance<'c> {
             (None, Phase::Stopped) => return Ok(OcfCode::NotRunning),
             (None, Phase::Running) => {
                 let log = self.server.settings.log.display();
-                call::give_reason(&format!("PostgreSQL has ended; see {log}"));
+                let full = self
+                    .full_disk()
+                    .map(|place| format!(", and the disk of {place} is full"));
+                call::give_reason(&format!(
+                    "PostgreSQL has ended{}; see {log}",
+                    full.unwrap_or_default()
+                ));
                 self.state.has_crashed = true;
                 let call = self.call;
                 let withdrawn = self.cluster().and_then(|cluster| withdraw(cluster, call));
@@ -155,9 +195,9 @@ impl<'c> Instance<'c> {
             }
             (Some(_), _) => self.state.phase = Phase::Running,
         }
-        if !self.call.is_recurring() {
-            // A clean-up ends with a probe.
-            self.state.setback = None;
+        if self.call.is_recurring() && self.state.repair.is_none() {
+            self.see_to_settings()
+                .unwrap_or_else(|text| eprintln!("{text}"));
         }
         let is_primary = self.is_primary();
         let tended = match is_primary {
@@ -171,6 +211,13 @@ impl<'c> Instance<'c> {
                 return Err(self.silence(&text));
             }
             eprintln!("{text}");
+        }
+        if let Some(text) = self
+            .stuck
+            .take()
+            .filter(|_| self.call.parameter(hang::TIMEOUT).is_some())
+        {
+            return Err(self.silence(text));
         }
         Ok(match is_primary {
             true => OcfCode::RunningPromoted,
@@ -209,8 +256,8 @@ impl<'c> Instance<'c> {
             let last = (!stays && !has_failed).then(|| self.server.facts(in_seconds(2)));
             self.server.stop(clean_until(self.call, has_failed))?;
             (self.state.phase, self.state.is_promoting) = (Phase::Idle, false);
-            if let Some(Ok(facts)) = last {
-                let marked = self.mark_end(&facts);
+            if !has_failed {
+                let marked = self.mark_end(last.and_then(Result::ok).as_ref());
                 marked.unwrap_or_else(|text| eprintln!("{text}"));
             }
         }
@@ -222,6 +269,13 @@ impl<'c> Instance<'c> {
         }
         // It no longer takes writes. The standby starts while the next primary is promoted, unless it is to be stopped anyway.
         self.is_hurried = true;
+        let heir = self.call.meta("notify_promote_uname");
+        let has_heir = heir.is_some_and(|node| Some(node) != self.call.meta("on_node"));
+        if stays && has_heir && self.call.is_managed() && self.server.postmaster().is_none() {
+            self.directory()
+                .make_standby()
+                .unwrap_or_else(|text| eprintln!("{text}"));
+        }
         let followed = self.follow(stays, Duration::ZERO);
         followed.unwrap_or_else(|text| eprintln!("{text}"));
         Ok(())
@@ -249,7 +303,11 @@ impl<'c> Instance<'c> {
                 self.lead(&stopped, Duration::ZERO)?;
             }
             (("post", "promote"), true) => self.lead(&nobody, patience)?,
-            (("post", "promote"), false) if self.is_alive() => self.follow(true, patience)?,
+            (("post", "promote"), false) if self.is_alive() => {
+                // If the primary is the same as before, nothing else wakes a standby that waits for its next attempt.
+                self.server.reload();
+                self.follow(true, patience)?;
+            }
             _ => {}
         }
         Ok(())
@@ -300,6 +358,7 @@ impl<'c> Instance<'c> {
             control,
             facts,
             replay,
+            resumes: false,
         })
     }
 
@@ -384,8 +443,22 @@ impl<'c> Instance<'c> {
         if *hints != Hints::default() {
             report.for_agents = serde_json::to_value(hints).unwrap_or_default();
         }
+        if let Some(place) = self
+            .full_disk()
+            .filter(|_| report.state != copies::State::Waiting)
+        {
+            let what = format!(
+                "The disk of {place} on {me} is FULL, so that copy of {service} may stop at any moment"
+            );
+            report.problem = Some(Advice::new(
+                what,
+                "make room there, but delete nothing in pg_wal",
+            ));
+        }
+        let mut problems = std::mem::take(&mut self.problems).into_iter();
+        report.problem = report.problem.or(problems.next());
         let kept = self.directory().set_aside();
-        report.note = kept.iter().max().map(|newest| {
+        self.notes.extend(kept.iter().max().map(|newest| {
             let more = match kept.len() {
                 1 => String::new(),
                 count => format!(" and {} more beside it", count - 1),
@@ -397,10 +470,35 @@ impl<'c> Instance<'c> {
                 ),
                 "delete it when you are sure that you do not need it",
             )
-        });
+        }));
+        report.note = std::mem::take(&mut self.notes)
+            .into_iter()
+            .reduce(|one, other| {
+                Advice::new(
+                    format!("{}. {}", one.what, other.what),
+                    format!("{}; {}", one.next, other.next),
+                )
+            });
+        let has_readers = call.parameter(READERS).and_then(cib::value::boolean) == Some(true);
+        let is_open = has_readers
+            && self
+                .server
+                .postmaster()
+                .is_some_and(|it| it.status == "ready");
+        let readable = readers::score(&report, score != NEVER).filter(|_| is_open);
         let cluster = self.cluster()?;
         cluster.set(&score_attribute(call), Some(score))?;
+        cluster.set(&format!("{}{READABLE}", call.id), readable)?;
         cluster.report(Some(&report))
+    }
+
+    /// The data directory or the folder of the log, if its disk is full.
+    fn full_disk(&self) -> Option<String> {
+        let data = &self.server.settings.data;
+        let mut places = [data.clone(), data.join("pg_wal")].into_iter();
+        let full =
+            places.find(|place| directory::room(place).is_some_and(|free| free < LEAST_ROOM_BYTES));
+        full.map(|place| place.display().to_string())
     }
 }
 

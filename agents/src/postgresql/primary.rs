@@ -1,20 +1,22 @@
 //! Promotes the copy on this node, and keeps the primary's standbys and the record in step.
 
 use super::{
-    directory,
+    control::Control,
     instance::{Instance, Look, NEVER},
     rules::{
         advice::Hints,
         copy,
         record::{Nodes, Record},
         replay::{self, Wait},
-        synchronous::{self, SLOT, Sender, Sight, Step},
+        synchronous::{self, Sender, Sight, Step},
     },
     server::Facts,
+    slots::AWAITED_SLOTS,
     state::{Phase, now_ms},
 };
 use crate::{
     call::Failure,
+    hang::{self, Activity},
     programs::{self, MOMENT, in_seconds},
 };
 use crmd_core::copies::{Advice, Report, State};
@@ -27,9 +29,6 @@ use std::{
 const SCORE: &str = "1000";
 /// How long one operation waits for new standbys to confirm, before it leaves them to the next monitor.
 const CONFIRMATION: Duration = Duration::from_millis(500);
-/// The slots keep at most a quarter of the room that the write-ahead log has, and at most this.
-const MOST_SLOT_BYTES: u64 = 16 << 30;
-const BOUND_AGAIN_MS: u64 = 60_000;
 /// How often the record follows the position of a busy database. Each time is a change of the configuration.
 const ADVANCE_MS: u64 = 600_000;
 
@@ -44,28 +43,55 @@ struct Progress {
 
 impl Instance<'_> {
     pub(super) fn promote(&mut self) -> Result<(), Failure> {
-        let mut claimed = None;
-        if !self.is_primary() {
-            self.finish_replay()?;
-            let (old, new, due) = self.claim()?;
-            self.directory().remember(&new)?;
-            let required = synchronous::setting(&new.standbys, self.server.settings.waits_alone);
-            self.server.set(&[
-                ("synchronous_standby_names", Some(&required)),
-                ("primary_conninfo", Some("")),
-            ])?;
-            self.keep_log_for(&old, &new.primary);
-            self.state.is_promoting = true;
-            self.state.save()?;
-            let mut pg_ctl = self.server.command("pg_ctl");
-            pg_ctl.args(["promote", "--no-wait", "-D"]);
-            pg_ctl.arg(&self.server.settings.data);
-            let owner = &self.server.settings.owner;
-            owner
-                .output(&mut pg_ctl, in_seconds(10))
-                .map_err(String::from)?;
-            claimed = Some((old, due));
+        let resumes = self.server.postmaster().is_none();
+        match resumes {
+            true => {
+                let (old, new, _) = self.take_record()?;
+                self.resume()?;
+                self.keep_log_for(&old, &new.primary);
+            }
+            false => self.promote_standby()?,
         }
+        self.directory().end_restore()?;
+        let state = &mut self.state;
+        (state.replay, state.replay_waits) = Default::default();
+        (state.has_crashed, state.is_promoting, state.bounded_ms) = (false, false, None);
+        state.waits = Default::default();
+        let led = self.lead(&Nodes::new(), Duration::ZERO);
+        led.unwrap_or_else(|text| eprintln!("{text}"));
+        Ok(())
+    }
+
+    /// Claims the record, and has the commits of the new primary wait for its standbys. Returns what [`Self::claim`] does.
+    fn take_record(&mut self) -> Result<(Record, Record, u64), String> {
+        let (old, new, due) = self.claim()?;
+        self.note_archived(&old)?;
+        self.directory().remember(&new)?;
+        let required = synchronous::setting(&new.standbys, self.server.settings.waits_alone);
+        self.server.set(&[
+            ("synchronous_standby_names", Some(&required)),
+            ("primary_conninfo", Some("")),
+            (AWAITED_SLOTS, None),
+        ])?;
+        self.state.is_promoting = true;
+        self.state.save()?;
+        Ok((old, new, due))
+    }
+
+    fn promote_standby(&mut self) -> Result<(), String> {
+        if self.is_primary() {
+            return Ok(());
+        }
+        self.finish_replay()?;
+        let (old, new, due) = self.take_record()?;
+        self.keep_log_for(&old, &new.primary);
+        let mut pg_ctl = self.server.command("pg_ctl");
+        pg_ctl.args(["promote", "--no-wait", "-D"]);
+        pg_ctl.arg(&self.server.settings.data);
+        self.server
+            .settings
+            .owner
+            .output(&mut pg_ctl, in_seconds(10))?;
         let until = self.call.after_percent(90);
         let mut next_look = in_seconds(1);
         let is_over = || match self.server.postmaster() {
@@ -83,19 +109,9 @@ impl Instance<'_> {
         };
         if !programs::wait(until, is_over) || !self.is_primary() {
             let log = self.server.settings.log.display();
-            return Err(format!("PostgreSQL has not become the primary; see {log}").into());
+            return Err(format!("PostgreSQL has not become the primary; see {log}"));
         }
-        if let Some((old, due)) = claimed {
-            self.check_end(&old, due)?;
-        }
-        self.directory().end_restore()?;
-        let state = &mut self.state;
-        (state.replay, state.replay_waits) = Default::default();
-        (state.has_crashed, state.is_promoting, state.bounded_ms) = (false, false, None);
-        state.waits = Default::default();
-        let led = self.lead(&Nodes::new(), Duration::ZERO);
-        led.unwrap_or_else(|text| eprintln!("{text}"));
-        Ok(())
+        self.check_end(&old, due)
     }
 
     /// Lets the standby replay all that it has confirmed. If it cannot, it leaves the record with its files as they are.
@@ -114,6 +130,12 @@ impl Instance<'_> {
                 .is_some_and(|it| it.status == "ready");
             let step = match look.replay {
                 Some(replay) => replay.before_promotion(was_restarted),
+                // It refuses a promotion until it has recovered from its own crash.
+                None if look.control.as_ref().is_some_and(|it| !it.is_of_standby())
+                    && !is_ready =>
+                {
+                    replay::Step::Wait
+                }
                 // Its readers may have used up the connections.
                 None if is_ready && !was_restarted => replay::Step::Restart,
                 None => replay::Step::Promote,
@@ -176,8 +198,12 @@ impl Instance<'_> {
         let until = in_seconds(10).min(self.call.after_percent(50));
         loop {
             let me = self.me()?;
-            let port = self.server.postmaster().map(|postmaster| postmaster.port);
-            let (look, record) = (self.look()?, self.record()?);
+            let (mut look, record) = (self.look()?, self.record()?);
+            if let Some(record) = &record {
+                self.judge_resumption(record, &mut look)?;
+            }
+            let last_port = record.as_ref().filter(|_| look.resumes).map(|it| it.port);
+            let port = self.server.postmaster().map(|it| it.port).or(last_port);
             let complete = record.filter(|record| look.is_complete(&me, record));
             let (Some(old), Some(copy), Some(port)) = (complete, &look.copy, port) else {
                 self.follow(false, Duration::ZERO)?;
@@ -224,7 +250,7 @@ impl Instance<'_> {
             let (me, record, look) = (self.me()?, self.record()?, self.look()?);
             let facts = match &look.facts {
                 Ok(facts) => facts,
-                Err(refusal) => return self.report_refusal(refusal),
+                Err(refusal) => return self.lead_refused(record, &look, refusal, stopped),
             };
             let port = self.server.postmaster().map_or(0, |it| it.port);
             let own = record.as_ref().zip(look.copy.as_ref());
@@ -251,8 +277,12 @@ impl Instance<'_> {
             };
             let limit = limit + CONFIRMATION * u32::from(is_busy);
             if began.elapsed() >= limit {
-                self.bound_slots(&look, facts)?;
-                return self.report(&look);
+                self.watch_stall(
+                    facts.position,
+                    &facts.disk_waiters,
+                    "PostgreSQL cannot commit, because its disk does not answer",
+                );
+                return self.report(&look, facts);
             }
             thread::sleep(2 * MOMENT);
             self.cluster()?.refresh()?;
@@ -286,7 +316,8 @@ impl Instance<'_> {
                 .replay_waits
                 .overdue(&sight, &facts.waiting_commits, now_ms()),
         );
-        sight.lost = &lost;
+        let unwanted = &lost | &self.server.settings.asynchronous;
+        sight.lost = &unwanted;
         let step = synchronous::next(&sight);
         let required = required.iter().flatten();
         let streams = |node| senders.get(node).is_some_and(|sender| sender.is_streaming);
@@ -324,15 +355,28 @@ impl Instance<'_> {
     }
 
     /// Records how far the copies are when the primary is stopped, so that none passes for complete after a restore from a backup.
-    /// `last`: what the server has said before it ended.
-    pub(super) fn mark_end(&mut self, last: &Facts) -> Result<(), String> {
+    /// `last`: what the server has said before it ended, if it was asked. The next primary also learns how far the archive is.
+    pub(super) fn mark_end(&mut self, last: Option<&Facts>) -> Result<(), String> {
+        if last.is_none() && self.directory().notes().archive.is_none() {
+            return Ok(());
+        }
         let me = self.me()?;
         let Some(record) = self.record()?.filter(|record| record.primary == me) else {
             return Ok(());
         };
-        let (senders, standbys) = (senders(last, &record.standbys), record.standbys.clone());
-        let checkpoint = self.directory().control()?.checkpoint().1;
-        self.write_own(&advanced(&record, standbys, &senders, checkpoint))
+        let senders = last
+            .map(|it| senders(it, &record.standbys))
+            .unwrap_or_default();
+        let control = self.directory().control()?;
+        self.write_own(&Record {
+            archived: self.archived_at_end(&control).unwrap_or(0),
+            ..advanced(
+                &record,
+                record.standbys.clone(),
+                &senders,
+                control.checkpoint().1,
+            )
+        })
     }
 
     fn write_own(&mut self, record: &Record) -> Result<(), String> {
@@ -361,42 +405,73 @@ impl Instance<'_> {
             .sql(&[&end, "select pg_current_xact_id()"], in_seconds(5));
     }
 
-    /// Keeps an absent standby from filling the disk, unless the configuration has a limit of its own.
-    fn bound_slots(&mut self, look: &Look, facts: &Facts) -> Result<(), String> {
-        if facts.has_lost_slots {
-            let drop = format!(
-                "select pg_drop_replication_slot(slot_name) from pg_replication_slots \
-                 where wal_status = 'lost' and not active and slot_name ~ '^{SLOT}'"
-            );
-            self.server.sql(&[&drop], in_seconds(5))?;
-        }
-        let is_due = self
-            .state
-            .bounded_ms
-            .is_none_or(|ms| now_ms() >= ms + BOUND_AGAIN_MS);
-        let Some(control) = look.control.as_ref().filter(|_| is_due) else {
-            return Ok(());
+    /// Without a connection to the server, releases the standbys that are stopped, or say themselves that they do not follow.
+    fn release_unseen(&mut self, record: &Record, stopped: &Nodes) -> Result<(), String> {
+        let waits_alone = self.server.settings.waits_alone;
+        let nodes = &Nodes::from_iter(self.cluster()?.nodes()) | &record.standbys;
+        let value = self.directory().overriding("synchronous_standby_names");
+        let required = synchronous::required(&value, &nodes, waits_alone);
+        let reports = self.cluster()?.reports();
+        let may_confirm = |node: &String| {
+            let state = reports.get(node).map(|report| report.state);
+            matches!(
+                state,
+                Some(State::Synchronous | State::CatchingUp | State::Waiting)
+            ) && !stopped.contains(node)
         };
-        let users = "select setting from pg_file_settings where name = 'max_slot_wal_keep_size' \
-                     and sourcefile !~ 'postgresql.auto.conf$' order by seqno desc limit 1";
-        let users = self.server.sql(&[users], in_seconds(5))?;
-        let used = self.directory().segments(control).len() as u64 * control.segment_bytes();
-        let free = directory::room(&self.server.settings.data.join("pg_wal")).unwrap_or(0);
-        let bytes = ((used + free) / 4).clamp(1 << 20, MOST_SLOT_BYTES);
-        let own = format!("{}MB", 1_u64 << (bytes.ilog2() - 20));
-        let own = ["", "-1"].contains(&users.trim()).then_some(own.as_str());
-        self.server.set(&[("max_slot_wal_keep_size", own)])?;
-        self.state.bounded_ms = Some(now_ms());
+        let step = synchronous::next(&Sight {
+            recorded: &record.standbys,
+            required: required.as_ref(),
+            senders: &BTreeMap::new(),
+            position: 0,
+            lost: &nodes
+                .iter()
+                .filter(|node| !may_confirm(node))
+                .cloned()
+                .collect(),
+            waits_alone,
+            barrier: None,
+        });
+        if let Some(Step::Release { recorded, required }) = step {
+            self.write_own(&record.with_standbys(recorded))?;
+            self.require(&required)?;
+        }
         Ok(())
     }
 
-    fn report(&mut self, look: &Look) -> Result<(), String> {
+    /// Notes whether these processes have stood still for the `hang_timeout`, while the log has stayed at this position.
+    fn watch_stall(&mut self, position: u64, pids: &[i32], effect: &'static str) {
+        let waiters = Vec::from_iter(pids.iter().filter_map(|pid| Activity::of(*pid)));
+        let stuck = Duration::from_millis(self.state.stall.judge(position, &waiters, now_ms()));
+        let limit = self.call.time(hang::TIMEOUT).ok().flatten();
+        let limit = limit.unwrap_or(Duration::from_secs(hang::USUAL_TIMEOUT_S));
+        self.stuck = (stuck >= limit).then_some(effect);
+    }
+
+    /// Sees to the slots and the archive, and reports.
+    fn report(&mut self, look: &Look, facts: &Facts) -> Result<(), String> {
         let (service, me) = (self.cluster()?.service(), self.me()?);
-        let standbys = self.record()?.unwrap_or_default().standbys;
+        let record = self.record()?.unwrap_or_default();
+        let segments = look.control.as_ref().map(|c| self.directory().segments(c));
+        let mut hints = Hints {
+            oldest: segments.into_iter().flatten().map(|s| s.position).min(),
+            log_place: self.directory().log_place(),
+            ..Hints::default()
+        };
+        self.bound_slots(look, facts)?;
+        hints.archived = self.lead_archive(&record, look)?;
+        self.lead_logical_slots(&record, facts, &mut hints)?;
+        self.tell_pending(look, &mut hints)?;
+        let (standbys, asynchronous) = (record.standbys, self.server.settings.asynchronous.clone());
+        let has_others = self
+            .cluster()?
+            .nodes()
+            .iter()
+            .any(|node| *node != me && !asynchronous.contains(node));
         let is_overdue = |node: &String| {
             self.state.waits.is_long(node, now_ms()) || self.state.replay_waits.is_behind(node)
         };
-        let may_have_standbys = self.call.meta("clone_max") != Some("1");
+        let may_have_standbys = self.call.meta("clone_max") != Some("1") && has_others;
         let effect = match self.server.settings.waits_alone {
             true if standbys.iter().all(is_overdue) => Some("COMMITS WAIT until one is back"),
             false if standbys.is_empty() && may_have_standbys => Some(
@@ -419,11 +494,13 @@ impl Instance<'_> {
                 "correct that; the agent then goes on by itself",
             ));
         }
-        let segments = look.control.as_ref().map(|c| self.directory().segments(c));
-        let hints = Hints {
-            oldest: segments.into_iter().flatten().map(|s| s.position).min(),
-            ..Hints::default()
-        };
+        if let Some(effect) = self.stuck {
+            let what = format!("The primary of {service} on {me} is stuck: {effect}");
+            report.problem = Some(Advice::new(
+                what,
+                format!("look at that disk, or run: systole service move {service}"),
+            ));
+        }
         self.publish(SCORE, report, &hints)
     }
 
@@ -434,16 +511,57 @@ impl Instance<'_> {
         differs.then(|| self.server.unreadable_setting())?
     }
 
-    /// A server that refuses the agent may serve its clients well, or be recovering from the crash of one of its processes.
-    fn report_refusal(&mut self, refusal: &str) -> Result<(), String> {
+    /// Sees to a primary that refuses the agent. It may serve its clients well, or be recovering from a crash.
+    fn lead_refused(
+        &mut self,
+        record: Option<Record>,
+        look: &Look,
+        refusal: &str,
+        stopped: &Nodes,
+    ) -> Result<(), String> {
         let (service, me) = (self.cluster()?.service(), self.me()?);
-        let is_rightful = self.record()?.is_some_and(|record| record.primary == me);
-        let report = Report::of(State::Primary).with_problem(Advice::new(
-            format!("The primary of {service} on {me} refuses its agent, which therefore cannot see to the standbys: {refusal}"),
-            "let the server's own user log in to the database postgres through the socket, as a superuser",
-        ));
-        let score = if is_rightful { SCORE } else { NEVER };
-        self.publish(score, report, &Hints::default())
+        let own = record.filter(|record| record.primary == me);
+        if let Some(record) = &own {
+            self.release_unseen(record, stopped)?;
+        }
+        let recovery = Vec::from_iter(self.server.startup_process());
+        self.watch_stall(
+            0,
+            &recovery,
+            "PostgreSQL makes no progress with its recovery from a crash",
+        );
+        let is_recovering = !recovery.is_empty()
+            || look
+                .control
+                .as_ref()
+                .is_some_and(Control::is_in_crash_recovery);
+        let problem = match is_recovering {
+            true => Advice::new(
+                format!(
+                    "The primary of {service} on {me} is recovering from a crash, and takes no connections yet"
+                ),
+                "wait; it has as long as it makes progress",
+            ),
+            false => Advice::new(
+                format!(
+                    "The primary of {service} on {me} refuses its agent, which therefore cannot add standbys or see a slow one: {refusal}"
+                ),
+                "keep a connection free, and let the server's own user log in to the database postgres through the socket, as a superuser",
+            ),
+        };
+        // What the standbys were told last still holds.
+        let hints = self
+            .cluster()?
+            .reports()
+            .get(&me)
+            .map(Hints::of)
+            .filter(|it| it.oldest.is_some());
+        let report = Report::of(State::Primary).with_problem(problem);
+        self.publish(
+            if own.is_some() { SCORE } else { NEVER },
+            report,
+            &hints.unwrap_or_default(),
+        )
     }
 }
 

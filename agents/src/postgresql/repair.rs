@@ -15,7 +15,10 @@ use crate::{
 };
 use crmd_core::copies::{self, Report};
 use process::remains::Process;
-use rustix::process::{Pid, Signal, kill_process_group, test_kill_process_group};
+use rustix::{
+    fs::{Access, access},
+    process::{Pid, Signal, kill_process_group, test_kill_process_group},
+};
 use serde::{Deserialize, Serialize};
 use std::{
     fs,
@@ -47,13 +50,20 @@ struct News {
     outcome: Option<Result<(), String>>,
 }
 
-/// Starts the worker. `source`: how to connect to the primary, and this node's slot there.
+/// The primary, as far as a repair needs it. The fields are those of [`Repair`].
+pub(super) struct Source {
+    pub(super) connection: String,
+    pub(super) slot: String,
+    pub(super) system: u64,
+    pub(super) log_place: Option<PathBuf>,
+}
+
+/// Starts the worker.
 pub(super) fn begin(
     call: &Call,
     state: &mut Locked,
     remedy: Remedy,
-    (connection, slot): (String, String),
-    system: u64,
+    source: Source,
 ) -> Result<Report, String> {
     state::write(&state::file(call, ACTION), &News::default())?;
     let mut worker = Command::new("/proc/self/exe");
@@ -67,9 +77,10 @@ pub(super) fn begin(
     let worker = i32::try_from(child.id()).ok().and_then(Process::with_id);
     state.repair = Some(Repair {
         remedy,
-        connection,
-        slot,
-        system,
+        connection: source.connection,
+        slot: source.slot,
+        system: source.system,
+        log_place: source.log_place,
         worker: worker.ok_or("the repair has ended at once")?,
     });
     (state.phase, state.stalled) = (Phase::Idle, None);
@@ -262,7 +273,7 @@ impl Worker {
     }
 
     fn fetch(&mut self, new: &Path) -> Result<(), String> {
-        let Settings { data, owner, .. } = &self.server.settings;
+        let owner = &self.server.settings.owner;
         let mut backup = self.server.client("pg_basebackup")?;
         backup.args([
             "--checkpoint=fast",
@@ -276,11 +287,8 @@ impl Worker {
             .arg(new)
             .stdout(Stdio::null())
             .stderr(Stdio::piped());
-        if let Ok(log) = owner.run(|| fs::read_link(data.join("pg_wal"))) {
-            // The log stays on its own disk, and the old copy keeps its own.
-            backup
-                .arg("--waldir")
-                .arg(data.join(log).with_file_name(format!("pg_wal-{}", stamp())));
+        if let Some(folder) = self.folder_for_log() {
+            backup.arg("--waldir").arg(folder);
         }
         let mut child = owner.spawn(&mut backup)?;
         let lines = child.stderr.take().map(|pipe| BufReader::new(pipe).lines());
@@ -306,6 +314,31 @@ impl Worker {
             true => copy.end_restore().and_then(|()| copy.make_standby()),
             false => Err("the server at the primary's address has another database".to_owned()),
         }
+    }
+
+    /// Returns an empty folder for the log of a new copy, on the disk where the old copy has its log, or else where the primary does.
+    ///
+    /// The server's user says where that is, so root creates nothing there. The old copy keeps its own log.
+    fn folder_for_log(&self) -> Option<PathBuf> {
+        let own = Directory::of(&self.server.settings).log_place();
+        let place = own.as_ref().or(self.repair.log_place.as_ref())?;
+        let name = format!("pg_wal-{}", stamp());
+        let found = self.server.settings.owner.run(|| {
+            let is_empty =
+                |folder: &PathBuf| fs::read_dir(folder).is_ok_and(|mut it| it.next().is_none());
+            let is_made =
+                |folder: &PathBuf| fs::DirBuilder::new().mode(0o700).create(folder).is_ok();
+            let mut folders = [
+                place.clone(),
+                place.with_file_name(&name),
+                place.join(&name),
+            ]
+            .into_iter();
+            Ok(folders.find(|folder| {
+                is_made(folder) || is_empty(folder) && access(folder, Access::WRITE_OK).is_ok()
+            }))
+        });
+        found.ok().flatten()
     }
 
     fn tell(&mut self, percent: u8) -> Result<(), String> {

@@ -1,8 +1,14 @@
 //! The agent's decisions. Nothing here reads a file, a clock or a server.
 
 pub(super) mod advice;
+pub(super) mod archive;
 pub(super) mod connection;
 pub(super) mod copy;
+pub(super) mod overrides;
+pub(super) mod readers;
 pub(super) mod record;
 pub(super) mod replay;
+pub(super) mod resumption;
+pub(super) mod slots;
+pub(super) mod stall;
 pub(super) mod synchronous;

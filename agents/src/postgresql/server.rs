@@ -1,9 +1,16 @@
 //! Starts, stops and asks the server on this node.
 
 use super::{
-    directory::Directory,
-    rules::{connection, replay::Wait, synchronous::Sender},
-    settings::Settings,
+    directory::{self, Directory},
+    rules::{
+        archive::{self, Archiver},
+        connection,
+        overrides::Values,
+        replay::Wait,
+        slots::LogicalSlot,
+        synchronous::Sender,
+    },
+    settings::{self, Settings},
 };
 use crate::{
     call::{Call, Failure},
@@ -34,6 +41,9 @@ const SOCKETS: &str = "/run/postgresql";
 /// How long a server that has written its last checkpoint may wait for standbys to confirm it.
 const LAST_CONFIRMATION: Duration = Duration::from_secs(3);
 
+/// How long the consumers of logical slots have to confirm the last changes. A shutdown would wait for them without end.
+const LAST_CONSUMPTION: Duration = Duration::from_secs(1);
+
 const FACTS: &str = "select json_build_object(
     'is_standby', pg_is_in_recovery(),
     'position', case when pg_is_in_recovery() then pg_last_wal_replay_lsn() else pg_current_wal_flush_lsn() end - '0/0',
@@ -57,7 +67,22 @@ const FACTS: &str = "select json_build_object(
     'required', current_setting('synchronous_standby_names'),
     'is_checkpointer_asleep', exists (select from pg_stat_activity
         where backend_type = 'checkpointer' and wait_event in ('CheckpointerMain', 'CheckpointWriteDelay')),
-    'has_lost_slots', exists (select from pg_replication_slots where wal_status = 'lost' and not active and slot_name ~ '^systole_'),
+    'has_lost_slots', exists (select from pg_replication_slots
+        where wal_status = 'lost' and not active and slot_name ~ '^systole_|^archive_systole$'),
+    'version', current_setting('server_version_num')::int / 10000,
+    'timeline_goal', current_setting('recovery_target_timeline'),
+    'disk_waiters', array(select pid from pg_stat_activity where backend_type in ('client backend', 'walwriter')
+        and (wait_event_type = 'IO' or wait_event_type = 'LWLock' and wait_event in ('WALWrite', 'WALInsert'))),
+    'pending', array(select name from pg_settings where case source
+        when 'command line' then name ^@ 'max_' else pending_restart and not name ^@ 'recovery_target' end order by name),
+    'archiver', (select json_build_object('is_everywhere', current_setting('archive_mode') = 'always',
+            'successes', archived_count, 'failures', failed_count,
+            'refused', case when last_failed_time > coalesce(last_archived_time, '-infinity') then last_failed_wal end)
+        from pg_stat_archiver where current_setting('archive_mode') <> 'off'),
+    'archive_slot', (select coalesce(restart_lsn - '0/0', 0) from pg_replication_slots where slot_name = 'archive_systole'),
+    'logical_slots', array(select json_build_object('name', slot_name,
+            'is_for_failover', to_jsonb(slot) @> '{\"failover\": true}', 'is_copy', to_jsonb(slot) @> '{\"synced\": true}')
+        from pg_replication_slots slot where slot_type = 'logical' and not temporary and wal_status <> 'lost' order by slot_name),
     'senders', (select coalesce(json_object_agg(slot_name || ' ' || application_name, json_build_object(
             'is_streaming', state = 'streaming', 'is_synchronous', sync_state = 'sync',
             'flushed', coalesce(flush_lsn - '0/0', 0), 'replayed', coalesce(replay_lsn - '0/0', 0))), '{}')
@@ -89,6 +114,19 @@ pub(crate) struct Facts {
     /// Commits begin to wait for standbys only once the checkpointer has reloaded the settings, which it does not do while it works.
     pub(super) is_checkpointer_asleep: bool,
     pub(super) has_lost_slots: bool,
+    /// The major version.
+    pub(super) version: u32,
+    /// The value of `recovery_target_timeline`.
+    pub(super) timeline_goal: String,
+    /// The processes of clients, and the writer of the log, that wait for the disk or for the log.
+    pub(super) disk_waiters: Vec<i32>,
+    /// The settings that take effect at the next start, and the limits that a standby has taken from its primary.
+    pub(super) pending: Vec<String>,
+    /// `None`: the log is not archived.
+    pub(super) archiver: Option<Archiver>,
+    /// The position from which [`archive::SLOT`] keeps the log, if there is that slot.
+    pub(super) archive_slot: Option<u64>,
+    pub(super) logical_slots: Vec<LogicalSlot>,
     /// By the names of slot and application, with a space between them.
     pub(super) senders: BTreeMap<String, Sender>,
 }
@@ -128,7 +166,9 @@ impl Server {
         let line = |number: usize| text.lines().nth(number).unwrap_or_default().trim();
         let pid = line(0).parse().ok()?;
         let host = [line(4), line(5)].into_iter().find(|host| !host.is_empty());
-        is_of(pid, &self.settings.data, self.settings.only_user()).then(|| Postmaster {
+        let runs =
+            is_of(pid, &self.settings.data, self.settings.only_user()) && !programs::is_doomed(pid);
+        runs.then(|| Postmaster {
             pid,
             port: line(3).parse().unwrap_or(0),
             host: host.unwrap_or_default().replace('*', "localhost"),
@@ -193,16 +233,85 @@ impl Server {
         );
         command.envs(options.password.iter().map(|it| ("PGPASSWORD", it)));
         if let Some(text) = options.service_file() {
-            let file = self.settings.owner.run(|| {
-                let mut file = fs::File::from(memfd_create("service", MemfdFlags::CLOEXEC)?);
-                file.write_all(text.as_bytes()).map(|()| file)
-            });
             command
-                .stdin(file.map_err(|error| format!("cannot pass secrets to {program}: {error}"))?)
+                .stdin(self.private_input(program, text.as_bytes())?)
                 .env("PGSERVICEFILE", "/proc/self/fd/0")
                 .env("PGSERVICE", connection::SERVICE);
         }
         Ok(command)
+    }
+
+    /// A file in memory, which a program that has it as its input can open as `/proc/self/fd/0`.
+    fn private_input(&self, program: &str, bytes: &[u8]) -> Result<fs::File, String> {
+        let file = self.settings.owner.run(|| {
+            let mut file = fs::File::from(memfd_create("input", MemfdFlags::CLOEXEC)?);
+            file.write_all(bytes).map(|()| file)
+        });
+        file.map_err(|error| format!("cannot pass secrets to {program}: {error}"))
+    }
+
+    /// Fails with PostgreSQL's own words if it does not accept these settings.
+    pub(super) fn check_settings(&self, values: &Values) -> Result<(), String> {
+        if values.is_empty() {
+            return Ok(());
+        }
+        let mut postgres = self.command("postgres");
+        postgres.args(["-C", "port", "-D", "/", "--config-file=/proc/self/fd/0"]);
+        postgres.stdin(self.private_input("postgres", &directory::settings_file(values))?);
+        match self.settings.owner.output(&mut postgres, in_seconds(10)) {
+            Err(Mishap::Failed(text)) => Err(format!(
+                "PostgreSQL refuses the settings: {}",
+                without_log_prefixes(&text)
+            )),
+            Ok(_) | Err(Mishap::Late) => Ok(()),
+        }
+    }
+
+    /// Whether the server's `restore_command` finds a file. Without that command, it is not known.
+    pub(super) fn is_in_archive(&self, file: &str) -> Option<bool> {
+        let Settings { data, owner, .. } = &self.settings;
+        let template = self
+            .configured("restore_command")
+            .filter(|it| !it.is_empty())?;
+        let path = "pg_wal/systole.fetched";
+        let mut shell = owner.command(Path::new("/bin/sh"));
+        shell
+            .args(["-c", &archive::command(&template, file, path)])
+            .current_dir(data);
+        let has_succeeded = owner.output(&mut shell, in_seconds(5)).is_ok();
+        Some(owner.run(|| fs::remove_file(data.join(path))).is_ok() && has_succeeded)
+    }
+
+    /// Whether the log of a server that does not run has whole records from one position to another.
+    pub(super) fn has_log(&self, timeline: u32, (from, to): (u64, u64), until: Instant) -> bool {
+        let [from, to] = [from, to].map(|at| format!("{:X}/{:X}", at >> 32, at & 0xFFFF_FFFF));
+        let mut dump = self.command("pg_waldump");
+        dump.args([
+            "--quiet",
+            "-t",
+            &timeline.to_string(),
+            "-s",
+            &from,
+            "-e",
+            &to,
+            "-p",
+        ]);
+        dump.arg(self.settings.data.join("pg_wal"));
+        self.settings.owner.output(&mut dump, until).is_ok()
+    }
+
+    /// The process that replays the log.
+    pub(super) fn startup_process(&self) -> Option<i32> {
+        let mut children = process::below(self.postmaster()?.pid)
+            .into_iter()
+            .map(|(pid, _)| pid);
+        children.find(|pid| {
+            let title = fs::read_to_string(format!("/proc/{pid}/cmdline")).unwrap_or_default();
+            title
+                .split([' ', '\0'])
+                .take(3)
+                .any(|word| word == "startup")
+        })
     }
 
     /// Ends the sessions of a standby's clients. A replay that is waiting for one does not read a changed setting.
@@ -260,11 +369,13 @@ impl Server {
         } = &self.settings;
         // After a crash, the id in the file may be that of another process by now.
         kill_all(data, self.settings.only_user(), in_seconds(10))?;
+        self.check_no_doomed_process()?;
         let _ = owner.run(|| fs::remove_file(data.join("postmaster.pid")));
         if fs::create_dir(SOCKETS).is_ok() {
             lchown(SOCKETS, Some(owner.uid), Some(owner.gid))
                 .map_err(|error| format!("cannot hand over {SOCKETS}: {error}"))?;
         }
+        self.create_statistics_folder();
         let cannot = |error: io::Error| format!("cannot write {}: {error}", log.display());
         let mut output = self.open_log().map_err(cannot)?;
         let begins_at = output.seek(io::SeekFrom::End(0)).map_err(cannot)?;
@@ -278,6 +389,36 @@ impl Server {
                 self.complaint(begins_at),
                 log.display()
             )),
+        }
+    }
+
+    /// Fails while a killed process of an earlier server may still finish a write.
+    pub(super) fn check_no_doomed_process(&self) -> Result<(), String> {
+        let data = &self.settings.data;
+        match processes(data, self.settings.only_user())
+            .into_iter()
+            .find(|pid| programs::is_doomed(*pid))
+        {
+            Some(pid) => Err(format!(
+                "process {pid} of the former server still waits for the disk of {}",
+                data.display()
+            )),
+            None => Ok(()),
+        }
+    }
+
+    /// Up to version 14, Debian has that folder below `/run`, and only its own `pg_ctlcluster` creates it.
+    fn create_statistics_folder(&self) {
+        let is_old = settings::version(&self.settings.data).is_some_and(|version| version < 15);
+        if let Some(folder) = is_old
+            .then(|| self.configured("stats_temp_directory"))
+            .flatten()
+        {
+            // If this fails, the server says so.
+            let _ = self
+                .settings
+                .owner
+                .run(|| fs::create_dir_all(self.settings.data.join(folder)));
         }
     }
 
@@ -322,11 +463,36 @@ impl Server {
         programs::in_one_line(line.unwrap_or("it has ended without a word"))
     }
 
+    /// The processes that send changes to the consumers of logical slots.
+    fn consumers(&self) -> Vec<Process> {
+        if Directory::of(&self.settings)
+            .notes()
+            .logical_slots
+            .is_empty()
+        {
+            return Vec::new();
+        }
+        let active =
+            "select active_pid from pg_replication_slots where slot_type = 'logical' and active";
+        let pids = self.sql(&[active], in_seconds(1)).unwrap_or_default();
+        let pids = pids.lines().filter_map(|pid| pid.parse().ok());
+        let own = pids.filter(|pid| is_of(*pid, &self.settings.data, self.settings.only_user()));
+        own.filter_map(Process::with_id).collect()
+    }
+
     /// Shuts the server down. From `until` on, it no longer gets the time to write a checkpoint, which loses no commit.
     pub(super) fn stop(&self, until: Instant) -> Result<(), String> {
         if let Some(Postmaster { pid, .. }) = self.postmaster() {
+            let consumers = self.consumers();
             signal(pid, Signal::INT);
             let has_ended = || Process::with_id(pid).is_none();
+            let is_consuming = || consumers.iter().any(|it| it.is_alive());
+            if !programs::wait(until.min(Instant::now() + LAST_CONSUMPTION), || {
+                !is_consuming()
+            }) {
+                let left = consumers.iter().filter(|it| it.is_alive());
+                left.for_each(|it| signal(it.id(), Signal::TERM));
+            }
             let mut has_checkpoint = false;
             while !programs::wait(until.min(Instant::now() + LAST_CONFIRMATION), has_ended)
                 && !has_checkpoint
@@ -344,12 +510,36 @@ impl Server {
     }
 }
 
+/// Leaves out the time and the level with which PostgreSQL begins each line, and its last line, which only says that there are errors.
+fn without_log_prefixes(text: &str) -> String {
+    let first = text.split_once("LOG: ").map_or(text, |(_, rest)| rest);
+    let words = first
+        .split(' ')
+        .take_while(|word| !word.starts_with("20") || word.len() != 10);
+    let message = Vec::from_iter(words).join(" ");
+    message
+        .split(" in file \"/proc/")
+        .next()
+        .unwrap_or_default()
+        .to_owned()
+}
+
+fn processes(data: &Path, owner: Option<&Owner>) -> Vec<i32> {
+    let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
+    let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+    pids.filter(|pid| is_of(*pid, data, owner)).collect()
+}
+
 /// Ends every process of the server of a data directory at once. With an `owner`, it spares those of other users.
+///
+/// A killed process that waits for a hung disk counts as ended, because it can answer no client any more (safety.md, 38).
 pub(super) fn kill_all(data: &Path, owner: Option<&Owner>, until: Instant) -> Result<(), String> {
-    let all = || -> Vec<i32> {
-        let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
-        let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
-        pids.filter(|pid| is_of(*pid, data, owner)).collect()
+    let all = || {
+        Vec::from_iter(
+            processes(data, owner)
+                .into_iter()
+                .filter(|pid| !programs::is_doomed(*pid)),
+        )
     };
     for (kind, until) in [(Signal::QUIT, in_seconds(2)), (Signal::KILL, until)] {
         let have_ended = || {
@@ -358,6 +548,8 @@ pub(super) fn kill_all(data: &Path, owner: Option<&Owner>, until: Instant) -> Re
             left.is_empty()
         };
         if programs::wait(until, have_ended) {
+            // Most waits for a disk end in a moment.
+            programs::wait(in_seconds(1), || processes(data, owner).is_empty());
             return Ok(());
         }
     }

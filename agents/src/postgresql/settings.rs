@@ -1,6 +1,10 @@
 //! The agent's parameters. Those that Debian's `pgsql` has too are named as there.
 
-use super::rules::connection::Options;
+use super::rules::{
+    connection::Options,
+    overrides::{self, Values},
+    record::Nodes,
+};
 use crate::{
     call::{Call, Failure},
     programs::Owner,
@@ -38,6 +42,10 @@ pub(super) struct Settings {
     pub(super) connection_options: Result<Options, String>,
     /// Commits wait even if no standby is left.
     pub(super) waits_alone: bool,
+    /// The nodes whose standbys no commit waits for.
+    pub(super) asynchronous: Nodes,
+    /// PostgreSQL's settings for every copy. A mistake in them is no reason to stop a server.
+    pub(super) overrides: Result<Values, String>,
 }
 
 impl Settings {
@@ -67,8 +75,15 @@ impl Settings {
         })?;
         let owner = Owner::named(owner_name(call)).map_err(missing)?;
         // A validation gets the reference to a secret in place of its value.
-        let options = call.parameter("primary_conninfo_opt");
-        let options = options.filter(|text| !text.starts_with(cib::secrets::PREFIX));
+        let plain = |name| {
+            call.parameter(name)
+                .filter(|text| !text.starts_with(cib::secrets::PREFIX))
+        };
+        let (options, overrides) = (plain("primary_conninfo_opt"), plain(super::SETTINGS));
+        let asynchronous = call
+            .parameter(super::ASYNCHRONOUS)
+            .unwrap_or_default()
+            .split([' ', ',']);
         Ok(Self {
             may_be_redirected: may_be_redirected(call, &data, &owner),
             config: given("config"),
@@ -79,6 +94,11 @@ impl Settings {
                 .unwrap_or(owner_name(call))
                 .to_owned(),
             connection_options: Options::read(options.unwrap_or_default()),
+            overrides: overrides::read(overrides.unwrap_or_default()),
+            asynchronous: asynchronous
+                .filter(|node| !node.is_empty())
+                .map(str::to_owned)
+                .collect(),
             owner,
             waits_alone,
             data,
@@ -164,7 +184,8 @@ pub(super) fn beside(directory: &Path, ending: &str) -> PathBuf {
     path.into()
 }
 
-pub(super) fn validate(call: &Call) -> Result<(), Failure> {
+/// Returns the settings if they are valid.
+pub(super) fn validate(call: &Call) -> Result<Settings, Failure> {
     let settings = Settings::of(call)?;
     let wrong = |text| Failure::new(OcfCode::ErrConfigured, text);
     settings.connection_options.clone().map_err(wrong)?;
@@ -185,11 +206,11 @@ pub(super) fn validate(call: &Call) -> Result<(), Failure> {
         );
         return Err(Failure::new(OcfCode::ErrArgs, text));
     }
-    Ok(())
+    Ok(settings)
 }
 
 /// The file is read with the rights of whoever can replace it.
-fn version(data: &Path) -> Option<u32> {
+pub(super) fn version(data: &Path) -> Option<u32> {
     let uid = fs::metadata(data).ok()?.uid();
     let user = User::from_uid(uid.into()).ok()??;
     let bytes = Owner::named(&user.name)

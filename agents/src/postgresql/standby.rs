@@ -1,6 +1,7 @@
 //! Runs the copy on this node as a standby of the record's primary, and has it repaired if it cannot follow.
 
 use super::{
+    control::Control,
     directory::TARGETS,
     instance::{Instance, Look, NEVER},
     repair,
@@ -12,6 +13,7 @@ use super::{
         replay::Cause,
         synchronous,
     },
+    slots::AWAITED_SLOTS,
     state::{Phase, now_ms},
 };
 use crate::programs::{MOMENT, in_seconds};
@@ -47,7 +49,7 @@ struct Primary {
     addresses: Vec<String>,
     /// The connection string, without any secret.
     connection: String,
-    oldest: u64,
+    hints: Hints,
 }
 
 impl Look {
@@ -76,13 +78,16 @@ impl Instance<'_> {
                 return self.publish(NEVER, report, &Hints::default());
             }
             let (record, mut look) = (self.record()?, self.look()?);
+            if let Some(record) = &record {
+                self.judge_resumption(record, &mut look)?;
+            }
             let standing = record
                 .as_ref()
                 .map(|r| copy::standing(&me, r, look.copy.as_ref()));
             let primary = self.primary(record.as_ref())?;
             if let (Some(record), Some(Standing::Related), true) = (&record, standing, may_act) {
                 self.directory().remember(record)?;
-                if self.run(record, primary.as_ref(), &look)? {
+                if !look.resumes && self.run(record, primary.as_ref(), &look)? {
                     look = self.look()?;
                 }
             }
@@ -103,11 +108,37 @@ impl Instance<'_> {
                     Some(_) => NEVER.to_owned(),
                     None => self.score(&me, record, &look),
                 };
-                return self.publish(&score, report, &Hints::default());
+                let mut hints = Hints::default();
+                if let (Ok(facts), true) = (&look.facts, may_act && look.streams_from(&primary)) {
+                    let followed = self.follow_archive(record, &look, primary.hints.archived);
+                    let followed = followed.and_then(|()| {
+                        self.follow_logical_slots(facts, &primary.hints.slots, &mut hints)
+                    });
+                    followed.unwrap_or_else(|text| eprintln!("{text}"));
+                    self.tell_of_log_place(&primary)?;
+                }
+                self.tell_pending(&look, &mut hints)?;
+                return self.publish(&score, report, &hints);
             }
             thread::sleep(3 * MOMENT);
             self.cluster()?.refresh()?;
         }
+    }
+
+    fn tell_of_log_place(&mut self, primary: &Primary) -> Result<(), String> {
+        if let Some(place) = primary
+            .hints
+            .log_place
+            .as_ref()
+            .filter(|_| self.directory().log_place().is_none())
+        {
+            let (service, me) = (self.cluster()?.service(), self.me()?);
+            self.notes.push(Advice::new(
+                format!("{service} on {me} has its pg_wal on the disk of its data, but the primary has it in {}", place.display()),
+                "stop that copy, move its pg_wal, and put a link in its place",
+            ));
+        }
+        Ok(())
     }
 
     fn primary(&mut self, record: Option<&Record>) -> Result<Option<Primary>, String> {
@@ -142,7 +173,7 @@ impl Instance<'_> {
             node: record.primary.clone(),
             connection: format!("{server} {KEEPALIVES} {}", options.unwrap_or_default()),
             addresses,
-            oldest: Hints::of(&report).oldest.unwrap_or(0),
+            hints: Hints::of(&report),
         }))
     }
 
@@ -157,7 +188,17 @@ impl Instance<'_> {
         let mut postmaster = self.server.postmaster();
         // A copy that follows a primary has left its restore behind.
         let is_restore = primary.is_none() && self.directory().is_being_restored();
-        let needs_restart = !is_restore && look.replay.is_some_and(|it| it.needs_restart());
+        let timeline = primary.map(|_| record.timeline);
+        let pinned = look
+            .facts
+            .as_ref()
+            .ok()
+            .and_then(|it| it.timeline_goal.parse::<u32>().ok());
+        let is_left_behind = pinned
+            .zip(timeline)
+            .is_some_and(|(pinned, timeline)| pinned != timeline);
+        let needs_restart =
+            !is_restore && (is_left_behind || look.replay.is_some_and(|it| it.needs_restart()));
         // It may have been started without connections, to be promoted with lower limits.
         let is_closed = |status: &str| primary.is_some() && status == "standby";
         if postmaster
@@ -191,11 +232,9 @@ impl Instance<'_> {
                 "synchronous_standby_names",
                 Some(&synchronous::setting(&Nodes::new(), true)),
             ),
-            ("hot_standby", Some("on")),
-            ("wal_log_hints", Some("on")),
-            ("recovery_target_timeline", Some("latest")),
-            ("wal_retrieve_retry_interval", Some("1s")),
+            (AWAITED_SLOTS, None),
         ])?;
+        self.prepare_start()?;
         let is_restore = primary.is_none() && self.directory().prepare_restore()?;
         if !is_restore {
             self.directory().end_restore()?;
@@ -207,7 +246,7 @@ impl Instance<'_> {
         let options = if is_restore {
             Vec::new()
         } else {
-            without_target()
+            self.standby_options(timeline)?
         };
         if self.is_hurried {
             // The instance stays idle until the server is seen, so that one which does not start is tried again.
@@ -227,10 +266,31 @@ impl Instance<'_> {
     pub(super) fn restart_for_promotion(&mut self) -> Result<(), String> {
         self.stop_for_restart()?;
         self.directory().end_restore()?;
-        let mut options = without_target();
+        let mut options = self.standby_options(None)?;
         options.push("--recovery_min_apply_delay=0".to_owned());
         self.state.phase = Phase::Running;
         self.start_server(options, false)
+    }
+
+    /// The options with which a server ignores a recovery target in any of its files. `timeline` is that of its primary, if it has one.
+    ///
+    /// It would follow the newest timeline in the archive, even one that a trial restore has put there. If the archive has a timeline
+    /// that the service does not know, the server is therefore kept to its own, and restarted when that changes.
+    fn standby_options(&self, timeline: Option<u32>) -> Result<Vec<String>, String> {
+        let mut options = Vec::from(TARGETS.map(|name| format!("--{name}=")));
+        let own = self
+            .directory()
+            .copy()?
+            .map_or(0, |(copy, _)| copy.timeline);
+        let known = timeline.unwrap_or(own).max(own);
+        if self
+            .server
+            .is_in_archive(&format!("{:08X}.history", known + 1))
+            == Some(true)
+        {
+            options.push(format!("--recovery_target_timeline={known}"));
+        }
+        Ok(options)
     }
 
     fn stop_for_restart(&mut self) -> Result<(), String> {
@@ -269,7 +329,9 @@ impl Instance<'_> {
             synchronous::application_name(me),
         );
         let own = file.iter().map(|file| ("passfile", &**file));
-        let own = connection::written(own.chain([("application_name", &*name)]));
+        // The copying of logical slots needs a database, which the replication itself ignores.
+        let own =
+            connection::written(own.chain([("application_name", &*name), ("dbname", "postgres")]));
         Ok(format!("{} {} {own}", primary.connection, options.keys()))
     }
 
@@ -298,8 +360,10 @@ impl Instance<'_> {
         let state = &mut self.state;
         (state.has_crashed, state.is_on_trial) = (false, false);
         (state.stalled, state.setback) = (None, None);
-        let state = match look.is_complete(&self.me()?, record) {
+        let me = self.me()?;
+        let state = match look.is_complete(&me, record) {
             true => State::Synchronous,
+            false if self.server.settings.asynchronous.contains(&me) => State::Asynchronous,
             false => State::CatchingUp,
         };
         let lag = look.facts.as_ref().ok().and_then(|facts| facts.lag_bytes());
@@ -384,8 +448,13 @@ impl Instance<'_> {
         } else {
             remedy
         };
-        let source = (primary.connection.clone(), synchronous::slot(&me));
-        repair::begin(self.call, &mut self.state, remedy, source, record.system)
+        let source = repair::Source {
+            connection: primary.connection.clone(),
+            slot: synchronous::slot(&me),
+            system: record.system,
+            log_place: primary.hints.log_place.clone(),
+        };
+        repair::begin(self.call, &mut self.state, remedy, source)
     }
 
     /// The record must not name a copy that changes. It is written in any case, because the primary may be about to add this one.
@@ -433,7 +502,7 @@ impl Instance<'_> {
             timeline,
             history: copy::history(history.split_once('|').unwrap_or_default().1),
             position,
-            oldest: primary.oldest,
+            oldest: primary.hints.oldest.unwrap_or(0),
         })
     }
 
@@ -450,14 +519,17 @@ impl Instance<'_> {
 
     fn score(&self, me: &str, record: &Record, look: &Look) -> String {
         let status = self.server.postmaster().map(|it| it.status);
+        let status = status.or(look.resumes.then(|| "ready".to_owned()));
         let score = match (status.as_deref(), look.replay) {
             _ if !look.is_complete(me, record) => NEVER,
+            _ if self.server.settings.asynchronous.contains(me) && record.primary != me => NEVER,
             (Some("ready" | "standby"), _) if self.state.has_crashed => AFTER_CRASH,
             (Some("ready" | "standby"), _) if record.primary == me => LAST_PRIMARY,
             (Some("ready"), Some(replay)) => return replay.score().to_string(),
             (Some("ready"), None) => SILENT,
-            (Some(_), _) => RECOVERING,
-            (None, _) => NEVER,
+            // It refuses a promotion until it has recovered from its own crash.
+            (Some(_), _) if look.control.as_ref().is_some_and(Control::is_of_standby) => RECOVERING,
+            _ => NEVER,
         };
         score.to_owned()
     }
@@ -485,6 +557,11 @@ impl Instance<'_> {
         let own = Hints {
             is_candidate,
             remembered: remembered.map(|last| (last.serial, last.primary == me)),
+            reached: look
+                .copy
+                .as_ref()
+                .filter(|_| standing == Some(Standing::Related))
+                .map(|it| (it.timeline, it.position)),
             data: database.filter(|_| !is_candidate).map(|(copy, control)| {
                 let time = last_commit.unwrap_or(control.checkpoint_time());
                 (copy.timeline, copy.position, time.to_owned())
@@ -506,9 +583,4 @@ impl Instance<'_> {
         report.problem = advice::without_primary(&service, record, &present);
         self.publish(&score, report, &own)
     }
-}
-
-/// The options with which a server ignores a recovery target in any of its files.
-fn without_target() -> Vec<String> {
-    TARGETS.map(|name| format!("--{name}=")).into()
 }

@@ -3,16 +3,22 @@
 use super::rules::{
     copy::Remedy,
     replay::Watch,
+    stall::Stall,
     synchronous::{ReplayWaits, Waits},
 };
-use crate::call::Call;
+use crate::{
+    call::Call,
+    programs::{self, MOMENT},
+};
 use process::remains::Process;
 use rustix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::{
-    fs, io,
+    fs,
+    io::{self, Write as _},
     ops::{Deref, DerefMut},
     path::{Path, PathBuf},
+    thread,
 };
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,6 +51,16 @@ pub(super) struct State {
     /// The copy was rewound, and has not streamed since.
     pub(super) is_on_trial: bool,
     pub(super) setback: Option<Setback>,
+    /// Why the server has not started as a primary, and when. The start that follows fails for that reason, which bars the node. It
+    /// would otherwise succeed without starting a server, and the promotion would be tried without end.
+    pub(super) failed_start: Option<(String, u64)>,
+    /// The position of a stopped primary's control file, and one that its log was found to reach.
+    pub(super) log_reaches: Option<(u64, u64)>,
+    pub(super) stall: Stall,
+    /// When the standbys were last told how far the archive is.
+    pub(super) archived_ms: Option<u64>,
+    /// The first file of a former primary that could not be archived, and whether the archive may have it nevertheless.
+    pub(super) gap: Option<(String, bool)>,
 }
 
 /// A rewind or a new copy that is under way in the background.
@@ -56,6 +72,9 @@ pub(super) struct Repair {
     pub(super) slot: String,
     /// The system identifier that a new copy must have.
     pub(super) system: u64,
+    /// The folder in which the primary has its log, if that is not in its data directory.
+    #[serde(default)]
+    pub(super) log_place: Option<PathBuf>,
     /// The leader of the process group that does the work.
     pub(super) worker: Process,
 }
@@ -81,9 +100,22 @@ impl Locked {
     pub(super) fn take(call: &Call) -> Result<Self, String> {
         let lock = || -> io::Result<fs::File> {
             fs::create_dir_all(&call.scratch_dir)?;
-            let lock = fs::File::create(file(call, "lock"))?;
-            lock.lock()?;
-            Ok(lock)
+            loop {
+                let mut options = fs::OpenOptions::new();
+                let mut lock = options.append(true).create(true).open(file(call, "lock"))?;
+                match lock.try_lock() {
+                    Ok(()) => {
+                        lock.set_len(0)?;
+                        return write!(lock, "{}", std::process::id()).map(|()| lock);
+                    }
+                    // An operation that was killed while it wrote to a disk that hangs keeps its lock, but will do nothing more.
+                    Err(_) if holder(&file(call, "lock")).is_some_and(programs::is_doomed) => {
+                        fs::remove_file(file(call, "lock"))?
+                    }
+                    Err(fs::TryLockError::WouldBlock) => thread::sleep(MOMENT),
+                    Err(fs::TryLockError::Error(error)) => return Err(error),
+                }
+            }
         };
         let lock =
             lock().map_err(|e| format!("cannot lock {}: {e}", file(call, "lock").display()))?;
@@ -127,6 +159,10 @@ impl DerefMut for Locked {
     fn deref_mut(&mut self) -> &mut State {
         &mut self.state
     }
+}
+
+fn holder(lock: &Path) -> Option<i32> {
+    fs::read_to_string(lock).ok()?.parse().ok()
 }
 
 /// One of this resource's files.

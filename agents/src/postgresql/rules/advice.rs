@@ -3,7 +3,7 @@
 use super::{record::Record, replay::Cause};
 use crmd_core::copies::{Advice, Report};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, path::PathBuf};
 
 /// What the instances tell each other in their reports.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -21,6 +21,27 @@ pub(crate) struct Hints {
     /// While the cluster has no record: the serial of the last one that this copy has seen, and whether it was the primary then.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) remembered: Option<(u64, bool)>,
+    /// Of a related copy without a primary: its timeline, and a position that it has reached.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) reached: Option<(u32, u64)>,
+    /// Of a primary that archives: the position before which the archive has the whole log.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) archived: Option<u64>,
+    /// Of a primary: the folder to which its `pg_wal` is a link.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) log_place: Option<PathBuf>,
+    /// The logical slots that a primary wants copied, or that a standby has copied.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) slots: Vec<String>,
+    /// Of a primary: the logical slots that a failover would lose.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) slots_at_risk: Vec<String>,
+    /// The settings that take effect at the server's next start.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) pending: Vec<String>,
+    /// Of a standby: its limits have only been lowered, which it cannot do before the primary has.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) restarts_last: bool,
 }
 
 impl Hints {

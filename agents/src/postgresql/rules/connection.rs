@@ -99,7 +99,7 @@ pub(crate) fn written<'p>(pairs: impl IntoIterator<Item = (&'p str, &'p str)>) -
     Vec::from_iter(quoted).join(" ")
 }
 
-fn pair(rest: &mut Peekable<Chars>) -> Result<(String, String), &'static str> {
+pub(super) fn pair(rest: &mut Peekable<Chars>) -> Result<(String, String), &'static str> {
     let name = std::iter::from_fn(|| rest.next_if(|c| *c != '=' && !is_space(*c))).collect();
     skip_spaces(rest);
     rest.next_if_eq(&'=')
@@ -117,7 +117,7 @@ fn pair(rest: &mut Peekable<Chars>) -> Result<(String, String), &'static str> {
     }
 }
 
-fn skip_spaces(rest: &mut Peekable<Chars>) {
+pub(super) fn skip_spaces(rest: &mut Peekable<Chars>) {
     while rest.next_if(|c| is_space(*c)).is_some() {}
 }
 

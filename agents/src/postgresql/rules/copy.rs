@@ -20,6 +20,10 @@ pub(crate) struct Copy {
     pub(crate) remembered: Option<Record>,
     /// It was last run as a standby.
     pub(crate) is_standby: bool,
+    /// It was last run as a primary, and nothing asks for a recovery other than that from a crash.
+    pub(crate) is_primary: bool,
+    /// It has ended cleanly.
+    pub(crate) is_shut_down: bool,
     /// Nothing has ever been created in it, as in the database that a package sets up.
     pub(crate) is_pristine: bool,
     /// Its replay may end at a recovery target, before the log does.
@@ -94,9 +98,13 @@ pub(crate) fn claim(me: &str, record: &Record, copy: &Copy, present: &Nodes, por
     Record {
         primary: me.to_owned(),
         lineage: record.lineage + u64::from(is_number_taken),
-        timeline: copy.next_timeline,
+        timeline: match copy.is_primary {
+            true => copy.timeline,
+            false => copy.next_timeline,
+        },
         system: copy.system,
         port,
+        archived: 0,
         ..record.with_standbys(present.iter().filter(stays).cloned().collect())
     }
 }

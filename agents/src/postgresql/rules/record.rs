@@ -26,6 +26,8 @@ pub(crate) struct Record {
     pub(crate) system: u64,
     /// The primary's port.
     pub(crate) port: u16,
+    /// The position before which the archive had the whole log when the primary was stopped, or 0. A promotion clears it.
+    pub(crate) archived: u64,
 }
 
 impl Record {
@@ -107,7 +109,11 @@ impl fmt::Display for Record {
             self.position,
             self.system,
             self.port
-        )
+        )?;
+        match self.archived {
+            0 => Ok(()),
+            position => write!(f, " archived={position}"),
+        }
     }
 }
 
@@ -135,6 +141,7 @@ impl FromStr for Record {
             position: field(text, "position")?,
             system: field(text, "system")?,
             port: field(text, "port")?,
+            archived: field(text, "archived").unwrap_or(0),
         })
     }
 }
