@@ -2,12 +2,14 @@
 
 use crate::{
     configuration as config, instances,
+    order::copies::LASTING,
     parts::{self, IDLE_LOOKS, PAUSE},
     progress::Progress,
     report::Report,
 };
 use cib::Element;
 use client::{Failure, exit, source::Source, time};
+use crmd_core::copies::{self, State};
 use diagnosis::{drill::Placement, status, view::in_service};
 use scheduler::view::{Role, View};
 use serde_json::json;
@@ -27,7 +29,7 @@ pub(crate) const DOES_NOT_RUN: &str = "the change was made, but this DOES NOT RU
 #[derive(Default)]
 pub(crate) struct Forecast {
     /// The actions that the change adds to the plan.
-    actions: Vec<String>,
+    pub(crate) actions: Vec<String>,
     /// What is in service now and will not be afterwards.
     pub(crate) stops: BTreeSet<String>,
     /// The primitives that are started, restarted, moved or promoted.
@@ -151,12 +153,17 @@ impl Forecast {
         let progress = Progress::begin("Waiting for the cluster");
         let expected = self.end.as_ref().map(in_service).unwrap_or_default();
         let (began, mut idle_looks) = (Instant::now(), 0);
+        let mut hopeful = began;
         loop {
             let is_idle = config::is_idle(source, PAUSE)?;
             let document = source.document()?;
             let view = View::of(&document, time::now_s());
             let (missing, goal) = (&expected - &in_service(&view), goal(&view));
-            idle_looks = match is_idle && goal != Goal::Near {
+            if !self.waits_for_a_person(&document) {
+                hopeful = Instant::now();
+            }
+            let is_near = goal == Goal::Near && hopeful.elapsed() < LASTING;
+            idle_looks = match is_idle && !is_near {
                 true => idle_looks + 1,
                 false => 0,
             };
@@ -182,6 +189,13 @@ impl Forecast {
             doing.into_iter().for_each(|doing| progress.now(doing));
             thread::sleep(PAUSE);
         }
+    }
+
+    /// Whether a database that is started says why it cannot get a primary.
+    fn waits_for_a_person(&self, document: &Element) -> bool {
+        copies::all(document).any(|(_, id, report)| {
+            self.starts.contains(id) && report.state == State::Waiting && report.problem.is_some()
+        })
     }
 }
 

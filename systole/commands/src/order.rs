@@ -67,6 +67,17 @@ impl Manner {
         Duration::from_millis(self.timeout)
     }
 
+    /// Asks the person at the terminal, if there is one and `--yes` was not given.
+    ///
+    /// # Errors
+    /// The answer is no.
+    pub(crate) fn ask(&self, question: &str, report: &Report) -> Result<(), Failure> {
+        match self.yes {
+            true => Ok(()),
+            false => report.confirm(question),
+        }
+    }
+
     /// For a change that gives up data, it is not enough that nobody is there to object.
     ///
     /// # Errors
@@ -218,8 +229,8 @@ impl Order {
         }
         match question {
             _ if manner.dry_run => report.line("Nothing was changed (--dry-run)."),
-            Some(question) if !manner.yes => report.confirm(question)?,
-            _ => {}
+            Some(question) => manner.ask(question, report)?,
+            None => {}
         }
         Ok(!manner.dry_run)
     }
@@ -297,6 +308,22 @@ impl Order {
             .text
             .replace(forecast::DOES_NOT_RUN, "after the change, this DID NOT RUN");
         Err(Failure::new(failure.code, format!("{cause}\n{result}")))
+    }
+
+    /// Undoes the change because a later step has failed, unless the user wants to keep it. Adds the result to the failure.
+    pub(crate) fn take_back(
+        &self,
+        source: &mut Source,
+        manner: &Manner,
+        report: &mut Report,
+        failure: Failure,
+    ) -> Failure {
+        let may_undo = failure.code == exit::ERROR && !manner.no_undo;
+        let Some(after) = self.after.as_ref().filter(|_| may_undo) else {
+            return failure;
+        };
+        let result = self.undo(source, after, manner, report);
+        Failure::new(failure.code, format!("{}\n{result}", failure.text))
     }
 
     fn watch(

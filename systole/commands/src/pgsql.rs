@@ -1,7 +1,9 @@
-//! Warns before a command costs a service of Debian's agent `pgsql` a standby: that agent does not let a former primary start again.
+//! Warns of what a change of the primary costs PostgreSQL: logical slots, and with Debian's agent `pgsql` a standby, because that agent
+//! does not let a former primary start again.
 
 use crate::configuration::{self as config, ADDRESS_AGENT, SERVICE, parameter};
 use cib::Element;
+use ocf_agents::postgresql::Remarks;
 
 pub(crate) const AGENT: &str = "ocf:heartbeat:pgsql";
 
@@ -26,7 +28,15 @@ pub(crate) fn warnings(document: &Element, ends: impl Fn(&str, &str) -> bool) ->
              copy. To let the service look after itself: systole service convert {name}"
         ))
     });
-    losing.collect()
+    let without_slots = crmd_core::copies::all(document).filter_map(|(_, id, report)| {
+        let slots = Remarks::of(&report).slots_at_risk.join(", ");
+        let top = config::section(document, "resources").find(|top| top.find_id(id).is_some())?;
+        let name = top.id().filter(|top| !slots.is_empty() && ends(top, id))?;
+        Some(format!(
+            "If another node becomes the primary of {name}, THESE LOGICAL SLOTS ARE LOST, and their consumers miss changes: {slots}"
+        ))
+    });
+    losing.chain(without_slots).collect()
 }
 
 /// A problem for each service whose standbys would go on looking for their primary at an address that a change takes away.

@@ -8,6 +8,7 @@ mod check;
 mod control;
 mod convert;
 mod copies;
+mod in_place;
 mod list;
 mod outline;
 mod outlook;

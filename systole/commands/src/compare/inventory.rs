@@ -114,10 +114,14 @@ impl Inventory {
         let mut taker = Taker::new(&needs);
         let mut databases = Vec::new();
         for need in needs.iter().filter(|need| new.find_id(&need.id).is_some()) {
-            databases.extend(need.database(new, node));
+            let database = need.database(new, node);
             taker.resource(need);
             taker.not_running(need);
-            taker.keeps_data(need);
+            // Settings within a data directory that is about to be replaced do not count.
+            if database.as_ref().is_none_or(|it| it.is_source) || need.has_settings_outside_data() {
+                taker.keeps_data(need);
+            }
+            databases.extend(database);
             taker.redis_data(need, document, node);
             taker.validate(need, document, node);
         }
@@ -209,6 +213,11 @@ impl Need {
                 .look(|| postgresql::was_a_copy(data).then_some(()))
                 .is_some(),
         })
+    }
+
+    fn has_settings_outside_data(&self) -> bool {
+        let paths = self.paths.get("config").zip(self.paths.get("pgdata"));
+        paths.is_some_and(|(config, data)| !config.starts_with(data))
     }
 
     fn pgdba(&self) -> &str {

@@ -156,8 +156,11 @@ impl Add {
             .descendants()
             .find(|e| outline::agent(e) == postgresql::AGENT);
         let Some(id) = server.and_then(Element::id) else {
-            if self.wish.from.is_some() || self.wish.without_standby.is_some() {
-                let text = "--from and --without-standby cannot be used with parameters that only ocf:heartbeat:pgsql has";
+            if self.wish.from.is_some()
+                || self.wish.without_standby.is_some()
+                || self.wish.read_address.is_some()
+            {
+                let text = "--from, --without-standby and --read-address cannot be used with parameters that only ocf:heartbeat:pgsql has";
                 return Err(Failure::usage(text));
             }
             return Ok(false);

@@ -1,7 +1,7 @@
 //! `systole service start`, `stop`, `restart`, `move` and `cleanup`: calls of `crm_resource` that wait for their effect and say
 //! what it was. They also take any other resource.
 
-use super::subject::Subject;
+use super::{in_place, subject::Subject};
 use crate::{
     forecast::{Forecast, Goal},
     instances,
@@ -86,6 +86,9 @@ impl Restart {
     pub(super) fn run(&self, report: &mut Report) -> Result<u8, Failure> {
         let (mut source, document, subject) = look(&self.name, report)?;
         source.live()?;
+        if self.node.is_none() && in_place::copies_of(&document, &self.name).is_some() {
+            return self.in_place(&mut source, &document, &subject, report);
+        }
         let limit = format!("{}ms", self.manner.limit().as_millis());
         let step = tool("--restart", &self.name).with("timeout", &limit);
         let step = step.with("node", self.node.as_deref().unwrap_or_default());
@@ -95,6 +98,35 @@ impl Restart {
         if let Some((document, view)) =
             order.carry_out(&mut source, &self.manner, report, &[], goal)?
         {
+            report.line(&format!("{} was restarted.", self.name));
+            subject.conclude(&document, &view, goal(&view), report)?;
+        }
+        Ok(exit::OK)
+    }
+
+    fn in_place(
+        &self,
+        source: &mut Source,
+        document: &Element,
+        subject: &Subject,
+        report: &mut Report,
+    ) -> Result<u8, Failure> {
+        let mut order = Order::between(source, document, Some(document.clone()));
+        if let Some((forecast, whole)) = order.forecast.as_mut().zip(self.forecast(document)) {
+            forecast.actions = whole.actions;
+        }
+        order.show(source, report);
+        report.line(
+            "The servers are restarted one after the other, and the primary stays where it is.",
+        );
+        if !order.is_agreed(&self.manner, None, report)? {
+            return Ok(exit::OK);
+        }
+        let restart = |source: &mut Source, report: &mut Report| {
+            in_place::Restart::of(&self.name, self.manner.limit()).run(source, report, |_| true)
+        };
+        let goal = |view: &View| subject.has_started(view);
+        if let Some((document, view)) = order.act(source, &self.manner, report, restart, goal)? {
             report.line(&format!("{} was restarted.", self.name));
             subject.conclude(&document, &view, goal(&view), report)?;
         }

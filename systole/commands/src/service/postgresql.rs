@@ -14,11 +14,13 @@ pub(super) struct Layout {
 }
 
 impl Layout {
-    /// `data`: the data directory, unless it is the distribution's usual one.
-    pub(super) fn find(data: Option<&str>) -> Result<Self, Failure> {
+    /// `data` and `pg_ctl`: the data directory and that program, unless they are the distribution's usual ones.
+    pub(super) fn find(data: Option<&str>, pg_ctl: Option<&str>) -> Result<Self, Failure> {
         let pg_ctl_for = |data: &Path| {
-            find_pg_ctl(data).ok_or_else(|| {
-                Failure::no_such("PostgreSQL is not installed, or not the version of the data: install it on every node")
+            pg_ctl.map(PathBuf::from).or_else(|| find_pg_ctl(data)).ok_or_else(|| {
+                Failure::no_such(
+                    "PostgreSQL is not installed, or not the version of the data: install it on every node, or name its pg_ctl with -p pgctl=PATH",
+                )
             })
         };
         let data = match data {

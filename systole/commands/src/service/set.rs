@@ -3,6 +3,7 @@
 use super::{
     agents,
     check::{self, Check},
+    in_place,
     relations::{self, Dependent, Relations},
     settings::{self, META, PARAMETERS, Settings},
     subject::Subject,
@@ -17,6 +18,7 @@ use crate::{
 use cib::{Element, describe, options::resource::MIGRATION_THRESHOLD, suggest};
 use clap::{ArgGroup, Args};
 use client::{Failure, exit, source::Source, time, values};
+use ocf_agents::postgresql;
 use scheduler::view::View;
 use serde_json::json;
 use std::collections::BTreeSet;
@@ -30,7 +32,7 @@ use std::collections::BTreeSet;
 pub(super) struct Set {
     /// A service, one of its parts, or any other resource.
     name: String,
-    /// New values. Each goes to the part whose agent has that parameter.
+    /// New values. Each goes to the part whose agent has that parameter. For PostgreSQL, any other name is one of its settings.
     #[arg(value_name = "PARAMETER=VALUE", value_parser = values::parameter)]
     parameters: Vec<(String, String)>,
     /// Delete a parameter, so that the agent's default applies. Can be repeated.
@@ -51,6 +53,9 @@ pub(super) struct Set {
     /// No longer run it after, with or apart from this service or resource. Can be repeated.
     #[arg(long, value_name = "SERVICE")]
     independent_of: Vec<String>,
+    /// Do not restart PostgreSQL for the settings that need that.
+    #[arg(long)]
+    no_restart: bool,
     /// Go on even if the checks find problems, or a service would stop.
     #[arg(long)]
     force: bool,
@@ -120,9 +125,57 @@ impl Set {
             if self.no_check {
                 check::forget(&mut source, &self.name)?;
             }
+            if server_settings(&before, &subject) != server_settings(&after, &subject) {
+                self.restart_pending(&mut source, &order, &document, report)?;
+            }
             subject.conclude(&document, &view, Goal::Reached, report)?;
         }
         Ok(exit::OK)
+    }
+
+    /// Restarts the servers of PostgreSQL whose new settings need that. If one does not start with them, the old ones come back.
+    fn restart_pending(
+        &self,
+        source: &mut Source,
+        order: &Order,
+        document: &Element,
+        report: &mut Report,
+    ) -> Result<(), Failure> {
+        let view = View::of_status(document, time::now_s());
+        let name = &relations::outermost(&view, &self.name)?.id;
+        let copies = in_place::copies_of(document, name).unwrap_or_default();
+        let pending = BTreeSet::from_iter(
+            copies
+                .iter()
+                .flat_map(|it| postgresql::Remarks::of(&it.report).pending),
+        );
+        report.set("restart_pending", json!(pending));
+        if pending.is_empty() {
+            return Ok(());
+        }
+        report.line(&format!(
+            "A restart is pending for {}.",
+            forecast::listed(&pending)
+        ));
+        if self.no_restart
+            || self
+                .manner
+                .ask("Restart the servers now, one after the other?", report)
+                .is_err()
+        {
+            report.line(&format!(
+                "To have it take effect: systole service restart {name}"
+            ));
+            return Ok(());
+        }
+        let restarted = in_place::Restart::of(name, self.manner.limit()).run(
+            source,
+            report,
+            in_place::is_pending,
+        );
+        restarted.map_err(|failure| order.take_back(source, &self.manner, report, failure))?;
+        report.set("restart_pending", json!([]));
+        Ok(())
     }
 
     fn edit_check(&self, before: &Element, configuration: &mut Element) -> Result<(), Failure> {
@@ -161,6 +214,14 @@ impl Set {
             .map(|(name, value)| (name.as_str(), Some(value.as_str())));
         let mut unfit = Vec::new();
         for (name, value) in deleted.chain(given) {
+            let is_known = parts.iter().any(|part| part.parameters.contains(name));
+            if let Some(server) = parts
+                .iter()
+                .find(|part| part.agent == postgresql::AGENT && !is_known)
+            {
+                put_setting(configuration, &server.id, name, value)?;
+                continue;
+            }
             let part = match parts.as_slice() {
                 [only] if value.is_some() => only,
                 _ => self.owner(&parts, name)?,
@@ -269,6 +330,43 @@ impl Part {
             agent,
         })
     }
+}
+
+/// Changes one of the settings that a primitive gives to every copy of PostgreSQL.
+fn put_setting(
+    configuration: &mut Element,
+    id: &str,
+    name: &str,
+    value: Option<&str>,
+) -> Result<(), Failure> {
+    let present = configuration
+        .find_id(id)
+        .and_then(|it| config::parameter(it, postgresql::SETTINGS));
+    let present = present.unwrap_or_default();
+    // A secret is refused below.
+    let new = match present.starts_with(cib::secrets::PREFIX) {
+        true => Ok(String::new()),
+        false => postgresql::with_setting(present, name, value),
+    };
+    let new = new.map_err(|text| Failure::new(exit::CONFIG, text))?;
+    settings::put(
+        configuration,
+        id,
+        PARAMETERS,
+        postgresql::SETTINGS,
+        Some(&*new).filter(|it| !it.is_empty()),
+    )
+}
+
+/// The settings that the subject gives to PostgreSQL, if it does.
+fn server_settings<'d>(document: &'d Element, subject: &Subject) -> Option<&'d str> {
+    let main = document
+        .child("configuration")?
+        .child("resources")?
+        .find_id(subject.ids.first()?)?;
+    let server =
+        config::with_descendants(main).find(|it| super::outline::agent(it) == postgresql::AGENT)?;
+    config::parameter(server, postgresql::SETTINGS)
 }
 
 /// A problem for each running resource that would get its new parameters only later, when no command watches it.

@@ -43,6 +43,9 @@ const NO_RESTART_IN_PLACE: (&str, &str) = (MIGRATION_THRESHOLD.name, "1");
 /// When it is notified, a replica waits for its link, even to a primary that is dead. The failover waits for that.
 const REDIS_NOTIFY_S: u64 = 10;
 
+/// The end of the id of the address that leads readers to a standby.
+const READ_ADDRESS: &str = "read-address";
+
 /// Which form of the templates is meant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Edition {
@@ -103,6 +106,9 @@ pub(super) fn make(
             maker.for_each_address(|id| maker.around_primary(id)),
         ),
     };
+    if wish.read_address.is_some() {
+        constraints.extend(maker.among_readable());
+    }
     let own = Dependent {
         id: name,
         has_primary: resources
@@ -202,6 +208,13 @@ impl Part {
         }
     }
 
+    fn address(role: &str, address: &str) -> Self {
+        let (ip, bits) = ip_and_bits(address);
+        Self::new(role, ADDRESS_AGENT)
+            .with("ip", ip)
+            .with_any("cidr_netmask", bits)
+    }
+
     fn can(&self, action: &str) -> bool {
         actions(&self.agent)
             .iter()
@@ -288,10 +301,7 @@ impl Maker<'_> {
                 1 => "address".to_owned(),
                 _ => format!("address-{number}"),
             };
-            let (ip, bits) = ip_and_bits(address);
-            Part::new(&role, ADDRESS_AGENT)
-                .with("ip", ip)
-                .with_any("cidr_netmask", bits)
+            Part::address(&role, address)
         })
     }
 
@@ -379,7 +389,12 @@ impl Maker<'_> {
     }
 
     fn postgresql(&self) -> Result<Vec<Element>, Failure> {
-        let layout = Layout::find(self.wish.data.as_deref())?;
+        let pg_ctl = self
+            .wish
+            .parameter
+            .iter()
+            .rfind(|(name, _)| name == "pgctl");
+        let layout = Layout::find(self.wish.data.as_deref(), pg_ctl.map(|(_, path)| &**path))?;
         let config = self.wish.config.as_deref().or(layout.config.as_deref());
         let server = |part: Part| {
             part.with("pgctl", &layout.pg_ctl)
@@ -396,10 +411,41 @@ impl Maker<'_> {
             .with_any(hang::TIMEOUT, hang_timeout.as_deref())
             .with_any("logfile", layout.log.as_deref())
             .with_any("without_standby", self.wish.without_standby.as_deref())
+            .with_any(
+                postgresql::READERS,
+                self.wish.read_address.as_ref().map(|_| "true"),
+            )
             .with_all(self.wish);
-        // Asking the network whether the address is free would take longer than a switchover. It is asked when the address is set.
+        // Asking the network whether the address is free would slow a failover down. It is asked when the address is set.
         let addresses = self.addresses().map(|it| it.with("nodad", "true"));
-        Ok(self.replicated(&server, addresses, &[]))
+        let mut resources = self.replicated(&server, addresses, &[]);
+        if let Some(address) = &self.wish.read_address {
+            let address =
+                Part::address(READ_ADDRESS, address).primitive(&self.id(READ_ADDRESS), false);
+            resources.push(self.marked(address, &self.placement()));
+        }
+        Ok(resources)
+    }
+
+    /// The address for readers goes where the agent's attribute is highest, and nowhere without it.
+    fn among_readable(&self) -> [Element; 2] {
+        let (id, attribute) = (
+            self.id(READ_ADDRESS),
+            format!("{}{}", self.id("server"), postgresql::READABLE),
+        );
+        let rules = [
+            ("only", "not_defined", ("score", "-INFINITY")),
+            ("best", "defined", ("score-attribute", &*attribute)),
+        ];
+        rules.map(|(word, operation, (kind, score))| {
+            let stem = format!("{id}-{word}-readable");
+            let condition = config::element("expression", &format!("{stem}-if"))
+                .with_attr("attribute", &attribute)
+                .with_attr("operation", operation);
+            let rule = config::element("rule", &format!("{stem}-rule")).with_attr(kind, score);
+            let location = config::element("rsc_location", &stem).with_attr("rsc", &id);
+            location.with_child(rule.with_child(condition))
+        })
     }
 
     /// Whether a parameter was given that only Debian's agent has.

@@ -62,6 +62,9 @@ pub(super) struct Wish {
     /// postgresql: whether commits continue with a single copy when no standby is left, or wait [default: continue].
     #[arg(long, value_name = "WHAT", value_parser = ["continue", "wait"])]
     pub(super) without_standby: Option<String>,
+    /// postgresql: a second address, which leads readers to a standby that is up to date, or else to the primary.
+    #[arg(long, value_name = "IP[/BITS]", value_parser = address)]
+    pub(super) read_address: Option<String>,
     /// drbd: the name of the resource in DRBD's configuration.
     #[arg(long, value_name = "RESOURCE", value_parser = text)]
     pub(super) drbd: Option<String>,
@@ -121,7 +124,14 @@ impl Template {
                 "directory",
                 "fstype",
             ],
-            Self::Postgresql => &["address", "config", "data", "from", "without-standby"],
+            Self::Postgresql => &[
+                "address",
+                "config",
+                "data",
+                "from",
+                "without-standby",
+                "read-address",
+            ],
             Self::Redis => &["address", "config"],
             Self::Nfs => &["address", "unit", "config", "device", "directory", "fstype"],
             Self::Drbd => &["address", "unit", "drbd", "device", "directory", "fstype"],
@@ -173,6 +183,7 @@ impl Wish {
             ("data", self.data.is_some()),
             ("from", self.from.is_some()),
             ("without-standby", self.without_standby.is_some()),
+            ("read-address", self.read_address.is_some()),
             ("drbd", self.drbd.is_some()),
             ("device", self.device.is_some()),
             ("directory", self.directory.is_some()),
@@ -196,7 +207,9 @@ impl Wish {
             _ if !self.relations.with.is_empty() && !has(&["address"]) => Some(Template::Job),
             _ if has(&["drbd"]) => Some(Template::Drbd),
             _ if has(&["unit", "server"]) => Some(Template::Web),
-            _ if has(&["data", "from", "without-standby"]) => Some(Template::Postgresql),
+            _ if has(&["data", "from", "without-standby", "read-address"]) => {
+                Some(Template::Postgresql)
+            }
             _ => self.given().eq(["address"]).then_some(Template::Address),
         }
     }
