@@ -23,6 +23,7 @@ pub const TOOLS: &[&str] = &[
     "nftables",
     "openipmi",
     "openssh-client",
+    "pgbackrest",
     "procps",
     "redis-tools",
     "resource-agents",

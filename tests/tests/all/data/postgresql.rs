@@ -1,18 +1,21 @@
 //! Tests the agent `ocf:systole:postgresql` with Debian's server.
 
+mod archive;
 mod changes;
+mod layouts;
+mod manual;
 mod privileges;
 mod replay;
+mod restarts;
+mod sickness;
 
 use super::{ADDRESS, Site, WAIT};
 use std::time::Duration;
 use tests::{
     assert_has,
     cluster::{Cluster, NODES, other},
-    debian::{postgresql_programs, postgresql_version},
-    executable, is_root,
-    reader::steps,
-    run,
+    debian::postgresql_programs,
+    executable, is_root, run,
 };
 
 const FIRST_DATA: &str = concat!(
@@ -34,8 +37,14 @@ fn lab(test: &str) -> Option<Cluster> {
 
 impl Database {
     fn up(test: &str, options: &str) -> Option<Self> {
+        Self::prepared(test, options, |_| ())
+    }
+
+    /// `prepare` gets the lab when alpha has a database, and no service uses that yet.
+    fn prepared(test: &str, options: &str, prepare: impl FnOnce(&Cluster)) -> Option<Self> {
         let cluster = lab(test)?;
         cluster.run(FIRST_DATA);
+        prepare(&cluster);
         let site = Site::add(cluster, &format!("--data {DATA} {options}"));
         assert_has(&site.added, "with standbys on beta, gamma");
         Some(Self::with_table(site))
@@ -279,54 +288,6 @@ fn an_old_copy_is_promoted_only_by_a_person() {
         "cd /; rm -f {kept}/standby.signal && echo 'select count(*) from written' | runuser -u postgres -- {programs}/postgres --single -D {kept} postgres"
     );
     database.site.cluster.tells(&read, &[r#"count = "200""#]);
-}
-
-#[test]
-#[ignore = "needs a lab"]
-fn the_manual_leads_from_a_database_to_a_drill() {
-    let Some(cluster) = lab("the page on PostgreSQL") else {
-        return;
-    };
-    // Each node gets what Debian's package would have set up there. A lab has no systemd.
-    let version = postgresql_version();
-    let install = &format!(
-        "for dir in /etc/postgresql /var/lib/postgresql /var/log/postgresql; do mount -t tmpfs -o uid=postgres,mode=755 none $dir; done; \
-                   pg_createcluster --start {version} main -- --no-sync"
-    );
-    let types = |node: &str, commands: &str| {
-        let commands = commands.replace(
-            "systemctl disable --now postgresql",
-            &format!("pg_ctlcluster {version} main stop"),
-        );
-        let commands = commands.replace("/15/", &format!("/{version}/"));
-        cluster.on(node, &format!("set -e; cd /; {commands}"))
-    };
-    let [role, prepare, add, list, drill]: [String; 5] =
-        steps("docs/postgresql.md").try_into().unwrap();
-    for node in NODES {
-        types(node, install);
-    }
-    types(
-        "alpha",
-        "runuser -u postgres -- psql -c \"create table old as select 'kept'\"",
-    );
-    types("alpha", &role);
-    for node in NODES {
-        types(node, &prepare);
-    }
-    assert_has(&types("alpha", &add), "with standbys on beta, gamma");
-    assert_has(
-        &types("alpha", &list),
-        "gamma: standby, synchronous, lag under 1 MiB",
-    );
-    WAIT.until("all is well", || {
-        cluster.lab.sh("alpha", "systole status").code == Some(0)
-    });
-    assert_has(&types("alpha", &drill), "every expectation held");
-    assert_has(
-        &types("gamma", "runuser -u postgres -- psql -c 'table old'"),
-        "kept",
-    );
 }
 
 #[test]
