@@ -17,7 +17,7 @@ pub(super) const SERVICE: &str = "db";
 /// The floating address.
 pub(super) const ADDRESS: &str = "192.0.2.100";
 /// The machine from which the client connects.
-const GUEST: &str = "guest1";
+pub(super) const GUEST: &str = "guest1";
 
 /// A replicated database as its client sees it. Every call must be made in the guest's network: see [`on_guest`].
 pub(super) trait Database: Sync {

@@ -6,6 +6,8 @@
 //!
 //! A storm with [`data`] is played on our cluster alone, with a real database and a client.
 
+mod administrator;
+mod calm;
 mod cluster;
 mod data;
 mod host;
@@ -13,6 +15,7 @@ mod measure;
 mod plan;
 mod play;
 mod report;
+mod surroundings;
 
 use super::{
     PEER, both,
@@ -40,7 +43,7 @@ use std::{
 };
 
 /// The programs that inject faults.
-const TOOLS: [&str; 5] = ["nft", "nsenter", "pgrep", "fsfreeze", "mkfs.ext4"];
+const TOOLS: [&str; 6] = ["nft", "nsenter", "pgrep", "fsfreeze", "mkfs.ext4", "perl"];
 /// Time between the beginnings of the first storms. Forming a cluster takes much more processor time than playing on it.
 const STAGGER: Duration = Duration::from_secs(5);
 

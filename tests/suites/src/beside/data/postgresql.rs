@@ -9,6 +9,7 @@ use std::{
     time::Duration,
 };
 
+pub(crate) const DATA: &str = "/run/node/postgresql/data";
 pub(crate) const PID_FILE: &str = "/run/node/postgresql/data/postmaster.pid";
 pub(crate) const PROGRAM: &str = "postgres";
 const VERSIONS: &str = "/usr/lib/postgresql";
@@ -16,15 +17,16 @@ const VERSIONS: &str = "/usr/lib/postgresql";
 const COMMIT_LIMIT: Duration = Duration::from_secs(5);
 const QUERY_LIMIT: Duration = Duration::from_secs(20);
 
-const MAKE_FOLDER: &str = "install -d -o postgres -g postgres /run/node/postgresql";
-/// The nodes of a lab share `/dev/shm`, where a killed server would leave its files. The log is outside the data directory, so
-/// that it is neither copied nor set aside.
+const MAKE_FOLDER: &str =
+    "install -d -o postgres -g postgres /run/node/postgresql /run/node/server-log";
+/// The nodes of a lab share `/dev/shm`, where a killed server would leave its files. The log is on another disk than the data, so
+/// that it is neither copied nor lost.
 const CONFIGURE: &str = r#"
 cat >>postgresql.conf <<END
 listen_addresses = '*'
 dynamic_shared_memory_type = sysv
 logging_collector = on
-log_directory = '/run/node/postgresql/server-log'
+log_directory = '/run/node/server-log'
 END
 printf 'host %s all samenet trust\n' all replication >>pg_hba.conf"#;
 
@@ -36,6 +38,16 @@ pub(crate) struct Postgresql {
     pub(crate) standbys: usize,
     /// How many of the standbys are synchronous while all is well.
     pub(crate) synchronous: usize,
+}
+
+/// What a service has beyond the defaults.
+#[derive(Default)]
+pub(crate) struct Additions {
+    pub(crate) initdb_options: &'static str,
+    /// Lines for `postgresql.conf`.
+    pub(crate) settings: String,
+    /// Options of `systole service add`.
+    pub(crate) options: String,
 }
 
 /// Returns the folder with the programs of the newest PostgreSQL that is installed.
@@ -51,23 +63,24 @@ pub(crate) fn programs() -> Result<PathBuf, String> {
 }
 
 impl Postgresql {
-    /// Creates a database on the first node, and makes a service of it. With `commits_wait`, it takes no write without a standby.
-    pub(crate) fn add(side: &Side, commits_wait: bool) -> Result<Self, String> {
+    /// Creates a database on the first node, and makes a service of it.
+    pub(crate) fn add(side: &Side, additions: &Additions) -> Result<Self, String> {
         let (programs, nodes) = (programs()?, side.nodes());
         for node in nodes {
             side.run(node, MAKE_FOLDER).output(MAKE_FOLDER)?;
         }
-        let data = "/run/node/postgresql/data";
+        let Additions {
+            initdb_options,
+            settings,
+            options,
+        } = additions;
         let create = format!(
-            "set -e; cd /; runuser -u postgres -- {}/initdb --no-sync --auth=trust {data}; cd {data}{CONFIGURE}",
+            "set -e; cd /; runuser -u postgres -- {}/initdb --no-sync --auth=trust {initdb_options} {DATA}; cd {DATA}{CONFIGURE}\n\
+             cat >>postgresql.conf <<'END'\n{settings}\nEND\nsync -f .",
             programs.display()
         );
         side.run(nodes[0], &create).output("initdb")?;
-        let mut options = format!("--data {data}");
-        if commits_wait {
-            options.push_str(" --without-standby wait");
-        }
-        add_service(side, nodes[0], &options)?;
+        add_service(side, nodes[0], &format!("--data {DATA} {options}"))?;
         Ok(Self {
             programs,
             hosts: vec![ADDRESS.to_owned()],
@@ -87,7 +100,7 @@ impl Postgresql {
         ))
     }
 
-    fn query(&self, statements: &str) -> io::Result<Vec<String>> {
+    pub(crate) fn query(&self, statements: &str) -> io::Result<Vec<String>> {
         self.psql("postgres", QUERY_LIMIT)?.run(statements)
     }
 

@@ -39,7 +39,7 @@ impl Cluster {
             Manager::Systole => {
                 let side = Side::up_with(Kind::Ours, program, dir, false, setup)?;
                 side.load(&Item::fencing())?;
-                let database = Postgresql::add(&side, false)?;
+                let database = Postgresql::add(&side, &postgresql::Additions::default())?;
                 (side, database)
             }
             Manager::Patroni => {
@@ -133,8 +133,8 @@ impl Cluster {
         fs::copy(self.side.events(), to.join("events.jsonl"))?;
         for node in NODES {
             let own = self.side.dir().join("nodes").join(node);
-            let folders =
-                ["log", "postgresql/server-log"].map(|folder| fs::read_dir(own.join(folder)));
+            let folders = ["log", "server-log", "postgresql/server-log"]
+                .map(|folder| fs::read_dir(own.join(folder)));
             for log in folders.into_iter().flatten().flatten().flatten() {
                 let name = format!("{node}-{}", log.file_name().display());
                 fs::copy(log.path(), to.join(name))?;

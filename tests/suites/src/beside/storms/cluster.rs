@@ -2,7 +2,7 @@
 
 use super::{
     host::{DISK_MIB, Host},
-    measure::{self, Event, SERVICES},
+    measure::{self, Change, Event, SERVICES},
     plan::{Fault, Node, Plan},
 };
 use crate::beside::{
@@ -48,6 +48,9 @@ impl Cluster {
 
     /// Prepares disks and fencing. Unless the storm has data, it also adds the services and returns when they run.
     pub(super) fn configure(&self, plan: &Plan) -> Result<(), String> {
+        if plan.has_postgresql() {
+            self.add_data_disks(plan)?;
+        }
         for node in plan
             .nodes
             .iter()
@@ -77,6 +80,19 @@ impl Cluster {
         Ok(())
     }
 
+    /// A node sees only the disks that it has booted with.
+    fn add_data_disks(&self, plan: &Plan) -> Result<(), String> {
+        for node in plan.nodes {
+            self.tell("off", node)?;
+        }
+        for node in plan.nodes {
+            let added = self.host(node).add_data_disk();
+            added.map_err(|e| format!("give {node} a disk: {e}"))?;
+        }
+        plan.nodes.iter().try_for_each(|node| self.boot(node))?;
+        self.wait_until_whole(plan)
+    }
+
     fn replace_disk(&self, node: Node, plan: &Plan) -> Result<(), String> {
         self.side.service(node, false)?;
         self.tell("off", node)?;
@@ -84,13 +100,17 @@ impl Cluster {
             .use_ext4()
             .map_err(|e| format!("give {node} a disk: {e}"))?;
         self.boot(node)?;
+        self.wait_until_whole(plan)
+    }
+
+    fn wait_until_whole(&self, plan: &Plan) -> Result<(), String> {
         let is_back = wait(LIMIT, || {
             sleep(CALM / 2);
             self.is_whole(plan.nodes)
         });
         is_back
             .then_some(())
-            .ok_or_else(|| format!("{node} did not return with its new disk"))
+            .ok_or_else(|| "a node did not return with its new disk".to_owned())
     }
 
     pub(super) fn host(&self, node: Node) -> Host<'_> {
@@ -146,6 +166,27 @@ impl Cluster {
                 .any(|machine| machine["node"] == *node && machine["state"] == state)
         };
         Ok(plan.nodes.iter().copied().filter(is_so).collect())
+    }
+
+    /// Returns the nodes that are running and not paused.
+    pub(super) fn awake_nodes(&self, plan: &Plan) -> Vec<Node> {
+        let (mut nodes, events) = (
+            self.nodes_that_are("running", plan).unwrap_or_default(),
+            self.events(),
+        );
+        let paused = measure::Condition::Paused;
+        nodes.retain(|node| {
+            let mut changes = events
+                .iter()
+                .rev()
+                .filter(|it| it.node == *node)
+                .map(|it| it.change);
+            let last = changes.find(|it| {
+                [Change::Booted, Change::Begins(paused), Change::Ends(paused)].contains(it)
+            });
+            last != Some(Change::Begins(paused))
+        });
+        nodes
     }
 
     /// Returns the node that has the floating address of a storm with data.
@@ -204,9 +245,7 @@ impl Cluster {
     /// Returns what the database server of a node has logged. PostgreSQL begins a new file at each start.
     fn server_log(&self, node: Node) -> String {
         let own = self.side.dir().join("nodes").join(node);
-        let files = fs::read_dir(own.join("postgresql/server-log"))
-            .into_iter()
-            .flatten();
+        let files = fs::read_dir(own.join("server-log")).into_iter().flatten();
         let mut logs = Vec::from_iter(files.flatten().map(|file| file.path()));
         logs.sort();
         logs.push(own.join("redis/log"));

@@ -1,16 +1,18 @@
 //! A storm with data: a real database on our cluster alone, and a client that writes through its floating address.
 //!
-//! It passes if all nodes replicate again without a person, and the primary then has every write that was acknowledged.
+//! It passes if all nodes replicate again without a person, and the primary then has every write that was acknowledged. So must
+//! PostgreSQL's archive. The status must name a problem during every long outage.
 
 use super::{
+    calm::{self, Calm},
     cluster::{Cluster, time_of_day},
-    plan::{Data, Plan, Server},
+    plan::{Plan, Server},
     play::play_until,
+    surroundings::Surroundings,
 };
 use crate::beside::{
     data::{
         Database, on_guest,
-        postgresql::Postgresql,
         redis::Redis,
         writer::{Pace, Writer},
         writes::{self, Acknowledged},
@@ -39,6 +41,9 @@ pub(super) struct Verdict {
     pub(super) acknowledged: usize,
     /// The acknowledged writes that the primary lacks, or why it could not be asked.
     pub(super) lost: Result<Vec<Acknowledged>, String>,
+    /// The same for the backup with the archive.
+    pub(super) unarchived: Result<Vec<Acknowledged>, String>,
+    pub(super) untrue_calm: Option<Calm>,
     /// Why the cluster has not recovered, if it has not.
     pub(super) needs_a_person: Option<String>,
     pub(super) has_panicked: bool,
@@ -55,17 +60,37 @@ pub(super) fn play(
 ) -> Result<Verdict, String> {
     let data = plan.data.ok_or("the storm has no database")?;
     cluster.configure(plan)?;
-    let database = add_database(cluster, data)?;
-    let (database, lab, writer) = (&*database, cluster.side.dir(), Writer::default());
-    let (began_ms, needs_a_person) = writer.during(lab, database, PACE, || {
+    let (postgresql, redis) = match data.server {
+        Server::Postgresql => (Some(Surroundings::add(cluster, data)?), None),
+        Server::Redis => (None, Some(Redis::add(&cluster.side)?)),
+    };
+    let database: &dyn Database = match (&postgresql, &redis) {
+        (Some(surroundings), _) => &surroundings.database,
+        (None, redis) => redis.as_ref().ok_or("the storm has no database")?,
+    };
+    let (lab, writer) = (cluster.side.dir(), Writer::default());
+    wait_for_replication(lab, database)?;
+    on_guest(lab, || database.create()).map_err(|e| format!("create the table: {e}"))?;
+    if let Some(surroundings) = &postgresql {
+        surroundings.back_up()?;
+        if data.is_restored {
+            surroundings.restore()?;
+            wait_for_replication(lab, database)?;
+        }
+    }
+    let ((began_ms, needs_a_person), calms) = writer.during(lab, database, PACE, || {
         cluster.arm(plan)?;
         if !wait(START_LIMIT, || writer.has_written_since(0)) {
             return Err(format!("the client cannot write: {}", writer.last_error()));
         }
-        play_until(cluster, plan, RECOVERY_MS, |moment| {
-            let trouble = trouble(cluster, plan, database, &writer);
-            (moment.is_over || trouble.is_none()).then_some((moment.began_ms, trouble))
-        })
+        postgresql.iter().try_for_each(Surroundings::start_reader)?;
+        let (played, calms) = calm::watch(cluster, plan, &writer, || {
+            play_until(cluster, plan, RECOVERY_MS, |moment| {
+                let trouble = trouble(cluster, plan, database, &writer);
+                (moment.is_over || trouble.is_none()).then_some((moment.began_ms, trouble))
+            })
+        });
+        Ok((played?, calms))
     })?;
     let writes = writer.acknowledged();
     let outage_ms = writes::outage_ms(&writes, began_ms..now_ms());
@@ -79,31 +104,29 @@ pub(super) fn play(
         .map(|present| writes::lost(&writes, &present))
         .map_err(|e| e.to_string());
     save(&writes, lost.as_deref().unwrap_or_default(), logs)?;
+    let unarchived = postgresql.as_ref().map_or(Ok(Vec::new()), |it| {
+        it.archived_numbers()
+            .map(|present| writes::lost(&writes, &present))
+    });
     Ok(Verdict {
         acknowledged: writes.len(),
         lost,
+        unarchived,
+        untrue_calm: calms.into_iter().find(|calm| calm.is_untrue(&writes)),
         needs_a_person,
         has_panicked: plan.nodes.iter().any(|node| cluster.has_panicked(node)),
         outage_ms,
     })
 }
 
-/// Returns when all nodes replicate, and the client can write.
-fn add_database(cluster: &Cluster, data: Data) -> Result<Box<dyn Database + '_>, String> {
-    let side = &cluster.side;
-    let database: Box<dyn Database> = match data.server {
-        Server::Postgresql => Box::new(Postgresql::add(side, data.commits_wait)?),
-        Server::Redis => Box::new(Redis::add(side)?),
-    };
+fn wait_for_replication(lab: &Path, database: &dyn Database) -> Result<(), String> {
     let all_replicate = || {
         sleep(POLL);
-        on_guest(side.dir(), || database.all_replicate()).unwrap_or(false)
+        on_guest(lab, || database.all_replicate()).unwrap_or(false)
     };
-    if !wait(START_LIMIT, all_replicate) {
-        return Err("the nodes of the new service do not replicate".into());
-    }
-    on_guest(side.dir(), || database.create()).map_err(|e| format!("create the table: {e}"))?;
-    Ok(database)
+    wait(START_LIMIT, all_replicate)
+        .then_some(())
+        .ok_or_else(|| "the nodes of the new service do not replicate".to_owned())
 }
 
 /// Returns what shows that the cluster has not recovered.
@@ -138,26 +161,41 @@ fn save(writes: &[Acknowledged], lost: &[Acknowledged], logs: &Path) -> Result<(
 impl Verdict {
     /// Returns why the storm fails. It passes if there is no reason.
     pub(super) fn failures(&self) -> Vec<String> {
-        let loss = match &self.lost {
-            Ok(lost) => lost.first().zip(lost.last()).map(|(first, last)| {
-                format!(
-                    "acknowledged writes are lost: {}, from number {} at {} to number {} at {}",
-                    lost.len(),
-                    first.number,
-                    time_of_day(first.at_ms),
-                    last.number,
-                    time_of_day(last.at_ms)
-                )
-            }),
-            Err(e) => Some(format!("the writes cannot be read: {e}")),
-        };
+        let loss = missing(&self.lost, "the primary");
+        let gap = missing(&self.unarchived, "the archive");
+        let calm = self.untrue_calm.map(|Calm { node, asked_ms, .. }| {
+            let (time, outage_s) = (time_of_day(asked_ms), calm::OUTAGE_MS / 1_000);
+            format!(
+                "{node} has said 'Nothing is wrong' at {time}, after {outage_s} s without a write"
+            )
+        });
         let call = self.needs_a_person.as_ref().map(|why| {
             let limit_s = RECOVERY_MS / 1_000;
             format!("a person is needed {limit_s} s after the last fault: {why}")
         });
         let panic = self.has_panicked.then(|| "a daemon panicked".to_owned());
-        [loss, call, panic].into_iter().flatten().collect()
+        [loss, gap, calm, call, panic]
+            .into_iter()
+            .flatten()
+            .collect()
     }
+}
+
+/// Says which acknowledged writes a place lacks, if any.
+fn missing(writes: &Result<Vec<Acknowledged>, String>, place: &str) -> Option<String> {
+    let writes = match writes {
+        Ok(writes) => writes,
+        Err(e) => return Some(format!("the writes in {place} cannot be read: {e}")),
+    };
+    let (first, last) = writes.first().zip(writes.last())?;
+    Some(format!(
+        "{place} lacks acknowledged writes: {}, from number {} at {} to number {} at {}",
+        writes.len(),
+        first.number,
+        time_of_day(first.at_ms),
+        last.number,
+        time_of_day(last.at_ms)
+    ))
 }
 
 impl fmt::Display for Verdict {
@@ -189,6 +227,14 @@ pub(super) fn print_totals(all: &[Verdict]) {
             sum(|one| one.lost.is_err().into()),
         ),
         (
+            "storms that left a gap in the archive",
+            sum(|one| (one.unarchived != Ok(Vec::new())).into()),
+        ),
+        (
+            "storms with a calm status in a long outage",
+            sum(|one| one.untrue_calm.is_some().into()),
+        ),
+        (
             "calls for a person",
             sum(|one| one.needs_a_person.is_some().into()),
         ),
@@ -211,6 +257,8 @@ mod tests {
         let verdict = Verdict {
             acknowledged: 10,
             lost,
+            unarchived: Ok(Vec::new()),
+            untrue_calm: None,
             needs_a_person: trouble.map(str::to_owned),
             has_panicked: false,
             outage_ms: 0,

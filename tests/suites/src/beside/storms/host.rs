@@ -27,6 +27,25 @@ fsfreeze --freeze root/var/lost+found
 trap 'fsfreeze --unfreeze root/var/lost+found; rm -f run/disk-hangs' EXIT
 : >run/disk-hangs"#;
 
+/// Gives the database a disk that writes nothing until it is told to.
+const ADD_DATA_DISK: &str = r#"
+mkdir -p postgresql
+EXT2FS_NO_MTAB_OK=1 mkfs.ext4 -q -E lazy_itable_init=0,assume_storage_prezeroed=1 data.ext4 1G >/dev/null
+mount -o loop,commit=600 data.ext4 postgresql"#;
+
+const DATA_DISK_HANGS: &str = r#"
+fsfreeze --freeze postgresql/lost+found
+trap 'fsfreeze --unfreeze postgresql/lost+found 2>/dev/null || :' EXIT"#;
+
+/// The call is `EXT4_IOC_SHUTDOWN` without a flush of the journal. Other nodes may still have the old mount, so the new one is of a copy.
+const FORGET_UNSYNCED: &str = r#"
+fsfreeze --unfreeze postgresql/lost+found 2>/dev/null || :
+perl -e 'open my $disk, "<", "postgresql/lost+found" or die $!; my $how = pack "I", 2; ioctl $disk, 0x8004587D, $how or die $!'
+cp --sparse=always data.ext4 data.after
+umount --lazy postgresql
+mv data.after data.ext4
+mount -o loop,commit=600 data.ext4 postgresql"#;
+
 /// Moves all processes of a node but the first, `$0`, to a control group that allows no new one.
 const NO_FORK: &str = r#"
 if [ -d /sys/fs/cgroup/pids ]; then
@@ -56,6 +75,22 @@ impl Host<'_> {
         self.on_disk(USE_EXT4).map(drop)
     }
 
+    /// Gives a node that is off a disk for its database.
+    pub(super) fn add_data_disk(self) -> io::Result<()> {
+        self.on_disk(ADD_DATA_DISK).map(drop)
+    }
+
+    pub(super) fn hang_data_disk(self) -> io::Result<HostFault> {
+        self.on_disk(DATA_DISK_HANGS)
+    }
+
+    /// Drops what the database of a node that is no longer running has written without `fsync`.
+    pub(super) fn forget_unsynced(self) -> io::Result<()> {
+        // `umount` reads `/proc/self`, which only the lab's own processes have there.
+        self.in_lab(FORGET_UNSYNCED, &["--mount", "--pid"])
+            .map(drop)
+    }
+
     pub(super) fn fill_disk(self) -> io::Result<HostFault> {
         self.on_disk(DISK_FULL)
     }
@@ -81,10 +116,17 @@ impl Host<'_> {
 
     /// Runs a script in the node's folder, among the lab's mounts.
     fn on_disk(self, script: &str) -> io::Result<HostFault> {
+        self.in_lab(script, &["--mount"])
+    }
+
+    /// `namespaces` are options of `nsenter`.
+    fn in_lab(self, script: &str, namespaces: &[&str]) -> io::Result<HostFault> {
         let daemon = listener(&self.lab.join("lab.sock"))?;
         let mut shell = Command::new("nsenter");
         shell
-            .args(["--target", &daemon, "--mount", "env", "--chdir"])
+            .args(["--target", &daemon])
+            .args(namespaces)
+            .args(["env", "--chdir"])
             .arg(self.lab.join("nodes").join(self.node));
         HostFault::begin(
             shell

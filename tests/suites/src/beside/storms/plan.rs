@@ -25,6 +25,8 @@ pub(super) struct Data {
     pub(super) server: Server,
     /// Whether PostgreSQL's commits wait while no standby is left.
     pub(super) commits_wait: bool,
+    /// Whether an administrator has restored PostgreSQL to a point in time before the storm.
+    pub(super) is_restored: bool,
 }
 
 /// What happens to a node while a step lasts.
@@ -61,6 +63,14 @@ pub(super) enum Fault {
     ServerKilled,
     /// An administrator moves the primary to it, or to the next node if it has the primary already.
     Move,
+    /// All processes of its database server are stopped with a signal.
+    ServerFrozen,
+    /// Writes to the disk of its database block. A reboot ends that.
+    DataDiskHangs,
+    /// An administrator raises or lowers a limit of the database, which restarts every server.
+    Tune,
+    /// An administrator takes it out of service, replaces its data with the backup, and brings it back.
+    Restore,
 }
 
 /// One fault. Times are counted from the beginning of the storm.
@@ -98,6 +108,7 @@ impl Plan {
         let data = Data {
             server,
             commits_wait: dice.percent(33) && server == Server::Postgresql,
+            is_restored: server == Server::Postgresql && dice.percent(33),
         };
         Self::draw(dice, seed, nodes, true, Some(data))
     }
@@ -121,6 +132,7 @@ impl Plan {
             at_s = match (dice.below(20), data) {
                 (0, _) | (2, Some(_)) => plan.add_full_stop(dice, Fault::PowerLoss, at_s),
                 (1, _) => plan.add_full_stop(dice, Fault::Stop, at_s),
+                (3..6 | 12..17, _) if plan.has_postgresql() => plan.add_sickness(dice, at_s),
                 (3..12, Some(_)) => plan.add_fault_of_primary(dice, at_s),
                 _ => plan.add_fault(dice, at_s),
             };
@@ -142,6 +154,11 @@ impl Plan {
         self.steps
             .iter()
             .any(|step| step.fault == fault && step.node == node)
+    }
+
+    /// PostgreSQL has an archive, a reader, and disks of its own.
+    pub(super) fn has_postgresql(&self) -> bool {
+        self.data.is_some_and(|it| it.server == Server::Postgresql)
     }
 
     /// The nodes that are not destroyed.
@@ -199,6 +216,18 @@ impl Plan {
         at_s
     }
 
+    /// Adds a hang of PostgreSQL or a chore of its administrator, and returns when that begins.
+    fn add_sickness(&mut self, dice: &mut Dice, at_s: u64) -> u64 {
+        use Fault::*;
+        let fault = pick(dice, &[ServerFrozen, DataDiskHangs, Tune, Restore]);
+        let node = match dice.percent(50) {
+            true => PRIMARY,
+            false => pick(dice, self.nodes),
+        };
+        self.add(fault, node, at_s, at_s + duration_s(dice, fault));
+        at_s
+    }
+
     /// Takes all nodes down, at once or one after the other, and returns when that is done. They come back at different times,
     /// and the last one perhaps never.
     fn add_full_stop(&mut self, dice: &mut Dice, fault: Fault, at_s: u64) -> u64 {
@@ -251,9 +280,11 @@ impl Step {
         match self.fault {
             SwitchDown => true,
             Cut(other) | OneWay(other) => node == self.node || node == other,
-            Pause | Isolated | DiskFull | DiskHangs | DaemonKilled => node == self.node,
+            Pause | Isolated | DiskFull | DiskHangs | DataDiskHangs | DaemonKilled => {
+                node == self.node
+            }
             Crash | Silence | PowerLoss | Destroyed | Stop | DeviceDown | NoFork | ServerKilled
-            | Move => false,
+            | Move | ServerFrozen | Tune | Restore => false,
         }
     }
 }
@@ -273,10 +304,14 @@ impl fmt::Display for Plan {
             }) => " with PostgreSQL",
             Some(_) => " with PostgreSQL whose commits wait for a standby",
         };
+        let restored = match self.data.is_some_and(|it| it.is_restored) {
+            true => ", after a restore",
+            false => "",
+        };
         let steps: Vec<_> = self.steps.iter().map(Step::to_string).collect();
         write!(
             f,
-            "storm {}, {} nodes{fencing}{data}: {}",
+            "storm {}, {} nodes{fencing}{data}{restored}: {}",
             self.seed,
             self.nodes.len(),
             steps.join(", ")
@@ -296,7 +331,7 @@ impl fmt::Display for Step {
             Fault::Cut(other) => write!(f, "Cut {node}<->{other}"),
             Fault::OneWay(other) => write!(f, "Cut {node}->{other}"),
             Fault::Move => write!(f, "Move to {node}"),
-            Fault::SwitchDown => write!(f, "{fault:?}"),
+            Fault::SwitchDown | Fault::Tune => write!(f, "{fault:?}"),
             _ => write!(f, "{fault:?} {node}"),
         }?;
         match from_s == until_s {
@@ -309,9 +344,9 @@ impl fmt::Display for Step {
 fn duration_s(dice: &mut Dice, fault: Fault) -> u64 {
     use Fault::*;
     match fault {
-        Destroyed | DaemonKilled | ServerKilled | Move => 0,
+        Destroyed | DaemonKilled | ServerKilled | Move | Tune | Restore => 0,
         NoFork => 8,
-        DiskHangs => 40,
+        DiskHangs | DataDiskHangs => 40,
         _ => pick(dice, &[3, 5, 12, 20, 30]),
     }
 }

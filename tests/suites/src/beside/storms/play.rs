@@ -3,6 +3,7 @@
 //! It never repairs what only an administrator could. A node that the cluster leaves off stays off, and nothing is cleaned up.
 
 use super::{
+    administrator::Administrator,
     cluster::Cluster,
     host::HostFault,
     measure::{Change, measure},
@@ -10,7 +11,7 @@ use super::{
     report::Outcome,
 };
 use crate::beside::{
-    data::{SERVICE, postgresql, redis},
+    data::{postgresql, redis},
     namespaces, now_ms,
     side::Kind,
 };
@@ -73,6 +74,7 @@ pub(super) fn play_until<T>(
             active: Vec::new(),
             powered_ms: BTreeMap::new(),
             stopped: BTreeSet::new(),
+            forgetful: BTreeSet::new(),
         };
         let began_ms = player.began_ms;
         let end_ms = began_ms + plan.end_s() * 1_000 + recovery_ms;
@@ -103,6 +105,8 @@ struct Player<'scope, 'env> {
     powered_ms: BTreeMap<Node, u64>,
     /// The nodes whose daemons were told to stop, and have not been started again.
     stopped: BTreeSet<Node>,
+    /// The nodes that are down, and whose databases have lost what was not synced.
+    forgetful: BTreeSet<Node>,
 }
 
 impl Player<'_, '_> {
@@ -123,6 +127,7 @@ impl Player<'_, '_> {
             self.end(step)
                 .map_err(|e| format!("the end of {step}: {e}"))?;
         }
+        self.forget_unsynced()?;
         self.finish_boots()?;
         self.start_daemons()
     }
@@ -158,7 +163,11 @@ impl Player<'_, '_> {
         let mut held = None;
         match step.fault {
             Cut(_) | OneWay(_) | Isolated | SwitchDown | DeviceDown => self.drop_packets(step)?,
-            Move => self.move_primary(step.node)?,
+            Move | Tune | Restore => {
+                let (cluster, plan) = (self.cluster, self.plan);
+                self.scope
+                    .spawn(move || Administrator { cluster, plan }.carry_out(step));
+            }
             PowerLoss | Destroyed => {
                 self.keep_off(step.node, true)?;
                 self.cluster.tell("off", step.node)?;
@@ -194,6 +203,8 @@ impl Player<'_, '_> {
                 Some(pid) => signal(&format!("kill -9 {pid}"))?,
                 None => self.cluster.log("has no server to kill", node)?,
             },
+            Fault::ServerFrozen => signal("pkill -STOP -x postgres")?,
+            Fault::DataDiskHangs => return self.hold(step, || host.hang_data_disk()).map(Some),
             // Filling a disk that hangs would block the player.
             Fault::DiskFull if !self.has(Fault::DiskHangs, node) => {
                 return self.hold(step, || host.fill_disk()).map(Some);
@@ -216,27 +227,6 @@ impl Player<'_, '_> {
         namespaces::running_process(self.cluster.side.dir(), node, pid_file, program)
     }
 
-    /// Gives the command on a node that can take it, and does not wait for the answer. In a storm, it may well be refused.
-    fn move_primary(&self, to: Node) -> Result<(), String> {
-        let cluster = self.cluster;
-        let mut running = cluster.nodes_that_are("running", self.plan)?.into_iter();
-        let answers = |node: &Node| !self.has(Fault::Pause, node) && !self.stopped.contains(node);
-        let Some(node) = running.find(answers) else {
-            return cluster.log("no node can take the command", to);
-        };
-        self.scope.spawn(move || {
-            let command =
-                format!("systole service move {SERVICE} {to} --yes --hold 0 --timeout 30s");
-            let ended = cluster.side.run(node, &command);
-            let (code, text) = (ended.exit_code(), ended.text.trim());
-            let _ = cluster.log(
-                &format!("the move ends with exit code {code}: {text}"),
-                node,
-            );
-        });
-        Ok(())
-    }
-
     /// Keeps a fault of the host until the sender is dropped. A disk also stops hanging when its node is going down, because
     /// the lab cannot end a process that waits for a disk, and answers no request meanwhile.
     fn hold(
@@ -247,8 +237,8 @@ impl Player<'_, '_> {
         let (cluster, since_ms) = (self.cluster, now_ms());
         let fault = begin().map_err(|e| e.to_string())?;
         let (held, released) = mpsc::channel();
-        let is_cured =
-            move || step.fault == Fault::DiskHangs && went_down(cluster, step.node, since_ms);
+        let is_hang = matches!(step.fault, Fault::DiskHangs | Fault::DataDiskHangs);
+        let is_cured = move || is_hang && went_down(cluster, step.node, since_ms);
         self.scope.spawn(move || {
             while released.recv_timeout(TICK) == Err(RecvTimeoutError::Timeout) && !is_cured() {}
             drop(fault);
@@ -280,6 +270,11 @@ impl Player<'_, '_> {
             Pause => {
                 self.while_running(node, |player| player.pause(node, false))?;
             }
+            ServerFrozen => {
+                let host = self.cluster.host(node);
+                let thaw = || host.signal("pkill -CONT -x postgres");
+                self.while_running(node, |_| thaw().map_err(|e| e.to_string()))?;
+            }
             DiskHangs => self.cluster.log("disk-works", node)?,
             Stop => self.cluster.log("daemons-start", node)?,
             _ => {}
@@ -303,6 +298,21 @@ impl Player<'_, '_> {
         requests
             .into_iter()
             .try_for_each(|request| self.cluster.ask(request).map(drop))
+    }
+
+    fn forget_unsynced(&mut self) -> Result<(), String> {
+        if !self.plan.has_postgresql() {
+            return Ok(());
+        }
+        let running = self.cluster.nodes_that_are("running", self.plan)?;
+        self.forgetful.retain(|node| !running.contains(node));
+        for node in self.plan.nodes {
+            if !running.contains(node) && self.forgetful.insert(node) {
+                let forgotten = self.cluster.host(node).forget_unsynced();
+                forgotten.map_err(|e| format!("cut the power of the disk of {node}: {e}"))?;
+            }
+        }
+        Ok(())
     }
 
     /// Boots the nodes that have had power for [`BOOT_MS`] without interruption.
