@@ -32,6 +32,8 @@ pub const AGENT: &str = "ocf:systole:redis";
 pub const INNER_AGENT: &str = "ocf:heartbeat:redis";
 
 const SILENT: &str = "Redis does not answer";
+/// The host that the inner agent gives a replica while there is no primary.
+const NO_PRIMARY: &str = "no-such-master";
 /// The time between two looks at a server for which an action waits.
 const LOOK: Duration = Duration::from_millis(250);
 /// The kernel keeps this many bytes of a program's name.
@@ -89,8 +91,14 @@ impl Instance<'_> {
             let Some(mut child) = spawn(action)? else {
                 return Ok(Some(OcfCode::Success));
             };
-            let Some(code) = self.wait(&mut child, is_watched)? else {
+            let ended = match action {
+                "start" => self.wait_for_start(&mut child).map(Some),
+                _ => self.wait(&mut child, is_watched),
+            };
+            if !matches!(ended, Ok(Some(_))) {
                 kill_with_descendants(child.id().cast_signed());
+            }
+            let Some(code) = ended? else {
                 self.note(self.silence().has_heir);
                 return Ok(None);
             };
@@ -110,16 +118,8 @@ impl Instance<'_> {
     fn wait(&self, child: &mut Child, is_watched: bool) -> Result<Option<OcfCode>, String> {
         let (mut before, mut still) = (None, Duration::ZERO);
         loop {
-            programs::wait(Instant::now() + LOOK, || {
-                !matches!(child.try_wait(), Ok(None))
-            });
-            if let Some(status) = child.try_wait().map_err(|error| error.to_string())? {
-                return Ok(Some(
-                    status
-                        .code()
-                        .and_then(OcfCode::from_number)
-                        .unwrap_or(OcfCode::ErrGeneric),
-                ));
+            if let Some(code) = result_within(child, LOOK)? {
+                return Ok(Some(code));
             }
             let now = self.activity();
             // The looks are counted, because the clock also runs while the whole machine is paused.
@@ -133,6 +133,45 @@ impl Instance<'_> {
                 return Ok(None);
             }
         }
+    }
+
+    /// The inner agent lets a replica wait for a silent primary until the timeout, and the cluster recovers nothing meanwhile.
+    fn wait_for_start(&self, child: &mut Child) -> Result<OcfCode, String> {
+        let mut heard = Instant::now();
+        loop {
+            if let Some(code) = result_within(child, 4 * LOOK)? {
+                return Ok(code);
+            }
+            match self.silent_primary() {
+                None => heard = Instant::now(),
+                Some(host) if heard.elapsed() >= self.hang_timeout => {
+                    return Err(format!(
+                        "the primary on {host} does not answer this replica"
+                    ));
+                }
+                Some(_) => {}
+            }
+        }
+    }
+
+    /// Returns the host that a replica has been told to follow, if nothing answers there.
+    fn silent_primary(&self) -> Option<String> {
+        let client = Client::of(self.call);
+        // The inner agent pauses all clients for 2 s at a time.
+        let info = client.ask(&["info", "replication"], in_seconds(5)).ok()?;
+        let field = |name: &str| {
+            let value = info.lines().find_map(|line| line.strip_prefix(name));
+            value.map(str::trim)
+        };
+        let host = field("master_host:").filter(|host| *host != NO_PRIMARY)?;
+        let place = ["-h", host, "-p", field("master_port:")?];
+        let is_silent = match client.ask_at(&place, &["ping"], in_seconds(1)) {
+            Err(Mishap::Late) => true,
+            // A primary that wants TLS accepts the connection, and then ends it.
+            Err(Mishap::Failed(text)) => text.contains("Could not connect"),
+            Ok(_) => false,
+        };
+        is_silent.then(|| host.to_owned())
     }
 
     /// Whether an earlier action has given the server up or found it standing still, and nothing has changed since.
@@ -262,6 +301,15 @@ fn spawn(action: &str) -> Result<Option<Child>, Failure> {
             format!("{INNER_AGENT} is missing: install the package resource-agents"),
         )),
     }
+}
+
+fn result_within(child: &mut Child, time: Duration) -> Result<Option<OcfCode>, String> {
+    programs::wait(Instant::now() + time, || {
+        !matches!(child.try_wait(), Ok(None))
+    });
+    let status = child.try_wait().map_err(|error| error.to_string())?;
+    let code = status.map(|status| status.code().and_then(OcfCode::from_number));
+    Ok(code.map(|code| code.unwrap_or(OcfCode::ErrGeneric)))
 }
 
 fn kill_with_descendants(pid: i32) {

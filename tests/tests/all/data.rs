@@ -32,12 +32,21 @@ struct Site {
 
 impl Site {
     fn empty(test: &str, needs: [&str; 2]) -> Option<Cluster> {
+        Self::with_links(test, needs, "1")
+    }
+
+    fn with_links(test: &str, needs: [&str; 2], links: &str) -> Option<Cluster> {
         let program = executable(test)?;
         if !is_root() || !needs.iter().all(|file| Path::new(file).exists()) {
             println!("skipped: {test}: needs root and {needs:?}");
             return None;
         }
-        Some(Cluster::with(&program, &["--guests", "1"], "", ""))
+        Some(Cluster::with(
+            &program,
+            &["--guests", "1", "--links", links],
+            "",
+            "",
+        ))
     }
 
     fn add(cluster: Cluster, options: &str) -> Self {
@@ -229,6 +238,13 @@ fn a_frozen_redis_is_named_and_replaced_unless_it_has_the_only_copy() {
         FREEZE_REDIS,
         &[&format!("db HANGS on {second}"), "left alone"],
     );
+    // A replica does not keep the cluster waiting for that primary.
+    site.cluster
+        .run(&format!("crm_standby -N {} -v off", third.unwrap()));
+    let reason = format!("the primary on {second} does not answer this replica");
+    WAIT.until("the start has failed", || {
+        site.status(second).contains(&reason)
+    });
     site.cluster.rest();
     // These writes are only in the memory of that process.
     site.cluster
