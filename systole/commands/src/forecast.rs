@@ -11,6 +11,7 @@ use cib::Element;
 use client::{Failure, exit, source::Source, time};
 use crmd_core::copies::{self, State};
 use diagnosis::{drill::Placement, status, view::in_service};
+use ocf_agents::check::settings::ATTRIBUTE;
 use scheduler::view::{Role, View};
 use serde_json::json;
 use std::{
@@ -45,8 +46,14 @@ pub(crate) struct Forecast {
 impl Forecast {
     pub(crate) fn of(before: &Element, after: &Element) -> Self {
         let now_s = time::now_s();
-        let end = status::settled(after, now_s);
-        let view = View::of(before, now_s);
+        let (end, view) = (status::settled(after, now_s), View::of(before, now_s));
+        let later = end
+            .as_ref()
+            .and_then(|end| without_results_of_stopped_checks(before, after, end));
+        let (after, end) = match &later {
+            Some(later) => (later, status::settled(later, now_s)),
+            None => (after, end),
+        };
         let present = in_service(&view);
         let started = end
             .iter()
@@ -197,6 +204,27 @@ impl Forecast {
             self.starts.contains(id) && report.state == State::Waiting && report.problem.is_some()
         })
     }
+}
+
+/// A check that is stopped deletes its node attribute, by which a rule may place an address. Returns `after` without those attributes,
+/// if there are any.
+fn without_results_of_stopped_checks(
+    before: &Element,
+    after: &Element,
+    end: &View,
+) -> Option<Element> {
+    let running = BTreeSet::from_iter(instances::of(end).into_keys().map(|(name, _)| name));
+    let checks = config::section(before, "resources").flat_map(config::with_descendants);
+    let stopped = checks.filter(|it| {
+        it.attr("provider").zip(it.attr("type")) == Some(("systole", "check"))
+            && it.id().is_some_and(|id| !running.contains(id))
+    });
+    let names = Vec::from_iter(stopped.filter_map(|it| config::parameter(it, ATTRIBUTE)));
+    let mut later = (!names.is_empty()).then(|| after.clone())?;
+    config::prune(later.child_mut("status")?, &|it| {
+        it.name() == "nvpair" && it.attr("name").is_some_and(|name| names.contains(&name))
+    });
+    Some(later)
 }
 
 /// To the scheduler, a deleted clone is one resource with one role, so its summary calls every instance promoted.

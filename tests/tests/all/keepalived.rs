@@ -120,6 +120,12 @@ fn a_reader_gets_from_keepalived_to_a_drill_and_back() {
         "systole service set answers-check answer_timeout=5s --yes",
     );
     assert_eq!(stops(), before);
+    let plan = lab.on("alpha", "systole service stop link-link0 --dry-run");
+    assert!(
+        plan.lines()
+            .any(|it| it.contains("OUT OF SERVICE") && it.contains("front")),
+        "{plan}"
+    );
     lab.on(
         "alpha",
         "crm_resource --ban --resource answers --node alpha",

@@ -114,6 +114,10 @@ fn switching(at: &str) -> Vec<Step> {
             vec!["crm_resource --refresh".to_owned(), END.to_owned()],
         ),
         (
+            "keepalived has no fencing. If the cluster is to have none either, say so, or its status reports a problem:".to_owned(),
+            vec!["systole fence waive".to_owned()],
+        ),
+        (
             "For a drill and the way back, see docs/keepalived.md.".to_owned(),
             Vec::new(),
         ),
