@@ -1,7 +1,7 @@
 //! Tests a primary that runs and cannot commit.
 
-use super::{ADDRESS, DATA, Database, WAIT};
-use tests::cluster::Cluster;
+use super::{ADDRESS, DATA, Database, FIRST_DATA, Site, WAIT};
+use tests::{cluster::Cluster, debian::postgresql_programs};
 
 const DISK: &str = "/run/node/postgresql";
 
@@ -89,4 +89,28 @@ fn a_lost_standby_is_released_without_a_free_connection() {
     };
     let before = commits();
     WAIT.until("commits go on", || commits() > before + 5);
+}
+
+#[test]
+#[ignore = "soak: slow"]
+fn the_primary_leaves_a_node_whose_cable_is_pulled() {
+    let needs = [
+        &format!("{}/pg_ctl", postgresql_programs()),
+        "/usr/bin/psql",
+    ];
+    let Some(cluster) = Site::with_links("PostgreSQL without its cable", needs, "2") else {
+        return;
+    };
+    cluster.run(FIRST_DATA);
+    let mut database = Database::with_table(Site::add(cluster, &format!("--data {DATA}")));
+    database.wait_for_standbys(2);
+    database.write();
+    database
+        .site
+        .cluster
+        .lab
+        .must("unplug", &["alpha", "--link", "0"]);
+    database.assert_nothing_is_lost();
+    database.write();
+    assert_eq!(database.site.cluster.fenced(), 0);
 }
