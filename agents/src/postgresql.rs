@@ -8,12 +8,14 @@
 //! delete a data directory, nor change one that has another database.
 
 mod archive;
+mod backlog;
 mod control;
 mod directory;
 mod instance;
 mod overrides;
 mod primary;
 mod repair;
+mod restart;
 mod resumption;
 mod rules;
 mod server;
@@ -50,6 +52,9 @@ pub const ASYNCHRONOUS: &str = "asynchronous";
 /// The parameter that has the agent keep the node attribute [`READABLE`].
 pub const READERS: &str = "readers";
 
+/// The parameter that has one server restarted in place. Its value is that server's [`Remarks::server`].
+pub const RESTART: &str = "restart";
+
 /// What follows the id of the primitive in the name of the node attribute with the score of an address for readers.
 pub const READABLE: &str = "-readable";
 
@@ -69,10 +74,18 @@ pub fn with_setting(present: &str, name: &str, value: Option<&str>) -> Result<St
     Ok(rules::overrides::written(&values))
 }
 
+/// Returns the values in the parameter [`SETTINGS`] by their names in lower case, or none if it is malformed.
+#[must_use]
+pub fn settings_in(parameter: &str) -> std::collections::BTreeMap<String, String> {
+    rules::overrides::read(parameter).unwrap_or_default()
+}
+
 /// What a copy has said for the commands that change its service.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Remarks {
+    /// Tells its server from all others, and from itself after a restart.
+    pub server: Option<String>,
     /// The settings that take effect at the server's next start.
     pub pending: Vec<String>,
     /// It is a standby that can take them over only after the primary.
@@ -87,6 +100,7 @@ impl Remarks {
     pub fn of(report: &crmd_core::copies::Report) -> Self {
         let hints = rules::advice::Hints::of(report);
         Self {
+            server: hints.server,
             pending: hints.pending,
             restarts_last: hints.restarts_last,
             slots_at_risk: hints.slots_at_risk,

@@ -1,6 +1,7 @@
 //! Keeps the log that is not in the archive on every copy, and has a new primary archive what the former ones have left.
 
 use super::{
+    backlog::Backlog,
     control::Control,
     instance::{Instance, Look},
     rules::{
@@ -72,6 +73,7 @@ impl Instance<'_> {
         &mut self,
         record: &Record,
         look: &Look,
+        connection: &str,
         archived: Option<u64>,
     ) -> Result<(), String> {
         let Ok(facts) = &look.facts else {
@@ -86,7 +88,21 @@ impl Instance<'_> {
         if ledger.is_some() {
             self.bound_slots(look, facts)?;
         }
-        self.keep_log(facts, ledger)
+        self.keep_log(facts, ledger)?;
+        let (backlog, bytes) = (
+            Backlog(&self.server),
+            look.control.as_ref().map(Control::segment_bytes),
+        );
+        let (Some(copy), Some(bytes), Some(kept)) = (&look.copy, bytes, facts.archive_slot) else {
+            return Ok(());
+        };
+        let archived = archived.unwrap_or(kept);
+        let Some(before) = archive::before_unkept(copy, (archived, kept), bytes) else {
+            backlog.clear();
+            return Ok(());
+        };
+        backlog.prune(archived, bytes);
+        backlog.fetch(connection, &before, kept - kept % bytes, bytes)
     }
 
     /// Returns how far the archive is once the primary has ended, if it has archived.
@@ -130,6 +146,7 @@ impl Instance<'_> {
                 inherited.insert(file, Attempt::First);
             }
         }
+        Backlog(&self.server).clear();
         if !inherited.is_empty() {
             self.server.reload();
         }
@@ -143,8 +160,10 @@ impl Instance<'_> {
 
     /// Returns false if the file is gone.
     fn queue(&mut self, file: &str) -> Result<bool, String> {
+        Backlog(&self.server).hand_over(file);
         let exists = self.directory().mark_for_archive(file, true)?;
-        if !exists && self.state.gap.is_none() {
+        // The history of a timeline is archived before its first segment, which would be missing too.
+        if !exists && self.state.gap.is_none() && !file.ends_with(".history") {
             self.note_gap(file, self.server.is_in_archive(file));
         }
         Ok(exists)

@@ -58,6 +58,8 @@ pub(super) struct Look {
     pub(super) replay: Option<Replay>,
     /// The copy has no server, because its promotion will start that as a primary.
     pub(super) resumes: bool,
+    /// It is the last primary, and another copy has more of its log.
+    pub(super) is_overtaken: bool,
 }
 
 /// Needs nothing but the path of the data, and leaves no process, because a stop that fails gets the node fenced.
@@ -155,6 +157,7 @@ impl<'c> Instance<'c> {
     pub(super) fn reload(&mut self) {
         let tended = self
             .see_to_settings()
+            .and_then(|()| self.see_to_restart())
             .and_then(|()| match self.is_primary() {
                 true => self.lead(&Nodes::new(), Duration::ZERO),
                 false if self.is_alive() => self.follow(true, Duration::ZERO),
@@ -302,6 +305,14 @@ impl<'c> Instance<'c> {
                 let stopped = stopped.split_whitespace().map(str::to_owned).collect();
                 self.lead(&stopped, Duration::ZERO)?;
             }
+            (("pre", "promote"), false) if self.server.postmaster().is_some() => {
+                // The last primary is promoted only if it has all that this copy has.
+                let heir = call.meta("notify_promote_uname").map(str::trim);
+                if self.record()?.is_some_and(|it| Some(&*it.primary) == heir) {
+                    self.settle(call.after_percent(70));
+                    self.follow(false, Duration::ZERO)?;
+                }
+            }
             (("post", "promote"), true) => self.lead(&nobody, patience)?,
             (("post", "promote"), false) if self.is_alive() => {
                 // If the primary is the same as before, nothing else wakes a standby that waits for its next attempt.
@@ -359,6 +370,7 @@ impl<'c> Instance<'c> {
             facts,
             replay,
             resumes: false,
+            is_overtaken: false,
         })
     }
 
@@ -440,7 +452,11 @@ impl<'c> Instance<'c> {
         hints: &Hints,
     ) -> Result<(), String> {
         let (call, me, service) = (self.call, self.me()?, self.cluster()?.service());
-        if *hints != Hints::default() {
+        let hints = Hints {
+            server: self.server_name()?,
+            ..hints.clone()
+        };
+        if hints != Hints::default() {
             report.for_agents = serde_json::to_value(hints).unwrap_or_default();
         }
         if let Some(place) = self

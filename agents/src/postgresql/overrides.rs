@@ -1,12 +1,59 @@
 //! Gives the copy on this node the settings of the agent and of the service, and says which of them are not in effect.
 
 use super::{
+    directory,
     instance::{Instance, Look},
-    rules::{advice::Hints, overrides},
+    rules::{
+        advice::Hints,
+        overrides::{self, Values},
+    },
+    server::Server,
 };
-use crate::programs::MOMENT;
+use crate::programs::{MOMENT, Mishap, in_seconds};
 use crmd_core::copies::Advice;
-use std::thread;
+use std::{fs, thread};
+
+impl Server {
+    /// Fails if PostgreSQL does not accept these settings, or would not start with them for lack of a file.
+    pub(super) fn check_settings(&self, values: &Values) -> Result<(), String> {
+        if values.is_empty() {
+            return Ok(());
+        }
+        let mut postgres = self.command("postgres");
+        postgres.args([
+            "-C",
+            "port",
+            "-D",
+            "/",
+            "--log_line_prefix=",
+            "--config-file=/proc/self/fd/0",
+        ]);
+        postgres.stdin(self.private_input("postgres", &directory::settings_file(values))?);
+        if let Err(Mishap::Failed(text)) = self.settings.owner.output(&mut postgres, in_seconds(10))
+        {
+            return Err(format!(
+                "PostgreSQL refuses the settings: {}",
+                overrides::mistakes(&text)
+            ));
+        }
+        // Only a server that runs shows where its files are.
+        let folder = "select setting from pg_config where name = 'PKGLIBDIR' and current_setting('dynamic_library_path') = '$libdir'";
+        let Ok(libraries) = self.sql(&[folder], in_seconds(2)) else {
+            return Ok(());
+        };
+        let (data, owner) = (&self.settings.data, &self.settings.owner);
+        let mut files =
+            overrides::needed_files(values, libraries.trim(), |name| self.configured(name))
+                .into_iter();
+        match files.find(|(_, file)| owner.run(|| fs::File::open(data.join(file))).is_err()) {
+            Some((name, file)) => Err(format!(
+                "PostgreSQL would not start with that {name}, because it cannot read {}",
+                data.join(file).display()
+            )),
+            None => Ok(()),
+        }
+    }
+}
 
 impl Instance<'_> {
     /// Sets what any server needs, because each may become a standby, or have to rewind one.

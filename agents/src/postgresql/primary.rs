@@ -524,7 +524,7 @@ impl Instance<'_> {
         if let Some(record) = &own {
             self.release_unseen(record, stopped)?;
         }
-        let recovery = Vec::from_iter(self.server.startup_process());
+        let recovery = Vec::from_iter(self.server.process("startup"));
         self.watch_stall(
             0,
             &recovery,

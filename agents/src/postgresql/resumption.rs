@@ -2,10 +2,12 @@
 
 use super::{
     instance::{Instance, Look},
-    rules::{advice::Hints, record::Record, resumption},
+    rules::{advice::Hints, record::Record, replay::Wait, resumption},
+    server::Facts,
     state::{Phase, now_ms},
 };
-use crate::programs::in_seconds;
+use crate::programs::{MOMENT, in_seconds};
+use std::{collections::BTreeMap, thread, time::Instant};
 
 /// A longer recovery from a crash goes on after the promotion, for as long as it makes progress.
 const START_S: u64 = 10;
@@ -13,25 +15,55 @@ const START_S: u64 = 10;
 const FAILURE_LASTS_MS: u64 = 30_000;
 
 impl Instance<'_> {
-    /// Finds out whether the copy waits to be started as the primary. If so, the look gets the position that its log is known to reach.
+    /// Finds out whether the copy waits to be started as the primary, and whether another one shows that it lacks a part of its own log.
     pub(super) fn judge_resumption(
         &mut self,
         record: &Record,
         look: &mut Look,
     ) -> Result<(), String> {
-        let has_server = self.server.postmaster().is_some();
-        let Some(copy) = look.copy.as_mut().filter(|it| it.is_primary && !has_server) else {
-            return Ok(());
-        };
         let (me, reports) = (self.me()?, self.cluster()?.reports());
         let others = reports.into_iter().filter(|(node, _)| *node != me);
         let others = others
             .map(|(node, report)| (node, Hints::of(&report)))
             .collect();
+        self.judge_log(record, look, &others)?;
+        look.is_overtaken = look
+            .copy
+            .as_ref()
+            .is_some_and(|copy| resumption::is_overtaken(&me, record, copy, &others));
+        Ok(())
+    }
+
+    /// Lets a standby without a primary come to the end of its log, so that its report says how much it has.
+    pub(super) fn settle(&self, until: Instant) {
+        let is_over = || {
+            let is_still =
+                |it: Facts| it.replay_wait != Wait::Other || it.is_paused || !it.is_standby;
+            self.server
+                .postmaster()
+                .is_none_or(|it| it.status == "standby")
+                || self.server.facts(until).is_ok_and(is_still)
+        };
+        while !is_over() && Instant::now() < until {
+            thread::sleep(5 * MOMENT);
+        }
+    }
+
+    /// If the copy waits to be started as the primary, the look gets the position that its log is known to reach.
+    fn judge_log(
+        &mut self,
+        record: &Record,
+        look: &mut Look,
+        others: &BTreeMap<String, Hints>,
+    ) -> Result<(), String> {
+        let (me, has_server) = (self.me()?, self.server.postmaster().is_some());
+        let Some(copy) = look.copy.as_mut().filter(|it| it.is_primary && !has_server) else {
+            return Ok(());
+        };
         let archives = || self.server.configured("archive_mode").as_deref() != Some("off");
         let may_be_archived_further = || self.directory().was_run_by_agent() && archives();
         let Some(due) =
-            resumption::due_position(&me, record, copy, &others, may_be_archived_further)
+            resumption::due_position(&me, record, copy, others, may_be_archived_further)
         else {
             return Ok(());
         };

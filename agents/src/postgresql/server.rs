@@ -1,11 +1,10 @@
 //! Starts, stops and asks the server on this node.
 
 use super::{
-    directory::{self, Directory},
+    directory::Directory,
     rules::{
         archive::{self, Archiver},
         connection,
-        overrides::Values,
         replay::Wait,
         slots::LogicalSlot,
         synchronous::Sender,
@@ -74,7 +73,8 @@ const FACTS: &str = "select json_build_object(
     'disk_waiters', array(select pid from pg_stat_activity where backend_type in ('client backend', 'walwriter')
         and (wait_event_type = 'IO' or wait_event_type = 'LWLock' and wait_event in ('WALWrite', 'WALInsert'))),
     'pending', array(select name from pg_settings where case source
-        when 'command line' then name ^@ 'max_' else pending_restart and not name ^@ 'recovery_target' end order by name),
+        when 'command line' then name ^@ 'max_' else pending_restart and not name ^@ 'recovery_target'
+            and (source = 'configuration file' or lower(name) in (select lower(name) from pg_file_settings)) end order by name),
     'archiver', (select json_build_object('is_everywhere', current_setting('archive_mode') = 'always',
             'successes', archived_count, 'failures', failed_count,
             'refused', case when last_failed_time > coalesce(last_archived_time, '-infinity') then last_failed_wal end)
@@ -143,6 +143,8 @@ impl Facts {
 #[derive(Clone, Debug)]
 pub(super) struct Postmaster {
     pub(super) pid: i32,
+    /// Seconds since the epoch.
+    pub(super) started_s: u64,
     pub(super) port: u16,
     /// The directory of its socket, or else an address.
     host: String,
@@ -170,6 +172,7 @@ impl Server {
             is_of(pid, &self.settings.data, self.settings.only_user()) && !programs::is_doomed(pid);
         runs.then(|| Postmaster {
             pid,
+            started_s: line(2).parse().unwrap_or(0),
             port: line(3).parse().unwrap_or(0),
             host: host.unwrap_or_default().replace('*', "localhost"),
             status: line(7).to_owned(),
@@ -242,29 +245,12 @@ impl Server {
     }
 
     /// A file in memory, which a program that has it as its input can open as `/proc/self/fd/0`.
-    fn private_input(&self, program: &str, bytes: &[u8]) -> Result<fs::File, String> {
+    pub(super) fn private_input(&self, program: &str, bytes: &[u8]) -> Result<fs::File, String> {
         let file = self.settings.owner.run(|| {
             let mut file = fs::File::from(memfd_create("input", MemfdFlags::CLOEXEC)?);
             file.write_all(bytes).map(|()| file)
         });
         file.map_err(|error| format!("cannot pass secrets to {program}: {error}"))
-    }
-
-    /// Fails with PostgreSQL's own words if it does not accept these settings.
-    pub(super) fn check_settings(&self, values: &Values) -> Result<(), String> {
-        if values.is_empty() {
-            return Ok(());
-        }
-        let mut postgres = self.command("postgres");
-        postgres.args(["-C", "port", "-D", "/", "--config-file=/proc/self/fd/0"]);
-        postgres.stdin(self.private_input("postgres", &directory::settings_file(values))?);
-        match self.settings.owner.output(&mut postgres, in_seconds(10)) {
-            Err(Mishap::Failed(text)) => Err(format!(
-                "PostgreSQL refuses the settings: {}",
-                without_log_prefixes(&text)
-            )),
-            Ok(_) | Err(Mishap::Late) => Ok(()),
-        }
     }
 
     /// Whether the server's `restore_command` finds a file. Without that command, it is not known.
@@ -300,17 +286,14 @@ impl Server {
         self.settings.owner.output(&mut dump, until).is_ok()
     }
 
-    /// The process that replays the log.
-    pub(super) fn startup_process(&self) -> Option<i32> {
+    /// The process with this word in its title, such as `startup` for the one that replays the log.
+    pub(super) fn process(&self, kind: &str) -> Option<i32> {
         let mut children = process::below(self.postmaster()?.pid)
             .into_iter()
             .map(|(pid, _)| pid);
         children.find(|pid| {
             let title = fs::read_to_string(format!("/proc/{pid}/cmdline")).unwrap_or_default();
-            title
-                .split([' ', '\0'])
-                .take(3)
-                .any(|word| word == "startup")
+            title.split([' ', '\0']).take(3).any(|word| word == kind)
         })
     }
 
@@ -508,20 +491,6 @@ impl Server {
             in_seconds(10),
         )
     }
-}
-
-/// Leaves out the time and the level with which PostgreSQL begins each line, and its last line, which only says that there are errors.
-fn without_log_prefixes(text: &str) -> String {
-    let first = text.split_once("LOG: ").map_or(text, |(_, rest)| rest);
-    let words = first
-        .split(' ')
-        .take_while(|word| !word.starts_with("20") || word.len() != 10);
-    let message = Vec::from_iter(words).join(" ");
-    message
-        .split(" in file \"/proc/")
-        .next()
-        .unwrap_or_default()
-        .to_owned()
 }
 
 fn processes(data: &Path, owner: Option<&Owner>) -> Vec<i32> {

@@ -105,7 +105,7 @@ impl Instance<'_> {
         {
             "wait until their consumers have read some changes; the standbys can then copy the slots"
         } else {
-            "create these slots, or their subscriptions, with the option failover"
+            "give each of these slots, or its subscription, the option failover, and let its consumer read some changes"
         };
         let (service, names) = (self.cluster()?.service(), hints.slots_at_risk.join(", "));
         let what = format!(

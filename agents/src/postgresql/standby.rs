@@ -10,9 +10,10 @@ use super::{
         connection,
         copy::{self, Remedy, Standing, Upstream},
         record::{Nodes, Record},
-        replay::Cause,
+        replay::{Cause, Wait},
         synchronous,
     },
+    server::Facts,
     slots::AWAITED_SLOTS,
     state::{Phase, now_ms},
 };
@@ -39,6 +40,9 @@ const HOPELESS_MS: u64 = 20_000;
 /// How long a standby that is restarted has for its shutdown. If it is killed, it replays more at its start.
 const SHUTDOWN_S: u64 = 10;
 
+/// How long the start of a standby without a primary waits for the end of its replay.
+const SETTLING_S: u64 = 3;
+
 /// Makes a standby notice within seconds that its primary is gone.
 const KEEPALIVES: &str =
     "connect_timeout=2 keepalives_idle=2 keepalives_interval=1 keepalives_count=3";
@@ -56,7 +60,7 @@ impl Look {
     pub(super) fn is_complete(&self, me: &str, record: &Record) -> bool {
         let received = self.facts.as_ref().map_or(0, |facts| facts.received);
         let is = |it| copy::is_complete(me, record, it, received.max(it.position));
-        self.copy.as_ref().is_some_and(is)
+        self.copy.as_ref().is_some_and(is) && !self.is_overtaken
     }
 
     fn streams_from(&self, primary: &Primary) -> bool {
@@ -88,7 +92,11 @@ impl Instance<'_> {
             if let (Some(record), Some(Standing::Related), true) = (&record, standing, may_act) {
                 self.directory().remember(record)?;
                 if !look.resumes && self.run(record, primary.as_ref(), &look)? {
+                    if primary.is_none() {
+                        self.settle(in_seconds(SETTLING_S));
+                    }
                     look = self.look()?;
+                    self.judge_resumption(record, &mut look)?;
                 }
             }
             let (Some(record), Some(standing), Some(primary)) = (&record, standing, primary) else {
@@ -110,10 +118,15 @@ impl Instance<'_> {
                 };
                 let mut hints = Hints::default();
                 if let (Ok(facts), true) = (&look.facts, may_act && look.streams_from(&primary)) {
-                    let followed = self.follow_archive(record, &look, primary.hints.archived);
-                    let followed = followed.and_then(|()| {
-                        self.follow_logical_slots(facts, &primary.hints.slots, &mut hints)
-                    });
+                    let followed =
+                        self.follow_logical_slots(facts, &primary.hints.slots, &mut hints);
+                    followed.unwrap_or_else(|text| eprintln!("{text}"));
+                    let followed = self.follow_archive(
+                        record,
+                        &look,
+                        &primary.connection,
+                        primary.hints.archived,
+                    );
                     followed.unwrap_or_else(|text| eprintln!("{text}"));
                     self.tell_of_log_place(&primary)?;
                 }
@@ -543,7 +556,9 @@ impl Instance<'_> {
     ) -> Result<(), String> {
         let (service, me) = (self.cluster()?.service(), self.me()?);
         let score = record.map_or(NEVER.to_owned(), |record| self.score(&me, record, look));
-        let is_replaying = standing == Some(Standing::Related) && look.facts.is_err();
+        let may_catch_up = |facts: &Facts| look.is_overtaken && facts.replay_wait == Wait::Other;
+        let is_replaying = standing == Some(Standing::Related)
+            && look.facts.as_ref().ok().is_none_or(may_catch_up);
         let database = look.copy.as_ref().zip(look.control.as_ref());
         let database =
             database.filter(|(copy, _)| standing != Some(Standing::Foreign) && !copy.is_pristine);

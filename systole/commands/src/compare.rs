@@ -17,6 +17,19 @@ use std::{ffi::OsString, process::ExitCode};
 
 const NAME: &str = "systole compare";
 
+/// Returns what speaks against these values of PostgreSQL's settings: first what ends the replication, then what may lose data.
+pub(crate) fn against_postgresql(setting: impl Fn(&str) -> Option<String>) -> [Vec<String>; 2] {
+    let remarks = [
+        durability::postgresql_replication(&setting),
+        durability::postgresql(&setting),
+    ];
+    remarks.map(|all| {
+        all.into_iter()
+            .map(|it| it.what.replacen(" has ", " would have ", 1))
+            .collect()
+    })
+}
+
 /// Show what differs between the nodes and would fail at a failover: agents, packages, units, configuration files.
 ///
 /// Only what the configured resources need is compared. The exit code is 1 if anything is found.

@@ -30,7 +30,7 @@ pub(crate) const DOES_NOT_RUN: &str = "the change was made, but this DOES NOT RU
 #[derive(Default)]
 pub(crate) struct Forecast {
     /// The actions that the change adds to the plan.
-    pub(crate) actions: Vec<String>,
+    actions: Vec<String>,
     /// What is in service now and will not be afterwards.
     pub(crate) stops: BTreeSet<String>,
     /// The primitives that are started, restarted, moved or promoted.

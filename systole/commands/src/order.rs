@@ -310,20 +310,28 @@ impl Order {
         Err(Failure::new(failure.code, format!("{cause}\n{result}")))
     }
 
-    /// Undoes the change because a later step has failed, unless the user wants to keep it. Adds the result to the failure.
+    /// Undoes the change because a later step has failed, unless the user wants to keep it. `finish` then does what the old
+    /// configuration needs to take effect again. Adds the result to the failure.
     pub(crate) fn take_back(
         &self,
         source: &mut Source,
         manner: &Manner,
         report: &mut Report,
         failure: Failure,
+        finish: impl FnOnce(&mut Source, &mut Report) -> Result<(), Failure>,
     ) -> Failure {
         let may_undo = failure.code == exit::ERROR && !manner.no_undo;
         let Some(after) = self.after.as_ref().filter(|_| may_undo) else {
             return failure;
         };
         let result = self.undo(source, after, manner, report);
-        Failure::new(failure.code, format!("{}\n{result}", failure.text))
+        let rest = finish(source, report)
+            .err()
+            .map(|it| format!("\nAfter that, {}", it.text));
+        Failure::new(
+            failure.code,
+            format!("{}\n{result}{}", failure.text, rest.unwrap_or_default()),
+        )
     }
 
     fn watch(

@@ -16,6 +16,7 @@ mod postgresql;
 mod promote;
 mod relations;
 mod remove;
+mod server_settings;
 mod set;
 mod settings;
 mod subject;
@@ -55,7 +56,7 @@ enum Verb {
     Start(control::Switch),
     /// Stop a service and what depends on it, until it is started again.
     Stop(control::Switch),
-    /// Stop a service and what depends on it, and start all of it again.
+    /// Stop a service and what depends on it, and start all of it again. PostgreSQL's servers are restarted in place instead.
     Restart(control::Restart),
     /// Forget the failures of a service, so that the cluster tries again. The exit code is 1 if it fails again.
     Cleanup(control::Cleanup),

@@ -4,7 +4,7 @@
 //! log from there on, and the next primary hands those files to its own archiver. The former primary may have archived some of them
 //! just before it ended, and many commands refuse a file that they have. Such a file must not block the others for ever.
 
-use super::copy::History;
+use super::copy::{Copy, History};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -114,6 +114,19 @@ pub(crate) fn inherited(history: &History, from: u64, segment_bytes: u64) -> Vec
     files
 }
 
+/// Returns the segment before those that a copy has to fetch, because the archive lacks them from `archived` on and the copy's slot keeps
+/// the log only from `kept` on. The segment has the timeline on which they begin.
+pub(crate) fn before_unkept(
+    copy: &Copy,
+    (archived, kept): (u64, u64),
+    segment_bytes: u64,
+) -> Option<String> {
+    let (first, end) = (archived / segment_bytes, kept / segment_bytes);
+    let former = copy.history.iter().find(|(_, end)| *end > archived);
+    let timeline = former.map_or(copy.timeline, |(timeline, _)| *timeline);
+    (0 < first && first < end).then(|| name(timeline, first - 1, segment_bytes))
+}
+
 fn name(timeline: u32, number: u64, segment_bytes: u64) -> String {
     let per_high = (1 << 32) / segment_bytes;
     format!(
@@ -164,6 +177,21 @@ pub(crate) fn command(template: &str, file: &str, path: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_copy_fetches_what_neither_the_archive_nor_its_slot_has() {
+        let copy = Copy {
+            timeline: 3,
+            history: vec![(1, 250), (2, 550)],
+            ..Copy::default()
+        };
+        let before = |archived, kept| {
+            before_unkept(&copy, (archived, kept), 100).map(|file| segment(&file, 100))
+        };
+        assert_eq!(before(300, 720), Some(Some((2, 200))));
+        assert_eq!(before(600, 720), Some(Some((3, 500))));
+        assert_eq!(before(700, 720), None);
+    }
 
     const SEGMENT: u64 = 16 << 20;
 

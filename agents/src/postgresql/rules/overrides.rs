@@ -76,9 +76,76 @@ pub(crate) fn changes<'v>(
     written.chain(removed).collect()
 }
 
+/// Returns the files without which a server does not start, each with the setting that asks for it. `libraries`: the folder of
+/// those, or nothing if that is not known. `configured`: the value of a setting that is not among the `values`.
+pub(crate) fn needed_files(
+    values: &Values,
+    libraries: &str,
+    configured: impl Fn(&str) -> Option<String>,
+) -> Vec<(&'static str, String)> {
+    let mut files = Vec::from_iter(
+        ["hba_file", "ident_file"]
+            .into_iter()
+            .filter_map(|name| Some((name, values.get(name)?.clone()))),
+    );
+    if values.get("ssl").and_then(|it| cib::value::boolean(it)) == Some(true) {
+        let value = |name| values.get(name).cloned().or_else(|| configured(name));
+        files.extend(
+            ["ssl_cert_file", "ssl_key_file"]
+                .into_iter()
+                .filter_map(|name| Some(("ssl", value(name)?))),
+        );
+    }
+    let setting = "shared_preload_libraries";
+    let names = values
+        .get(setting)
+        .into_iter()
+        .flat_map(|list| list.split(','));
+    let plain = names
+        .map(|name| name.trim().trim_matches('"'))
+        .filter(|name| !name.is_empty() && !name.contains(['/', '.']));
+    files.extend(
+        plain
+            .filter(|_| !libraries.is_empty())
+            .map(|name| (setting, format!("{libraries}/{name}.so"))),
+    );
+    files
+}
+
+/// Picks the mistakes from what `postgres` has said about a file of settings that only the agent has.
+pub(crate) fn mistakes(said: &str) -> String {
+    let lines = said
+        .split("FATAL:")
+        .next()
+        .unwrap_or_default()
+        .split("LOG:");
+    let lines = lines.map(|line| {
+        line.split(" in file \"/proc/")
+            .next()
+            .unwrap_or_default()
+            .trim()
+    });
+    let mistakes = Vec::from_iter(
+        lines.filter(|line| !line.is_empty() && !line.contains("postgresql.auto.conf")),
+    );
+    match mistakes.is_empty() {
+        true => said.to_owned(),
+        false => mistakes.join("; "),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_the_mistakes_are_shown() {
+        let said = r#"LOG: skipping missing configuration file "/postgresql.auto.conf" LOG: unrecognized configuration parameter "x" in file "/proc/self/fd/0" line 1 FATAL: it contains errors"#;
+        assert_eq!(
+            mistakes(said),
+            r#"unrecognized configuration parameter "x""#
+        );
+    }
 
     #[test]
     fn any_value_survives_being_written() {

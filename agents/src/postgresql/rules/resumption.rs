@@ -36,6 +36,20 @@ pub(crate) fn due_position(
     may_resume.then(|| on_timeline.fold(record.position, |due, (_, at)| due.max(at)))
 }
 
+/// Whether another copy has more of the last primary's log than the primary itself. That cannot be unless its data is a snapshot or a
+/// backup, or until it has replayed its log.
+pub(crate) fn is_overtaken(
+    me: &str,
+    record: &Record,
+    copy: &Copy,
+    others: &BTreeMap<String, Hints>,
+) -> bool {
+    let mut reached = others.values().filter_map(|hints| hints.reached);
+    record.primary == me
+        && !record.chooses(me)
+        && reached.any(|(timeline, at)| timeline == copy.timeline && at > copy.position)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -3,6 +3,7 @@
 
 use super::{in_place, subject::Subject};
 use crate::{
+    configuration as config,
     forecast::{Forecast, Goal},
     instances,
     order::{self, Manner, Order},
@@ -13,6 +14,7 @@ use cib::{Element, options::resource::TARGET_ROLE};
 use clap::Args;
 use client::{Failure, exit, source::Source, time, values};
 use dashboard::commands::{self as tools, Command};
+use diagnosis::copies::Copy;
 use scheduler::view::View;
 use serde_json::json;
 
@@ -111,11 +113,7 @@ impl Restart {
         subject: &Subject,
         report: &mut Report,
     ) -> Result<u8, Failure> {
-        let mut order = Order::between(source, document, Some(document.clone()));
-        if let Some((forecast, whole)) = order.forecast.as_mut().zip(self.forecast(document)) {
-            forecast.actions = whole.actions;
-        }
-        order.show(source, report);
+        let order = Order::between(source, document, Some(document.clone()));
         report.line(
             "The servers are restarted one after the other, and the primary stays where it is.",
         );
@@ -250,6 +248,15 @@ impl Cleanup {
             .iter()
             .map(|id| tool("--cleanup", id).with("node", node));
         let after = self.without_failures(&document, subject.as_ref());
+        // Our agent for PostgreSQL forgets its problems at a probe, and without a failure a clean-up causes none.
+        let is_meant = |it: &Copy| {
+            (subject.is_none() || ids.contains(&it.resource)) && ["", &it.node].contains(&node)
+        };
+        let tops = config::section(&document, "resources").filter_map(Element::id);
+        let copies = tops.flat_map(|id| in_place::copies_of(&document, id).unwrap_or_default());
+        let troubled = copies.filter(|it| it.report.problem.is_some() && is_meant(it));
+        let steps =
+            steps.chain(troubled.map(|it| tool("--refresh", &it.resource).with("node", &it.node)));
         let order = Order::between(&source, &document, Some(after)).by(steps.collect());
         let failures = |view: &View| self.failures(view, subject.as_ref());
         let goal = |view: &View| Goal::from(failures(view).is_empty());

@@ -4,14 +4,17 @@ use crate::{configuration as config, order, parts::PAUSE, progress::Progress, re
 use cib::Element;
 use client::{Failure, exit, source::Source, time};
 use crmd_core::copies::State;
-use dashboard::commands::Command;
 use diagnosis::copies::{self, Copy};
-use ocf_agents::postgresql::{AGENT, Remarks};
+use ocf_agents::postgresql::{AGENT, RESTART, Remarks};
 use scheduler::view::View;
 use std::{
     thread,
     time::{Duration, Instant},
 };
+
+/// The action in which the agent restarts a server, and its time for the last checkpoints.
+const RELOAD: &str = "reload-agent";
+const RESTART_TIMEOUT: &str = "300s";
 
 /// The restart of one service.
 pub(super) struct Restart<'r> {
@@ -27,7 +30,9 @@ pub(super) fn copies_of(document: &Element, name: &str) -> Option<Vec<Copy>> {
     servers.find(|it| super::outline::agent(it) == AGENT)?;
     let mut all = copies::all(document, &View::of(document, time::now_s()));
     all.retain(|copy| copy.resource == name);
-    (all.first()?.report.state == State::Primary).then_some(all)
+    // The agent of an earlier release names no server.
+    let primary = all.first().filter(|it| it.report.state == State::Primary)?;
+    Remarks::of(&primary.report).server.map(|_| all)
 }
 
 pub(super) fn is_pending(copy: &Copy) -> bool {
@@ -61,10 +66,10 @@ impl<'r> Restart<'r> {
             .iter()
             .filter(|it| !Remarks::of(&it.report).restarts_last)
         {
-            self.standby(source, standby, report)?;
+            self.server(source, standby, report)?;
         }
         for primary in primaries.iter().filter(|it| wanted(it)) {
-            self.primary(source, primary, report)?;
+            self.server(source, primary, report)?;
         }
         let is_back = |all: &[Copy]| standbys.iter().all(|it| is_as_before(it, all));
         let all = self.wait(source, "its standbys", is_back)?;
@@ -74,75 +79,80 @@ impl<'r> Restart<'r> {
         };
         all.iter()
             .filter(is_left)
-            .try_for_each(|standby| self.standby(source, standby, report))
+            .try_for_each(|standby| self.server(source, standby, report))
     }
 
-    fn standby(
-        &self,
-        source: &mut Source,
-        copy: &Copy,
-        report: &mut Report,
-    ) -> Result<(), Failure> {
-        let (node, limit) = (&copy.node, format!("{}ms", self.left().as_millis()));
-        let step = Command::of(&["crm_resource", "--restart"]).with("resource", self.name);
-        order::run(&step.with("node", node).with("timeout", &limit), None)?;
-        self.wait(source, &format!("the standby on {node}"), |all| {
-            is_as_before(copy, all)
-        })?;
-        report.line(&format!("The standby on {node} was restarted."));
+    fn server(&self, source: &mut Source, copy: &Copy, report: &mut Report) -> Result<(), Failure> {
+        let (node, is_primary) = (&copy.node, copy.report.state == State::Primary);
+        let what = format!(
+            "{} on {node}",
+            if is_primary { "primary" } else { "standby" }
+        );
+        let server_in =
+            |all: &[Copy]| Remarks::of(&all.iter().find(|it| it.node == *node)?.report).server;
+        let Some(old) = server_in(&self.wait(source, "its primary", |_| true)?) else {
+            return Ok(());
+        };
+        config::change(source, |it| self.ask_for_restart(it, &old))?;
+        let is_back = |all: &[Copy]| match is_primary {
+            true => {
+                server_in(all).is_some_and(|new| new != old)
+                    || all.first().is_some_and(|it| it.node != *node)
+            }
+            false => server_in(all).is_some_and(|new| new != old) && is_as_before(copy, all),
+        };
+        let restarted = self.wait(source, &format!("the {what}"), is_back);
+        config::change(source, |it| self.withdraw_request(it))?;
+        if let Some(heir) = restarted?
+            .first()
+            .filter(|it| is_primary && it.node != *node)
+        {
+            let text = format!(
+                "the primary on {node} DID NOT START AGAIN, and {} has taken over\nTo see why: systole status",
+                heir.node
+            );
+            return Err(Failure::new(exit::ERROR, text));
+        }
+        report.line(&format!("The {what} was restarted."));
         Ok(())
     }
 
-    /// A demotion stops the server, and a promotion starts it. The last primary is preferred to all other copies.
-    fn primary(
-        &self,
-        source: &mut Source,
-        copy: &Copy,
-        report: &mut Report,
-    ) -> Result<(), Failure> {
-        let ban = self.ban_on_promotions();
-        let add = |it: &mut Element| {
-            config::prune(it, &|old| old.id() == ban.id());
-            it.child_or_insert("constraints").push(ban.clone());
+    /// If this command is killed, the request stays without any effect, because it names a server that has ended.
+    fn ask_for_restart(&self, configuration: &mut Element, server: &str) {
+        self.withdraw_request(configuration);
+        let id = |ending: &str| format!("{}-{ending}", self.request_id());
+        let clone = configuration
+            .child_or_insert("resources")
+            .children_mut()
+            .find(|it| it.id() == Some(self.name));
+        let Some(primitive) = clone.and_then(|it| it.child_mut("primitive")) else {
+            return;
         };
-        config::change(source, add)?;
-        let demoted = config::is_idle(source, self.left());
-        config::change(source, |it| config::prune(it, &|old| old.id() == ban.id()))?;
-        demoted?;
-        let all = self.wait(source, "its primary", |_| true)?;
-        match all.first().map(|primary| &primary.node) {
-            Some(node) if *node != copy.node => Err(Failure::new(
-                exit::ERROR,
-                format!(
-                    "the primary on {} DID NOT START AGAIN, and {node} has taken over\nTo see why: systole status",
-                    copy.node
-                ),
-            )),
-            _ => {
-                report.line(&format!("The primary on {} was restarted.", copy.node));
-                Ok(())
-            }
+        let pair = config::element("nvpair", &id("server"))
+            .with_attr("name", RESTART)
+            .with_attr("value", server);
+        primitive.push(config::element("instance_attributes", &id("params")).with_child(pair));
+        let operations = primitive.child_or_insert("operations");
+        if !operations
+            .children()
+            .any(|it| it.attr("name") == Some(RELOAD))
+        {
+            let operation = config::element("op", &id("op"))
+                .with_attr("name", RELOAD)
+                .with_attr("interval", "0s");
+            operations.push(operation.with_attr("timeout", RESTART_TIMEOUT));
         }
     }
 
-    /// It ends by itself if this command is killed.
-    fn ban_on_promotions(&self) -> Element {
-        let id = format!("cli-ban-{}-restart", self.name);
-        let end_s = time::now_s().saturating_add_unsigned(self.left().as_secs() + 1);
-        let end = config::element("date_expression", &format!("{id}-end"))
-            .with_attr("operation", "lt")
-            .with_attr("end", scheduler::show_moment(end_s));
-        let rule = config::element("rule", &format!("{id}-rule"))
-            .with_attr("role", "Promoted")
-            .with_attr("score", "-INFINITY");
-        let ban = config::element("rsc_location", &id).with_attr("rsc", self.name);
-        ban.with_child(rule.with_child(end))
+    fn withdraw_request(&self, configuration: &mut Element) {
+        let ids = ["params", "op"].map(|ending| format!("{}-{ending}", self.request_id()));
+        config::prune(configuration, &|it| {
+            ids.iter().any(|id| it.id() == Some(id))
+        });
     }
 
-    fn left(&self) -> Duration {
-        self.until
-            .saturating_duration_since(Instant::now())
-            .max(Duration::from_secs(1))
+    fn request_id(&self) -> String {
+        format!("cli-restart-{}", self.name)
     }
 
     /// Waits until the cluster is idle, the service has a primary, and its copies are as wanted.

@@ -135,7 +135,12 @@ impl Service {
         let nodes = |of_standbys: bool| -> BTreeSet<String> {
             let is_standby =
                 |p: &Resource| p.in_promotable && in_service::role_of(p) != Role::Promoted;
-            let meant = parts.iter().filter(|part| is_standby(part) == of_standbys);
+            // An address for readers runs beside a standby.
+            let counts =
+                |p: &Resource| p.name != format!("{name}-{}", super::template::READ_ADDRESS);
+            let meant = parts
+                .iter()
+                .filter(|part| is_standby(part) == of_standbys && counts(part));
             let nodes = meant.flat_map(|part| in_service::serves_on(view, part));
             nodes.map(|node| node.name.clone()).collect()
         };

@@ -57,6 +57,16 @@ fn headline(element: &Element) -> String {
             };
             format!("{whose}{}{never} runs {place}", of("rsc"))
         }
+        "rsc_location"
+            if element
+                .descendants()
+                .any(|it| it.attr("score-attribute").is_some()) =>
+        {
+            format!("{} prefers a standby that is up to date", of("rsc"))
+        }
+        "rsc_location" if id.ends_with("-only-readable") => {
+            format!("{} runs only beside a copy that can be read", of("rsc"))
+        }
         "rsc_order" => format!(
             "first {} {}, then {} {}",
             of("first-action"),

@@ -3,8 +3,8 @@
 use super::{
     agents,
     check::{self, Check},
-    in_place,
     relations::{self, Dependent, Relations},
+    server_settings::{self, Change},
     settings::{self, META, PARAMETERS, Settings},
     subject::Subject,
 };
@@ -100,6 +100,8 @@ impl Set {
         }
         let mut order = Order::between(&source, &before, Some(after.clone()));
         order.checks.problems.extend(unfit);
+        let new_settings = Change::between(&before, &after, &subject);
+        new_settings.judge(&mut order, self.no_restart);
         let stopping = order
             .forecast
             .iter()
@@ -125,57 +127,17 @@ impl Set {
             if self.no_check {
                 check::forget(&mut source, &self.name)?;
             }
-            if server_settings(&before, &subject) != server_settings(&after, &subject) {
-                self.restart_pending(&mut source, &order, &document, report)?;
-            }
+            let manner = Some(&self.manner).filter(|_| !self.no_restart);
+            new_settings.restart(
+                &mut source,
+                &order,
+                &relations::outermost(&view, &self.name)?.id,
+                manner,
+                report,
+            )?;
             subject.conclude(&document, &view, Goal::Reached, report)?;
         }
         Ok(exit::OK)
-    }
-
-    /// Restarts the servers of PostgreSQL whose new settings need that. If one does not start with them, the old ones come back.
-    fn restart_pending(
-        &self,
-        source: &mut Source,
-        order: &Order,
-        document: &Element,
-        report: &mut Report,
-    ) -> Result<(), Failure> {
-        let view = View::of_status(document, time::now_s());
-        let name = &relations::outermost(&view, &self.name)?.id;
-        let copies = in_place::copies_of(document, name).unwrap_or_default();
-        let pending = BTreeSet::from_iter(
-            copies
-                .iter()
-                .flat_map(|it| postgresql::Remarks::of(&it.report).pending),
-        );
-        report.set("restart_pending", json!(pending));
-        if pending.is_empty() {
-            return Ok(());
-        }
-        report.line(&format!(
-            "A restart is pending for {}.",
-            forecast::listed(&pending)
-        ));
-        if self.no_restart
-            || self
-                .manner
-                .ask("Restart the servers now, one after the other?", report)
-                .is_err()
-        {
-            report.line(&format!(
-                "To have it take effect: systole service restart {name}"
-            ));
-            return Ok(());
-        }
-        let restarted = in_place::Restart::of(name, self.manner.limit()).run(
-            source,
-            report,
-            in_place::is_pending,
-        );
-        restarted.map_err(|failure| order.take_back(source, &self.manner, report, failure))?;
-        report.set("restart_pending", json!([]));
-        Ok(())
     }
 
     fn edit_check(&self, before: &Element, configuration: &mut Element) -> Result<(), Failure> {
@@ -219,7 +181,7 @@ impl Set {
                 .iter()
                 .find(|part| part.agent == postgresql::AGENT && !is_known)
             {
-                put_setting(configuration, &server.id, name, value)?;
+                server_settings::put(configuration, &server.id, name, value)?;
                 continue;
             }
             let part = match parts.as_slice() {
@@ -330,43 +292,6 @@ impl Part {
             agent,
         })
     }
-}
-
-/// Changes one of the settings that a primitive gives to every copy of PostgreSQL.
-fn put_setting(
-    configuration: &mut Element,
-    id: &str,
-    name: &str,
-    value: Option<&str>,
-) -> Result<(), Failure> {
-    let present = configuration
-        .find_id(id)
-        .and_then(|it| config::parameter(it, postgresql::SETTINGS));
-    let present = present.unwrap_or_default();
-    // A secret is refused below.
-    let new = match present.starts_with(cib::secrets::PREFIX) {
-        true => Ok(String::new()),
-        false => postgresql::with_setting(present, name, value),
-    };
-    let new = new.map_err(|text| Failure::new(exit::CONFIG, text))?;
-    settings::put(
-        configuration,
-        id,
-        PARAMETERS,
-        postgresql::SETTINGS,
-        Some(&*new).filter(|it| !it.is_empty()),
-    )
-}
-
-/// The settings that the subject gives to PostgreSQL, if it does.
-fn server_settings<'d>(document: &'d Element, subject: &Subject) -> Option<&'d str> {
-    let main = document
-        .child("configuration")?
-        .child("resources")?
-        .find_id(subject.ids.first()?)?;
-    let server =
-        config::with_descendants(main).find(|it| super::outline::agent(it) == postgresql::AGENT)?;
-    config::parameter(server, postgresql::SETTINGS)
 }
 
 /// A problem for each running resource that would get its new parameters only later, when no command watches it.

@@ -44,7 +44,7 @@ const NO_RESTART_IN_PLACE: (&str, &str) = (MIGRATION_THRESHOLD.name, "1");
 const REDIS_NOTIFY_S: u64 = 10;
 
 /// The end of the id of the address that leads readers to a standby.
-const READ_ADDRESS: &str = "read-address";
+pub(super) const READ_ADDRESS: &str = "read-address";
 
 /// Which form of the templates is meant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

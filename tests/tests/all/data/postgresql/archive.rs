@@ -33,16 +33,17 @@ fn a_new_primary_archives_what_a_lost_one_could_not() {
         return;
     };
     database.site.cluster.run(&format!("touch {BROKEN}"));
-    let files = [(); 3].map(|()| {
-        database.write();
-        let file = database.sql("select pg_walfile_name(pg_switch_wal())");
-        // Without the agent, the standbys would now drop the earlier files.
-        for node in super::NODES {
-            database.ask(node, "checkpoint");
-        }
-        file
-    });
+    let files = three_files(&mut database);
     database.wait_for_status("alpha", "CANNOT ARCHIVE");
+    // The next primary is a copy that has begun after these files.
+    database.standby(&["beta", "gamma"], "on");
+    database.site.cluster.on("beta", &format!("rm -r {DATA}"));
+    database.standby(&["beta"], "off");
+    database.wait_for_standbys(1);
+    let backlog = format!("test -e {DATA}/pg_wal/systole.unarchived/{}", files[2]);
+    WAIT.until("beta has fetched them", || {
+        database.site.cluster.lab.sh("beta", &backlog).code == Some(0)
+    });
     database.write();
     database.site.switch_off(&["alpha"]);
     database.site.cluster.on("beta", &format!("rm {BROKEN}"));
@@ -54,6 +55,31 @@ fn a_new_primary_archives_what_a_lost_one_could_not() {
             .all(|file| archived().lines().any(|it| it == file))
     };
     WAIT.until_or_show("the archive is whole", is_whole, archived);
+
+    // The next one is a standby that has been there all the time.
+    database.site.switch_on(&["alpha"]);
+    database.wait_for_standbys(1);
+    database.site.cluster.run(&format!("touch {BROKEN}"));
+    let files = three_files(&mut database);
+    database.site.switch_off(&["beta"]);
+    database.site.cluster.run(&format!("rm {BROKEN}"));
+    let last = format!("ls {ARCHIVE} | grep -cxE '{}'", files.join("|"));
+    WAIT.until("the archive is whole again", || {
+        database.site.cluster.lab.sh("alpha", &last).text.trim() == "3"
+    });
+}
+
+/// Fills three segments, and returns their names. Without the agent, the standbys would keep only the last.
+fn three_files(database: &mut Database) -> [String; 3] {
+    [(); 3].map(|()| {
+        database.write();
+        let file = database.sql("select pg_walfile_name(pg_switch_wal())");
+        database.sql("checkpoint");
+        for node in super::NODES {
+            database.ask(node, "checkpoint");
+        }
+        file
+    })
 }
 
 #[test]

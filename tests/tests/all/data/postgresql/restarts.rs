@@ -39,8 +39,11 @@ fn every_copy_gets_the_settings_of_the_service() {
     };
     let (cluster, limit) = (&database.site.cluster, "show max_connections");
     for (mistake, words) in [
-        ("max_conections=1", "max_conections"),
-        ("work_mem=much", "much"),
+        ("max_conections=1", "unrecognized configuration parameter"),
+        ("work_mem=much", "invalid value"),
+        ("ssl=on", "server.crt"),
+        ("shared_preload_libraries=missing", "missing.so"),
+        ("listen_addresses=localhost", "no standby can follow"),
         ("primary_conninfo=x", "left to the agent"),
     ] {
         assert_has(
@@ -50,6 +53,12 @@ fn every_copy_gets_the_settings_of_the_service() {
     }
     database.service("set db max_connections=150 --no-restart");
     database.wait_for_status("alpha", "restart pending for max_connections");
+    assert_has(
+        &database.service("set db synchronous_commit=local"),
+        "a failover loses",
+    );
+    database.service("set db --unset synchronous_commit");
+    assert_eq!(database.everywhere(limit), ["100"; 3]);
     database.service("restart db");
     assert_eq!(database.everywhere(limit), ["150"; 3]);
     database.service("set db max_connections=50 work_mem=9MB");
@@ -60,10 +69,48 @@ fn every_copy_gets_the_settings_of_the_service() {
     database.wait_for_status("alpha", "overridden the settings of db on beta: work_mem");
     assert_eq!(database.everywhere("show work_mem"), ["9MB", "5MB", "9MB"]);
 
-    let fatal = "systole service set db shared_preload_libraries=missing --yes --hold 0";
+    // The standbys run with this value until the primary has it too.
+    let fatal = "systole service set db listen_addresses=127.0.0.1 --yes --hold 0";
     cluster.lab.sh("alpha", fatal).ends(1, &["was undone"]);
     database.wait_for_standbys(2);
-    assert_eq!(database.site.primary(), "alpha");
+    assert_eq!(database.everywhere("show listen_addresses"), ["*"; 3]);
+}
+
+#[test]
+#[ignore = "needs a lab"]
+fn a_primary_that_comes_back_as_a_snapshot_is_not_promoted() {
+    let Some(mut database) = Database::up("PostgreSQL from a snapshot", "") else {
+        return;
+    };
+    for is_cold in [true, false] {
+        let primary = database.site.primary();
+        let data = database
+            .site
+            .cluster
+            .lab
+            .dir()
+            .join(format!("nodes/{primary}/postgresql/data"));
+        let copy = format!("cp -a {DATA} {DATA}.snapshot");
+        if is_cold {
+            database.service("stop db");
+            database.site.cluster.on(primary, &copy);
+            database.service("start db");
+            database.wait_for_standbys(2);
+        } else {
+            let all = "'^postgres: '";
+            database.site.cluster.on(
+                primary,
+                &format!("pkill -STOP -f {all}; {copy}; pkill -CONT -f {all}"),
+            );
+        }
+        database.write();
+        database.site.switch_off(&NODES);
+        std::fs::remove_dir_all(&data).unwrap();
+        std::fs::rename(data.with_extension("snapshot"), &data).unwrap();
+        database.site.switch_on(&NODES);
+        database.assert_nothing_is_lost();
+        database.wait_for_standbys(2);
+    }
 }
 
 #[test]

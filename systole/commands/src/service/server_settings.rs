@@ -1,0 +1,146 @@
+//! PostgreSQL's own settings in `systole service set`: what speaks against them, and the restarts that they need.
+
+use super::{
+    in_place::{self, Restart},
+    settings::{self, PARAMETERS},
+    subject::Subject,
+};
+use crate::{
+    compare, configuration as config, forecast,
+    order::{Manner, Order},
+    report::Report,
+};
+use cib::Element;
+use client::{Failure, exit, source::Source};
+use diagnosis::copies::Copy;
+use ocf_agents::postgresql::{self, Remarks};
+use serde_json::json;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The settings that a command changes, with their new values. One that is removed has none.
+pub(super) struct Change(BTreeMap<String, Option<String>>);
+
+impl Change {
+    pub(super) fn between(before: &Element, after: &Element, subject: &Subject) -> Self {
+        let [old, new] =
+            [before, after].map(|it| postgresql::settings_in(of(it, subject).unwrap_or_default()));
+        let names = old
+            .keys()
+            .chain(new.keys())
+            .filter(|name| old.get(*name) != new.get(*name));
+        Self(
+            names
+                .map(|name| (name.clone(), new.get(name).cloned()))
+                .collect(),
+        )
+    }
+
+    /// Adds what the user has to know beforehand to the checks.
+    pub(super) fn judge(&self, order: &mut Order, is_restart_postponed: bool) {
+        let value = |name: &str| {
+            let value = self.0.get(name)?.as_ref()?.to_ascii_lowercase();
+            let is_off = !name.starts_with("max_") && cib::value::boolean(&value) == Some(false);
+            Some(if is_off { "off".to_owned() } else { value })
+        };
+        let [problems, advice] = compare::against_postgresql(value);
+        order.checks.problems.extend(problems);
+        order.checks.advice.extend(advice);
+        let port = self
+            .0
+            .contains_key("port")
+            .then_some("clients will have to use the new port");
+        let restart = (!self.0.is_empty() && !is_restart_postponed).then_some(
+            "if one of these settings needs a restart, the servers are restarted one after the other, unless you add --no-restart",
+        );
+        order
+            .checks
+            .advice
+            .extend(port.into_iter().chain(restart).map(str::to_owned));
+    }
+
+    /// Restarts the servers of the clone `name` that need it for this change, unless there is no `manner`. If that fails, the old
+    /// settings come back, also on the servers that have been restarted already.
+    pub(super) fn restart(
+        &self,
+        source: &mut Source,
+        order: &Order,
+        name: &str,
+        manner: Option<&Manner>,
+        report: &mut Report,
+    ) -> Result<(), Failure> {
+        if self.0.is_empty() {
+            return Ok(());
+        }
+        let copies = in_place::copies_of(&source.document()?, name).unwrap_or_default();
+        let pending =
+            BTreeSet::from_iter(copies.iter().flat_map(|it| Remarks::of(&it.report).pending));
+        report.set("restart_pending", json!(pending));
+        if pending.is_empty() {
+            return Ok(());
+        }
+        report.line(&format!(
+            "A restart is pending for {}.",
+            forecast::listed(&pending)
+        ));
+        let is_due = |copy: &Copy| {
+            Remarks::of(&copy.report)
+                .pending
+                .iter()
+                .any(|it| self.0.contains_key(&it.to_ascii_lowercase()))
+        };
+        let question = "Restart the servers now, one after the other?";
+        let Some(manner) =
+            manner.filter(|it| copies.iter().any(is_due) && it.ask(question, report).is_ok())
+        else {
+            report.line(&format!(
+                "To have it take effect: systole service restart {name}"
+            ));
+            return Ok(());
+        };
+        let restart = |source: &mut Source, report: &mut Report| {
+            Restart::of(name, manner.limit()).run(source, report, is_due)
+        };
+        if let Err(failure) = restart(source, report) {
+            return Err(order.take_back(source, manner, report, failure, restart));
+        }
+        report.set("restart_pending", json!([]));
+        Ok(())
+    }
+}
+
+/// Changes one of the settings that a primitive gives to every copy of PostgreSQL.
+pub(super) fn put(
+    configuration: &mut Element,
+    id: &str,
+    name: &str,
+    value: Option<&str>,
+) -> Result<(), Failure> {
+    let present = configuration
+        .find_id(id)
+        .and_then(|it| config::parameter(it, postgresql::SETTINGS));
+    let present = present.unwrap_or_default();
+    // A secret is refused below.
+    let new = match present.starts_with(cib::secrets::PREFIX) {
+        true => Ok(String::new()),
+        false => postgresql::with_setting(present, name, value),
+    };
+    let new = new.map_err(|text| Failure::new(exit::CONFIG, text))?;
+    settings::put(
+        configuration,
+        id,
+        PARAMETERS,
+        postgresql::SETTINGS,
+        Some(&*new).filter(|it| !it.is_empty()),
+    )
+}
+
+/// The settings that the subject gives to PostgreSQL, if it does.
+fn of<'d>(document: &'d Element, subject: &Subject) -> Option<&'d str> {
+    let main = document
+        .child("configuration")?
+        .child("resources")?
+        .find_id(subject.ids.first()?)?;
+    let server =
+        config::with_descendants(main).find(|it| super::outline::agent(it) == postgresql::AGENT)?;
+    config::parameter(server, postgresql::SETTINGS)
+}
