@@ -252,7 +252,7 @@ impl Instance<'_> {
                 Ok(facts) => facts,
                 Err(refusal) => return self.lead_refused(record, &look, refusal, stopped),
             };
-            let port = self.server.postmaster().map_or(0, |it| it.port);
+            let port = self.server.postmaster().ok_or("PostgreSQL has ended")?.port;
             let own = record.as_ref().zip(look.copy.as_ref());
             let Some(own) = own.and_then(|(record, copy)| copy::confirm(&me, record, copy, port))
             else {

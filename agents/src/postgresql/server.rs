@@ -443,7 +443,11 @@ impl Server {
         let text = String::from_utf8_lossy(bytes.as_deref().unwrap_or_default());
         let is_grave = |line: &&str| line.contains("FATAL:") || line.contains("PANIC:");
         let line = text.lines().rfind(is_grave).or(text.lines().next_back());
-        programs::in_one_line(line.unwrap_or("it has ended without a word"))
+        let line = line.unwrap_or("it has ended without a word");
+        match line.split_once("Future log output will appear in ") {
+            Some((_, place)) => format!("its reason is in {}", place.trim_end_matches('.')),
+            None => programs::in_one_line(line),
+        }
     }
 
     /// The processes that send changes to the consumers of logical slots.

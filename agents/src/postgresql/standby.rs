@@ -266,7 +266,13 @@ impl Instance<'_> {
             return self.server.start(&options, Instant::now()).map(|()| false);
         }
         // Without connections, a server shuts down at its target.
-        let started = self.start_server(options, record.primary == me && !is_restore);
+        let mut started = self.start_server(options.clone(), record.primary == me && !is_restore);
+        if started.is_err() && is_before_promotion && !is_restore {
+            // A server refuses to start if the archive has a newer timeline that leaves its own before its last checkpoint.
+            let own = look.copy.as_ref().map_or(0, |it| it.timeline);
+            let own = format!("--recovery_target_timeline={own}");
+            started = self.start_server([options, vec![own]].concat(), false);
+        }
         if started.is_err() && self.state.is_on_trial {
             return Ok(false);
         }

@@ -156,3 +156,32 @@ fn a_slot_for_failover_follows_the_primary_with_its_changes() {
         assert!(database.sql(consume).parse::<u32>().unwrap() >= 100);
     }
 }
+
+#[test]
+#[ignore = "needs a lab"]
+fn a_former_primary_rejoins_although_the_archive_has_the_timeline_that_left_it() {
+    let archive = |cluster: &Cluster| {
+        cluster.run(&format!("install -d -o postgres {ARCHIVE}"));
+        let commands = format!(
+            "archive_command = 'cp %p {ARCHIVE}/%f'\nrestore_command = 'cp {ARCHIVE}/%f %p'"
+        );
+        configure(cluster, &format!("archive_mode = on\n{commands}"));
+    };
+    let Some(mut database) = Database::prepared("PostgreSQL behind a fork", "", archive) else {
+        return;
+    };
+    database.write();
+    database
+        .site
+        .cluster
+        .run("pkill -STOP -f '^postgres: .*walsender'");
+    database.ask("alpha", "checkpoint");
+    database.site.switch_off(&["alpha"]);
+    database.assert_nothing_is_lost();
+    let history = format!("test -e {ARCHIVE}/00000002.history");
+    WAIT.until("the timeline is archived", || {
+        database.site.cluster.lab.sh("beta", &history).code == Some(0)
+    });
+    database.site.switch_on(&["alpha"]);
+    database.wait_for_standbys(2);
+}
