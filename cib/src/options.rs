@@ -426,8 +426,14 @@ options! {
     ON_ACTION = "pcmk_on_action", Text, "on", advanced: "The agent's action for on";
     ON_TIMEOUT = "pcmk_on_timeout", Duration, "60s", advanced: "How long switching on may take";
     ON_RETRIES = "pcmk_on_retries", Integer, "2", advanced: "How often a failed on is retried within its time";
+    LIST_ACTION = "pcmk_list_action", Text, "list", advanced: "The agent's action for listing nodes";
+    LIST_RETRIES = "pcmk_list_retries", Integer, "", advanced: "How often a failed list is retried at once. Without it, the list is asked for again when it is needed";
     LIST_TIMEOUT = "pcmk_list_timeout", Duration, "10s", advanced: "How long listing nodes may take";
+    MONITOR_ACTION = "pcmk_monitor_action", Text, "monitor", advanced: "The agent's action for a check of the device";
+    MONITOR_RETRIES = "pcmk_monitor_retries", Integer, "2", advanced: "How often a failed check of the device is retried within its time";
     MONITOR_TIMEOUT = "pcmk_monitor_timeout", Duration, "", advanced: "How long a check of the device may take, instead of the time-outs of its start and monitor operations";
+    STATUS_ACTION = "pcmk_status_action", Text, "status", advanced: "The agent's action for checking a node's power";
+    STATUS_RETRIES = "pcmk_status_retries", Integer, "", advanced: "How often a failed check of a node's power is retried. Without it, that goes on until the time is over";
     STATUS_TIMEOUT = "pcmk_status_timeout", Duration, "60s", advanced: "How long checking a node's power may take";
 }
 

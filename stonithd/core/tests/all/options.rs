@@ -22,15 +22,15 @@ struct Story {
     targets: &'static [&'static str],
     /// Other parameters of the device.
     more: &'static [(&'static str, &'static str)],
-    /// Whether every call fails.
-    fails: bool,
+    /// The calls that fail.
+    fails: &'static [Verb],
 }
 
 const OFF: Story = Story {
     action: "off",
     targets: &["n2"],
     more: &[("pcmk_host_list", "n2 n3")],
-    fails: false,
+    fails: &[],
 };
 const REBOOT: Story = Story {
     action: "reboot",
@@ -80,7 +80,7 @@ fn device(option: Setting, value: &str, more: &[(&str, &str)]) -> cib::Element {
 struct Player {
     fencer: Fencer,
     now: Now,
-    fails: bool,
+    fails: &'static [Verb],
     turns: Vec<String>,
 }
 
@@ -121,8 +121,8 @@ impl Player {
             _ => return None,
         };
         let result = match call.verb {
+            verb if self.fails.contains(&verb) => CallResult::Failed("no route".to_owned()),
             Verb::List => CallResult::Targets(vec!["n2".to_owned()]),
-            _ if self.fails => CallResult::Failed("no route".to_owned()),
             Verb::Status => CallResult::Status(Power::Off),
             _ => CallResult::Done,
         };
@@ -192,6 +192,8 @@ fn every_option_of_devices_has_its_effect() {
     targets(&mut seen);
     when(&mut seen);
     orders(&mut seen);
+    questions(&mut seen);
+    monitors(&mut seen);
     seen.0.push(ELSEWHERE.0);
     let effective = FENCING.iter().filter(|o| o.ignored_because.is_none());
     let unseen = effective.filter(|option| !seen.0.contains(option));
@@ -265,7 +267,7 @@ fn when(seen: &mut Seen) {
 
 fn orders(seen: &mut Seen) {
     let failing = |story| Story {
-        fails: true,
+        fails: &[Verb::Off, Verb::On, Verb::Reboot, Verb::Status],
         ..story
     };
     seen.calls(fencing::REBOOT_ACTION, &["off", "cycle"], REBOOT)
@@ -338,4 +340,62 @@ fn orders(seen: &mut Seen) {
             20s: list (20 s) > off n2 (60 s) > status n2 (60 s)
             40s: list (40 s) > off n2 (60 s) > status n2 (60 s)
         "#]]);
+}
+
+fn questions(seen: &mut Seen) {
+    let unlisted = Story { more: &[], ..OFF };
+    seen.calls(fencing::LIST_ACTION, &["list", "names"], unlisted)
+        .are(expect![[r#"
+            list: list (10 s) > off n2 (60 s) > status n2 (60 s)
+            names: names (10 s) > off n2 (60 s) > status n2 (60 s)
+        "#]]);
+    let no_list = Story {
+        fails: &[Verb::List],
+        ..unlisted
+    };
+    seen.calls(fencing::LIST_RETRIES, &["0", "1"], no_list)
+        .are(expect![[r#"
+            0: list (10 s) > off n2 (60 s) > status n2 (60 s)
+            1: list (10 s) > list (10 s) > off n2 (60 s) > status n2 (60 s)
+        "#]]);
+    seen.calls(fencing::STATUS_ACTION, &["status", "power"], OFF)
+        .are(expect![[r#"
+            status: off n2 (60 s) > status n2 (60 s)
+            power: off n2 (60 s) > power n2 (60 s)
+        "#]]);
+    let no_status = Story {
+        fails: &[Verb::Status],
+        ..OFF
+    };
+    seen.calls(fencing::STATUS_RETRIES, &["0", "1"], no_status)
+        .are(expect![[r#"
+            0: off n2 (60 s) > status n2 (60 s)
+            1: off n2 (60 s) > status n2 (60 s) > after 1000 ms: status n2 (59 s)
+        "#]]);
+}
+
+/// The daemon monitors a device with the call and the number of attempts that it gets from the core.
+fn monitors(seen: &mut Seen) {
+    let monitor = |option: Setting, value| {
+        let mut fencer = Fencer::new("n1", Settings::default());
+        fencer.handle(
+            Now::default(),
+            Input::Configuration(device(option, value, OFF.more)),
+        );
+        let device = fencer.devices().next().unwrap();
+        (
+            device.call(Verb::Monitor, "", 1_000).action,
+            device.attempts(&[Verb::Monitor]),
+        )
+    };
+    assert_eq!(
+        monitor(fencing::MONITOR_ACTION, "ping"),
+        ("ping".to_owned(), 3)
+    );
+    assert_eq!(
+        monitor(fencing::MONITOR_RETRIES, "4"),
+        ("monitor".to_owned(), 5)
+    );
+    seen.0
+        .extend([fencing::MONITOR_ACTION, fencing::MONITOR_RETRIES]);
 }
