@@ -407,7 +407,7 @@ fn read_if_there(file: &Path) -> io::Result<Option<Vec<u8>>> {
     }
 }
 
-/// Writes a new file that only its owner and group can read, and waits until it is on the disk.
+/// Writes a new file that only its owner can read, and waits until it is on the disk.
 fn write_durably(file: &Path, text: &str) -> io::Result<()> {
     match fs::remove_file(file) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
@@ -416,7 +416,7 @@ fn write_durably(file: &Path, text: &str) -> io::Result<()> {
     let mut open = OpenOptions::new()
         .write(true)
         .create_new(true)
-        .mode(0o640)
+        .mode(0o600)
         .open(file)?;
     open.write_all(text.as_bytes())?;
     open.sync_all()

@@ -4,14 +4,18 @@
 use redb::{Builder, Database, DatabaseError};
 use std::{
     fmt::Debug,
+    fs::Permissions,
     fs::{self, File},
     io,
+    os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _},
     path::Path,
     sync::Arc,
     thread::sleep,
     time::{Duration, Instant},
 };
 use transport::{durable, lock::PATIENCE};
+
+const PRIVATE: u32 = 0o600;
 
 /// Where the log is stored.
 #[derive(Clone, Debug)]
@@ -60,7 +64,7 @@ impl Disk {
         match self {
             Self::Files => {
                 fs::rename(path, to)?;
-                File::create(path)?;
+                make_private(path)?;
                 let mut directories = [to, path].into_iter().filter_map(Path::parent);
                 directories.try_for_each(|directory| File::open(directory)?.sync_all())
             }
@@ -80,9 +84,23 @@ impl Disk {
     }
 }
 
+/// Creates the file if it is missing, and lets only its owner read it: it has the passwords of resources and fence devices.
+fn make_private(path: &Path) -> io::Result<()> {
+    let file = File::options()
+        .append(true)
+        .create(true)
+        .mode(PRIVATE)
+        .open(path)?;
+    match file.metadata()?.permissions().mode() & 0o777 == PRIVATE {
+        true => Ok(()),
+        false => file.set_permissions(Permissions::from_mode(PRIVATE)),
+    }
+}
+
 /// Opens the file, waiting briefly if it is locked. A predecessor that was killed may still be dying, and a child that
 /// it started keeps its files open until it executes the agent's program. A lock that lasts longer is an error.
 fn open_file(builder: &Builder, path: &Path) -> Result<Database, DatabaseError> {
+    make_private(path)?;
     let until = Instant::now() + PATIENCE;
     loop {
         match builder.create(path) {
@@ -99,6 +117,20 @@ mod tests {
     use super::*;
     use rustix::fs::{FlockOperation, flock};
     use std::thread;
+
+    #[test]
+    fn a_new_log_and_one_of_an_earlier_release_are_private() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("raft.redb");
+        for _ in ["new", "earlier"] {
+            drop(Disk::Files.open(&mut Builder::new(), &path).unwrap());
+            assert_eq!(
+                fs::metadata(&path).unwrap().permissions().mode() & 0o777,
+                0o600
+            );
+            fs::set_permissions(&path, Permissions::from_mode(0o644)).unwrap();
+        }
+    }
 
     #[test]
     fn a_lock_that_is_freed_in_a_moment_is_waited_for_and_another_is_an_error() {
