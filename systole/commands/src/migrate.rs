@@ -48,7 +48,7 @@ pub struct Arguments {
     /// Write the configuration to this file.
     #[arg(short, long, value_name = "FILE", default_value = "migrated.xml")]
     write: PathBuf,
-    /// Exit with 78 if the result fails its check. The file is written in any case.
+    /// Exit with 78 if the result fails its check, or has no resource. The file is written in any case.
     #[arg(long)]
     strict: bool,
     /// In the new cluster: compare it with the old one's status in this file, take over its attributes and tickets, and end maintenance.
@@ -98,10 +98,12 @@ impl Tool for Arguments {
         for line in summary::lines(&migration, &self.write) {
             output.line(&line);
         }
-        Ok(match self.strict && !migration.has_passed() {
-            true => exit::CONFIG,
-            false => exit::OK,
-        })
+        Ok(
+            match self.strict && !(migration.has_passed() && migration.checked.has_resources) {
+                true => exit::CONFIG,
+                false => exit::OK,
+            },
+        )
     }
 }
 

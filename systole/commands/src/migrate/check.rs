@@ -2,6 +2,7 @@
 
 use super::{
     document,
+    elements::PING,
     elements::set,
     installation::Stack,
     nodes::Member,
@@ -37,6 +38,8 @@ pub(super) struct Checked {
     pub(super) stopped: Vec<String>,
     /// Fencing is on, and has a device that works here.
     pub(super) fences: bool,
+    /// The old cluster has a resource other than a fence device.
+    pub(super) has_resources: bool,
 }
 
 /// Checks a document. `runs_on` says whether the services keep running when the old cluster stops.
@@ -54,8 +57,11 @@ pub(super) fn check(
     if stack == Stack::Keepalived {
         return checked;
     }
-    if !runs_on && checked.places.is_empty() {
+    let mut starting = checked.places.values().flatten();
+    if !runs_on && (!checked.has_resources || starting.all(|name| name == PING)) {
         report.wrong("nothing would start once Heartbeat has stopped the services");
+    } else if !checked.has_resources {
+        report.open("the old cluster has no resources: see whether its files were copied whole");
     }
     checked.fences = fencing(document, members.len(), now_s, report);
     checked
@@ -186,6 +192,9 @@ fn placed(cib: &Element, now_s: i64) -> Checked {
         stopped: stopped.collect(),
         places,
         fences: false,
+        has_resources: all
+            .iter()
+            .any(|it| !it.agent.starts_with("stonith:") && base_name(&it.id) != PING),
     }
 }
 

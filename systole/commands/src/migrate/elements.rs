@@ -99,10 +99,13 @@ pub(super) fn monitored(primitive: Element) -> Element {
     primitive.with_child(Element::new("operations").with_child(monitor(&id, INTERVAL)))
 }
 
+/// The id of the resource that a migration adds for `ping` and `ipfail`.
+pub(super) const PING: &str = "migrated-ping";
+
 /// The clone that pings these hosts from every node.
 pub(super) fn ping(hosts: &[String], options: &[(&'static str, String)]) -> Element {
     let mut parameters = vec![("host_list", hosts.join(" "))];
     parameters.extend_from_slice(options);
-    let primitive = Agent::ocf("systole", "ping", parameters).primitive("migrated-ping");
+    let primitive = Agent::ocf("systole", "ping", parameters).primitive(PING);
     element("clone", &[("id", "migrated-ping-clone")]).with_child(monitored(primitive))
 }

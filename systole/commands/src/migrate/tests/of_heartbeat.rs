@@ -200,6 +200,11 @@ fn wrong_groups_fail_the_check() {
     ] {
         pair("", groups).fails(reason);
     }
+    pair(
+        "ping 192.0.2.254\nrespawn hacluster /usr/lib/heartbeat/ipfail",
+        "",
+    )
+    .fails("nothing would start");
     migrated(&[(HA_CF, ""), (HARESOURCES, "oak exim")]).fails("ha.cf names no node");
 }
 
