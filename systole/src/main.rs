@@ -72,6 +72,7 @@ const PROGRAMS: Applets = &[
     ("attrd_updater", attrd_updater::main, "set a node attribute that lasts until the node restarts"),
     ("cibadmin", cibadmin::main, "read and change the configuration as XML"),
     ("cibsecret", cibsecret::main, "keep passwords of resources out of the configuration"),
+    ("corosync", corosync::check, "check a corosync.conf, for programs that expect Corosync"),
     ("corosync-cfgtool", corosync::cfgtool, "show links, for programs that expect Corosync"),
     ("corosync-cmapctl", corosync::cmapctl, "show Corosync's keys, for programs that expect Corosync"),
     ("corosync-keygen", corosync::keygen, "create the key with which a cluster forms from corosync.conf"),

@@ -62,6 +62,7 @@ const OF_PROGRAMS: &[Definition] = &[
     ("attrd_updater", attrd_updater::Arguments::command),
     ("cibadmin", cibadmin::Arguments::command),
     ("cibsecret", cibsecret::Arguments::command),
+    ("corosync", corosync::Check::command),
     ("corosync-cfgtool", corosync::Links::command),
     ("corosync-cmapctl", corosync::Keys::command),
     ("corosync-keygen", corosync::KeyGen::command),

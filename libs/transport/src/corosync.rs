@@ -26,6 +26,7 @@ use crate::{
 use key::Key;
 use std::{
     fs, io,
+    os::unix::fs::PermissionsExt as _,
     path::{Path, PathBuf},
 };
 
@@ -91,6 +92,26 @@ impl Files {
         below(&self.root, &mirror::CIB.place())
     }
 
+    /// Says what is wrong, and what to run, if other users can read the key. Any of them could then join a machine to the cluster.
+    #[must_use]
+    pub fn exposed_key(&self) -> Option<(String, String)> {
+        let key = self.key();
+        let mode = fs::metadata(&key).ok()?.permissions().mode() & 0o777;
+        let key = key.display();
+        (mode & 0o044 != 0).then(|| {
+            (
+                format!("Other users can read {key}, which has mode {mode:o}"),
+                format!("chmod 400 {key}"),
+            )
+        })
+    }
+
+    /// Returns whether `corosync.conf` is an administrator's, beside a key.
+    #[must_use]
+    pub fn is_written_by_hand(&self) -> bool {
+        mirror::is_written_by_hand(&self.conf())
+    }
+
     /// Reads both files. Looking up host names may take long.
     ///
     /// # Errors
@@ -107,11 +128,7 @@ impl Files {
     }
 
     fn list(&self) -> Result<(String, NodeList), String> {
-        let conf = self.conf();
-        let in_file = |reason| format!("{}: {reason}", conf.display());
-        let text = cib::store::read_text(&conf).map_err(|e| in_file(e.to_string()))?;
-        let list = NodeList::parse(&text, &list::look_up).map_err(in_file)?;
-        Ok((text, list))
+        list::read(&self.conf())
     }
 
     /// Records that an administrator stands by the node list, although members have been removed.

@@ -59,7 +59,7 @@ impl Mirror<'_> {
         if !leads_to(&mark, &state_dir.join(self.name)) {
             return Ok(());
         }
-        if self.is_written_by_hand() {
+        if is_written_by_hand(&place) {
             return durable::remove(&mark);
         }
         match earlier.exists() {
@@ -73,7 +73,7 @@ impl Mirror<'_> {
 
     fn copy(&self, state_dir: &Path, has_the_machine: bool) -> Result<(), FileError> {
         let (own, [place, mark, earlier]) = (state_dir.join(self.name), self.paths());
-        if self.is_written_by_hand() {
+        if is_written_by_hand(&place) {
             return self.withdraw(state_dir);
         }
         if !leads_to(&mark, &own) {
@@ -96,13 +96,6 @@ impl Mirror<'_> {
         durable::write(&place, &content, self.mode)
     }
 
-    /// Returns whether the place holds a node list from which the cluster forms.
-    fn is_written_by_hand(&self) -> bool {
-        let place = self.place();
-        let has_key = place.with_file_name(AUTHKEY).exists() && !place.is_symlink();
-        has_key && fs::read(place).is_ok_and(|text| !text.starts_with(HEADER.as_bytes()))
-    }
-
     pub(crate) fn place(&self) -> PathBuf {
         Path::new(self.directory).join(self.name)
     }
@@ -120,6 +113,12 @@ impl Mirror<'_> {
         ["", ".systole", ".before-systole"]
             .map(|suffix| Path::new(self.directory).join(format!("{}{suffix}", self.name)))
     }
+}
+
+/// Returns whether a place holds a node list from which the cluster forms.
+pub(crate) fn is_written_by_hand(place: &Path) -> bool {
+    let has_key = place.with_file_name(AUTHKEY).exists() && !place.is_symlink();
+    has_key && fs::read(place).is_ok_and(|text| !text.starts_with(HEADER.as_bytes()))
 }
 
 fn leads_to(link: &Path, file: &Path) -> bool {

@@ -6,6 +6,19 @@ pub const LIKE: &str = "3.0.2";
 /// The feature set of documents that we create (that of Pacemaker 3.0.2).
 pub const FEATURE_SET: &str = "3.20.5";
 
+/// Returns whether Pacemaker has a tool of this name.
+pub(crate) fn is_tool(name: &str) -> bool {
+    let others = [
+        "attrd_updater",
+        "cibadmin",
+        "cibsecret",
+        "crmadmin",
+        "iso8601",
+        "stonith_admin",
+    ];
+    name.starts_with("crm_") || others.contains(&name)
+}
+
 /// Returns the answer to `--version` in XML.
 pub fn version() -> cib::Element {
     cib::Element::new("version")

@@ -54,8 +54,7 @@ pub fn main<T: Tool>(args: Vec<OsString>) -> ExitCode {
 /// The exit code to end with.
 pub fn arguments<A: clap::Parser>(tool: &str, args: Vec<OsString>) -> Result<A, ExitCode> {
     A::try_parse_from(command_line(tool, &args)).map_err(|error| {
-        // If standard output is closed, nothing can be done about it.
-        let _ = error.print();
+        print_parsing(tool, &error);
         if error.use_stderr() && args.iter().any(|word| word == "--json") {
             let text = error.to_string();
             let reason = text.split("\n\n").next().unwrap_or_default();
@@ -69,6 +68,15 @@ pub fn arguments<A: clap::Parser>(tool: &str, args: Vec<OsString>) -> Result<A, 
         };
         code.into()
     })
+}
+
+/// Programs read Pacemaker's version from the first line that one of its tools prints.
+fn print_parsing(tool: &str, error: &clap::Error) {
+    if error.kind() == clap::error::ErrorKind::DisplayVersion && crate::compatible::is_tool(tool) {
+        output::print(&format!("Pacemaker {}\n", crate::compatible::LIKE));
+    }
+    // If standard output is closed, nothing can be done about it.
+    let _ = error.print();
 }
 
 /// Returns a command line with the tool's name in front. `--help-all`, which programs use to find out what a tool
@@ -102,8 +110,7 @@ pub fn report_parsing(tool: &'static str, args: &[OsString], error: &clap::Error
         let reason = lines.map(str::trim).collect::<Vec<_>>().join(" ");
         return output.finish(Err(Failure::usage(reason.trim_start_matches("error: "))));
     }
-    // If standard output is closed, nothing can be done about it.
-    let _ = error.print();
+    print_parsing(tool, error);
     match error.use_stderr() {
         true => exit::USAGE.into(),
         false => exit::OK.into(),

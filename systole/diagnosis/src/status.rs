@@ -57,6 +57,7 @@ use services::Services;
 use std::{
     collections::BTreeMap, ffi::OsString, net::IpAddr, process::ExitCode, thread, time::Duration,
 };
+use transport::corosync::Files;
 pub use votes::Votes;
 pub(crate) use votes::{Minority, has_majority};
 
@@ -493,6 +494,16 @@ impl Answer {
         if let Ok(daemon) = source.live() {
             let next =
                 "mend the cause, and repeat the drill; to see what happened: systole history";
+            let key = Files::of(&daemon.config().paths).and_then(|files| files.exposed_key());
+            answer.notes.splice(
+                ..0,
+                key.map(|(what, next)| {
+                    problem(
+                        format!("{what}. With that key, they can join a machine to the cluster."),
+                        format!("replace the key on all nodes, and run: {next}"),
+                    )
+                }),
+            );
             let drills = record::Results::of_latest(daemon, &view);
             answer
                 .notes

@@ -5,7 +5,10 @@ use super::{
     tree::{Content, cannot},
 };
 use crate::{PROGRAMS, manual};
-use cib::schema::{SchemaVersion, relax_ng};
+use cib::{
+    Element,
+    schema::{SchemaVersion, relax_ng},
+};
 use client::Failure;
 use std::{
     fs,
@@ -69,10 +72,23 @@ fn agents() -> impl Iterator<Item = (PathBuf, Content)> {
 
 /// Every schema of the configuration, for programs that read them (crmsh).
 fn schemas() -> impl Iterator<Item = (PathBuf, Content)> {
-    SchemaVersion::all().map(|version| {
+    let each = SchemaVersion::all().map(|version| {
         let path = format!("share/pacemaker/{version}.rng");
         file(path, relax_ng(version), 0o644)
-    })
+    });
+    each.chain([file("share/pacemaker/versions.rng", versions(), 0o644)])
+}
+
+/// A schema whose values for `validate-with` tell programs which versions there are.
+fn versions() -> String {
+    let mut choice = Element::new("choice");
+    for version in SchemaVersion::all() {
+        choice.push(Element::new("value").with_text(version.to_string()));
+    }
+    let attribute = Element::new("attribute").with_attr("name", "validate-with");
+    let start = Element::new("start").with_child(attribute.with_child(choice));
+    let grammar = Element::new("grammar").with_attr("xmlns", "http://relaxng.org/ns/structure/1.0");
+    grammar.with_child(start).to_xml()
 }
 
 fn embedded(prefix: &Path) -> impl Iterator<Item = (PathBuf, Content)> {

@@ -186,3 +186,39 @@ fn the_xml_list_of_options_has_every_name() {
         assert!(list.contains(&format!("name=\"{name}\"")), "no {name}");
     }
 }
+
+#[test]
+fn the_tools_name_pacemakers_version_before_their_own() {
+    let place = Place::with(DOCUMENT);
+    for tool in [
+        "crm_mon",
+        "cibadmin",
+        "crm_resource",
+        "crm_attribute",
+        "crm_diff",
+        "crm_simulate",
+        "stonith_admin",
+    ] {
+        let expected = format!("Pacemaker 3.0.2\n{tool} {}\n", env!("CARGO_PKG_VERSION"));
+        assert_eq!(place.feed(&format!("{tool} --version"), ""), (0, expected));
+    }
+}
+
+#[test]
+fn corosync_tells_a_good_file_from_a_bad_one() {
+    let place = Place::with(DOCUMENT);
+    place.write(
+        "good",
+        "totem {\n}\nnodelist {\nnode {\nname: a\nnodeid: 1\nring0_addr: 192.0.2.1\n}\n}\n",
+    );
+    place.write("bad", "totem {\n");
+    let codes = ["good", "bad", "missing"].map(|name| {
+        place
+            .feed(
+                &format!("corosync -t -c {}", place.file(name).display()),
+                "",
+            )
+            .0
+    });
+    assert_eq!(codes, [0, 78, 78]);
+}

@@ -1,10 +1,12 @@
 //! `corosync-quorumtool`, `corosync-cfgtool` and `corosync-cmapctl`, as far as other programs (pcs, crmsh, exporters)
 //! use them to find members, votes and working links. The output describes this cluster in Corosync's format.
 
+mod check;
 mod keygen;
 mod keys;
 mod reload;
 
+pub use check::{Check, check};
 pub use keygen::{KeyGen, keygen};
 pub use keys::{Keys, cmapctl};
 
@@ -78,7 +80,9 @@ pub fn quorumtool(args: Vec<OsString>) -> ExitCode {
 /// Runs `corosync-cfgtool`.
 pub fn cfgtool(args: Vec<OsString>) -> ExitCode {
     match client::arguments::<Links>("corosync-cfgtool", args) {
-        Ok(wanted) if wanted.reload => tell("corosync-cfgtool", reload::reload),
+        Ok(wanted) if wanted.reload => {
+            reload::while_forming().unwrap_or_else(|| tell("corosync-cfgtool", reload::reload))
+        }
         Ok(_) => tell("corosync-cfgtool", |cluster| (cluster.links(), exit::OK)),
         Err(code) => code,
     }

@@ -292,3 +292,37 @@ fn a_node_goes_on_with_a_member_that_has_joined_in_its_absence() {
     machines.are_online("beta gamma");
     assert_eq!(machines.option("beta", "owner"), "shop");
 }
+
+#[test]
+fn automation_reloads_at_once_and_removes_the_cluster_but_not_the_key() {
+    let Some(machines) = Machines::boot("forming by automation") else {
+        return;
+    };
+    let (lab, pair) = (&machines.0, "alpha beta");
+    machines.write("alpha", pair);
+    lab.on("alpha", &format!("chmod 644 {KEY}"));
+    machines.fails_to_start("alpha", "chmod 400");
+    lab.on("alpha", &format!("chmod 400 {KEY} && systole corosync -t"));
+    machines.start("alpha");
+    machines.waits("alpha", "beta: it has not been started");
+    lab.on("alpha", "systole corosync-cfgtool -R");
+    machines.write("beta", pair);
+    machines.start("beta");
+    while machines.status("alpha").code != Some(0) {
+        lab.on("alpha", "systole corosync-cfgtool -R");
+    }
+    machines.are_online(pair);
+    let status = lab.sh("alpha", &format!("chmod 644 {KEY} && systole status"));
+    tests::assert_has(&status.text, "Other users can read");
+
+    // The first is a purge of the packages of Pacemaker and Corosync.
+    let stop = format!("chmod 400 {KEY} && systole cluster stop");
+    for deleted in [format!("-r {CONF} {CIB_DIR}"), CONF.to_owned()] {
+        lab.on("alpha", &format!("{stop} && rm {deleted}"));
+        machines.start("alpha");
+        machines.are_online(pair);
+        machines.write("alpha", pair);
+    }
+    lab.on("alpha", &format!("{stop} && rm {CONF} {CIB_DIR}/cib*"));
+    machines.fails_to_start("alpha", "was destroyed");
+}

@@ -6,6 +6,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
     net::{IpAddr, ToSocketAddrs as _},
+    path::Path,
 };
 
 /// The name of a cluster that has none in its file.
@@ -57,7 +58,23 @@ impl fmt::Display for Listed {
     }
 }
 
+/// Returns the text of a file, and its nodes.
+pub(super) fn read(file: &Path) -> Result<(String, NodeList), String> {
+    let in_file = |reason| format!("{}: {reason}", file.display());
+    let text = cib::store::read_text(file).map_err(|e| in_file(e.to_string()))?;
+    let list = NodeList::parse(&text, &look_up).map_err(in_file)?;
+    Ok((text, list))
+}
+
 impl NodeList {
+    /// Reads a file. Looking up host names may take long.
+    ///
+    /// # Errors
+    /// What is wrong with it.
+    pub fn read(file: &Path) -> Result<Self, String> {
+        read(file).map(|(_, list)| list)
+    }
+
     /// Reads the text of a file. `look_up` returns the addresses of a host name.
     ///
     /// # Errors

@@ -2,6 +2,9 @@
 //!
 //! It takes two signs, and both must appear while the node is stopped: `authkey` is gone or was written anew, and a mark among
 //! Pacemaker's files is gone. One alone is a renewed key, or the purge of Pacemaker's package.
+//!
+//! Automation may leave the key, and delete the `corosync.conf` that it has written. That takes the place of the first sign, but only
+//! if a second mark is left, which no pattern for Pacemaker's files matches. A purge of both packages deletes that one too.
 
 use super::{
     Failure,
@@ -21,31 +24,36 @@ use transport::{checked, config::Config, corosync::Files, durable, log::Throttle
 
 const MARK: &str = "If this file is deleted and /etc/corosync/authkey is replaced while Systole is stopped, it takes the cluster for destroyed.\n";
 
+const LIST_MARK: &str = "If cib.member and /etc/corosync/corosync.conf are deleted while Systole is stopped, it takes the cluster for destroyed.\n";
+
 /// How often a running node records the signs, in case it loses its power.
 const LOOK: Duration = Duration::from_secs(10);
 
 /// Where the two signs are on one member.
 struct Signs {
-    key: PathBuf,
+    files: Files,
     /// Has the key's stamp from when the node last ran.
     stamp: PathBuf,
     /// pcs deletes `cib.*`.
     mark: PathBuf,
+    /// Exists if the node had an administrator's `corosync.conf` when it last ran.
+    list_mark: PathBuf,
 }
 
 impl Signs {
     fn of(config: &Config) -> Option<Self> {
         let files = Files::of(&config.paths)?;
         Some(Self {
-            key: files.key(),
             stamp: config.paths.state_dir.join("authkey.stamp"),
             mark: files.pacemaker_cib().with_file_name("cib.member"),
+            list_mark: files.pacemaker_cib().with_file_name(".systole-node-list"),
+            files,
         })
     }
 
     /// Returns a text that changes whenever the key is written, also with the same content and date.
     fn present_stamp(&self) -> Option<String> {
-        match fs::metadata(&self.key) {
+        match fs::metadata(self.files.key()) {
             Ok(key) => Some(format!("{}.{}\n", key.ctime(), key.ctime_nsec())),
             Err(error) if error.kind() == ErrorKind::NotFound => Some("none\n".to_owned()),
             Err(_) => None,
@@ -57,6 +65,13 @@ impl Signs {
         known
             .zip(self.present_stamp())
             .is_some_and(|(known, present)| known != present.as_bytes())
+    }
+
+    /// Without a stamp, the mark is that of an earlier cluster.
+    fn has_lost_its_list(&self) -> bool {
+        self.stamp.exists()
+            && self.list_mark.exists()
+            && matches!(self.files.conf().try_exists(), Ok(false))
     }
 
     fn has_no_mark(&self) -> bool {
@@ -73,7 +88,14 @@ impl Signs {
             durable::write(&self.mark, MARK.as_bytes(), 0o644)?;
             return self.clear();
         }
-        Ok(())
+        match (
+            self.files.is_written_by_hand() && self.mark.exists(),
+            self.list_mark.exists(),
+        ) {
+            (true, false) => durable::write(&self.list_mark, LIST_MARK.as_bytes(), 0o644),
+            (false, true) => durable::remove(&self.list_mark),
+            _ => Ok(()),
+        }
     }
 }
 
@@ -82,8 +104,9 @@ pub(super) fn forget(path: &Path, report: &Report) -> Result<(), Failure> {
     let Ok(config) = Config::load(path) else {
         return Ok(());
     };
-    let has_both =
-        Signs::of(&config).is_some_and(|signs| signs.has_new_key() && signs.has_no_mark());
+    let has_both = Signs::of(&config).is_some_and(|signs| {
+        (signs.has_new_key() || signs.has_lost_its_list()) && signs.has_no_mark()
+    });
     if !has_both || running(&config.paths).is_some() {
         return Ok(());
     }

@@ -81,6 +81,9 @@ pub(super) fn form(path: &Path) -> Result<(), Failure> {
 
 fn read(files: &Files) -> Result<(Plan, Own), Failure> {
     let plan = files.read()?;
+    if let Some((what, next)) = files.exposed_key() {
+        return Err(format!("{what}: run `{next}`").into());
+    }
     let host = nix::unistd::gethostname()?.to_string_lossy().into_owned();
     let Some(listed) = plan.list.find(&host, &host_addresses()?).cloned() else {
         let (conf, list) = (files.conf(), plan.list.summary());

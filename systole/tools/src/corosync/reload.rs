@@ -1,13 +1,63 @@
 //! `corosync-cfgtool -R`: an administrator's word that the nodes in `corosync.conf` belong in the cluster.
 
 use super::Cluster;
-use client::exit;
-use std::{thread::sleep, time::Duration};
-use transport::{corosync::Files, members::List};
+use client::{daemon::Daemon, exit, output::print};
+use std::{
+    process::ExitCode,
+    thread::sleep,
+    time::{Duration, Instant},
+};
+use transport::{
+    config::{self, Config},
+    corosync::Files,
+    lock,
+    members::List,
+};
 
 /// The pause between two looks at the saved list of members, and their number.
 const LOOK: Duration = Duration::from_millis(50);
 const LOOKS: u32 = 100;
+
+/// How long the daemons of a node may take to answer once it has a cluster.
+const FIRST_START: Duration = Duration::from_secs(30);
+
+/// Answers for a node that is still forming its cluster, and so reads the file again every second. Returns `None` for any other node,
+/// but waits first while its daemons start.
+pub(super) fn while_forming() -> Option<ExitCode> {
+    let (files, began) = (Files::here(), Instant::now());
+    loop {
+        let config = Config::load(&config::path(None));
+        if config.is_err() && files.waiting().is_some() {
+            let (text, code) = match files.read() {
+                Ok(_) => (
+                    "Reloading corosync.conf...\nThis node is still forming its cluster.\nDone\n"
+                        .to_owned(),
+                    exit::OK,
+                ),
+                Err(reason) => (
+                    format!("Cannot reload corosync.conf: {reason}\n"),
+                    exit::ERROR,
+                ),
+            };
+            print(&text);
+            return Some(code.into());
+        }
+        let supervisor = config.ok()?.paths.lock_file(supervise::SUPERVISOR);
+        // One lock is released a moment before the other is taken.
+        let is_starting = began.elapsed() < 20 * LOOK
+            || files.waiting().is_some()
+            || matches!(lock::holder(&supervisor), Ok(Some(_)));
+        if !is_starting
+            || began.elapsed() >= FIRST_START
+            || Daemon::connect()
+                .and_then(|mut it| it.state())
+                .is_ok_and(|view| !view.members.is_empty())
+        {
+            return None;
+        }
+        sleep(LOOK);
+    }
+}
 
 /// Returns what to print, and the exit code.
 pub(super) fn reload(cluster: &Cluster) -> (String, u8) {

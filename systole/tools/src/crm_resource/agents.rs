@@ -17,6 +17,8 @@ use std::{collections::BTreeMap, path::Path, time::Duration};
 
 /// The standards of agents that this cluster supports.
 const STANDARDS: [&str; 5] = ["ocf", "lsb", "service", "systemd", "stonith"];
+/// The provider of our agents.
+const OURS: &str = "systole";
 /// The default timeout of an agent.
 const TIMEOUT_MS: u64 = 20_000;
 /// The timeout for the metadata of a fence agent.
@@ -76,6 +78,13 @@ pub(super) fn agents(spec: &str, output: &mut Output) -> Result<u8, Failure> {
         None => (spec, None),
     };
     let names: Vec<String> = match (standard, provider) {
+        // pcs refuses a short name that several providers have.
+        ("ocf", Some(OURS)) => {
+            let others = runner.providers().into_iter().filter(|it| it != OURS);
+            let taken = Vec::from_iter(others.flat_map(|provider| runner.agents(&provider)));
+            let own = runner.agents(OURS).into_iter();
+            own.filter(|name| !taken.contains(name)).collect()
+        }
         ("ocf", Some(provider)) => runner.agents(provider),
         ("ocf", None) => {
             let mut names: Vec<String> = runner
