@@ -347,7 +347,10 @@ fn last_start(socket: &Path) -> String {
 
 fn local_error(path: &Path, error: io::Error) -> LocalError {
     match error.kind() {
-        io::ErrorKind::NotFound | io::ErrorKind::ConnectionRefused => LocalError::NotRunning {
+        // A daemon that ends resets the connections that it has not accepted yet.
+        io::ErrorKind::NotFound
+        | io::ErrorKind::ConnectionRefused
+        | io::ErrorKind::ConnectionReset => LocalError::NotRunning {
             daemon: daemon_of(path),
             path: path.to_owned(),
         },

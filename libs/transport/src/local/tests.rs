@@ -202,3 +202,12 @@ async fn a_user_whose_look_ups_hang_is_told_so_and_holds_up_nobody() {
         assert_eq!(users::look_up(uid, topic, || 7).await, Some(7));
     }
 }
+
+#[test]
+fn a_daemon_that_ends_during_the_connection_is_not_running() {
+    let error = local_error(
+        Path::new("crmd.sock"),
+        io::ErrorKind::ConnectionReset.into(),
+    );
+    assert!(matches!(error, LocalError::NotRunning { .. }), "{error}");
+}
