@@ -2,8 +2,7 @@
 
 use crate::{
     configuration as config, instances,
-    order::copies::LASTING,
-    parts::{self, IDLE_LOOKS, PAUSE},
+    parts::{self, IDLE_LOOKS, LASTING, PAUSE},
     progress::Progress,
     report::Report,
 };

@@ -8,6 +8,9 @@ use std::time::Duration;
 /// The time between two looks at the cluster.
 pub(crate) const PAUSE: Duration = Duration::from_millis(200);
 
+/// A copy's problem that lasts this long will not end by itself.
+pub(crate) const LASTING: Duration = Duration::from_secs(8);
+
 /// This node learns a moment after the coordinator what has happened, so one look is not enough to give up.
 pub(crate) const IDLE_LOOKS: u32 = 5;
 

@@ -2,7 +2,7 @@
 
 use crate::{
     instances::{Instance, Place},
-    parts::PAUSE,
+    parts::{LASTING, PAUSE},
 };
 use cib::Element;
 use client::{Failure, exit, source::Source, time};
@@ -13,11 +13,8 @@ use scheduler::view::View;
 use std::{
     collections::{BTreeMap, BTreeSet},
     thread,
-    time::{Duration, Instant},
+    time::Instant,
 };
-
-/// A copy's problem that lasts this long will not end by itself.
-pub(crate) const LASTING: Duration = Duration::from_secs(8);
 
 /// Puts each problem and its remedy on new lines.
 pub(crate) fn in_lines<'a>(problems: impl Iterator<Item = &'a Advice>) -> String {

@@ -1,8 +1,8 @@
 //! Waits until the standbys of a service that has just been set up have their copies.
 
 use crate::{
-    order::copies::{LASTING, in_lines},
-    parts::PAUSE,
+    order::copies::in_lines,
+    parts::{LASTING, PAUSE},
     progress::Progress,
     report::Report,
 };

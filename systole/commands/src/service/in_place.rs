@@ -1,6 +1,11 @@
 //! Restarts the servers of a PostgreSQL service one after the other, so that the primary stays where it is and is away only once.
 
-use crate::{configuration as config, order, parts::PAUSE, progress::Progress, report::Report};
+use crate::{
+    configuration as config,
+    parts::{LASTING, PAUSE},
+    progress::Progress,
+    report::Report,
+};
 use cib::Element;
 use client::{Failure, exit, source::Source, time};
 use crmd_core::copies::State;
@@ -173,7 +178,7 @@ impl<'r> Restart<'r> {
             if !is_idle || all.iter().any(|it| it.report.state == State::CatchingUp) {
                 untroubled = Instant::now();
             }
-            let code = match untroubled.elapsed() >= order::copies::LASTING {
+            let code = match untroubled.elapsed() >= LASTING {
                 true => exit::ERROR,
                 false if Instant::now() >= self.until => exit::TIMEOUT,
                 false => {
