@@ -1,11 +1,12 @@
 //! `deb DIR`: creates a Debian package from the files of `dist`, and tests installation, upgrade and removal.
 
+mod stand_ins;
 mod trial;
 
 use crate::{
     dist::{self, Compression, put},
     programs::{self, executable},
-    run::{self, Show},
+    run,
     tally::Tally,
 };
 use clap::Args;
@@ -13,13 +14,10 @@ use std::{
     fs, io,
     path::{Path, PathBuf},
     process::{Command, ExitCode},
-    time::Duration,
 };
 
 pub use trial::few;
 pub(crate) use trial::try_all;
-
-const DEADLINE: Duration = Duration::from_secs(5 * 60);
 
 /// Scripts that dpkg runs.
 const SCRIPTS: [&str; 3] = ["postinst", "prerm", "postrm"];
@@ -86,6 +84,7 @@ fn package_with(
     let source = run::root().join("packaging/debian");
     let setting = "etc/needrestart/conf.d/systole.conf";
     put(&source.join("needrestart.conf"), &root.join(setting), 0o644)?;
+    stand_ins::add_to(&root)?;
 
     let control = root.join("DEBIAN");
     for script in SCRIPTS {
@@ -107,17 +106,18 @@ fn package_with(
     fs::write(control.join("control"), filled)?;
 
     let package = dir.join(format!("systole_{version}_{architecture}.deb"));
+    build(&root, &package, compression)?;
+    Ok(package)
+}
+
+fn build(root: &Path, package: &Path, compression: Compression) -> io::Result<()> {
     let mut build = Command::new("dpkg-deb");
     build.args(match compression {
         Compression::Xz => ["-Zxz", "-z3"],
         Compression::None => ["-Znone", "-z0"],
     });
     build.args(["--root-owner-group", "--build"]);
-    let built = run::run(build.arg(&root).arg(&package), Show::OnlyFailure, DEADLINE);
-    match built.ok {
-        true => Ok(package),
-        false => Err(io::Error::other("dpkg-deb failed")),
-    }
+    run::output(build.arg(root).arg(package)).map(drop)
 }
 
 /// Returns the size of all files below a directory, in bytes.
