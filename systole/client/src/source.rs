@@ -21,6 +21,7 @@ use std::{
     env, fs,
     io::{self, Read as _, Seek as _, Write as _},
     num::NonZero,
+    os::unix::fs::OpenOptionsExt as _,
     path::{Path, PathBuf},
     sync::Once,
     thread,
@@ -648,7 +649,7 @@ fn change_file(file: &Path, operation: &Operation) -> Result<(), ChangeError> {
     }
     // A file that is only a configuration stays one.
     let same_form = new.child(stored.name()).unwrap_or(&new);
-    write_file(file, &same_form.to_xml()).map_err(ChangeError::Other)
+    write_document(file, same_form).map_err(ChangeError::Other)
 }
 
 /// Writes a whole file or leaves it unchanged. An existing file is overwritten in place, because other programs may
@@ -657,9 +658,21 @@ fn change_file(file: &Path, operation: &Operation) -> Result<(), ChangeError> {
 /// # Errors
 /// The directory or the file cannot be written.
 pub fn write_file(file: &Path, text: &str) -> Result<(), Failure> {
+    write_with_mode(file, text, 0o666)
+}
+
+/// Like [`write_file`], for a document that may hold passwords. Only its owner can read a new file.
+///
+/// # Errors
+/// The directory or the file cannot be written.
+pub fn write_document(file: &Path, document: &Element) -> Result<(), Failure> {
+    write_with_mode(file, &document.to_xml(), 0o600)
+}
+
+fn write_with_mode(file: &Path, text: &str, mode: u32) -> Result<(), Failure> {
     let write = || match fs::OpenOptions::new().read(true).write(true).open(file) {
         Ok(mut open) => overwrite(&mut open, text),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => begin(file, text),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => begin(file, text, mode),
         Err(error) => Err(error),
     };
     write().map_err(|error| {
@@ -669,12 +682,14 @@ pub fn write_file(file: &Path, text: &str) -> Result<(), Failure> {
 }
 
 /// Creates a file under its name only when it is complete.
-fn begin(file: &Path, text: &str) -> io::Result<()> {
+fn begin(file: &Path, text: &str, mode: u32) -> io::Result<()> {
     let mut new = file.as_os_str().to_owned();
     new.push(format!(".{}.new", std::process::id()));
     let new = PathBuf::from(new);
     let write = || {
-        let mut open = fs::File::create(&new)?;
+        let mut options = fs::OpenOptions::new();
+        options.write(true).create(true).truncate(true);
+        let mut open = options.mode(mode).open(&new)?;
         open.write_all(text.as_bytes())?;
         open.sync_all()?;
         fs::rename(&new, file)

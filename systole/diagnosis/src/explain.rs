@@ -135,7 +135,7 @@ impl Tool for Arguments {
             edit.apply(&mut supposed, now_s)?;
         }
         if let Some(file) = &self.save_input {
-            source::write_file(file, &supposed.to_xml())?;
+            source::write_document(file, &supposed)?;
         }
         let Some(resource) = &self.resource else {
             if !edits.is_empty() && !self.json {

@@ -7,6 +7,7 @@ use crate::place::Place;
 use std::{
     fs,
     io::{Read as _, Seek as _, Write as _},
+    os::unix::fs::PermissionsExt as _,
     process::Stdio,
 };
 
@@ -221,4 +222,24 @@ fn corosync_tells_a_good_file_from_a_bad_one() {
             .0
     });
     assert_eq!(codes, [0, 78, 78]);
+}
+
+/// Parameters may be passwords.
+#[test]
+fn new_files_with_the_configuration_are_private() {
+    let place = Place::with(DOCUMENT);
+    for (number, line) in [
+        "crm_simulate -L -S --save-input",
+        "crm_simulate -L -S --save-output",
+        "crm_simulate -L -S --save-graph",
+        "crm_verify -L --save-xml",
+    ]
+    .into_iter()
+    .enumerate()
+    {
+        let file = place.file(&number.to_string());
+        place.feed(&format!("{line} {}", file.display()), "");
+        let mode = fs::metadata(file).unwrap().permissions().mode();
+        assert_eq!(mode & 0o777, 0o600, "{line}");
+    }
 }

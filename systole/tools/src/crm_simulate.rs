@@ -4,7 +4,14 @@ mod inject;
 pub mod options;
 mod show;
 
-use std::{ffi::OsString, mem::ManuallyDrop, process::ExitCode};
+use std::{
+    ffi::OsString,
+    fs::{File, OpenOptions},
+    io::Write as _,
+    mem::ManuallyDrop,
+    os::unix::fs::OpenOptionsExt as _,
+    process::ExitCode,
+};
 
 use cib::{Element, schema};
 use scheduler::{Reading, RunOptions, view::View};
@@ -175,7 +182,11 @@ fn save(file: Option<&std::path::Path>, text: impl FnOnce() -> String) -> Result
         output::print(&text());
         return Ok(());
     }
-    std::fs::write(file, text()).map_err(|error| {
+    // The parameters of resources may be passwords.
+    let mut options = OpenOptions::new();
+    options.write(true).create(true).truncate(true).mode(0o600);
+    let write = |mut open: File| open.write_all(text().as_bytes());
+    options.open(file).and_then(write).map_err(|error| {
         let text = format!("cannot write {}: {error}", file.display());
         Failure::new(exit::CANNOT_CREATE, text)
     })
@@ -211,7 +222,7 @@ fn store(options: &Options, result: &Element) -> Result<(), Failure> {
             Failure::usage("--in-place does not change a running cluster: use a shadow or a file")
         })?,
     };
-    source::write_file(&file, &result.to_xml())
+    source::write_document(&file, result)
 }
 
 /// Returns the time to decide for, and prints it unless it is the current time.

@@ -69,7 +69,7 @@ fn run(arguments: &Arguments, output: &mut Output) -> Result<u8, Failure> {
         .map(source::as_document)
         .inspect(source::warn_of_heartbeat)?;
     if let Some(file) = &arguments.save_xml {
-        source::write_file(file, &document.to_xml())?;
+        source::write_document(file, &document)?;
     }
     let name = name(arguments);
     let of_schema = schema::check(&document);
