@@ -26,6 +26,7 @@ pub mod source;
 pub mod terminal;
 pub mod time;
 mod tool;
+pub mod unit;
 pub mod values;
 
 pub use failure::Failure;

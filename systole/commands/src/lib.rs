@@ -35,7 +35,6 @@ pub mod service;
 mod table;
 mod task_process;
 mod tasks;
-mod unit;
 mod validation;
 pub mod version;
 pub mod watch;

@@ -16,10 +16,17 @@ use client::{
     Failure, exit,
     output::{self, Output, OutputArguments},
     source::{Source, of_daemon},
+    unit,
 };
-use diagnosis::view::{self, Filter, Live, Scene, plural};
+use diagnosis::view::{self, Filter, Live, Scene, Section, plural};
 use options::{Background, Form, Wanted};
 use scheduler::view::{Node, View};
+
+/// `pcs status` prints this above its list of units, which is wrong then: systemd answers for an alias as if it were enabled.
+const NOT_AT_BOOT: &str = "
+Boot:
+  * This node does not start at boot, even if corosync and pacemaker are listed as enabled.
+  * Both are aliases of systole.service. To change that: systemctl enable systole";
 
 /// Runs `crm_mon`.
 pub fn main(args: Vec<OsString>) -> ExitCode {
@@ -57,6 +64,11 @@ fn fresh_output(wanted: &Wanted, args: &[OsString]) -> Output {
 fn show(wanted: &Wanted, output: &mut Output) -> Result<u8, Failure> {
     let picture = Picture::take(wanted)?;
     draw(&picture, wanted, output);
+    let is_text = wanted.form == Form::Text && !wanted.simple;
+    let shows_stack = is_text && wanted.show.sections.has(Section::Stack);
+    if shows_stack && picture.live.is_some() && unit::stays_down_at_boot() {
+        lines(output, NOT_AT_BOOT);
+    }
     Ok(exit::OK)
 }
 

@@ -5,8 +5,9 @@ use super::{
     init::{Init, Place, host_addresses, obstacles},
     join::Join,
 };
-use crate::{migrate, report::Report, unit::UNIT};
+use crate::{migrate, report::Report};
 use cib::Element;
+use client::unit::UNIT;
 use std::{
     net::IpAddr,
     path::Path,

@@ -6,8 +6,8 @@ use super::{
     status::DAEMONS,
 };
 use crate::report::Report;
-use crate::unit::{UNIT, unit_enabled, unit_installed};
 use clap::Args;
+use client::unit::{UNIT, unit_enabled, unit_installed};
 use crmd_core::{
     request::Request,
     view::{Concern, NodeView},

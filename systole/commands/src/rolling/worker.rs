@@ -13,9 +13,9 @@ use crate::{
     forecast::{self, Forecast},
     order,
     parts::{self, PAUSE},
-    unit,
 };
 use cib::Element;
+use client::unit;
 use client::{
     Failure, exit,
     source::{Source, of_daemon},

@@ -9,9 +9,10 @@ use crate::{
         membership::{Wanted, numbers},
         start,
     },
-    unit, version,
+    version,
 };
 use clap::Args;
+use client::unit;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::{

@@ -1,8 +1,9 @@
 //! Prepares this node for an SBD device: initialises new disks, names them in the settings of sbd, and starts the daemon.
 
 use super::{device::Parameters, sbd_disks::Disks};
-use crate::{fence::sbd_unit, report::Report, unit};
+use crate::{fence::sbd_unit, report::Report};
 use cib::options::fencing;
+use client::unit;
 use client::{
     Failure, exit,
     source::{Source, of_daemon},
