@@ -1,5 +1,5 @@
-//! Hosts that run a real systemd. Each is in a node of a lab and has our package installed as a distribution would do it. They
-//! boot, reboot and power off with the usual commands.
+//! Hosts that run a real systemd, each in a node of a lab. They boot within seconds, and reboot and power off with the usual
+//! commands. They have this machine's programs with our files on top, or a Debian of their own.
 
 #![allow(
     clippy::unwrap_used,
@@ -9,7 +9,7 @@
 )] // only tests call this
 
 use crate::{
-    CommandLab, Ended,
+    CommandLab, Ended, LAB_LIMIT,
     cluster::{FENCE, NODES, eventually},
     is_root, run,
 };
@@ -78,6 +78,15 @@ pub const CONFIGURE: &str = "systemd-sysusers systole.conf && systemd-tmpfiles -
 const REBOOTS: Option<i32> = Some(129);
 const IS_OFF: Option<i32> = Some(130);
 
+/// What is on the disk of a new host.
+#[derive(Clone, Copy)]
+enum System<'a> {
+    /// This machine's `/usr`, with our package and these files on top.
+    Borrowed(&'a [(&'a str, &'a str, u32)]),
+    /// The root of a Debian, which is never written to.
+    Debian(&'a Path),
+}
+
 /// The hosts of a lab.
 pub struct Hosts {
     /// The lab, with their network, their power switches and the shared folder `/run/lab`.
@@ -97,7 +106,7 @@ impl Hosts {
     /// Boots the hosts with our package and `more` files (path below `/usr`, content, mode) installed, but without a cluster.
     /// Prints the reason and returns `None` if systemd is missing or cannot run.
     pub fn boot(test: &str, program: &Path, more: &[(&str, &str, u32)]) -> Option<Self> {
-        Self::boot_some(test, program, more, &NODES, 1)
+        Self::boot_some(test, program, System::Borrowed(more), &NODES, 1)
     }
 
     /// The same for two hosts with this many networks between them.
@@ -107,13 +116,18 @@ impl Hosts {
         more: &[(&str, &str, u32)],
         links: usize,
     ) -> Option<Self> {
-        Self::boot_some(test, program, more, &NODES[..2], links)
+        Self::boot_some(test, program, System::Borrowed(more), &NODES[..2], links)
+    }
+
+    /// Boots three hosts with BMCs from the root of a Debian. The program only runs the lab, and is not installed.
+    pub fn boot_debian(test: &str, program: &Path, root: &Path) -> Option<Self> {
+        Self::boot_some(test, program, System::Debian(root), &NODES, 1)
     }
 
     fn boot_some(
         test: &str,
         program: &Path,
-        more: &[(&str, &str, u32)],
+        system: System,
         nodes: &'static [&'static str],
         links: usize,
     ) -> Option<Self> {
@@ -121,7 +135,10 @@ impl Hosts {
             println!("skipped: {test}: {reason}");
             return None;
         }
-        let shape = format!("--bare --guests 1 --nodes {} --links {links}", nodes.len());
+        let mut shape = format!("--bare --guests 1 --nodes {} --links {links}", nodes.len());
+        if let System::Debian(_) = system {
+            shape.push_str(" --power ipmi");
+        }
         let lab = Arc::new(CommandLab::up(program, &Vec::from_iter(shape.split(' '))));
         let shared = lab.dir().join("shared");
         // Several tests of one process may have hosts at the same time.
@@ -130,9 +147,14 @@ impl Hosts {
         let groups = format!("systole-test-{}-{number}", std::process::id());
         fs::write(shared.join("groups"), &groups).unwrap();
         put(&shared.join("host.sh"), BOOT.as_bytes(), 0o755);
-        package(&shared.join("pkg"), program);
-        for (path, content, mode) in more {
-            put(&shared.join("pkg").join(path), content.as_bytes(), *mode);
+        match system {
+            System::Borrowed(more) => {
+                package(&shared.join("pkg"), program);
+                for (path, content, mode) in more {
+                    put(&shared.join("pkg").join(path), content.as_bytes(), *mode);
+                }
+            }
+            System::Debian(root) => symlink(root, shared.join("debian")).unwrap(),
         }
         let mut hosts = Self {
             off: Arc::default(),
@@ -145,7 +167,11 @@ impl Hosts {
             lab,
         };
         for node in nodes {
-            installed(&hosts.lab.dir().join("nodes").join(node).join("host"), node);
+            let disk = hosts.lab.dir().join("nodes").join(node).join("host");
+            match system {
+                System::Borrowed(_) => borrow(&disk, node),
+                System::Debian(_) => layer(&disk, node, &shared),
+            }
             hosts.machines.push(hosts.machine(node));
         }
         for node in nodes {
@@ -239,10 +265,16 @@ impl Hosts {
     ///
     /// This can hold up a host that is shutting down: systemd does not notice the end of a process that came from outside.
     pub fn sh(&self, node: &str, command: &str) -> Ended {
+        self.sh_within(node, command, LAB_LIMIT)
+    }
+
+    /// The same with another time limit.
+    pub fn sh_within(&self, node: &str, command: &str, limit: Duration) -> Ended {
         // Only a child enters the process namespace; `timeout 0` is there to be its parent. `nsenter` would suspend itself for
         // good when its child is suspended, as every process is at the end of a shutdown, and the host could never end.
         let inside = "exec nsenter -t $(pgrep -P $(cat /run/host.pid)) -a --no-fork timeout --foreground 0 env -i PATH=/usr/sbin:/usr/bin HOME=/root bash -c \"$0\"";
-        self.lab.lab("exec", &[node, "bash", "-c", inside, command])
+        let words = [node, "bash", "-c", inside, command];
+        self.lab.lab.run("exec", &words, limit)
     }
 
     /// Runs a shell command on a host and returns its output. The command must succeed.
@@ -366,16 +398,10 @@ fn package(at: &Path, program: &Path) {
     }
 }
 
-/// Creates the disk of a host with a freshly installed operating system.
-fn installed(host: &Path, node: &str) {
-    let (etc, var) = (host.join("etc"), host.join("var"));
-    for dir in [
-        etc.join("systemd/system"),
-        etc.join("systemd/system-preset"),
-        var.join("log/journal"),
-    ] {
-        fs::create_dir_all(dir).unwrap();
-    }
+/// Creates the `/etc` and `/var` of a host that has this machine's programs.
+fn borrow(disk: &Path, node: &str) {
+    let etc = disk.join("etc");
+    name_and_mask(disk, node);
     for name in TAKEN_OVER {
         let from = Path::new("/etc").join(name);
         if from.exists() {
@@ -387,22 +413,34 @@ fn installed(host: &Path, node: &str) {
             assert!(copied.success(), "{}", from.display());
         }
     }
+    // Do not start the machine's own services.
+    let preset = etc.join("systemd/system-preset/00-none.preset");
+    put(&preset, b"disable *\n", 0o644);
+}
+
+/// Creates the layer that takes a host's changes to its Debian.
+fn layer(disk: &Path, node: &str, shared: &Path) {
+    name_and_mask(&disk.join("layer"), node);
+    fs::copy(shared.join("hosts"), disk.join("layer/etc/hosts")).unwrap();
+    fs::create_dir(disk.join("work")).unwrap();
+}
+
+/// Gives a host its identity, and a systemd that leaves the machine alone.
+fn name_and_mask(root: &Path, node: &str) {
+    let (etc, units) = (root.join("etc"), root.join("etc/systemd/system"));
+    for dir in [&units, &root.join("var/log/journal")] {
+        fs::create_dir_all(dir).unwrap();
+    }
     let id = format!(
         "{:032x}\n",
         0x5e0_0000 + node.len() as u128 * 256 + u128::from(node.as_bytes()[0])
     );
     fs::write(etc.join("machine-id"), id).unwrap();
     fs::write(etc.join("hostname"), format!("{node}\n")).unwrap();
-    // Do not start the machine's own services.
-    fs::write(
-        etc.join("systemd/system-preset/00-none.preset"),
-        "disable *\n",
-    )
-    .unwrap();
     for unit in MASKED {
-        symlink("/dev/null", etc.join("systemd/system").join(unit)).unwrap();
+        symlink("/dev/null", units.join(unit)).unwrap();
     }
-    let target = etc.join("systemd/system/default.target");
+    let target = units.join("default.target");
     symlink("/usr/lib/systemd/system/multi-user.target", target).unwrap();
 }
 

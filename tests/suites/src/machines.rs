@@ -1,12 +1,15 @@
-//! Tests the package on booted machines: Debian in qemu, with systemd, DRBD, IPVS, iSCSI, a watchdog and a BMC.
+//! Tests the package on booted machines: Debian with systemd and a BMC. They run in namespaces, or in qemu for DRBD, IPVS, iSCSI
+//! and watchdogs.
 //!
 //! The suite moves into a network namespace without a way out, and the kernel ends all that it starts there when the suite
 //! ends. So even after ^C only files below `target/machines` are left.
 
 mod bmc;
 mod cluster;
+mod debian;
 mod debs;
 mod guest;
+mod hardware;
 mod image;
 mod mail;
 mod network;
@@ -24,7 +27,7 @@ use clap::Args;
 use cluster::Cluster;
 use debs::Debs;
 use guest::Guest;
-use image::Image;
+use hardware::Site;
 use play::{Ground, Play};
 use std::{fs, io, path::PathBuf, thread};
 use xtask::packages;
@@ -32,16 +35,10 @@ use xtask::packages;
 pub(crate) use bmc::{BmcArgs, answer_bmc};
 
 /// What this machine needs. None of them starts a server.
-const PACKAGES: &[&str] = &[
-    "binutils",
-    "debootstrap",
-    "e2fsprogs",
-    "iproute2",
-    "openipmi",
-    "openssh-client",
-    "qemu-system-x86",
-    "xz-utils",
-];
+const PACKAGES: &[&str] = &["binutils", "debootstrap", "iproute2", "openipmi"];
+
+/// What it also needs for the plays in qemu.
+const FOR_QEMU: &[&str] = &["e2fsprogs", "openssh-client", "qemu-system-x86", "xz-utils"];
 
 /// An error means that the suite cannot go on as planned. It says why.
 type Result<T = ()> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
@@ -76,16 +73,18 @@ pub(crate) fn machines(args: &MachinesArgs, tally: &mut Tally) {
 }
 
 fn boot_and_play(args: &MachinesArgs, tally: &mut Tally) -> Result {
-    tally.group("packages and image");
+    tally.group("packages");
     let _lock = lock()?;
     packages::install(PACKAGES, tally);
     let mut plays = Play::chosen(&args.only);
+    if plays.iter().any(|play| play.ground() != Ground::Bare) {
+        packages::install(FOR_QEMU, tally);
+    }
     let debs = Debs::get(&args.sources, plays.contains(&Play::Upgrade), tally)?;
     if debs.old.is_none() && plays.contains(&Play::Upgrade) {
         tally.skip("upgrade: it needs the last release, from the git history or --old-package");
         plays.retain(|play| *play != Play::Upgrade);
     }
-    let image = Image::get()?;
     let groups = Vec::from_iter(plays.chunk_by(|_, next| next.ground() == Ground::Services));
     let mut played = Ok(());
     for (number, group) in (1..).zip(&groups) {
@@ -97,7 +96,6 @@ fn boot_and_play(args: &MachinesArgs, tally: &mut Tally) -> Result {
         };
         played = played.and(on_new_guests(
             group,
-            image.clone(),
             debs,
             args,
             args.keep && is_last,
@@ -113,31 +111,34 @@ fn boot_and_play(args: &MachinesArgs, tally: &mut Tally) -> Result {
 /// Runs plays that all need the same kind of cluster.
 fn on_new_guests(
     plays: &[Play],
-    image: Image,
     debs: Debs,
     args: &MachinesArgs,
     keeps: bool,
     tally: &mut Tally,
 ) -> Result {
     tally.group("boot and set-up");
-    network::enter()?;
+    let ground = plays.first().map_or(Ground::Bare, |play| play.ground());
+    let site = match ground {
+        Ground::Bare => Site::namespaces(&debs.new)?,
+        _ => Site::qemu()?,
+    };
     let cluster = Cluster::switch_on(
-        image,
+        site,
         debs,
         args.stall_tolerance.clone(),
         args.timing.clone(),
     )?;
-    let played = match plays.first().map(|play| play.ground()) {
-        Some(Ground::Services) => cluster.set_up().and_then(|()| cluster.add_bmcs_and_web()),
-        Some(Ground::SharedDisks) => cluster.set_up().and_then(|()| storage::set_up(&cluster)),
-        Some(Ground::Bare) | None => cluster.on_both(Guest::serves_its_name).map(drop),
+    let played = match ground {
+        Ground::Services => cluster.set_up().and_then(|()| cluster.add_bmcs_and_web()),
+        Ground::SharedDisks => cluster.set_up().and_then(|()| storage::set_up(&cluster)),
+        Ground::Bare => cluster.on_both(Guest::serves_its_name).map(drop),
     };
     let played = played.and_then(|()| play::all(plays, &cluster, tally));
     tally.end_group();
     cluster.save_journals();
     println!("Consoles and journals: {}", run_folder().display());
     if keeps || args.keep && played.is_err() {
-        keep(&played);
+        keep(&played, &cluster.site);
     }
     played
 }
@@ -172,15 +173,11 @@ fn lock() -> Result<fs::File> {
     }
 }
 
-fn keep(played: &Result) -> ! {
+fn keep(played: &Result, site: &Site) -> ! {
     if let Err(error) = played {
         println!("FAILED machines: {error}");
     }
-    println!(
-        "The guests stay up until ^C. To log in: nsenter -n -t {} ssh -F {} alpha",
-        std::process::id(),
-        guest::ssh_config().display()
-    );
+    println!("The guests stay up until ^C. To log in: {}", site.login());
     loop {
         thread::park();
     }

@@ -54,7 +54,7 @@ enum Task {
         #[arg(long, default_value_t = 60)]
         minutes: u64,
     },
-    /// Boot Debian in qemu, install the package, and play an upgrade, reboots, crashes, IPVS and the watchdog over DRBD.
+    /// Boot Debian, install the package, and play an upgrade, reboots, crashes, shared storage, a migration and automation.
     Machines(machines::MachinesArgs),
     /// Print measurements as tables.
     Bench {

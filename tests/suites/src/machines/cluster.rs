@@ -3,8 +3,8 @@
 use super::{
     Result, bmc,
     debs::Debs,
-    guest::{self, Guest},
-    image::Image,
+    guest::Guest,
+    hardware::Site,
     repeat::{ensure, until},
     web,
 };
@@ -18,7 +18,7 @@ const MAIL_STORE: &str = include_str!("../../../../examples/mail-store/README.md
 pub(super) struct Cluster {
     pub(super) nodes: [Guest; 2],
     gamma: OnceLock<Guest>,
-    image: Image,
+    pub(super) site: Site,
     pub(super) debs: Debs,
     stall_tolerance: Option<String>,
     timing: Vec<String>,
@@ -26,16 +26,15 @@ pub(super) struct Cluster {
 
 impl Cluster {
     pub(super) fn switch_on(
-        image: Image,
+        site: Site,
         debs: Debs,
         stall_tolerance: Option<String>,
         timing: Vec<String>,
     ) -> Result<Self> {
-        guest::prepare(&image)?;
         Ok(Self {
-            nodes: [Guest::switch_on(0, &image)?, Guest::switch_on(1, &image)?],
+            nodes: [Guest::switch_on(0, &site)?, Guest::switch_on(1, &site)?],
             gamma: OnceLock::new(),
-            image,
+            site,
             debs,
             stall_tolerance,
             timing,
@@ -120,7 +119,7 @@ impl Cluster {
         if let Some(gamma) = self.gamma.get() {
             return Ok(gamma);
         }
-        let gamma = Guest::switch_on(2, &self.image)?;
+        let gamma = Guest::switch_on(2, &self.site)?;
         Ok(self.gamma.get_or_init(|| gamma))
     }
 
@@ -133,7 +132,7 @@ impl Cluster {
     pub(super) fn ipmi_parameters(node: &Guest) -> [(&'static str, String); 6] {
         [
             ("pcmk_host_list", node.name.to_owned()),
-            ("ip", node.bmc.address.to_string()),
+            ("ip", node.hardware.bmc_address().to_string()),
             ("username", bmc::USER.to_owned()),
             ("password", bmc::PASSWORD.to_owned()),
             ("lanplus", "1".to_owned()),

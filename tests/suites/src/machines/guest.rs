@@ -1,72 +1,41 @@
-//! A guest with its BMC, and the commands that root types there.
+//! A guest, and the commands that root types there.
 
 use super::{
     Result,
-    bmc::Bmc,
-    image::Image,
-    network::{self, NAMES},
-    process::{Background, output, tied},
-    qemu::Qemu,
-    repeat::{PATIENCE, ensure, until},
+    hardware::{Emulated, Hardware, PACKAGE, Site},
+    network::NAMES,
+    repeat::{ensure, until},
     run_folder,
 };
-use crate::run::{self, Outcome};
-use std::{
-    fs,
-    path::{Path, PathBuf},
-};
+use crate::run::Outcome;
+use std::{fs, path::Path};
 
-pub(super) fn ssh_config() -> PathBuf {
-    run_folder().join("ssh_config")
-}
-
-/// Removes the files of the previous run, and tells ssh about the guests.
-pub(super) fn prepare(image: &Image) -> Result {
-    if run_folder().exists() {
-        fs::remove_dir_all(run_folder())?;
-    }
-    fs::create_dir_all(run_folder())?;
-    let host = |(name, number)| format!("Host {name}\nHostName {}\n", network::address(number));
-    let hosts: String = NAMES.into_iter().zip(1..).map(host).collect();
-    // The default key exchange takes an emulated processor seconds.
-    let text = format!(
-        "{hosts}Host *\nUser root\nIdentityFile \"{}\"\nIdentitiesOnly yes\nBatchMode yes\nStrictHostKeyChecking no\n\
-         UserKnownHostsFile /dev/null\nLogLevel ERROR\nKexAlgorithms curve25519-sha256\nConnectTimeout 60\n\
-         ServerAliveInterval 15\n",
-        image.key().display()
-    );
-    Ok(fs::write(ssh_config(), text)?)
-}
-
-/// A machine that runs until this is dropped.
+/// A machine with Debian.
 pub(super) struct Guest {
     pub(super) name: &'static str,
-    pub(super) machine: Qemu,
-    pub(super) bmc: Bmc,
-    _qemu: Background,
+    pub(super) hardware: Hardware,
 }
 
 impl Guest {
     /// Switches on the guest at this place in [`NAMES`].
-    pub(super) fn switch_on(place: u8, image: &Image) -> Result<Self> {
-        let (name, machine) = (NAMES[usize::from(place)], Qemu(place + 1));
-        let files = run_folder().join(name);
-        network::add_port(name)?;
-        let bmc = Bmc::start(machine)?;
-        let qemu = machine.start(name, image, &files.to_string_lossy())?;
+    pub(super) fn switch_on(place: u8, site: &Site) -> Result<Self> {
         Ok(Self {
-            name,
-            machine,
-            bmc,
-            _qemu: qemu,
+            name: NAMES[usize::from(place)],
+            hardware: site.machine(place)?,
         })
+    }
+
+    /// Returns its machine in qemu, for what only that can do.
+    pub(super) fn emulated(&self) -> Result<&Emulated> {
+        match &self.hardware {
+            Hardware::Emulated(it) => Ok(it),
+            Hardware::Host(..) => Err("this play needs qemu".into()),
+        }
     }
 
     /// Runs a shell line, which may fail.
     pub(super) fn attempt(&self, line: &str) -> Outcome {
-        let mut ssh = tied("ssh");
-        ssh.arg("-F").arg(ssh_config()).args([self.name, line]);
-        run::quietly(&mut ssh, PATIENCE)
+        self.hardware.run(line)
     }
 
     /// Runs a shell line that must succeed, and returns what it has printed.
@@ -83,17 +52,10 @@ impl Guest {
         self.ask(line).map(drop)
     }
 
-    /// Copies a package to `/tmp/systole.deb`.
-    pub(super) fn fetch(&self, package: &Path) -> Result {
-        let mut scp = tied("scp");
-        scp.arg("-F").arg(ssh_config()).arg(package);
-        output(scp.arg(format!("{}:/tmp/systole.deb", self.name)), PATIENCE).map(drop)
-    }
-
     /// Installs a package, or upgrades to it.
     pub(super) fn install(&self, package: &Path) -> Result {
-        self.fetch(package)?;
-        self.types("apt-get -qq --reinstall install /tmp/systole.deb")
+        self.hardware.fetch(package)?;
+        self.types(&format!("apt-get -qq --reinstall install {PACKAGE}"))
     }
 
     /// Waits until the guest answers, and returns the kernel's id of this boot.

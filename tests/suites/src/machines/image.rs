@@ -1,43 +1,31 @@
-//! The disk from which all guests boot: Debian 12 with servers and agents, but without Systole. It is kept for the next run.
+//! The disk from which the guests in qemu boot: Debian 12 with servers and agents, but without Systole. It is kept for the next run.
 
 use super::{
-    Result, folder,
+    Result,
+    debian::{self, put},
+    folder,
     network::{self, NAMES},
-    process::{announced, enclosed, output, tied},
+    process::{announced, output, tied},
 };
 use std::{
-    env, fs,
+    fs,
     path::{Path, PathBuf},
     time::Duration,
 };
 
-const DOWNLOAD: Duration = Duration::from_secs(30 * 60);
 const BRIEF: Duration = Duration::from_secs(10 * 60);
 
-/// Runs in the new root. It disables what the cluster starts, and what would only slow down a boot. Pacemaker's packages
-/// are left in `/root/pacemaker`, with their libraries installed.
+/// Runs in the new root.
 const INSTALL: &str = "\
-export DEBIAN_FRONTEND=noninteractive
-chmod +x /usr/sbin/policy-rc.d
-eatmydata apt-get install -y --no-install-recommends linux-image-amd64 zstd systemd systemd-sysv udev dbus kmod \
-  iproute2 iputils-ping iputils-arping procps psmisc curl openssh-server resource-agents ipmitool ipvsadm drbd-utils \
-  nginx-light dovecot-lmtpd dovecot-pop3d sbd fence-agents sg3-utils open-iscsi targetcli-fb nftables pcs redis-server
-old='corosync pacemaker pacemaker-cli-utils pacemaker-common'
-eatmydata apt-get install -y --no-install-recommends $old
-mkdir /root/pacemaker
-(cd /root/pacemaker && apt-get download $old)
-dpkg --purge --force-depends $old
-apt-get clean
+add linux-image-amd64 zstd udev kmod openssh-server ipvsadm drbd-utils dovecot-lmtpd dovecot-pop3d sbd sg3-utils open-iscsi \
+  targetcli-fb nftables
 systemctl enable systemd-networkd systemd-networkd-wait-online
-systemctl disable nginx dovecot ipvsadm logd open-iscsi iscsid rtslib-fb-targetctl pcsd pcsd-ruby redis-server
-systemctl mask timers.target getty.target e2scrub_reap.service
-rm -f /usr/sbin/policy-rc.d /var/lib/apt/lists/*_* /etc/hostname /etc/resolv.conf
-: >/etc/machine-id
+systemctl disable dovecot ipvsadm open-iscsi iscsid rtslib-fb-targetctl
+rm -f /var/lib/apt/lists/*_*
 ";
 
 /// What is written before the packages are installed.
-const FILES: [(&str, &str); 5] = [
-    ("usr/sbin/policy-rc.d", "#!/bin/sh\nexit 101\n"),
+const FILES: [(&str, &str); 4] = [
     ("etc/fstab", "/dev/vda / ext4 defaults 0 1\n"),
     (
         "etc/initramfs-tools/conf.d/small",
@@ -58,12 +46,8 @@ impl Image {
     /// Makes the image, unless it was made in the same way before.
     pub(super) fn get() -> Result<Self> {
         let image = Self(folder().join("image"));
-        let (stamp, recipe) = (image.0.join("recipe"), format!("{INSTALL}{:?}", files()));
-        if !fs::read_to_string(&stamp).is_ok_and(|known| known == recipe) {
-            println!("Downloading Debian 12 into {}", image.0.display());
-            image.make()?;
-            fs::write(stamp, recipe)?;
-        }
+        let recipe = format!("{INSTALL}{:?}", files());
+        debian::keep(&image.0, &recipe, || image.make())?;
         Ok(image)
     }
 
@@ -85,12 +69,8 @@ impl Image {
     }
 
     fn make(&self) -> Result {
-        if self.0.exists() {
-            fs::remove_dir_all(&self.0)?;
-        }
         let root = self.0.join("root");
-        fs::create_dir_all(&root)?;
-        install_debian(&root)?;
+        debian::install(&root, &files(), INSTALL)?;
         let mut keygen = tied("ssh-keygen");
         keygen.args(["-t", "ed25519", "-N", "", "-f"]);
         output(keygen.arg(self.key()), BRIEF)?;
@@ -103,19 +83,6 @@ impl Image {
         announced(pack.arg(self.disk()).arg("3G"), "make the disk", BRIEF)?;
         Ok(fs::remove_dir_all(root)?)
     }
-}
-
-fn install_debian(root: &Path) -> Result {
-    let mut base = enclosed("debootstrap");
-    base.args(["--variant=minbase", "--include=eatmydata", "bookworm"]);
-    base.arg(root).args(env::var_os("MIRROR"));
-    announced(&mut base, "download Debian", DOWNLOAD)?;
-    for (path, text) in files() {
-        put(&root.join(path), &text)?;
-    }
-    let mut rest = enclosed("chroot");
-    rest.arg(root).args(["sh", "-ec", INSTALL]);
-    announced(&mut rest, "install the guests' packages", DOWNLOAD)
 }
 
 /// qemu can boot the bare kernel, which saves the emulated processor from unpacking it at every boot.
@@ -148,9 +115,4 @@ fn files() -> Vec<(String, String)> {
     }
     files.push(("etc/hosts".into(), hosts));
     files
-}
-
-fn put(file: &Path, text: &str) -> Result {
-    fs::create_dir_all(file.parent().unwrap_or(file))?;
-    Ok(fs::write(file, text)?)
 }

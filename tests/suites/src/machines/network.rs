@@ -4,8 +4,16 @@ use super::{
     Result,
     process::{output, tied},
 };
-use nix::sched::{CloneFlags, unshare};
-use std::{fs, net::Ipv4Addr, process, thread, time::Duration};
+use nix::sched::{CloneFlags, setns, unshare};
+use std::{
+    fs::{self, File},
+    net::Ipv4Addr,
+    path::Path,
+    process,
+    sync::OnceLock,
+    thread,
+    time::Duration,
+};
 
 /// The guests. Their addresses end in 1, 2 and 3.
 pub(super) const NAMES: [&str; 3] = ["alpha", "beta", "gamma"];
@@ -22,6 +30,25 @@ pub(super) fn enter() -> Result {
     // Without an address of its own, a bridge changes it when a port comes or goes.
     ip("link add switch up address 52:54:00:00:00:fe type bridge")?;
     add_address(address(254))
+}
+
+/// Moves the main thread back into the network in which it first called this, where Debian can be downloaded.
+pub(super) fn leave() -> Result {
+    static FIRST: OnceLock<File> = OnceLock::new();
+    let present = File::open("/proc/self/ns/net")?;
+    Ok(setns(
+        FIRST.get_or_init(|| present),
+        CloneFlags::CLONE_NEWNET,
+    )?)
+}
+
+/// Moves the main thread into the network of another process, given as the target of that process's link `ns/net`.
+pub(super) fn join(network: &str) -> Result {
+    let processes = fs::read_dir("/proc")?.flatten();
+    let mut links = processes.map(|process| process.path().join("ns/net"));
+    let link = links.find(|link| fs::read_link(link).is_ok_and(|to| to == Path::new(network)));
+    let link = link.ok_or_else(|| format!("no process is in the network {network}"))?;
+    Ok(setns(File::open(link)?, CloneFlags::CLONE_NEWNET)?)
 }
 
 /// Makes a port for qemu.

@@ -32,6 +32,8 @@ pub(super) enum Play {
     Migration,
     /// Build a fenced pair with pcs alone, cut a node's power, add and remove a node, and destroy the cluster
     Pcs,
+    /// Build a pair twice as configuration management does, with Debian's own Pacemaker on offer
+    Role,
 }
 
 /// What a play finds when it begins.
@@ -41,7 +43,7 @@ pub(super) enum Ground {
     Services,
     /// A cluster without BMCs, and a disk from a third guest.
     SharedDisks,
-    /// Guests without a cluster. The play ends with one.
+    /// Hosts in namespaces, without a cluster. The play ends with one.
     Bare,
 }
 
@@ -74,7 +76,7 @@ impl Play {
     pub(super) fn ground(self) -> Ground {
         match self {
             Self::Scsi | Self::Sbd => Ground::SharedDisks,
-            Self::Migration | Self::Pcs => Ground::Bare,
+            Self::Migration | Self::Pcs | Self::Role => Ground::Bare,
             _ => Ground::Services,
         }
     }
@@ -93,6 +95,7 @@ impl Play {
             Self::Sbd => ("sbd", plays::sbd::play),
             Self::Migration => ("migration", plays::migration::play),
             Self::Pcs => ("pcs", plays::pcs::play),
+            Self::Role => ("role", plays::role::play),
         }
     }
 }
@@ -213,7 +216,7 @@ impl Record {
     fn of_machines(cluster: &Cluster) -> Result<Self> {
         Ok(Self {
             boot_ids: cluster.on_both(Guest::boot_id)?,
-            shots: cluster.on_both(|node| node.bmc.shots())?,
+            shots: cluster.on_both(|node| node.hardware.shots())?,
             fenced: Vec::new(),
         })
     }

@@ -4,6 +4,7 @@ pub(super) mod ipvs;
 pub(super) mod migration;
 pub(super) mod outages;
 pub(super) mod pcs;
+pub(super) mod role;
 pub(super) mod sbd;
 pub(super) mod scsi;
 pub(super) mod upgrade;

@@ -138,5 +138,5 @@ pub(super) fn cut_from_members(cluster: &Cluster, node: &Guest) -> Result<String
 }
 
 fn sector(node: &Guest) -> u8 {
-    node.machine.0
+    node.hardware.number()
 }

@@ -19,11 +19,11 @@ quorum {\n provider: corosync_votequorum\n two_node: 1\n}\n\
 logging {\n to_syslog: yes\n}\n\
 nodelist {\n node {\n name: alpha\n nodeid: 1\n ring0_addr: 192.0.2.1\n }\n node {\n name: beta\n nodeid: 2\n ring0_addr: 192.0.2.2\n }\n}\n";
 
-const INSTALL_PACEMAKER: &str =
-    "DEBIAN_FRONTEND=noninteractive apt-get -qq install /root/pacemaker/*.deb";
+/// Lets `apt` run as the manual has it, without a person. A question about a configuration file still fails.
+const SAY_YES: &str = "echo 'APT::Get::Assume-Yes true;' >/etc/apt/apt.conf.d/yes";
 
 /// Lists the processes of the servers, and the addresses.
-const RUNNING: &str = "pgrep -x nginx; pgrep -o -x redis-server; ip -brief -4 address show eth0";
+const RUNNING: &str = "pgrep -x nginx; pgrep -o -x redis-server; ip -brief -4 address";
 
 pub(in crate::machines) fn play(stage: &mut Stage) -> Result<Expected> {
     let cluster = stage.cluster;
@@ -32,6 +32,8 @@ pub(in crate::machines) fn play(stage: &mut Stage) -> Result<Expected> {
     let (pages, counts) = (web::client(), redis::client());
 
     move_in(cluster)?;
+    // The automation that has installed the old cluster runs again.
+    cluster.on_both(|node| node.types("apt install corosync pacemaker"))?;
     rest(cluster)?;
     stage.finds_nothing_wrong();
     stage.same("Systole has fenced nobody", cluster.fenced()?, [""; 0]);
@@ -56,8 +58,9 @@ pub(in crate::machines) fn play(stage: &mut Stage) -> Result<Expected> {
 
 fn serve_with_pacemaker(cluster: &Cluster) -> Result {
     cluster.on_both(|node| {
-        node.ask("systemctl disable sbd && systemctl mask --runtime corosync pacemaker")?;
-        node.types(INSTALL_PACEMAKER)?;
+        node.ask(SAY_YES)?;
+        node.ask("systemctl mask --runtime corosync pacemaker")?;
+        node.types("apt install pacemaker")?;
         node.ask(&format!(
             "echo '{COROSYNC_CONF}' >/etc/corosync/corosync.conf && seq 100 >/etc/corosync/authkey && chmod 400 /etc/corosync/authkey && \
              printf 'bind 0.0.0.0\\nprotected-mode no\\nsave \"\"\\n' >>/etc/redis/redis.conf && install -d -o redis /run/redis"
@@ -91,7 +94,7 @@ fn device(node: &Guest) -> String {
 /// Types the steps that `systole migrate` prints.
 fn move_in(cluster: &Cluster) -> Result {
     let [alpha, beta] = &cluster.nodes;
-    alpha.fetch(&cluster.debs.new)?;
+    alpha.hardware.fetch(&cluster.debs.new)?;
     alpha.ask("dpkg-deb --extract /tmp/systole.deb /root/new")?;
     let steps = alpha.ask("/root/new/usr/sbin/systole migrate --strict")?;
     let step = |node: &Guest, line: &str| types_from(&steps, node, line);
@@ -132,7 +135,8 @@ fn move_back(cluster: &Cluster) -> Result {
     }
     cluster.on_both(|node| {
         step(node, "systemctl mask --runtime corosync pacemaker")?;
-        node.types(INSTALL_PACEMAKER)?;
+        step(node, "apt remove systole")?;
+        step(node, "apt install pacemaker")?;
         step(node, "rm -f /var/lib/pacemaker/cib/*")?;
         step(node, "tar -xf /root/pacemaker.tar -C /")?;
         step(node, "systemctl unmask --runtime corosync pacemaker")
@@ -156,7 +160,7 @@ fn types_from(instructions: &str, node: &Guest, line: &str) -> Result {
 /// Lets every monitor run, and checks that none has failed.
 fn rest(cluster: &Cluster) -> Result {
     cluster.settle()?;
-    std::thread::sleep(std::time::Duration::from_secs(35));
+    std::thread::sleep(std::time::Duration::from_secs(15));
     cluster.settle()?;
     let status = cluster.alpha().ask("crm_mon -1 --inactive")?;
     let is_wrong =

@@ -6,12 +6,12 @@
         <nvpair id="web-address-ip" name="ip" value="@WEB@"/>
       </instance_attributes>
       <operations>
-        <op id="web-address-monitor" name="monitor" interval="30s"/>
+        <op id="web-address-monitor" name="monitor" interval="10s"/>
       </operations>
     </primitive>
     <primitive id="web-server" class="systemd" type="nginx">
       <operations>
-        <op id="web-server-monitor" name="monitor" interval="30s"/>
+        <op id="web-server-monitor" name="monitor" interval="10s"/>
       </operations>
     </primitive>
   </group>
@@ -22,8 +22,8 @@
     </meta_attributes>
     <primitive id="db" class="ocf" provider="heartbeat" type="redis">
       <operations>
-        <op id="db-monitor-promoted" name="monitor" interval="30s" role="Promoted"/>
-        <op id="db-monitor-unpromoted" name="monitor" interval="31s" role="Unpromoted"/>
+        <op id="db-monitor-promoted" name="monitor" interval="10s" role="Promoted"/>
+        <op id="db-monitor-unpromoted" name="monitor" interval="11s" role="Unpromoted"/>
       </operations>
     </primitive>
   </clone>
@@ -32,7 +32,7 @@
       <nvpair id="db-address-ip" name="ip" value="@DB@"/>
     </instance_attributes>
     <operations>
-      <op id="db-address-monitor" name="monitor" interval="30s"/>
+      <op id="db-address-monitor" name="monitor" interval="10s"/>
     </operations>
   </primitive>
 </resources>
@@ -42,6 +42,6 @@
 </constraints>
 <op_defaults>
   <meta_attributes id="op-defaults">
-    <nvpair id="op-defaults-timeout" name="timeout" value="180s"/>
+    <nvpair id="op-defaults-timeout" name="timeout" value="60s"/>
   </meta_attributes>
 </op_defaults>

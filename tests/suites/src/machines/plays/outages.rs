@@ -26,7 +26,7 @@ pub(in crate::machines) fn pause(stage: &mut Stage) -> Result<Expected> {
     let starts = starts_of_servers(cluster)?;
     for node in &cluster.nodes {
         println!("{} is paused for {PAUSE:?}", node.name);
-        node.machine.pause(PAUSE)?;
+        node.emulated()?.machine.pause(PAUSE)?;
         thread::sleep(AFTERMATH);
     }
     stage.same(
@@ -53,12 +53,12 @@ pub(in crate::machines) fn reboot(stage: &mut Stage) -> Result<Expected> {
 /// The kernel halts with the power on, so only the BMC brings the node back.
 pub(in crate::machines) fn panic(stage: &mut Stage) -> Result<Expected> {
     let (primary, standby) = stage.cluster.split(&mail::node()?)?;
-    let (boot_id, shots) = (primary.boot_id()?, primary.bmc.shots()?);
+    let (boot_id, shots) = (primary.boot_id()?, primary.hardware.shots()?);
     soon(primary, "echo c >/proc/sysrq-trigger")?;
     mail_moves_to(standby)?;
     let has_panicked = primary.console()?.contains("Kernel panic");
     stage.check("the console shows a panic", has_panicked, "none");
-    let was_off = primary.bmc.shots()? > shots;
+    let was_off = primary.hardware.shots()? > shots;
     stage.check("the node was off before the other served", was_off, "on");
     primary.boots_after(&boot_id)?;
     stays_on(stage, standby)?;
@@ -68,9 +68,9 @@ pub(in crate::machines) fn panic(stage: &mut Stage) -> Result<Expected> {
 pub(in crate::machines) fn power_loss(stage: &mut Stage) -> Result<Expected> {
     let cluster = stage.cluster;
     println!("both nodes lose their power");
-    cluster.on_both(|node| node.machine.switch_off())?;
+    cluster.on_both(|node| node.hardware.switch_off())?;
     thread::sleep(Duration::from_secs(5));
-    cluster.on_both(|node| node.machine.switch_on())?;
+    cluster.on_both(|node| node.hardware.switch_on())?;
     mail::node()?;
     Ok(Expected {
         booted: cluster.nodes.iter().map(|node| node.name).collect(),

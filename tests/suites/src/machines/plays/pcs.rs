@@ -19,23 +19,15 @@ pub(in crate::machines) fn play(stage: &mut Stage) -> Result<Expected> {
         let (name, pairs) = (node.name, pairs.join(" "));
         pcs(
             cluster,
-            &format!(
-                "stonith create fence-{name} fence_ipmilan {pairs} op monitor timeout=180s start timeout=180s"
-            ),
+            &format!("stonith create fence-{name} fence_ipmilan {pairs}"),
         )?;
     }
-    let (address, times) = (
-        web::ADDRESS,
-        "op monitor interval=30s timeout=180s start timeout=180s stop timeout=180s",
-    );
+    let address = web::ADDRESS;
     pcs(
         cluster,
-        &format!("resource create address ocf:heartbeat:IPaddr2 ip={address} {times} --group web"),
+        &format!("resource create address ocf:heartbeat:IPaddr2 ip={address} --group web"),
     )?;
-    pcs(
-        cluster,
-        &format!("resource create server systemd:nginx {times} --group web"),
-    )?;
+    pcs(cluster, "resource create server systemd:nginx --group web")?;
     web::node()?;
     cluster.settle()?;
     stage.finds_nothing_wrong();
@@ -67,16 +59,8 @@ pub(in crate::machines) fn play(stage: &mut Stage) -> Result<Expected> {
 fn prepare(cluster: &Cluster, node: &Guest) -> Result {
     node.boot_id()?;
     node.install(&cluster.debs.new)?;
-    // By default, pcsd starts ten processes, which takes an emulated processor minutes.
+    // By default, pcsd starts ten processes on each node, and all nodes share this machine.
     node.ask("echo PCSD_WORKER_COUNT=1 >>/etc/default/pcsd")?;
-    // It also answers later than pcs waits, and `cluster setup` has no option for that.
-    node.ask(
-        "echo 'default_request_timeout = 600' >>/usr/lib/python3/dist-packages/pcs/settings.py",
-    )?;
-    let drop_in = "/etc/systemd/system/pcsd.service.d/slow.conf";
-    node.ask(&format!(
-        "printf '[Service]\\nTimeoutStartSec=600\\n' | install -D -m 644 /dev/stdin {drop_in}"
-    ))?;
     node.types("echo hacluster:open-sesame | chpasswd && systemctl enable --now pcsd")
 }
 
@@ -101,11 +85,11 @@ fn lose_power(stage: &mut Stage) -> Result<&'static str> {
     let (lost, other) = cluster.split(&web::node()?)?;
     let boot_id = lost.boot_id()?;
     println!("{} loses its power", lost.name);
-    lost.machine.switch_off()?;
+    lost.hardware.switch_off()?;
     until(&format!("{} serves", other.name), || {
         ensure(web::server_at(web::ADDRESS)? == other.name, "it does not")
     })?;
-    lost.machine.switch_on()?;
+    lost.hardware.switch_on()?;
     lost.boots_after(&boot_id)?;
     cluster.settle()?;
     stage.same("the lost node was fenced", cluster.fenced()?, [lost.name]);
@@ -130,5 +114,5 @@ fn add_and_remove_gamma(stage: &mut Stage) -> Result {
     );
     pcs(cluster, "cluster node remove gamma")?;
     stage.same("gamma is removed", members()?, "alpha member beta member");
-    cluster.gamma()?.machine.switch_off()
+    cluster.gamma()?.hardware.switch_off()
 }

@@ -21,9 +21,9 @@ pub(in crate::machines) fn play(stage: &mut Stage) -> Result<Expected> {
     enable_watchdogs(cluster)?;
 
     let (primary, standby) = cluster.split(&mail::node()?)?;
-    let (boot_id, mut events) = (primary.boot_id()?, primary.machine.events()?);
+    let (boot_id, mut events) = (primary.boot_id()?, primary.emulated()?.machine.events()?);
     println!("{} and its BMC lose their network", primary.name);
-    network::remove_address(primary.bmc.address)?;
+    network::remove_address(primary.hardware.bmc_address())?;
     network::unplug(primary.name)?;
     let reset = thread::spawn(move || events.watchdog().map(|()| Instant::now()));
     mail_moves_to(standby)?;
@@ -32,7 +32,7 @@ pub(in crate::machines) fn play(stage: &mut Stage) -> Result<Expected> {
     let what = "the watchdog reset the node before the other served";
     stage.check(what, reset < served, reset - served);
 
-    network::add_address(primary.bmc.address)?;
+    network::add_address(primary.hardware.bmc_address())?;
     network::plug(primary.name)?;
     primary.boots_after(&boot_id)?;
     cluster.settle()?;
