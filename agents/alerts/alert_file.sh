@@ -7,7 +7,7 @@
 #   </alert>
 #
 # The recipient is the file. Exit code 2: there is no recipient. Exit code 1: the file cannot be written.
-# Environment: CRM_alert_* as in docs/alerts.md.
+# Environment: CRM_alert_* as in docs/reference/alerts.md.
 
 file="${CRM_alert_recipient:-}"
 if [ -z "$file" ]; then

@@ -11,19 +11,19 @@ use tests::{
 
 /// The expected words in the output of each step.
 const SEEN: [&[&str]; 7] = [
-    &["3 of 3 online: alpha, beta, gamma", "Nothing is wrong"],
-    &["power works", "gamma"],
-    &["3 of 3 run", "HTTP/1.1 200 OK"],
-    &["server is running on: gamma"],
+    &["2 of 2 online: alpha, beta", "Nothing is wrong"],
     &[
-        "HTTP/1.1 200 OK",
-        "server is running on: ",
-        "gamma was fenced",
+        "2 of 2 nodes can be fenced",
+        "beta is back",
+        "alpha is back",
     ],
-    &["server is not on gamma", "The cluster would", "3 of 3 run"],
+    &["4 of 4 run", "HTTP/1.1 200 OK"],
+    &["site runs on beta"],
+    &["HTTP/1.1 200 OK", "alpha lost contact with beta"],
+    &["site is not on beta", "resource-stickiness"],
     &[
         "clients waited",
-        "failover proved: address, server",
+        "failover proved: site-address, site-check, site-server",
         "every expectation held",
     ],
 ];
@@ -35,9 +35,9 @@ fn a_reader_gets_to_a_web_server_and_through_its_failover() {
         return;
     };
     for file in [
-        "/usr/sbin/apache2",
+        "/usr/sbin/nginx",
         "/usr/bin/curl",
-        "/usr/lib/ocf/resource.d/heartbeat/IPaddr2",
+        "/usr/lib/ocf/resource.d/heartbeat/nginx",
     ] {
         if !Path::new(file).exists() || !is_root() {
             println!("skipped: first steps: they are taken as root, with {file} installed");
@@ -56,7 +56,7 @@ fn a_reader_gets_to_a_web_server_and_through_its_failover() {
         // Typing is slower than a node that boots.
         eventually("all is well before the next step", || {
             let status = reader.types("systole lab exec alpha systole status");
-            status.contains("3 of 3 online") && status.contains("Nothing is wrong")
+            status.contains("2 of 2 online") && status.contains("Nothing is wrong")
         });
     }
 }

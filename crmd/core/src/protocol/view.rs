@@ -87,7 +87,7 @@ pub const QUARANTINE: &str = "quarantine";
 /// Something that the cluster cannot mend by itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Concern {
-    /// A word for programs; docs/alerts.md lists them.
+    /// A word for programs; docs/reference/alerts.md lists them.
     pub kind: String,
     /// The node concerned; if there is no such node, the one that reports it.
     pub node: NodeName,

@@ -27,7 +27,7 @@ pub(super) struct Options {
 
 /// A figure may grow by this factor.
 const GROWTH: f64 = 1.2;
-/// The bound of the state directory in docs/files.md.
+/// The bound of the state directory in docs/reference/files.md.
 const DISK_MIB: f64 = 128.0;
 /// For this many changes, a resource is created and deleted, and another fails.
 const CHANGES_EACH: u32 = 100;
