@@ -31,16 +31,49 @@ Provides: pcmk-cluster-manager = 2.1.5
 Provides: pcmk-cluster-manager = 3.0.2
 Provides: corosync = 3.1.7
 # There is no Obsoletes, with which a routine update would replace a running Pacemaker.
-Conflicts: corosync
-Conflicts: pacemaker
-Conflicts: pacemaker-cli
-Conflicts: pacemaker-remote
+Conflicts: corosync < 99:0
+Conflicts: pacemaker < 99:0
+Conflicts: pacemaker-cli < 99:0
+Conflicts: pacemaker-remote < 99:0
 
 %description
 A daemon on each node keeps the configuration consistent, monitors the other
 members, decides where every resource runs, and fences a failed node before
 its resources start elsewhere. It replaces Pacemaker and Corosync, with the
 same configuration format, tools and agents.
+
+# dnf prefers a real package to a Provides. With these, a request for Pacemaker finds a newer one installed.
+%global stand_in The distribution's package of this name would replace Systole.
+
+%package -n corosync
+Summary: Empty stand-in that keeps Systole installed
+Epoch: 99
+Version: 3.1.7
+BuildArch: noarch
+Requires: systole
+
+%description -n corosync
+%{stand_in}
+
+%package -n pacemaker
+Summary: Empty stand-in that keeps Systole installed
+Epoch: 99
+Version: 3.0.2
+BuildArch: noarch
+Requires: systole
+
+%description -n pacemaker
+%{stand_in}
+
+%package -n pacemaker-cli
+Summary: Empty stand-in that keeps Systole installed
+Epoch: 99
+Version: 3.0.2
+BuildArch: noarch
+Requires: systole
+
+%description -n pacemaker-cli
+%{stand_in}
 
 %prep
 
@@ -94,6 +127,12 @@ set -- remove
 %dir /usr/share/fish
 %dir /usr/share/fish/vendor_completions.d
 @FILES@
+
+%files -n corosync
+
+%files -n pacemaker
+
+%files -n pacemaker-cli
 
 %changelog
 * @DATE@ The Systole developers <systole@localhost> - @VERSION@-@REVISION@

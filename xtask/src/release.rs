@@ -87,7 +87,8 @@ pub fn release(args: &ReleaseArgs, mut tally: Tally) -> Tally {
         deb::try_all(&program, &mut tally);
     }
     if tally.failed() == 0 {
-        let files: Vec<PathBuf> = [deb, rpm, tarball].into_iter().flatten().collect();
+        let mut files = Vec::from_iter(rpm.iter().flat_map(|it| rpm::stand_ins(it)));
+        files.extend([deb, rpm, tarball].into_iter().flatten());
         tally.made("the checksums", checksums(&args.dir, &files));
     }
     tally

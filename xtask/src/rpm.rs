@@ -27,7 +27,16 @@ const PACEMAKER_AGENTS: [&str; 6] = [
 /// How the directories end that belong to the package as a whole. The others are shared.
 const OWNED: [&str; 3] = ["/systole", "/pacemaker", ".service.d"];
 
-/// Creates a package with an existing program, and returns its file name.
+/// The empty packages of the spec file that stand in for those of the distribution.
+const STAND_INS: [&str; 3] = ["corosync", "pacemaker", "pacemaker-cli"];
+
+/// Returns the files of the stand-ins beside a package. Their names match `systole-*.rpm`, so they are installed with it.
+pub(crate) fn stand_ins(package: &Path) -> [PathBuf; 3] {
+    let stem = package.with_extension("");
+    STAND_INS.map(|name| stem.with_extension(format!("as-{name}.rpm")))
+}
+
+/// Creates a package with an existing program, and its stand-ins. Returns the file name of the package.
 pub(crate) fn package(
     dir: &Path,
     program: &Path,
@@ -56,6 +65,7 @@ pub(crate) fn package(
             .arg(format!("{name} {}", path.display()));
     }
     build.arg("--define=packager The Systole developers <systole@localhost>");
+    build.arg("--define=_build_name_fmt %%{NAME}.rpm");
     build.arg(match compression {
         Compression::Xz => "--define=_binary_payload w3.xzdio",
         Compression::None => "--define=_binary_payload w0.gzdio",
@@ -63,8 +73,12 @@ pub(crate) fn package(
     run::output(build.args(["-bb", "--quiet"]).arg(spec))?;
     let name = format!("systole-{}-{revision}.{ARCH}.rpm", dist::VERSION);
     fs::create_dir_all(dir)?;
-    fs::copy(work.join("RPMS").join(ARCH).join(&name), dir.join(&name))?;
-    Ok(dir.join(name))
+    let (built, package) = (work.join("RPMS"), dir.join(name));
+    fs::copy(built.join("systole.rpm"), &package)?;
+    for (name, file) in STAND_INS.iter().zip(stand_ins(&package)) {
+        fs::copy(built.join(format!("{name}.rpm")), file)?;
+    }
+    Ok(package)
 }
 
 /// Checks the spec file alone, which needs no build.

@@ -57,16 +57,18 @@ beside='crmsh pcs resource-agents pacemaker-resource-agents resource-agents-paf'
 if [ "$FORMAT" = deb ]; then
 	add() { packages install "/deb/$(basename "$root"/deb/systole_"$VERSION-$1"_*.deb)" "${@:2}"; }
 	erase() { packages remove systole; }
+	stand_in() { packages install corosync pacemaker; }
 else
 	# Debian's crmsh would bring Pacemaker, because apt does not know what rpm has installed.
 	beside='pcs resource-agents'
 	add() { packages install "${@:2}" && inside rpm --upgrade --nodeps "/deb/systole-$VERSION-$1.$(uname -m).rpm"; }
-	erase() { inside rpm --erase systole; }
+	erase() { inside sh -c 'rpm --erase systole $(rpm --query --whatrequires systole | grep -v "^no package")'; }
+	stand_in() { inside sh -c "rpm --upgrade /deb/systole-$VERSION-1.as-*.rpm"; }
 fi
 # with FORMAT COMMAND…: runs a command only in the trial of that format.
 with() { [ "$FORMAT" != "$1" ] || "${@:2}"; }
 export root
-export -f inside packages served until_true add erase
+export -f inside packages served until_true add erase stand_in
 
 fresh
 with rpm t "rpm is there" packages install rpm
@@ -119,6 +121,7 @@ t "pcs config backup holds the configuration" until_true inside sh -c 'pcs confi
 before=$(inside crm_resource --locate -r web; pgrep -f http.server)
 inside python3 /ask.py >"$root/asked" &
 asking=$!
+t "stays when Pacemaker is asked for" stand_in
 t "upgrades" add 2
 t "it still starts when the host boots" inside systemctl is-enabled systole
 t "the new daemons run" until_true inside sh -c '! ls -l /proc/$(cat /run/systole/crmd.lock)/exe | grep deleted'
