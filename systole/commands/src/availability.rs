@@ -503,7 +503,7 @@ fn lines(report: &Availability, every_outage: bool) -> Vec<String> {
                 .map(|drill| format!("  {}: {}", drill.name, drill.verdict())),
         );
     }
-    lines.push("\nAn outage counts from the last good sign, so these are the worst figures that can be true.".to_owned());
+    lines.push("\nAn outage counts from the last good sign until the agent reports a start. Outages that no monitor sees are not counted.".to_owned());
     lines.extend(report.gaps.iter().cloned());
     lines
 }

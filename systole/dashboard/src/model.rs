@@ -259,7 +259,8 @@ pub struct Availability {
     pub drills: Vec<Drill>,
 }
 
-/// How available one resource was. An outage counts from the last good sign, so these are the worst figures that can be true.
+/// How available one resource was.
+/// An outage counts from the last good sign until the agent reports a start. Outages that no monitor sees are not counted.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Service {
     /// Its id.
