@@ -8,7 +8,7 @@ use std::{
     ffi::OsString,
     fs::File,
     io::{IsTerminal as _, Write as _},
-    path::PathBuf,
+    path::{Path, PathBuf},
     process::ExitCode,
 };
 
@@ -318,10 +318,17 @@ fn indented(element: &Element) -> String {
     xml.lines().map(|line| format!("  {line}\n")).collect()
 }
 
-/// Returns the command line, quoted so that it could be typed again.
+/// Returns the command line, quoted so that it could be typed again. The tool has the path by which it was called.
 fn request(tool: &str, args: &[OsString]) -> String {
     let quoted = args
         .iter()
         .map(|arg| format!(" {}", process::shell::typed(&arg.to_string_lossy())));
-    format!("{tool}{}", quoted.collect::<String>())
+    let called = std::env::args_os().next().map(PathBuf::from);
+    let called = called.filter(|program| program.ends_with(tool));
+    let program = called.as_deref().and_then(Path::to_str).unwrap_or(tool);
+    format!(
+        "{}{}",
+        process::shell::typed(program),
+        quoted.collect::<String>()
+    )
 }

@@ -3,12 +3,12 @@
 
 #![allow(clippy::unwrap_used)]
 
-use crate::place::Place;
+use crate::place::{Answer, Place};
 use std::{
     fs,
     io::{Read as _, Seek as _, Write as _},
-    os::unix::fs::PermissionsExt as _,
-    process::Stdio,
+    os::unix::fs::{PermissionsExt as _, symlink},
+    process::{Command, Stdio},
 };
 
 const DOCUMENT: &str = r#"<cib crm_feature_set="3.0.14" validate-with="pacemaker-3.0" admin_epoch="0" epoch="5" num_updates="2">
@@ -242,4 +242,17 @@ fn new_files_with_the_configuration_are_private() {
         let mode = fs::metadata(file).unwrap().permissions().mode();
         assert_eq!(mode & 0o777, 0o600, "{line}");
     }
+}
+
+/// pcs's own tests compare that.
+#[test]
+fn xml_names_the_tool_by_the_path_that_was_called() {
+    let place = Place::with(DOCUMENT);
+    let link = place.file("crm_mon");
+    symlink(env!("CARGO_BIN_EXE_systole"), &link).unwrap();
+    let mut command = Command::new(&link);
+    command.env("CIB_file", place.file("cib.xml"));
+    let xml = Answer::of(command.arg("--output-as=xml")).out;
+    let request = format!(r#"request="{} --output-as=xml""#, link.display());
+    assert!(xml.contains(&request), "{xml}");
 }
