@@ -4,11 +4,13 @@
 //! The tests are next to the workspace, in `../shared/clients`. Their `world` hides Debian's Pacemaker from a node of a lab and
 //! replaces it by an installation of ours.
 
+mod expected;
+
 use crate::{
     dist,
     programs::executable,
     run::{self, Show},
-    tally::{Tally, script_result},
+    tally::Tally,
 };
 use clap::Args;
 use std::{
@@ -101,7 +103,8 @@ impl House {
             tally.skip("clients: no ../shared/clients next to the workspace");
             return None;
         }
-        let missing: Vec<&str> = CLIENTS.into_iter().filter(|p| !run::exists(p)).collect();
+        let mut missing: Vec<&str> = CLIENTS.into_iter().filter(|p| !run::exists(p)).collect();
+        missing.extend((!Path::new(&tests::sshd::program()).exists()).then_some("sshd"));
         if !run::is_root() || !missing.is_empty() {
             let missing = missing.join(", ");
             tally.skip(&format!(
@@ -141,10 +144,9 @@ impl House {
     }
 
     fn in_lab(&self, tally: &mut Tally, what: impl FnOnce(&Lab, &mut Tally)) {
-        // crmsh logs in to the other nodes for a few commands, which fail without it.
-        let ssh = run::exists("sshd").then_some("--ssh");
+        // crmsh and some trials log in to the other nodes.
         let lab = Lab::new(&self.dist.join("sbin/systole"), &self.lab);
-        match lab.and_then(|lab| lab.up(ssh.as_slice(), DEADLINE).map(|()| lab)) {
+        match lab.and_then(|lab| lab.up(&["--ssh"], DEADLINE).map(|()| lab)) {
             Ok(lab) => what(&lab, tally),
             Err(error) => tally.check(&format!("clients: their lab starts: {error}"), false),
         }
@@ -152,6 +154,11 @@ impl House {
 
     /// Runs a test script on a node. Each line it prints is a client's command and its result.
     fn play(&self, lab: &Lab, trial: &Path, name: &str, tally: &mut Tally) {
+        if name == "exporter" {
+            // One of its metrics counts such constraints.
+            let ban = "crm_resource --ban --resource fence-lab --node gamma";
+            tally.check(ban, lab.sh("alpha", ban, DEADLINE).code == Some(0));
+        }
         let mut command = lab.command("exec", &["alpha"]);
         command
             .args(["env", "CLIENT=inside", "EDITOR=true", "WITHIN=8"])
@@ -169,11 +176,7 @@ impl House {
 /// Runs a test script and counts the results that it prints.
 fn count(command: &mut Command, name: &str, tally: &mut Tally) {
     let played = run::run(command, Show::Nothing, DEADLINE);
-    let results: Vec<_> = played.output.lines().filter_map(script_result).collect();
-    tally.check(&format!("{name}: the trial ran"), !results.is_empty());
-    for (line, ok) in results {
-        tally.check(&format!("{name}: {line}"), ok);
-    }
+    expected::judge(name, &played.output, tally);
 }
 
 fn scripts(dist: &Path) -> std::io::Result<()> {

@@ -8,10 +8,9 @@ for part in lib/pacemaker share/pacemaker; do
 	mkdir -p "/usr/$part"
 	mount --bind "$dist/$part" "/usr/$part"
 done
-# The example from Corosync's package.
-rm -f /etc/corosync/corosync.conf
 systemd-tmpfiles --create "$dist"/lib/tmpfiles.d/*.conf
-# The daemon of a lab keeps no copy here.
+# The daemon of a lab keeps no copies here. Corosync's package may have left its example.
+ln -sf /var/lib/systole/corosync.conf /etc/corosync/corosync.conf
 ln -sf /var/lib/systole/cib.xml /var/lib/pacemaker/cib/cib.xml
 # Without systemd's journal, a node logs to a file. People and crmsh look for it here.
 if [ -e /run/node/log/systole.log ]; then
