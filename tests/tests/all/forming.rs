@@ -326,3 +326,24 @@ fn automation_reloads_at_once_and_removes_the_cluster_but_not_the_key() {
     lab.on("alpha", &format!("{stop} && rm {CONF} {CIB_DIR}/cib*"));
     machines.fails_to_start("alpha", "was destroyed");
 }
+
+/// Automation keeps the key, and does not start the unit between the two clusters.
+#[test]
+#[ignore = "needs a lab"]
+fn a_cluster_that_replaces_a_removed_one_is_empty() {
+    let Some(machines) = Machines::boot("a second cluster") else {
+        return;
+    };
+    let lab = &machines.0;
+    machines.form("alpha");
+    lab.on("alpha", "crm_attribute --name from-the-first --update yes");
+    let ask = || lab.sh("alpha", "crm_attribute --name from-the-first --query");
+    for (deleted, code) in [
+        (CONF.to_owned(), 0),
+        (format!("{CONF} {CIB_DIR}/cib*"), 105),
+    ] {
+        lab.on("alpha", &format!("systole cluster stop && rm {deleted}"));
+        machines.form("alpha");
+        ask().ends(code, &[]);
+    }
+}

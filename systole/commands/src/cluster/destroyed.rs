@@ -3,8 +3,9 @@
 //! It takes two signs, and both must appear while the node is stopped: `authkey` is gone or was written anew, and a mark among
 //! Pacemaker's files is gone. One alone is a renewed key, or the purge of Pacemaker's package.
 //!
-//! Automation may leave the key, and delete the `corosync.conf` that it has written. That takes the place of the first sign, but only
-//! if a second mark is left, which no pattern for Pacemaker's files matches. A purge of both packages deletes that one too.
+//! Automation may leave the key, and delete the `corosync.conf` that it has written, or write the next cluster's at once. That takes
+//! the place of the first sign, but only if a second mark is left, which no pattern for Pacemaker's files matches. A purge of both
+//! packages deletes that one too.
 
 use super::{
     Failure,
@@ -24,7 +25,7 @@ use transport::{checked, config::Config, corosync::Files, durable, log::Throttle
 
 const MARK: &str = "If this file is deleted and /etc/corosync/authkey is replaced while Systole is stopped, it takes the cluster for destroyed.\n";
 
-const LIST_MARK: &str = "If cib.member and /etc/corosync/corosync.conf are deleted while Systole is stopped, it takes the cluster for destroyed.\n";
+const LIST_MARK: &str = "If cib.member is deleted and /etc/corosync/corosync.conf is replaced while Systole is stopped, it takes the cluster for destroyed.\n";
 
 /// How often a running node records the signs, in case it loses its power.
 const LOOK: Duration = Duration::from_secs(10);
@@ -36,7 +37,7 @@ struct Signs {
     stamp: PathBuf,
     /// pcs deletes `cib.*`.
     mark: PathBuf,
-    /// Exists if the node had an administrator's `corosync.conf` when it last ran.
+    /// Exists if the node had an administrator's `corosync.conf` when it last ran, and has that file's stamp.
     list_mark: PathBuf,
 }
 
@@ -51,27 +52,22 @@ impl Signs {
         })
     }
 
-    /// Returns a text that changes whenever the key is written, also with the same content and date.
-    fn present_stamp(&self) -> Option<String> {
-        match fs::metadata(self.files.key()) {
-            Ok(key) => Some(format!("{}.{}\n", key.ctime(), key.ctime_nsec())),
-            Err(error) if error.kind() == ErrorKind::NotFound => Some("none\n".to_owned()),
-            Err(_) => None,
-        }
-    }
-
     fn has_new_key(&self) -> bool {
         let known = checked::read(&self.stamp).ok();
         known
-            .zip(self.present_stamp())
+            .zip(stamp_of(&self.files.key()))
             .is_some_and(|(known, present)| known != present.as_bytes())
     }
 
-    /// Without a stamp, the mark is that of an earlier cluster.
-    fn has_lost_its_list(&self) -> bool {
-        self.stamp.exists()
-            && self.list_mark.exists()
-            && matches!(self.files.conf().try_exists(), Ok(false))
+    /// Returns what the second mark has to say of the present `corosync.conf`, and what it does say.
+    fn list_marks(&self) -> (Option<String>, Option<String>) {
+        let due = stamp_of(&self.files.conf()).map(|stamp| format!("{LIST_MARK}{stamp}"));
+        (due, fs::read_to_string(&self.list_mark).ok())
+    }
+
+    /// Without the key's stamp, the mark is that of an earlier cluster.
+    fn has_new_list(&self) -> bool {
+        self.stamp.exists() && matches!(self.list_marks(), (Some(due), Some(known)) if due != known)
     }
 
     fn has_no_mark(&self) -> bool {
@@ -81,21 +77,30 @@ impl Signs {
     /// Takes both signs back. There is no stamp until there has been a mark.
     fn clear(&self) -> Result<(), durable::FileError> {
         let is_due = self.stamp.exists() || self.mark.exists();
-        if let Some(stamp) = self.present_stamp().filter(|_| is_due) {
+        if let Some(stamp) = stamp_of(&self.files.key()).filter(|_| is_due) {
             checked::write(&self.stamp, stamp.as_bytes(), 0o600)?;
         }
         if self.has_no_mark() && self.mark.parent().is_some_and(Path::is_dir) {
             durable::write(&self.mark, MARK.as_bytes(), 0o644)?;
             return self.clear();
         }
-        match (
-            self.files.is_written_by_hand() && self.mark.exists(),
-            self.list_mark.exists(),
-        ) {
-            (true, false) => durable::write(&self.list_mark, LIST_MARK.as_bytes(), 0o644),
-            (false, true) => durable::remove(&self.list_mark),
+        let has_list = self.files.is_written_by_hand() && self.mark.exists();
+        match self.list_marks() {
+            (Some(due), known) if has_list && known.as_ref() != Some(&due) => {
+                durable::write(&self.list_mark, due.as_bytes(), 0o644)
+            }
+            (_, Some(_)) if !has_list => durable::remove(&self.list_mark),
             _ => Ok(()),
         }
+    }
+}
+
+/// Returns a text that changes whenever a file is written, also with the same content and date.
+fn stamp_of(file: &Path) -> Option<String> {
+    match fs::metadata(file) {
+        Ok(file) => Some(format!("{}.{}\n", file.ctime(), file.ctime_nsec())),
+        Err(error) if error.kind() == ErrorKind::NotFound => Some("none\n".to_owned()),
+        Err(_) => None,
     }
 }
 
@@ -104,9 +109,8 @@ pub(super) fn forget(path: &Path, report: &Report) -> Result<(), Failure> {
     let Ok(config) = Config::load(path) else {
         return Ok(());
     };
-    let has_both = Signs::of(&config).is_some_and(|signs| {
-        (signs.has_new_key() || signs.has_lost_its_list()) && signs.has_no_mark()
-    });
+    let has_both = Signs::of(&config)
+        .is_some_and(|signs| (signs.has_new_key() || signs.has_new_list()) && signs.has_no_mark());
     if !has_both || running(&config.paths).is_some() {
         return Ok(());
     }
