@@ -26,7 +26,7 @@ use crate::{
 use key::Key;
 use std::{
     fs, io,
-    os::unix::fs::PermissionsExt as _,
+    os::unix::fs::MetadataExt as _,
     path::{Path, PathBuf},
 };
 
@@ -96,9 +96,12 @@ impl Files {
     #[must_use]
     pub fn exposed_key(&self) -> Option<(String, String)> {
         let key = self.key();
-        let mode = fs::metadata(&key).ok()?.permissions().mode() & 0o777;
+        let file = fs::metadata(&key).ok()?;
+        let mode = file.mode() & 0o777;
+        // Root's own group has no other users.
+        let others = if file.gid() == 0 { 0o004 } else { 0o044 };
         let key = key.display();
-        (mode & 0o044 != 0).then(|| {
+        (mode & others != 0).then(|| {
             (
                 format!("Other users can read {key}, which has mode {mode:o}"),
                 format!("chmod 400 {key}"),

@@ -10,7 +10,8 @@ use crate::{
     durable::{self, FileError},
 };
 use std::{
-    fs,
+    fs::{self, Permissions},
+    os::unix::fs::PermissionsExt as _,
     path::{Path, PathBuf},
 };
 
@@ -93,7 +94,10 @@ impl Mirror<'_> {
                 .map_err(|e| FileError::new(&mark, "create", e))?;
         }
         let content = fs::read(&own).map_err(|e| FileError::new(&own, "read", e))?;
-        durable::write(&place, &content, self.mode)
+        durable::write(&place, &content, self.mode)?;
+        // The daemon's umask would keep other users from reading the list of nodes.
+        fs::set_permissions(&place, Permissions::from_mode(self.mode))
+            .map_err(|e| FileError::new(&place, "change the mode of", e))
     }
 
     pub(crate) fn place(&self) -> PathBuf {
