@@ -45,3 +45,19 @@ pub fn stays_down_at_boot() -> bool {
 pub fn runs_this_node() -> bool {
     config::path(None) == Path::new(config::DEFAULT_PATH) && unit_installed()
 }
+
+/// Whether somebody has masked one of the unit's aliases, which stops nothing.
+#[must_use]
+pub fn has_masked_alias() -> bool {
+    let is_masked = |file: &Path| {
+        file.read_link()
+            .is_ok_and(|to| to == Path::new("/dev/null"))
+    };
+    let aliases = ["pacemaker.service", "corosync.service"];
+    let is_in = |dir: &&str| {
+        aliases
+            .iter()
+            .any(|name| is_masked(&Path::new(dir).join(name)))
+    };
+    runs_this_node() && UNIT_DIRS.iter().any(is_in)
+}

@@ -28,6 +28,12 @@ Boot:
   * This node does not start at boot, even if corosync and pacemaker are listed as enabled.
   * Both are aliases of systole.service. To change that: systemctl enable systole";
 
+/// The list is also wrong for an alias that is masked.
+const DESPITE_MASK: &str = "
+Boot:
+  * This node runs, and starts at boot, although corosync or pacemaker is masked.
+  * Both are only aliases of systole.service. To keep it down: systemctl mask --now systole";
+
 /// Runs `crm_mon`.
 pub fn main(args: Vec<OsString>) -> ExitCode {
     let mut wanted = match options::read(&args) {
@@ -66,8 +72,12 @@ fn show(wanted: &Wanted, output: &mut Output) -> Result<u8, Failure> {
     draw(&picture, wanted, output);
     let is_text = wanted.form == Form::Text && !wanted.simple;
     let shows_stack = is_text && wanted.show.sections.has(Section::Stack);
-    if shows_stack && picture.live.is_some() && unit::stays_down_at_boot() {
-        lines(output, NOT_AT_BOOT);
+    if shows_stack && picture.live.is_some() {
+        if unit::stays_down_at_boot() {
+            lines(output, NOT_AT_BOOT);
+        } else if unit::has_masked_alias() {
+            lines(output, DESPITE_MASK);
+        }
     }
     Ok(exit::OK)
 }
