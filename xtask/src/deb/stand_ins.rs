@@ -27,7 +27,7 @@ const NODE_LIST: &str = "etc/corosync/corosync.conf";
 /// The settings of apt and dpkg, and their places. They are not conffiles, because those would outlast the stand-ins.
 const SETTINGS: [(&str, &str); 3] = [
     ("apt.conf", "etc/apt/apt.conf.d/50systole"),
-    ("preferences", "etc/apt/preferences.d/systole"),
+    ("preferences", "etc/apt/preferences.d/00systole"),
     ("dpkg.cfg", "etc/dpkg/dpkg.cfg.d/systole"),
 ];
 
@@ -41,11 +41,13 @@ pub(super) fn add_to(root: &Path) -> io::Result<()> {
         let control = control.replace("@VERSION@", version);
         let control = control.replace("@DEPENDS@", depends);
         write(&tree.join("DEBIAN/control"), &control)?;
-        dist::put(
-            &source.join("postinst"),
-            &tree.join("DEBIAN/postinst"),
-            0o755,
-        )?;
+        for script in ["postinst", "postrm"] {
+            dist::put(
+                &source.join(script),
+                &tree.join("DEBIAN").join(script),
+                0o755,
+            )?;
+        }
         if name == "corosync" {
             write(&tree.join("DEBIAN/conffiles"), &format!("/{NODE_LIST}\n"))?;
             write(&tree.join(NODE_LIST), "")?;
@@ -72,7 +74,7 @@ mod tests {
     use super::*;
     use std::process::Command;
 
-    /// Lets apt see an installed Systole, and a distribution that has the real packages.
+    /// Lets apt see an installed Systole, and a preferred repository that has the real packages.
     fn node(root: &Path) -> io::Result<()> {
         add_to(root)?;
         let top = root.display();
@@ -95,6 +97,10 @@ mod tests {
         for (file, text) in [
             ("status", status),
             ("apt.conf", settings),
+            (
+                "etc/apt/preferences.d/vendor",
+                "Package: *\nPin: origin \"\"\nPin-Priority: 1001\n".into(),
+            ),
             ("distribution/Packages", real.concat()),
             (
                 "etc/apt/sources.list",

@@ -138,7 +138,9 @@ if [ "$SUITE" = bookworm ]; then
 	with deb t "crm history transition" until_true inside sh -c 'crm history transition nograph | grep "Transition one:pe-input"'
 fi
 t "crm_simulate replays a decision" inside sh -c 'crm_simulate -S -x "$(ls -t /var/lib/pacemaker/pengine/pe-input-*.bz2 | tail -n 1)" | grep "execution date"'
+inside sh -c 'umask 077; seq 100 >/etc/corosync/authkey; echo "# mine" >/etc/corosync/corosync.conf'
 t "is removed" erase
+t "but not a node list that somebody has written" grep -q mine "$root/etc/corosync/corosync.conf"
 t "nothing of it runs" sh -c '! pgrep -x systole && ! pgrep -f "[h]ttp.server"'
 
 fresh

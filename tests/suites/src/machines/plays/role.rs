@@ -32,6 +32,8 @@ const STATE: &str = "systemctl show --property InvocationID systole nginx; cat /
 pub(in crate::machines) fn play(stage: &mut Stage) -> Result<Expected> {
     let cluster = stage.cluster;
     cluster.on_both(|node| node.install(&cluster.debs.new))?;
+    // An earlier cluster has been cleaned away.
+    cluster.on_both(|node| node.types("rm -r /etc/corosync /etc/pacemaker /var/lib/pacemaker"))?;
     run_role(cluster)?;
     stage.finds_nothing_wrong();
     let first = cluster.on_both(|node| node.ask(STATE))?;
@@ -52,6 +54,29 @@ pub(in crate::machines) fn play(stage: &mut Stage) -> Result<Expected> {
         let holds = status.contains("does not start at boot") == says_so;
         stage.check(&what, holds, status);
     }
+    let status = cluster
+        .alpha()
+        .ask("systemctl mask --runtime pacemaker && pcs status")?;
+    stage.check(
+        "pcs status names a mask",
+        status.contains("is masked"),
+        status,
+    );
+    cluster
+        .alpha()
+        .types("systemctl unmask --runtime pacemaker")?;
+
+    let list = "cat /etc/corosync/corosync.conf";
+    let before = cluster.alpha().ask(list)?;
+    cluster
+        .alpha()
+        .types("apt-get -qq purge pacemaker corosync")?;
+    let after = cluster.alpha().ask(list)?;
+    stage.same(
+        "a purge of the stand-ins leaves the node list",
+        after,
+        before,
+    );
     Ok(Expected::default())
 }
 
