@@ -1,7 +1,9 @@
 //! Dates, durations and calendar fields in ISO 8601.
 
+mod expression;
 mod read;
 
+pub use expression::{Expression, Standing};
 use jiff::{
     SignedDuration,
     civil::{Date, date},

@@ -4,7 +4,7 @@ use std::{borrow::Cow, collections::BTreeMap};
 
 use cib::{
     Element,
-    dates::{self, Duration},
+    dates::{Expression, Standing},
     value,
 };
 
@@ -224,80 +224,11 @@ pub(crate) fn substitute<'a>(attribute: &'a str, captures: Option<&[String]>) ->
 }
 
 fn date_expression(part: &Element, now_s: i64, recheck: &mut Recheck) -> bool {
-    let moment = |name| dates::parse_moment(part.attr(name)?, now_s);
-    let (start, mut end) = (moment("start"), moment("end"));
-    if let (Some(start), None, Some(duration)) = (start, end, part.child("duration")) {
-        end = Some(duration_of(duration).after(start));
-    }
-    match part.attr("operation").unwrap_or("in_range") {
-        "gt" => start.is_some_and(|start| {
-            recheck.note(now_s, start + 1);
-            now_s > start
-        }),
-        "lt" => end.is_some_and(|end| {
-            recheck.note(now_s, end);
-            now_s < end
-        }),
-        "in_range" => in_range(start, end, now_s, recheck),
-        "date_spec" => part
-            .child("date_spec")
-            .is_none_or(|spec| date_spec(spec, now_s)),
-        _ => false,
-    }
-}
-
-fn in_range(start: Option<i64>, end: Option<i64>, now_s: i64, recheck: &mut Recheck) -> bool {
-    if let Some(start) = start.filter(|start| now_s < *start) {
-        recheck.note(now_s, start);
+    let Some(expression) = Expression::read(part, now_s) else {
         return false;
-    }
-    let Some(end) = end else {
-        return start.is_some();
     };
-    recheck.note(now_s, end + 1);
-    now_s <= end
-}
-
-fn duration_of(xml: &Element) -> Duration {
-    let n = |name: &str| xml.attr(name).and_then(value::integer).unwrap_or(0);
-    Duration {
-        years: n("years"),
-        months: n("months"),
-        days: n("days") + 7 * n("weeks"),
-        seconds: n("hours") * 3600 + n("minutes") * 60 + n("seconds"),
+    if let Some(change_s) = expression.next_change_s(now_s) {
+        recheck.note(now_s, change_s);
     }
-}
-
-fn date_spec(spec: &Element, now_s: i64) -> bool {
-    let f = dates::local_fields(now_s);
-    [
-        ("seconds", f.second),
-        ("minutes", f.minute),
-        ("hours", f.hour),
-        ("monthdays", f.day),
-        ("weekdays", f.weekday),
-        ("yeardays", f.yearday),
-        ("weeks", f.week),
-        ("months", f.month),
-        ("years", f.year),
-        ("weekyears", f.weekyear),
-    ]
-    .into_iter()
-    .all(|(name, value)| {
-        spec.attr(name)
-            .is_none_or(|ranges| in_ranges(ranges, value))
-    })
-}
-
-/// Whether a value is in ranges such as `9-16`, `1,3-5` or `20-`. A range with an invalid bound matches nothing.
-fn in_ranges(ranges: &str, value: i64) -> bool {
-    let bound = |text: &str, open: i64| match text.trim() {
-        "" => Some(open),
-        number => number.parse().ok(),
-    };
-    ranges.split(',').any(|range| {
-        let (low, high) = range.split_once('-').unwrap_or((range, range));
-        let bounds = bound(low, i64::MIN).zip(bound(high, i64::MAX));
-        bounds.is_some_and(|(low, high)| (low..=high).contains(&value))
-    })
+    expression.standing(now_s) == Standing::InEffect
 }

@@ -2,14 +2,14 @@
 
 use cib::{
     Element,
-    dates::{Duration, Fields},
+    dates::{Expression, Standing},
 };
 use clap::Parser;
 use client::{
     CommonArguments, Failure, Tool, exit,
     output::Output,
     source::{self, Source},
-    time::Moment,
+    time::{self, Moment},
 };
 use std::{ffi::OsString, process::ExitCode};
 
@@ -86,17 +86,6 @@ impl Arguments {
     }
 }
 
-/// The state of a rule at a certain time.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Standing {
-    NotYet,
-    /// The time is within the range.
-    InEffect,
-    /// The time matches the calendar fields.
-    Satisfied,
-    Expired,
-}
-
 /// Why the state of a rule cannot be determined.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Unclear {
@@ -128,13 +117,7 @@ impl Unclear {
 
 fn tell(document: &Element, id: &str, at: Moment, output: &mut Output) -> u8 {
     let code = match check(document, id, at) {
-        Ok(standing) => {
-            let (code, words) = match standing {
-                Standing::NotYet => (exit::NOT_YET_IN_EFFECT, "has not yet taken effect"),
-                Standing::InEffect => (exit::OK, "is still in effect"),
-                Standing::Satisfied => (exit::OK, "satisfies conditions"),
-                Standing::Expired => (exit::EXPIRED, "is expired"),
-            };
+        Ok((code, words)) => {
             output.line(&format!("Rule {id} {words}"));
             code
         }
@@ -154,7 +137,8 @@ fn tell(document: &Element, id: &str, at: Moment, output: &mut Output) -> u8 {
     code
 }
 
-fn check(document: &Element, id: &str, at: Moment) -> Result<Standing, Unclear> {
+/// Returns the exit code for the state of a rule, and that state in words.
+fn check(document: &Element, id: &str, at: Moment) -> Result<(u8, &'static str), Unclear> {
     let mut rules = document.descendants().filter(|e| e.name() == "rule");
     let rule = rules
         .find(|r| r.id() == Some(id))
@@ -164,105 +148,16 @@ fn check(document: &Element, id: &str, at: Moment) -> Result<Standing, Unclear> 
     if dates.next().is_some() {
         return Err(Unclear::SeveralDates);
     }
-    standing(date, at)
-}
-
-fn standing(date: &Element, at: Moment) -> Result<Standing, Unclear> {
-    let moment = |name| date.attr(name).and_then(Moment::parse);
-    let (start, end) = (moment("start"), moment("end"));
-    let at_s = at.epoch_s();
-    match date.attr("operation").unwrap_or("in_range") {
-        "gt" => {
-            let start = start.ok_or(Unclear::Operation)?;
-            let begun = at_s > start.epoch_s();
-            Ok(if begun {
-                Standing::InEffect
-            } else {
-                Standing::NotYet
-            })
-        }
-        "lt" => {
-            let end = end.ok_or(Unclear::Operation)?;
-            let over = at_s >= end.epoch_s();
-            Ok(if over {
-                Standing::Expired
-            } else {
-                Standing::InEffect
-            })
-        }
-        "in_range" => {
-            let end = end.or_else(|| start?.after(&duration(date.child("duration")?)));
-            if start.is_none() && end.is_none() {
-                return Err(Unclear::Operation);
-            }
-            Ok(if start.is_some_and(|s| at_s < s.epoch_s()) {
-                Standing::NotYet
-            } else if end.is_some_and(|e| at_s > e.epoch_s()) {
-                Standing::Expired
-            } else {
-                Standing::InEffect
-            })
-        }
-        "date_spec" => {
-            let spec = date.child("date_spec").ok_or(Unclear::Operation)?;
-            spec.attr("years").ok_or(Unclear::NoYears)?;
-            Ok(by_calendar(spec, at.fields()))
-        }
-        _ => Err(Unclear::Operation),
+    let is_calendar = date.attr("operation") == Some("date_spec");
+    if is_calendar {
+        let spec = date.child("date_spec").ok_or(Unclear::Operation)?;
+        spec.attr("years").ok_or(Unclear::NoYears)?;
     }
-}
-
-fn duration(xml: &Element) -> Duration {
-    let n = |name: &str| xml.attr(name).and_then(|v| v.parse().ok()).unwrap_or(0_i64);
-    Duration {
-        years: n("years"),
-        months: n("months"),
-        days: n("days").saturating_add(n("weeks").saturating_mul(7)),
-        seconds: n("hours")
-            .saturating_mul(3600)
-            .saturating_add(n("minutes").saturating_mul(60))
-            .saturating_add(n("seconds")),
-    }
-}
-
-/// Checks the calendar fields in order; the first one that does not match decides whether the time is past or still to
-/// come.
-fn by_calendar(spec: &Element, at: Fields) -> Standing {
-    let fields = [
-        ("years", at.year),
-        ("months", at.month),
-        ("monthdays", at.day),
-        ("hours", at.hour),
-        ("minutes", at.minute),
-        ("seconds", at.second),
-        ("yeardays", at.yearday),
-        ("weekyears", at.weekyear),
-        ("weeks", at.week),
-        ("weekdays", at.weekday),
-    ];
-    for (name, value) in fields {
-        let Some(ranges) = spec.attr(name) else {
-            continue;
-        };
-        let ranges: Vec<(i64, i64)> = ranges.split(',').map(range).collect();
-        if ranges
-            .iter()
-            .any(|(low, high)| (*low..=*high).contains(&value))
-        {
-            continue;
-        }
-        let to_come = ranges.iter().any(|(low, _)| value < *low);
-        return if to_come {
-            Standing::NotYet
-        } else {
-            Standing::Expired
-        };
-    }
-    Standing::Satisfied
-}
-
-fn range(text: &str) -> (i64, i64) {
-    let (low, high) = text.split_once('-').unwrap_or((text, text));
-    let low = low.trim().parse().unwrap_or(i64::MIN);
-    (low, high.trim().parse().unwrap_or(i64::MAX))
+    let expression = Expression::read_strictly(date, time::now_s()).ok_or(Unclear::Operation)?;
+    Ok(match expression.standing(at.epoch_s()) {
+        Standing::NotYet => (exit::NOT_YET_IN_EFFECT, "has not yet taken effect"),
+        Standing::Expired => (exit::EXPIRED, "is expired"),
+        _ if is_calendar => (exit::OK, "satisfies conditions"),
+        _ => (exit::OK, "is still in effect"),
+    })
 }
