@@ -11,6 +11,9 @@ const AGENTS: &[(&str, &str)] = &[
     ("vip", "ip"),
 ];
 
+/// Resource agents that only have a provider send the traffic for an address to their node. Another resource brings it up.
+const ROUTING_AGENTS: &[(&str, &str)] = &[("hetzner-failover-ip", "ip")];
+
 /// An address that a resource manages.
 #[derive(Clone, Copy, Debug)]
 pub struct Claim<'e> {
@@ -24,6 +27,18 @@ pub struct Claim<'e> {
 
 /// Returns every address that a resource of the configuration manages, in document order.
 pub fn claimed(configuration: &Element) -> impl Iterator<Item = Claim<'_>> {
+    of_agents(configuration, AGENTS)
+}
+
+/// Returns every address whose traffic a resource has sent to its node without bringing the address up, in document order.
+pub fn routed(configuration: &Element) -> impl Iterator<Item = Claim<'_>> {
+    of_agents(configuration, ROUTING_AGENTS)
+}
+
+fn of_agents<'e>(
+    configuration: &'e Element,
+    agents: &'static [(&str, &str)],
+) -> impl Iterator<Item = Claim<'e>> {
     let definitions = configuration.descendants();
     let definitions = definitions.filter(|e| matches!(e.name(), "primitive" | "template"));
     let mut templates = BTreeMap::new();
@@ -36,7 +51,7 @@ pub fn claimed(configuration: &Element) -> impl Iterator<Item = Claim<'_>> {
         let template = definition.attr("template").and_then(find);
         let named = definition.attr("type").or_else(|| template?.attr("type"));
         let kind = named.unwrap_or_default();
-        let agent = AGENTS.iter().find(|(agent, _)| *agent == kind);
+        let agent = agents.iter().find(|(agent, _)| *agent == kind);
         let sets = definition.children_named("instance_attributes");
         let pairs = sets.flat_map(|set| set.children_named("nvpair"));
         let named = pairs.filter(move |p| agent.is_some_and(|a| p.attr("name") == Some(a.1)));
