@@ -25,7 +25,10 @@ pub mod view;
 
 pub use cib::dates::parse_moment;
 pub use memory::Memory;
-pub use model::graph;
+pub use model::{
+    graph,
+    trace::{Trace, TraceLine},
+};
 pub use plan::{
     lint::lint,
     report::{Planned, PlannedAction},

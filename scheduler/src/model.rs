@@ -10,6 +10,7 @@ pub(crate) mod replicas;
 mod reuse;
 mod state;
 mod table;
+pub(crate) mod trace;
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -506,8 +507,8 @@ pub(crate) struct Cluster<'a> {
     pub(crate) recheck: Recheck,
     pub(crate) problems: Vec<String>,
     /// Score lines, if requested.
-    pub(crate) trace: Option<Vec<String>>,
-    pub(crate) utilization_trace: Option<Vec<String>>,
+    pub(crate) trace: Option<Vec<trace::TraceLine>>,
+    pub(crate) utilization_trace: Option<Vec<trace::TraceLine>>,
     /// What changed each score, if requested.
     pub(crate) explain: Option<Box<causes::Recorder>>,
     /// The values of private parameters are not known.

@@ -9,7 +9,7 @@ use crate::{
     act::{changes, create, fencing, notify, probes, remote},
     ledger::{fences, reasons},
     memory::{self, Memory},
-    model::{Cluster, Kind, NodeKind, Table, graph::Graph, recall::Recall},
+    model::{Cluster, Kind, NodeKind, Table, graph::Graph, recall::Recall, trace::Trace},
     place::assign,
     plan::{
         produce,
@@ -99,7 +99,14 @@ pub(crate) fn run_again(cib: &Element, now_s: i64, memory: &mut Memory) -> Run {
     run
 }
 
-pub(crate) fn finish(mut c: Cluster, asked: RunOptions) -> (Run, Cluster) {
+pub(crate) fn finish(c: Cluster, asked: RunOptions) -> (Run, Cluster) {
+    let (mut run, trace, c) = finish_with_trace(c, asked);
+    run.scores = trace.scores.iter().map(ToString::to_string).collect();
+    run.utilization = trace.utilization.iter().map(ToString::to_string).collect();
+    (run, c)
+}
+
+pub(crate) fn finish_with_trace(mut c: Cluster, asked: RunOptions) -> (Run, Trace, Cluster) {
     c.secrets_masked = asked.secrets_masked;
     c.trace = asked.scores.then(Vec::new);
     c.utilization_trace = asked.utilization.then(Vec::new);
@@ -113,12 +120,15 @@ pub(crate) fn finish(mut c: Cluster, asked: RunOptions) -> (Run, Cluster) {
         stuck: stuck::find(&c),
         plan,
         problems: std::mem::take(&mut c.problems),
-        scores: c.trace.take().unwrap_or_default(),
+        scores: Vec::new(),
         score_sums: c.explain.take().map(|r| r.lines).unwrap_or_default(),
+        utilization: Vec::new(),
+    };
+    let trace = Trace {
+        scores: c.trace.take().unwrap_or_default(),
         utilization: c.utilization_trace.take().unwrap_or_default(),
     };
-
-    (run, c)
+    (run, trace, c)
 }
 
 fn importance(c: &Cluster) -> BTreeMap<String, i64> {

@@ -16,7 +16,7 @@ use cib::Element;
 
 use crate::{
     ledger::{actions::op_meta, params},
-    model::{Cluster, Rsc, RscIx, Task},
+    model::{Cluster, Rsc, RscIx, Task, trace::Trace},
     read::{constraints, failures},
     run::{self, Run, RunOptions, finish, read},
 };
@@ -688,5 +688,12 @@ impl<'a> Reading<'a> {
     #[must_use]
     pub fn decide(self, asked: RunOptions) -> Run {
         finish(self.0, asked).0
+    }
+
+    /// Like [`Self::decide`], but returns the scores and the utilization as values. Their lines in the [`Run`] stay empty.
+    #[must_use]
+    pub fn decide_with_trace(self, asked: RunOptions) -> (Run, Trace) {
+        let (run, trace, _) = run::finish_with_trace(self.0, asked);
+        (run, trace)
     }
 }

@@ -632,7 +632,7 @@ fn stop(c: &mut Cluster, rsc: RscIx, optional: bool) {
         }
         let ix = actions::stop(c, rsc, node, optional);
         if c.rscs[rsc].assigned.is_none() {
-            actions::set_reason(c, ix, "node availability", false);
+            actions::set_reason(c, ix, actions::NO_NODE, false);
         } else if c.rscs[rsc].due.stop_unexpected {
             actions::set_reason(c, ix, "being multiply active", false);
         }

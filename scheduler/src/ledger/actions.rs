@@ -15,6 +15,9 @@ use crate::{
     value::{document::section, nvpairs, options::NoQuorum, rules::Context, score},
 };
 
+/// The reason for the stop of a resource that has got no node.
+pub(crate) const NO_NODE: &str = "node availability";
+
 /// The default timeout of an operation.
 const DEFAULT_TIMEOUT_MS: i64 = 20_000;
 

@@ -8,8 +8,9 @@ use crate::{
     model::{
         Cluster, NodeIx, NodeTable, RscIx,
         causes::{Amount, Cause, Moved, Recorder, total},
+        trace::{Fact, TraceLine},
     },
-    value::score::{self, INFINITY},
+    value::score::INFINITY,
 };
 
 /// Starts recording, from the scores as they are now.
@@ -162,7 +163,7 @@ pub(crate) fn rewind(c: &mut Cluster, mark: usize, undone: &[(RscIx, NodeTable)]
 }
 
 /// Marks the point in the log at which a resource's scores are shown.
-pub(crate) fn shown(c: &mut Cluster, rsc: RscIx, by: &str) {
+pub(crate) fn shown(c: &mut Cluster, rsc: RscIx, step: &'static str) {
     let Some(mut recorder) = c.explain.take() else {
         return;
     };
@@ -172,10 +173,13 @@ pub(crate) fn shown(c: &mut Cluster, rsc: RscIx, by: &str) {
             if c.rscs[rsc].allowed.get(*node).is_some() {
                 let moved = recorder.of(rsc).filter(|m| m.node == *node);
                 let sum = total(c.nodes[*node].score, moved);
-                let (id, name) = (&c.rscs[rsc].id, &c.nodes[*node].name);
-                let sum = score::show(sum);
-                let line = format!("{by}: {id} allocation score on {name}: {sum}");
-                recorder.lines.push(line);
+                let line = TraceLine(Fact::Allocation {
+                    step,
+                    resource: c.rscs[rsc].id.clone(),
+                    node: c.nodes[*node].name.clone(),
+                    score: sum,
+                });
+                recorder.lines.push(line.to_string());
             }
         }
     }

@@ -9,7 +9,10 @@ use cib::{
 
 use crate::{
     ledger::{reasons, scores::add_node_score},
-    model::{self, Cluster, Discover, Kind, NodeIx, Role, RscIx, Table, Task, causes},
+    model::{
+        self, Cluster, Discover, Kind, NodeIx, Role, RscIx, Table, Task, causes,
+        trace::{Fact, TraceLine},
+    },
     place::{colocation, containers, instances, repeated_failures, utilization},
     read::{failures, histories},
     value::{
@@ -692,27 +695,27 @@ pub(crate) fn show_scores(c: &mut Cluster, rsc: RscIx) {
     show_scores_by(c, rsc, by);
 }
 
-fn show_scores_by(c: &mut Cluster, rsc: RscIx, by: &str) {
+fn show_scores_by(c: &mut Cluster, rsc: RscIx, by: &'static str) {
     show_one(c, rsc, by);
     for child in c.rscs[rsc].children.clone() {
         show_scores_by(c, child, by);
     }
 }
 
-fn show_one(c: &mut Cluster, rsc: RscIx, by: &str) {
+fn show_one(c: &mut Cluster, rsc: RscIx, by: &'static str) {
     if c.rscs[rsc].is_removed() {
         return;
     }
     let scores = c.node_order.iter().filter_map(|node| {
         let entry = c.rscs[rsc].allowed.get(*node)?;
-        Some(format!(
-            "{by}: {} allocation score on {}: {}",
-            c.rscs[rsc].id,
-            c.nodes[*node].name,
-            score::show(entry.score)
-        ))
+        Some(TraceLine(Fact::Allocation {
+            step: by,
+            resource: c.rscs[rsc].id.clone(),
+            node: c.nodes[*node].name.clone(),
+            score: entry.score,
+        }))
     });
-    let lines: Vec<String> = scores.collect();
+    let lines: Vec<TraceLine> = scores.collect();
     if let Some(trace) = &mut c.trace {
         trace.extend(lines);
     }

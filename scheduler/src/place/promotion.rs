@@ -4,7 +4,11 @@ use cib::{options::resource, value};
 
 use crate::{
     ledger::reasons,
-    model::{Cluster, Kind, NodeIx, Role, RscIx, causes::Cause},
+    model::{
+        Cluster, Kind, NodeIx, Role, RscIx,
+        causes::Cause,
+        trace::{Fact, TraceLine},
+    },
     place::{
         assign,
         colocation::{self, Select},
@@ -347,18 +351,12 @@ fn choose(c: &mut Cluster, clone: RscIx, order: &[RscIx]) {
 
 fn show(c: &mut Cluster, instance: RscIx) {
     let place = colocation::location(c, instance);
-    let text = match place {
-        Some(node) => format!("on {}", c.nodes[node].name),
-        None => "(inactive)".to_owned(),
-    };
-    let line = format!(
-        "{} promotion score {text}: {}",
-        c.rscs[instance].id,
-        score::show(c.rscs[instance].sort_index)
-    );
-    if c.trace.is_some()
-        && let Some(trace) = &mut c.trace
-    {
+    if let Some(trace) = &mut c.trace {
+        let line = TraceLine(Fact::Promotion {
+            instance: c.rscs[instance].id.clone(),
+            node: place.map(|node| c.nodes[node].name.clone()),
+            score: c.rscs[instance].sort_index,
+        });
         trace.push(line);
     }
 }

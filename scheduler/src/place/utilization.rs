@@ -7,7 +7,10 @@ use std::{
 
 use crate::{
     ledger::{reasons, scores},
-    model::{Cluster, Kind, NodeIx, NodeTable, Role, RscIx},
+    model::{
+        Cluster, Kind, NodeIx, NodeTable, Role, RscIx,
+        trace::{Fact, TraceLine},
+    },
     place::{assign, colocation},
     value::{options::Placement, recursion, score::INFINITY},
 };
@@ -230,18 +233,18 @@ fn follow_clone(c: &Cluster, clone: RscIx, out: &mut Vec<RscIx>) {
 }
 
 /// Records the free capacity of every node, if requested.
-pub(crate) fn show(c: &mut Cluster, when: &str) {
+pub(crate) fn show(c: &mut Cluster, when: &'static str) {
     if c.utilization_trace.is_none() {
         return;
     }
     let mut lines = Vec::new();
     for node in c.node_order.iter().filter(|n| !in_bundle(c, **n)) {
         let n = &c.nodes[*node];
-        let mut line = format!("{when}: {} capacity:", n.name);
-        for (name, amount) in &n.utilization {
-            line.push_str(&format!(" {name}={amount}"));
-        }
-        lines.push(line);
+        lines.push(TraceLine(Fact::Capacity {
+            when,
+            node: n.name.clone(),
+            amounts: n.utilization.clone(),
+        }));
     }
     if let Some(trace) = &mut c.utilization_trace {
         trace.extend(lines);
@@ -257,18 +260,12 @@ fn in_bundle(c: &Cluster, node: NodeIx) -> bool {
 
 /// Records how much capacity a resource takes from its node, if requested.
 pub(crate) fn show_taken(c: &mut Cluster, node: NodeIx, rsc: RscIx) {
-    if c.utilization_trace.is_none() {
-        return;
-    }
-    let r = &c.rscs[rsc];
-    let mut line = format!(
-        "pcmk__assign_resource: {} utilization on {}:",
-        r.id, c.nodes[node].name
-    );
-    for (name, amount) in r.utilization.iter() {
-        line.push_str(&format!(" {name}={amount}"));
-    }
     if let Some(trace) = &mut c.utilization_trace {
+        let line = TraceLine(Fact::Use {
+            resource: c.rscs[rsc].id.clone(),
+            node: c.nodes[node].name.clone(),
+            amounts: c.rscs[rsc].utilization.clone(),
+        });
         trace.push(line);
     }
 }

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use crate::{
-    ledger::ordering::actions_for,
+    ledger::{actions::NO_NODE, ordering::actions_for},
     model::{ActIx, Cluster, Kind, NodeIx, Role, RscIx, Task, replicas},
 };
 
@@ -86,6 +86,12 @@ impl Planned {
     #[must_use]
     pub fn is_fencing(&self) -> bool {
         matches!(self.action, PlannedAction::Fence(_))
+    }
+
+    /// Whether its reason is that the resource has got no node. That is also the reason if somebody has stopped the resource.
+    #[must_use]
+    pub fn is_for_lack_of_a_node(&self) -> bool {
+        self.reason.as_deref() == Some(NO_NODE)
     }
 
     /// Returns the change as one line without padding, for use in a sentence or a log.
@@ -384,10 +390,10 @@ fn describe(c: &Cluster, rsc: RscIx, change: Change) -> Planned {
     let (origin, target) = (name(change.origin), name(change.target));
     let same_host = change.origin == change.target;
     let same_role = change.from == change.to;
+    let plain_start = change.from == Role::Stopped && change.to == Role::Unpromoted;
+    let roles_matter = need_role && !(change.origin.is_none() && plain_start);
     let place = match (change.origin, change.target) {
-        (None, _) if need_role => {
-            format!("{from} -> {to} {target}").replace("Stopped -> Unpromoted ", "")
-        }
+        (None, _) if roles_matter => format!("{from} -> {to} {target}"),
         (None, _) => target.to_owned(),
         (_, None) if need_role => format!("{from} {origin}"),
         (_, None) => origin.to_owned(),
@@ -398,8 +404,6 @@ fn describe(c: &Cluster, rsc: RscIx, change: Change) -> Planned {
         _ if same_host => format!("{from} -> {to} {origin}"),
         _ => format!("{from} {origin} -> {to} {target}"),
     };
-    let plain_start = change.from == Role::Stopped && change.to == Role::Unpromoted;
-    let roles_matter = need_role && !(change.origin.is_none() && plain_start);
     let reason = change.reason.and_then(|ix| c.acts[ix].reason.as_ref());
     let decisive = change.reason.map(|ix| change.runnable.unwrap_or(ix));
     let blocked = decisive.is_some_and(|ix| !c.acts[ix].runnable);

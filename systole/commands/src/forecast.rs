@@ -11,7 +11,10 @@ use client::{Failure, exit, source::Source, time};
 use crmd_core::copies::{self, State};
 use diagnosis::{drill::Placement, status, view::in_service};
 use ocf_agents::check::settings::ATTRIBUTE;
-use scheduler::view::{Role, View};
+use scheduler::{
+    Planned, PlannedAction,
+    view::{Role, View},
+};
 use serde_json::json;
 use std::{
     collections::BTreeSet,
@@ -29,7 +32,7 @@ pub(crate) const DOES_NOT_RUN: &str = "the change was made, but this DOES NOT RU
 #[derive(Default)]
 pub(crate) struct Forecast {
     /// The actions that the change adds to the plan.
-    actions: Vec<String>,
+    actions: Vec<Action>,
     /// What is in service now and will not be afterwards.
     pub(crate) stops: BTreeSet<String>,
     /// The primitives that are started, restarted, moved or promoted.
@@ -40,6 +43,33 @@ pub(crate) struct Forecast {
     pub(crate) demotes: BTreeSet<String>,
     /// The state afterwards; `None` if it is not known.
     pub(crate) end: Option<View>,
+}
+
+/// A line of a forecast.
+struct Action {
+    for_programs: String,
+    for_people: String,
+}
+
+impl Action {
+    fn of(mut change: Planned) -> Self {
+        let for_programs = change.to_string();
+        // That reason would puzzle somebody who has just stopped the resource.
+        if change.is_for_lack_of_a_node() && !change.blocked {
+            change.reason = None;
+        }
+        Self {
+            for_programs,
+            for_people: change.to_string(),
+        }
+    }
+
+    fn plain(line: String) -> Self {
+        Self {
+            for_programs: line.clone(),
+            for_people: line,
+        }
+    }
 }
 
 impl Forecast {
@@ -59,8 +89,10 @@ impl Forecast {
             .flat_map(|end| instances::started(&view, end).into_keys());
         let stops = end.as_ref().map(|end| &present - &in_service(end));
         let edited = |child| instances::edited(&view, before, after, child);
+        let mut changes = diagnosis::explain::new_changes(before, after, now_s);
+        correct_roles(&mut changes, &view);
         Self {
-            actions: with_own_roles(diagnosis::explain::new_actions(before, after, now_s), &view),
+            actions: changes.into_iter().map(Action::of).collect(),
             stops: stops.unwrap_or_default(),
             starts: started.map(|(name, _)| name).collect(),
             demotes: end
@@ -94,7 +126,7 @@ impl Forecast {
             }
         };
         Self {
-            actions: names.iter().map(action).collect(),
+            actions: names.iter().map(action).map(Action::plain).collect(),
             starts: names,
             demotes: Self::of(document, stopped).demotes,
             ..Self::of(document, document)
@@ -117,18 +149,10 @@ impl Forecast {
     }
 
     pub(crate) fn tell(&self, report: &mut Report) {
-        report.set("actions", json!(self.actions));
+        let lines = Vec::from_iter(self.actions.iter().map(|action| &action.for_programs));
+        report.set("actions", json!(lines));
         report.set("stops", json!(self.stops));
-        // The scheduler gives this reason for every resource that gets no node, even if the user has just stopped it.
-        let actions: Vec<&str> = self
-            .actions
-            .iter()
-            .map(|action| {
-                action
-                    .trim_end_matches("due to node availability")
-                    .trim_end()
-            })
-            .collect();
+        let actions = Vec::from_iter(self.actions.iter().map(|action| action.for_people.as_str()));
         report.line(&match self.actions.is_empty() {
             true => "Nothing starts, stops or moves.".to_owned(),
             false => format!("The cluster will:\n  {}", actions.join("\n  ")),
@@ -227,18 +251,20 @@ fn without_results_of_stopped_checks(
 }
 
 /// To the scheduler, a deleted clone is one resource with one role, so its summary calls every instance promoted.
-fn with_own_roles(mut actions: Vec<String>, before: &View) -> Vec<String> {
+fn correct_roles(changes: &mut [Planned], before: &View) {
     let instances = instances::of(before);
-    for action in &mut actions {
-        let words = Vec::from_iter(action.split_whitespace());
-        if let ["Stop", name, "(", "Promoted", node, ..] = words[..]
-            && let Some(instance) = instances.get(&(name.to_owned(), node.to_owned()))
+    for change in changes {
+        if change.action == PlannedAction::Stop
+            && change.role == Some(Role::Promoted.text())
+            && let Some(node) = &change.source
+            && let Some(instance) = instances.get(&(change.subject.clone(), node.clone()))
             && !instance.is_promoted
         {
-            *action = action.replacen(" Promoted ", " Unpromoted ", 1);
+            let role = Role::Unpromoted.text();
+            change.place = format!("{role} {node}");
+            change.role = Some(role);
         }
     }
-    actions
 }
 
 /// Whether a change has had the effect for which it was made.

@@ -442,10 +442,17 @@ fn plan_differences(
 
 /// Returns planned actions, as in a transition summary, that the plan for `before` does not have.
 pub fn new_actions(before: &Element, after: &Element, now_s: i64) -> Vec<String> {
-    let plan = |cib: &Element| scheduler::run(cib, now_s, false).transition_summary();
-    let old: BTreeSet<String> = plan(before).into_iter().collect();
-    let added = plan(after).into_iter().filter(|l| !old.contains(l));
-    added.collect()
+    let changes = new_changes(before, after, now_s);
+    changes.iter().map(ToString::to_string).collect()
+}
+
+/// Like [`new_actions`], as values.
+pub fn new_changes(before: &Element, after: &Element, now_s: i64) -> Vec<scheduler::Planned> {
+    let run = |cib: &Element| scheduler::run(cib, now_s, false);
+    let old = BTreeSet::from_iter(run(before).transition_summary());
+    let mut changes = run(after).plan;
+    changes.retain(|change| !old.contains(&change.to_string()));
+    changes
 }
 
 /// Returns the warning for a node that has lost the other one of two. It runs on, whatever its policy for a lost

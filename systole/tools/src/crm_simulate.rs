@@ -75,12 +75,13 @@ fn work(options: &Options, output: &mut Output) -> Result<u8, Failure> {
     if !options.decides() {
         return Ok(exit::OK);
     }
-    let run = ManuallyDrop::new(if changed {
-        scheduler::run_with(&input, now_s, asked)
-    } else {
-        reading.decide(asked)
-    });
-    show::scores(&parts, &before, &run, output);
+    let reading = match changed {
+        true => Reading::of(&input, now_s),
+        false => reading,
+    };
+    let (run, trace) = reading.decide_with_trace(asked);
+    let (run, trace) = (ManuallyDrop::new(run), ManuallyDrop::new(trace));
+    show::scores(&parts, &trace, output);
     show::plan(&parts, &run, output);
     save(options.save_graph.as_deref(), || {
         closed_if_empty(run.graph.to_xml(1))

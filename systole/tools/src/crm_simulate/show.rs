@@ -1,7 +1,7 @@
 //! The output of `crm_simulate`, as text and as XML.
 
 use cib::Element;
-use scheduler::{Executed, Planned, PlannedAction, Run, Step, view::View};
+use scheduler::{Executed, Planned, PlannedAction, Run, Step, Trace, TraceLine, view::View};
 
 use super::{ShownParts, inject::Injected, options::Options};
 use client::output::Output;
@@ -142,8 +142,8 @@ fn modification(injected: &Injected) -> Element {
 }
 
 /// Shows scores and utilization, if requested.
-pub(super) fn scores(parts: &ShownParts, before: &View, run: &Run, output: &mut Output) {
-    let (scores, room) = (&run.scores, &run.utilization);
+pub(super) fn scores(parts: &ShownParts, trace: &Trace, output: &mut Output) {
+    let (scores, room) = (&trace.scores, &trace.utilization);
     if scores.is_empty() && room.is_empty() {
         return;
     }
@@ -153,12 +153,9 @@ pub(super) fn scores(parts: &ShownParts, before: &View, run: &Run, output: &mut 
             (true, _) => "utilizations",
             _ => "allocations_utilizations",
         };
-        let scores = scores.iter().filter_map(|line| score(line));
-        let room = room.iter().filter_map(|line| utilization(line));
-        let all = scores.chain(room);
+        let all = scores.iter().chain(room).map(TraceLine::to_xml);
         output.element(all.fold(Element::new(name), Element::with_child));
     }
-    let _ = before;
     if parts.prose {
         output.line(match (scores.is_empty(), room.is_empty()) {
             (false, true) => "Assignment Scores:",
@@ -174,53 +171,6 @@ pub(super) fn scores(parts: &ShownParts, before: &View, run: &Run, output: &mut 
             output.line("");
         }
     }
-}
-
-/// Parses a line of scores.
-fn score(line: &str) -> Option<Element> {
-    let (rest, score) = line.rsplit_once(": ")?;
-    if let Some((id, place)) = rest.split_once(" promotion score ") {
-        let element = Element::new("promotion_score")
-            .with_attr("id", id)
-            .with_attr("score", score);
-        return Some(match place.strip_prefix("on ") {
-            Some(node) => element.with_attr("node", node),
-            None => element,
-        });
-    }
-    let (by, rest) = rest.split_once(": ")?;
-    let (id, node) = rest.split_once(" allocation score on ")?;
-    Some(
-        Element::new("node_weight")
-            .with_attr("function", by)
-            .with_attr("node", node)
-            .with_attr("score", score)
-            .with_attr("id", id),
-    )
-}
-
-/// Parses a line of utilization.
-fn utilization(line: &str) -> Option<Element> {
-    let (rest, amounts) = line.split_once(" capacity:").or_else(|| {
-        let (head, rest) = line.split_once(" utilization on ")?;
-        let (node, amounts) = rest.split_once(':')?;
-        Some((
-            &line[..head.len() + " utilization on ".len() + node.len()],
-            amounts,
-        ))
-    })?;
-    let (comment, rest) = rest.split_once(": ")?;
-    let element = match rest.split_once(" utilization on ") {
-        Some((id, node)) => Element::new("utilization")
-            .with_attr("resource", id)
-            .with_attr("node", node)
-            .with_attr("function", comment),
-        None => Element::new("capacity")
-            .with_attr("node", rest)
-            .with_attr("comment", comment),
-    };
-    let pairs = amounts.split_whitespace().filter_map(|a| a.split_once('='));
-    Some(pairs.fold(element, |e, (name, amount)| e.with_attr(name, amount)))
 }
 
 /// Shows the planned actions.
@@ -347,31 +297,5 @@ fn step(step: &Step) -> Element {
         Step::Failed { action, rc } => Element::new("failed_action")
             .with_attr("action", action.to_string())
             .with_attr("rc", rc.to_string()),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn lines_of_scores_have_parts() {
-        let element = score("pcmk__clone_assign: r:0 allocation score on a:b: -INFINITY").unwrap();
-        assert_eq!(element.attr("node"), Some("a:b"));
-        assert_eq!(element.attr("id"), Some("r:0"));
-        assert_eq!(element.attr("function"), Some("pcmk__clone_assign"));
-        let element = score("r:1 promotion score (inactive): -1").unwrap();
-        assert_eq!(
-            (element.attr("node"), element.attr("score")),
-            (None, Some("-1"))
-        );
-        let line = "pcmk__assign_resource: vm utilization on n1: cpu=2 memory=2048";
-        let element = utilization(line).unwrap();
-        assert_eq!(
-            (element.attr("resource"), element.attr("cpu")),
-            (Some("vm"), Some("2"))
-        );
-        let element = utilization("Original: n1 capacity:").unwrap();
-        assert_eq!(element.attr("comment"), Some("Original"));
     }
 }
