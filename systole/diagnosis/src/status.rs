@@ -43,8 +43,9 @@ use client::{
 use crmd_core::record::Record;
 use crmd_core::view::{Alone, NodeView, PauseView, Waits};
 use fencing::Fencing;
-pub use fencing::{Fenceable, Now, cost_of_losing, wiring};
+pub use fencing::{Fenceable, Now, cost_of_losing, loss_costs, wiring};
 use loss::Loss;
+pub use loss::LossCost;
 pub use loss::proves_too_little;
 pub use lost_voters::has_plain_majority;
 pub use network::is_cut;

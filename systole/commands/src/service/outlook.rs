@@ -3,7 +3,10 @@
 use crate::compare::findings::Finding;
 use cib::{Element, schema::Problem};
 use client::{Failure, source::Source, time};
-use diagnosis::{status, waiver};
+use diagnosis::{
+    status::{self, LossCost},
+    waiver,
+};
 use scheduler::view::{NodeKind, View};
 
 const SET_UP_FENCING: &str = "systole fence setup";
@@ -44,15 +47,12 @@ pub(super) fn after(source: &mut Source, ids: &[String]) -> Result<Vec<Finding>,
         return Ok(found);
     }
     for node in online(&view) {
-        let is_ours = |cost: &String| {
-            cost.split([' ', ','])
-                .any(|word| ids.iter().any(|id| id == word))
-        };
-        let costs = status::cost_of_losing(source, node)?.into_iter();
+        let is_ours = |cost: &LossCost| cost.resources.iter().any(|name| ids.contains(name));
+        let costs = status::loss_costs(source, node)?.into_iter();
         found.extend(costs.filter(is_ours).map(|cost| {
             let first = ids.first().map_or("", String::as_str);
             let next = format!("see why: systole explain {first} --if 'node-fail {node}'");
-            Finding::warning(format!("If {node} were lost now, {cost}."), next)
+            Finding::warning(format!("If {node} were lost now, {}.", cost.text), next)
         }));
     }
     Ok(found)

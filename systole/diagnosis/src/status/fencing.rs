@@ -479,20 +479,32 @@ impl Now {
 /// # Errors
 /// The cluster does not answer.
 pub fn cost_of_losing(source: &mut Source, node: &str) -> Result<Vec<String>, Failure> {
+    let costs = loss_costs(source, node)?.into_iter();
+    Ok(costs.map(|cost| cost.text).collect())
+}
+
+/// Like [`cost_of_losing`], with the resources that each cost concerns.
+///
+/// # Errors
+/// The same as for [`cost_of_losing`].
+pub fn loss_costs(source: &mut Source, node: &str) -> Result<Vec<loss::LossCost>, Failure> {
+    let of_cluster =
+        |lines: Vec<String>| lines.into_iter().map(loss::LossCost::of_cluster).collect();
     let Now { cib, view, live } = Now::look(source)?;
     if !live.quorate {
-        return Ok(vec!["there is already no quorum".to_owned()]);
+        return Ok(of_cluster(vec!["there is already no quorum".to_owned()]));
     }
     if pauses::covers(&live.pauses, node) {
         let mut lines: Vec<String> = live.pauses.iter().map(pauses::line).collect();
         lines.push("first: systole fence enable".to_owned());
-        return Ok(lines);
+        return Ok(of_cluster(lines));
     }
     let mut fencing = Fencing::of(&view);
     fencing.ask(&view, source);
     fencing.settle(&view);
     if !fencing.can(node) && !fencing.resting.is_empty() {
-        return Ok(fencing.resting.iter().map(pauses::resting_line).collect());
+        let lines = fencing.resting.iter().map(pauses::resting_line);
+        return Ok(of_cluster(lines.collect()));
     }
     let can_fence = |node: &str| fencing.can(node);
     let has_plain_majority = super::has_plain_majority(source);

@@ -52,6 +52,25 @@ pub(super) struct Victims {
     pub(super) demoted: Vec<String>,
 }
 
+/// One consequence of the loss of a node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct LossCost {
+    /// The consequence in words.
+    pub text: String,
+    /// The resources that would not run or not be promoted anywhere. It is empty if the cost concerns the whole cluster.
+    pub resources: Vec<String>,
+}
+
+impl LossCost {
+    pub(super) fn of_cluster(text: String) -> Self {
+        Self {
+            text,
+            resources: Vec::new(),
+        }
+    }
+}
+
 /// Checks the loss of each online node. Returns `None` if there is nothing to lose, or no quorum now.
 pub(super) fn find(
     cib: &Element,
@@ -172,20 +191,22 @@ impl Loss {
     }
 
     /// What the loss of this node would cost: quorum, or the resources that would not run anywhere.
-    pub(super) fn costs(&self, node: &str) -> Vec<String> {
+    pub(super) fn costs(&self, node: &str) -> Vec<LossCost> {
         if self.without_quorum || self.bridges.iter().any(|bridge| bridge == node) {
-            return vec![format!("without {node} the rest would have no quorum")];
+            let text = format!("without {node} the rest would have no quorum");
+            return vec![LossCost::of_cluster(text)];
         }
         if !self.asked.iter().any(|asked| asked == node) {
-            return vec![format!(
-                "the check of what would run without {node} timed out"
-            )];
+            let text = format!("the check of what would run without {node} timed out");
+            return vec![LossCost::of_cluster(text)];
         }
         let victims = self.victims.iter().filter(|victims| victims.node == node);
         let costs = victims.map(|victims| {
-            let all = victims.resources.iter().chain(&victims.demoted);
-            let names: Vec<&str> = all.map(String::as_str).collect();
-            format!("{} would run nowhere else", names.join(", "))
+            let resources = [&victims.resources[..], &victims.demoted].concat();
+            LossCost {
+                text: format!("{} would run nowhere else", resources.join(", ")),
+                resources,
+            }
         });
         costs.collect()
     }
