@@ -12,6 +12,7 @@ use proto::local::{
 use proto::tasks::{DispatchReply, DispatchRequest, Task, dispatcher_client::DispatcherClient};
 use recorder::{Answer, Question, Reply};
 use std::{
+    cell::Cell,
     future::Future,
     io::ErrorKind,
     path::Path,
@@ -383,14 +384,28 @@ impl Daemon {
     }
 }
 
+thread_local! {
+    /// See [`in_the_name_of`].
+    static NAMED_TOOL: Cell<Option<&'static str>> = const { Cell::new(None) };
+}
+
+/// Does the work of a tool in this process, with that tool as the [`origin`] of its changes. The history thus names a move or a
+/// standby in one way, whichever command has asked for it.
+pub fn in_the_name_of<T>(tool: &'static str, work: impl FnOnce() -> T) -> T {
+    let before = NAMED_TOOL.replace(Some(tool));
+    let result = work();
+    NAMED_TOOL.set(before);
+    result
+}
+
 /// Returns the calling user and program, as the cluster's log and the configuration name them: `root/crm_resource`.
 pub fn origin() -> String {
     // Without a login, as under cron, the environment has no user name.
     let uid = nix::unistd::getuid();
     let known = nix::unistd::User::from_uid(uid).ok().flatten();
     let user = known.map_or_else(|| uid.to_string(), |user| user.name);
-    let tool = std::env::args().next().unwrap_or_default();
-    let tool = match tool.as_str() {
+    let program = std::env::args().next().unwrap_or_default();
+    let tool = match NAMED_TOOL.get().unwrap_or(&program) {
         // That is how crmd starts this program.
         "/proc/self/exe" => "systole",
         path => path.rsplit('/').next().unwrap_or_default(),

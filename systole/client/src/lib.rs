@@ -9,6 +9,7 @@ extern crate anstream;
 
 pub mod agents;
 pub mod ask;
+pub mod attributes;
 pub mod codes;
 pub mod compatible;
 pub mod daemon;

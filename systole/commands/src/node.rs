@@ -1,15 +1,14 @@
-//! `systole node`: takes a node out of service and puts it back, through `crm_standby` and `crm_attribute`.
+//! `systole node`: takes a node out of service and puts it back.
 
 use crate::{
     forecast::{self, Goal},
-    order::{Manner, Order},
+    order::{Manner, Order, Step},
     report::{self, Report},
     rolling::Rolling,
 };
 use cib::Element;
 use clap::{Args, Parser, Subcommand};
-use client::{Failure, exit, nodes, source::Source};
-use dashboard::commands::{self as tools, Command};
+use client::{Failure, attributes::Place, exit, nodes, source::Source};
 use scheduler::view::{Node, View};
 use serde_json::json;
 use std::{ffi::OsString, process::ExitCode};
@@ -85,7 +84,7 @@ impl Verb {
         let node = source.meant_node(&document, which.node.as_deref())?;
         let find = |view: &View| view.nodes.iter().find(|n| n.name == node.name).cloned();
         let goal = |view: &View| Goal::from(find(view).is_some_and(|n| self.is_reached(&n)));
-        let order = Order::of_tools(
+        let order = Order::of_steps(
             &source,
             &document,
             self.steps(&document, &node),
@@ -120,29 +119,31 @@ impl Verb {
         Ok(exit::OK)
     }
 
-    fn steps(&self, document: &Element, node: &nodes::Node) -> Vec<Command> {
-        let attribute = |name: &str, lifetime: &str| {
-            let command = Command::of(&["crm_attribute"]).with("node", &node.name);
-            command.with("name", name).with("lifetime", lifetime)
+    fn steps(&self, document: &Element, node: &nodes::Node) -> Vec<Step> {
+        let maintenance = |value| Step::Attribute {
+            place: Place::Node(node.clone()),
+            name: MAINTENANCE,
+            value,
+        };
+        let delete_transient = |name| {
+            is_transient(document, node, name).then(|| Step::Attribute {
+                place: Place::Transient(node.clone()),
+                name,
+                value: None,
+            })
         };
         match self {
-            Self::Standby(_) => {
-                // A value that lasts until the reboot would hide the permanent one.
-                let hiding = is_transient(document, node, "standby");
-                let hiding = hiding.then(|| attribute("standby", "reboot").flag("delete"));
-                let on = tools::standby(&node.name, true);
-                [on].into_iter().chain(hiding).collect()
-            }
-            Self::Maintenance(_) => vec![attribute(MAINTENANCE, "forever").with("update", "true")],
-            Self::Online(_) => {
-                // The standby ends first: the end of the maintenance alone would empty the node.
-                let standby = Command::of(&["crm_standby", "--delete"]).with("node", &node.name);
-                let transient = is_transient(document, node, MAINTENANCE).then_some("reboot");
-                let lifetimes = ["forever"].into_iter().chain(transient);
-                let ends =
-                    lifetimes.map(|lifetime| attribute(MAINTENANCE, lifetime).flag("delete"));
-                [standby].into_iter().chain(ends).collect()
-            }
+            // A value that lasts until the reboot would hide the permanent one.
+            Self::Standby(_) => [Step::Standby(node.name.clone())]
+                .into_iter()
+                .chain(delete_transient("standby"))
+                .collect(),
+            Self::Maintenance(_) => vec![maintenance(Some("true"))],
+            // The standby ends first: the end of the maintenance alone would empty the node.
+            Self::Online(_) => [Step::EndStandby(node.name.clone()), maintenance(None)]
+                .into_iter()
+                .chain(delete_transient(MAINTENANCE))
+                .collect(),
         }
     }
 

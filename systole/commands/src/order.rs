@@ -7,6 +7,7 @@ mod checks;
 pub(crate) mod copies;
 mod holding;
 mod recovery;
+mod step;
 
 use crate::{
     configuration as config, failures,
@@ -20,22 +21,16 @@ use crate::{
 pub(crate) use checks::{Checks, new_advice, new_risks};
 use cib::Element;
 use clap::Args;
-use client::{
-    Failure, exit,
-    source::{self, Source},
-    time, values,
-};
-use dashboard::commands::Command;
+use client::{Failure, exit, source::Source, time, values};
 pub(crate) use holding::LONGEST_HOLD;
 pub(crate) use recovery::{bring_back, is_harmed};
 use scheduler::view::View;
 use serde_json::json;
 use std::{
     collections::BTreeSet,
-    os::unix::process::CommandExt as _,
-    path::Path,
     time::{Duration, Instant},
 };
+pub(crate) use step::{Step, on_a_copy, run};
 
 const INTERRUPTED: Notices = Notices {
     finishing: "The change is under way, so this command first sees whether it has to be undone.",
@@ -101,8 +96,8 @@ pub(crate) struct Order {
     before: Element,
     /// The document that the change makes, if that is known beforehand.
     after: Option<Element>,
-    /// Command lines of the `crm_*` tools, which alone know how a move or a standby is written.
-    steps: Vec<Command>,
+    /// What [`Self::carry_out`] does. It is empty if the command makes the change itself.
+    steps: Vec<Step>,
     pub(crate) checks: Checks,
     pub(crate) forecast: Option<Forecast>,
     /// Whether the change is undone if it misses its goal, even if no service is lost.
@@ -126,14 +121,14 @@ impl Order {
         }
     }
 
-    /// The same for the change that these steps make to a copy.
+    /// Checks and predicts the change that these steps make to a copy.
     ///
     /// # Errors
     /// They fail in a dry run. Otherwise it is left to the cluster to refuse them: a full `/tmp` must not stand in their way.
-    pub(crate) fn of_tools(
+    pub(crate) fn of_steps(
         source: &Source,
         before: &Element,
-        steps: Vec<Command>,
+        steps: Vec<Step>,
         manner: &Manner,
     ) -> Result<Self, Failure> {
         let after = match (!source.is_partial()).then(|| on_a_copy(&steps, before)) {
@@ -144,7 +139,7 @@ impl Order {
     }
 
     /// Sets the steps that [`Self::carry_out`] runs.
-    pub(crate) fn by(self, steps: Vec<Command>) -> Self {
+    pub(crate) fn by(self, steps: Vec<Step>) -> Self {
         Self { steps, ..self }
     }
 
@@ -166,8 +161,9 @@ impl Order {
         if !self.is_agreed(manner, (!is_harmless).then_some("Go on?"), report)? {
             return Ok(None);
         }
-        let steps =
-            |_: &mut Source, _: &mut Report| self.steps.iter().try_for_each(|step| run(step, None));
+        let steps = |source: &mut Source, _: &mut Report| {
+            self.steps.iter().try_for_each(|step| step.apply(source))
+        };
         self.act(source, manner, report, steps, goal)
     }
 
@@ -518,40 +514,4 @@ pub(crate) fn hold(
     Ok(Vec::from_iter(failed.map(|((name, node), _)| {
         format!("{name} failed on {node} soon after its start")
     })))
-}
-
-pub(crate) fn on_a_copy(steps: &[Command], document: &Element) -> Result<Element, Failure> {
-    let copy = tempfile::NamedTempFile::new()
-        .map_err(|e| Failure::new(exit::CANNOT_CREATE, format!("cannot make a copy: {e}")))?;
-    source::write_file(copy.path(), &document.to_xml())?;
-    for step in steps {
-        run(step, Some(copy.path()))?;
-    }
-    source::read_file(copy.path())
-}
-
-/// Runs a tool on this file, or on what the environment selects.
-///
-/// # Errors
-/// The tool's own exit code and message.
-pub(crate) fn run(step: &Command, file: Option<&Path>) -> Result<(), Failure> {
-    let mut process = step.process();
-    // Ctrl-C must not end a step halfway.
-    process.process_group(0);
-    if let Some(file) = file {
-        process.env_remove("CIB_shadow").env("CIB_file", file);
-    }
-    let ended = process
-        .output()
-        .map_err(|e| Failure::new(exit::ERROR, format!("cannot run {step}: {e}")))?;
-    if ended.status.success() {
-        return Ok(());
-    }
-    let code = ended.status.code().and_then(|code| u8::try_from(code).ok());
-    let said = String::from_utf8_lossy(&ended.stderr);
-    let text = match said.trim().split_once(": ") {
-        Some((_tool, text)) => text.to_owned(),
-        None => format!("{step} failed ({}) {}", ended.status, said.trim()),
-    };
-    Err(Failure::new(code.unwrap_or(exit::ERROR), text))
 }

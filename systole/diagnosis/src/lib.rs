@@ -10,6 +10,7 @@ pub mod drill;
 pub mod explain;
 pub mod fence_agents;
 pub mod history;
+pub mod moves;
 mod next_start;
 mod no_primary;
 pub mod operation_input;

@@ -8,8 +8,12 @@ pub mod status;
 use std::fmt;
 
 use cib::Element;
-use scheduler::{base_name, view::View};
+use scheduler::{
+    base_name,
+    view::{Role, View},
+};
 
+use crate::moves::{self, Wish};
 use client::{Failure, names, nodes};
 use status::{NodeChange, TicketChange};
 
@@ -110,8 +114,8 @@ impl Edit {
             Self::Ticket(change, name) => status::change_ticket(cib, *change, name, now_s),
             Self::Setting(name, value) => set_option(cib, name, value),
             Self::Meta(resource, name, value) => set_meta(cib, resource, name, value)?,
-            Self::Move(resource, node) => move_to(cib, resource, node, "Started")?,
-            Self::Promote(resource, node) => move_to(cib, resource, node, "Promoted")?,
+            Self::Move(resource, node) => move_to(cib, resource, node, Role::Started)?,
+            Self::Promote(resource, node) => move_to(cib, resource, node, Role::Promoted)?,
         }
         Ok(())
     }
@@ -543,10 +547,10 @@ fn no_constraint(id: &str) -> Failure {
 /// Returns the command that deletes a constraint or a rule.
 fn removal(cib: &Element, id: &str) -> Vec<String> {
     let own = |words: &[&str]| words.iter().map(|w| (*w).to_owned()).collect();
-    if let Some(resource) = id.strip_prefix("cli-prefer-") {
+    if let Some(resource) = id.strip_prefix(moves::PREFER) {
         return own(&["crm_resource", "--clear", "-r", resource]);
     }
-    let ban = id.strip_prefix("cli-ban-");
+    let ban = id.strip_prefix(moves::BAN);
     if let Some((resource, node)) = ban.and_then(|rest| rest.rsplit_once("-on-")) {
         return own(&["crm_resource", "--clear", "-r", resource, "-N", node]);
     }
@@ -588,24 +592,22 @@ fn find_mut<'e>(element: &'e mut Element, id: &str) -> Option<&'e mut Element> {
 }
 
 /// Like `crm_resource --move -N`: replaces an earlier preference and the ban from the node by a new preference.
-fn move_to(cib: &mut Element, resource: &str, node: &str, role: &str) -> Result<(), Failure> {
+fn move_to(cib: &mut Element, resource: &str, node: &str, role: Role) -> Result<(), Failure> {
     let node = known_node(cib, node)?.name;
     if cib.find_id(resource).is_none() {
         return Err(no_resource(resource));
     }
-    let prefer = format!("cli-prefer-{resource}");
-    let ban = format!("cli-ban-{resource}-on-{node}");
-    let constraint = Element::new("rsc_location")
-        .with_attr("id", &prefer)
-        .with_attr("rsc", resource)
-        .with_attr("role", role)
-        .with_attr("node", &node)
-        .with_attr("score", "INFINITY");
-    let constraint = crate::verification::data_loss::safe_move(cib, constraint);
+    let wish = Wish {
+        resource,
+        node: &node,
+        role,
+        until: None,
+    };
+    let constraint = wish.preference(cib);
     let list = cib
         .child_or_insert("configuration")
         .child_or_insert("constraints");
-    list.retain_children(|c| c.id() != Some(&prefer) && c.id() != Some(&ban));
+    list.retain_children(|c| !wish.replaces(c));
     list.push(constraint);
     Ok(())
 }

@@ -1,14 +1,17 @@
 //! `crm_attribute`: shows and changes attributes of nodes and options of the cluster.
 
-pub(crate) mod place;
-
 use cib::{Element, options::cluster};
 use clap::Parser;
 use client::{
-    CommonArguments, Failure, Tool, exit, nodes, options, output::Output, source::Source,
+    CommonArguments, Failure, Tool,
+    attributes::{self, Attribute, Place},
+    exit,
+    nodes::{self, Node},
+    options,
+    output::Output,
+    source::Source,
 };
 use diagnosis::verification::advice;
-use place::{Found, Place};
 use std::{ffi::OsString, process::ExitCode};
 
 /// Shows and changes attributes of nodes and of the cluster.
@@ -144,18 +147,31 @@ impl Tool for Arguments {
 
 /// The attributes to look for.
 #[derive(Debug)]
-pub(crate) struct Wanted {
+struct Wanted {
     /// The name, or a pattern for names.
-    pub(crate) name: Name,
+    name: Name,
     /// The id of the set that contains it.
-    pub(crate) set: Option<String>,
+    set: Option<String>,
     /// The id of the attribute.
-    pub(crate) id: Option<String>,
+    id: Option<String>,
+}
+
+impl Wanted {
+    /// Returns the matching attributes in document order.
+    fn find(&self, document: &Element, place: &Place) -> Vec<Attribute> {
+        let mut found = place.find(document, None);
+        found.retain(|it| {
+            self.name.matches(&it.name)
+                && self.set.as_ref().is_none_or(|set| *set == it.set)
+                && self.id.as_ref().is_none_or(|id| *id == it.id)
+        });
+        found
+    }
 }
 
 /// How the wanted attributes are named.
 #[derive(Debug)]
-pub(crate) enum Name {
+enum Name {
     /// This name.
     Exact(String),
     /// All names that match.
@@ -211,7 +227,7 @@ impl Arguments {
             return None;
         }
         let node = self.node.clone().unwrap_or_else(|| source.own_node());
-        let node = nodes::Node {
+        let node = Node {
             id: node.clone(),
             name: node,
             kind: nodes::Kind::Cluster,
@@ -251,8 +267,39 @@ impl Arguments {
             })?),
             None => None,
         };
-        Place::new(section, node, self.utilization)
+        place_in(section, node, self.utilization)
     }
+}
+
+/// Returns the place for a value of `--type`.
+///
+/// # Errors
+/// The section does not exist, or it needs a node and none is given.
+fn place_in(section: &str, node: Option<Node>, utilization: bool) -> Result<Place, Failure> {
+    let node = || {
+        node.clone()
+            .ok_or_else(|| Failure::usage("specify the node with --node NAME"))
+    };
+    Ok(match section {
+        "nodes" if utilization => Place::Utilization(node()?),
+        "nodes" => Place::Node(node()?),
+        "status" if utilization => Place::TransientUtilization(node()?),
+        "status" => Place::Transient(node()?),
+        "crm_config" => Place::Section("crm_config"),
+        "rsc_defaults" => Place::Section("rsc_defaults"),
+        "op_defaults" => Place::Section("op_defaults"),
+        "tickets" => {
+            let text = "tickets are shown and changed with crm_ticket";
+            return Err(Failure::usage(text));
+        }
+        other => {
+            let text = format!(
+                "'{other}' is not a section with attributes; use crm_config, nodes, status, \
+                     rsc_defaults or op_defaults"
+            );
+            return Err(Failure::usage(text));
+        }
+    })
 }
 
 /// Returns the attribute that holds the promotion score of a resource.
@@ -303,7 +350,7 @@ fn show(
     arguments: &Arguments,
     output: &mut Output,
 ) -> Result<u8, Failure> {
-    let found = place.find(document, wanted);
+    let found = wanted.find(document, place);
     let mut values: Vec<(String, String)> = found.into_iter().map(|f| (f.name, f.value)).collect();
     let otherwise = found_out.or_else(|| arguments.default.clone());
     if values.is_empty()
@@ -343,37 +390,27 @@ fn update(
     value: &str,
     output: &mut Output,
 ) -> Result<u8, Failure> {
-    let found = place.find(document, wanted);
+    let found = wanted.find(document, place);
     let Name::Exact(name) = &wanted.name else {
         for one in &found {
-            place.write(source, &one.name, &one.set, &one.id, value)?;
+            place.write(source, one, value)?;
         }
         return Ok(exit::OK);
     };
-    match found.as_slice() {
-        [] => {
-            let set = wanted.set.clone().unwrap_or_else(|| place.default_set());
-            let made = || format!("{set}-{}", client::names::sanitized(name));
-            let id = wanted.id.clone().unwrap_or_else(made);
-            place.write(source, name, &set, &id, value)?;
-        }
-        [one] => place.write(source, name, &one.set, &one.id, value)?,
-        several => {
-            tell_all(name, several, output);
-            return Err(Failure::new(
-                exit::MULTIPLE,
-                "specify which one with --set-name or --id",
-            ));
-        }
-    }
+    check_unique(name, &found, output)?;
+    let new = || place.new_attribute(name, wanted.set.as_deref(), wanted.id.as_deref());
+    place.write(source, &found.into_iter().next().unwrap_or_else(new), value)?;
     Ok(exit::OK)
 }
 
-fn tell_all(name: &str, found: &[Found], output: &mut Output) {
-    output.line(&format!("Multiple attributes match name={name}"));
-    for one in found {
-        output.line(&format!("  Value: {} \t(id={})", one.value, one.id));
-    }
+/// If a name stands for several attributes, lists them and fails.
+fn check_unique(name: &str, found: &[Attribute], output: &mut Output) -> Result<(), Failure> {
+    attributes::check_unique(found).inspect_err(|_| {
+        output.line(&format!("Multiple attributes match name={name}"));
+        for one in found {
+            output.line(&format!("  Value: {} \t(id={})", one.value, one.id));
+        }
+    })
 }
 
 fn delete(
@@ -383,16 +420,12 @@ fn delete(
     wanted: &Wanted,
     output: &mut Output,
 ) -> Result<u8, Failure> {
-    let found = place.find(document, wanted);
-    if let (Name::Exact(name), [_, _, ..]) = (&wanted.name, found.as_slice()) {
-        tell_all(name, &found, output);
-        return Err(Failure::new(
-            exit::MULTIPLE,
-            "specify which one with --set-name or --id",
-        ));
+    let found = wanted.find(document, place);
+    if let Name::Exact(name) = &wanted.name {
+        check_unique(name, &found, output)?;
     }
     for one in &found {
-        place.delete(source, &one.name, &one.id)?;
+        place.delete(source, one)?;
         output.line(&format!(
             "Deleted {} attribute: id={} name={}",
             place.section(),

@@ -1,10 +1,14 @@
 //! `crm_standby`: shows and changes whether a node is in standby.
 
-use crate::crm_attribute::{Name, Wanted, place::Place};
 use cib::Element;
 use clap::{ArgGroup, Parser};
-use client::{CommonArguments, Failure, Tool, exit, nodes::Node, output::Output, source::Source};
+use client::{
+    CommonArguments, Failure, Tool, attributes::Place, exit, nodes::Node, output::Output,
+    source::Source,
+};
 use std::{ffi::OsString, process::ExitCode};
+
+const STANDBY: &str = "standby";
 
 /// Shows and changes whether a node is in standby: a member that runs no resources.
 #[derive(Debug, Parser)]
@@ -93,7 +97,7 @@ impl Arguments {
         let places = self.places(node);
         let set = places
             .iter()
-            .find_map(|p| Some((p.section(), p.find(document, &standby()).pop()?.value)));
+            .find_map(|p| Some((p.section(), p.find(document, Some(STANDBY)).pop()?.value)));
         let unset = || {
             (
                 places.last().map_or("nodes", Place::section),
@@ -126,16 +130,7 @@ impl Arguments {
         let Some(place) = places.first() else {
             return Ok(exit::OK);
         };
-        let (set, id) = match place.find(document, &standby()).pop() {
-            Some(found) => (found.set, found.id),
-            None => {
-                let set = place.default_set();
-                let id = self.id.clone();
-                let id = id.unwrap_or_else(|| format!("{set}-standby"));
-                (set, id)
-            }
-        };
-        place.write(source, "standby", &set, &id, value)?;
+        place.set(source, document, STANDBY, value, self.id.as_deref())?;
         Ok(exit::OK)
     }
 
@@ -146,13 +141,11 @@ impl Arguments {
         node: &Node,
         output: &mut Output,
     ) -> Result<u8, Failure> {
-        let wanted = Wanted {
-            id: self.id.clone(),
-            ..standby()
-        };
         for place in self.places(node) {
-            for found in place.find(document, &wanted) {
-                place.delete(source, "standby", &found.id)?;
+            let mut all = place.find(document, Some(STANDBY));
+            all.retain(|found| self.id.as_ref().is_none_or(|id| *id == found.id));
+            for found in all {
+                place.delete(source, &found)?;
                 let section = place.section();
                 output.line(&format!(
                     "Deleted {section} attribute: id={} name=standby",
@@ -161,13 +154,5 @@ impl Arguments {
             }
         }
         Ok(exit::OK)
-    }
-}
-
-fn standby() -> Wanted {
-    Wanted {
-        name: Name::Exact("standby".to_owned()),
-        set: None,
-        id: None,
     }
 }

@@ -4,7 +4,9 @@
 use crate::{configuration as config, forecast::Forecast, instances, order};
 use cib::{Element, options::cluster::MAINTENANCE_MODE};
 use client::{
-    Failure, exit, nodes,
+    Failure,
+    attributes::Place,
+    exit, nodes,
     output::Output,
     source::{self, Source},
     time,
@@ -50,7 +52,11 @@ pub(super) fn run(file: &Path, force: bool, output: &mut Output) -> Result<u8, F
     for line in take_over(&mut source, &old, &then)? {
         output.line(&format!("Taken over: {line}"));
     }
-    let end = Command::of(&["crm_attribute", "--delete"]).with("name", MAINTENANCE_MODE.name);
+    let end = order::Step::Attribute {
+        place: Place::Section("crm_config"),
+        name: MAINTENANCE_MODE.name,
+        value: None,
+    };
     let document = source.document()?;
     let after = order::on_a_copy(std::slice::from_ref(&end), &document)?;
     refuse(
@@ -59,7 +65,7 @@ pub(super) fn run(file: &Path, force: bool, output: &mut Output) -> Result<u8, F
         force,
         output,
     )?;
-    order::run(&end, None)?;
+    end.apply(&mut source)?;
     output.line("Maintenance has ended: the cluster manages the services.");
     Ok(exit::OK)
 }
@@ -122,7 +128,7 @@ fn take_over(source: &mut Source, old: &Element, then: &View) -> Result<Vec<Stri
         let wishes = [(ticket.standby, "--standby"), (ticket.granted, "--grant")];
         for (_, option) in wishes.into_iter().filter(|(is_set, _)| *is_set) {
             let step = Command::of(&["crm_ticket", option, "--force"]).with("ticket", &ticket.id);
-            order::run(&step, None)?;
+            order::run("crm_ticket", &step, None)?;
         }
         taken.extend(
             (ticket.standby || ticket.granted).then(|| format!("the ticket {}", ticket.id)),

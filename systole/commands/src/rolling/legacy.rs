@@ -143,7 +143,10 @@ fn wait_for_the_word(source: &mut Source) -> Result<(), Failure> {
             .find(|(node, name, _)| *node == own && name == STOP);
         match word.map(|(.., word)| word.as_str()) {
             Some(READY) => thread::sleep(PAUSE),
-            Some(GO) => return order::run(&Command::of(&["systole", "cluster", "stop"]), None),
+            Some(GO) => {
+                let stop = Command::of(&["systole", "cluster", "stop"]);
+                return order::run("systole cluster", &stop, None);
+            }
             _ => break,
         }
     }

@@ -9,7 +9,6 @@ use crate::{
 };
 use cib::Element;
 use client::{Failure, source::Source, time};
-use dashboard::commands::Command;
 use scheduler::view::View;
 
 /// The cluster before the last step that has moved resources. A worker that has just been started knows none.
@@ -86,11 +85,6 @@ impl Checkpoint {
     }
 }
 
-/// The command that ends the standby of a node.
-pub(super) fn end_of_standby(node: &str) -> Command {
-    Command::of(&["crm_standby", "--delete"]).with("node", node)
-}
-
 /// Ends this node's standby if no work has been done on it yet, or if a service can run nowhere else. If it does, returns what follows.
 fn release_node(source: &mut Source, plan: &Plan) -> Result<Option<Forecast>, Failure> {
     let (own, document) = (source.own_node(), source.document()?);
@@ -100,7 +94,7 @@ fn release_node(source: &mut Source, plan: &Plan) -> Result<Option<Forecast>, Fa
     if !is_ours || !view.nodes.iter().any(|n| n.name == own && n.standby) {
         return Ok(None);
     }
-    let step = end_of_standby(&own);
+    let step = order::Step::EndStandby(own);
     // Without a copy, as with a full disk, the node may be needed.
     let forecast = order::on_a_copy(std::slice::from_ref(&step), &document)
         .map(|online| Forecast::of(&document, &online));
@@ -113,6 +107,6 @@ fn release_node(source: &mut Source, plan: &Plan) -> Result<Option<Forecast>, Fa
     if plan.phase != Phase::Emptying && !is_needed {
         return Ok(None);
     }
-    order::run(&step, None)?;
+    step.apply(source)?;
     Ok(Some(forecast))
 }

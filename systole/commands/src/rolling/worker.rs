@@ -5,7 +5,7 @@
 use super::{
     permit::{Operation, Permit},
     plan::{ID, Phase, Plan, tell},
-    recovery::{Checkpoint, end_of_standby},
+    recovery::Checkpoint,
     steering,
 };
 use crate::{
@@ -21,7 +21,6 @@ use client::{
     source::{Source, of_daemon},
     time,
 };
-use dashboard::commands as tools;
 use scheduler::view::{NodeKind, View};
 use std::{
     fs::OpenOptions,
@@ -218,7 +217,7 @@ fn take(
         Step::Wait => Ok(()),
         Step::Halt(why) => checkpoint.halt(source, plan, &why),
         Step::Empty => {
-            order::run(&tools::standby(&own, true), None)?;
+            order::Step::Standby(own).apply(source)?;
             next(Phase::Emptying).save(source)
         }
         Step::Run => {
@@ -233,7 +232,7 @@ fn take(
                 .or_else(|why| checkpoint.halt(source, &plan, &why))
         }
         Step::Return => {
-            order::run(&end_of_standby(&own), None)?;
+            order::Step::EndStandby(own).apply(source)?;
             Permit::revoke(source, &plan.order())?;
             next(Phase::Settling).save(source)
         }

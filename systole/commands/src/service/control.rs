@@ -1,19 +1,19 @@
-//! `systole service start`, `stop`, `restart`, `move` and `cleanup`: calls of `crm_resource` that wait for their effect and say
-//! what it was. They also take any other resource.
+//! `systole service start`, `stop`, `restart`, `move` and `cleanup`: each makes the change that `crm_resource` would, waits for
+//! its effect and says what it was. They also take any other resource.
 
 use super::{in_place, subject::Subject};
 use crate::{
     configuration as config,
     forecast::{Forecast, Goal},
     instances,
-    order::{self, Manner, Order},
+    order::{self, Manner, Order, Step},
     parts,
     report::Report,
 };
 use cib::{Element, options::resource::TARGET_ROLE};
 use clap::Args;
-use client::{Failure, exit, source::Source, time, values};
-use dashboard::commands::{self as tools, Command};
+use client::{Failure, exit, nodes, source::Source, time, values};
+use dashboard::commands::Command;
 use diagnosis::copies::Copy;
 use scheduler::view::View;
 use serde_json::json;
@@ -74,7 +74,7 @@ impl Switch {
             false => subject.has_stopped(view).into(),
         };
         let meant = subject.parts(&View::of(&document, time::now_s()));
-        let order = Order::of_tools(&source, &document, steps.collect(), &self.manner)?;
+        let order = Order::of_steps(&source, &document, steps.collect(), &self.manner)?;
         if let Some((document, view)) =
             order.carry_out(&mut source, &self.manner, report, &meant, goal)?
         {
@@ -93,7 +93,7 @@ impl Restart {
         }
         let limit = format!("{}ms", self.manner.limit().as_millis());
         let step = tool("--restart", &self.name).with("timeout", &limit);
-        let step = step.with("node", self.node.as_deref().unwrap_or_default());
+        let step = Step::CrmResource(step.with("node", self.node.as_deref().unwrap_or_default()));
         let mut order = Order::between(&source, &document, Some(document.clone())).by(vec![step]);
         order.forecast = order.forecast.and_then(|_| self.forecast(&document));
         let goal = |view: &View| subject.has_started(view);
@@ -134,7 +134,10 @@ impl Restart {
     /// Whatever would stop with it is restarted with it.
     fn forecast(&self, document: &Element) -> Option<Forecast> {
         let stop = match &self.node {
-            Some(node) => tool("--ban", &self.name).with("node", node),
+            Some(node) => Step::Ban {
+                resource: self.name.clone(),
+                node: nodes::find(document, node)?.name,
+            },
             None => set_role(&self.name, "Stopped"),
         };
         let stopped = order::on_a_copy(&[stop], document).ok()?;
@@ -153,7 +156,7 @@ impl Move {
         let present = View::of(&document, time::now_s());
         let id = subject.moved(&present);
         if self.clear {
-            let order = Order::of_tools(&source, &document, vec![tools::clear(&id)], &self.manner)?;
+            let order = Order::of_steps(&source, &document, vec![Step::Clear(id)], &self.manner)?;
             let goal = |_: &View| Goal::Reached;
             if let Some((document, view)) =
                 order.carry_out(&mut source, &self.manner, report, &[], goal)?
@@ -174,8 +177,13 @@ impl Move {
             let is_wanted = |node: String| node != from && to.as_ref().is_none_or(|to| *to == node);
             Goal::from(subject.only_node(view).is_ok_and(is_wanted))
         };
-        let step = self.step(&id, to.as_deref(), subject.has_primary(&present));
-        let mut order = Order::of_tools(&source, &document, vec![step], &self.manner)?;
+        let step = Step::Move {
+            resource: id.clone(),
+            to: to.clone(),
+            only_promoted: subject.has_primary(&present),
+            lasts_ms: self.for_ms,
+        };
+        let mut order = Order::of_steps(&source, &document, vec![step], &self.manner)?;
         order.needs_goal = true;
         let end = order.forecast.as_ref().and_then(|f| f.end.as_ref());
         if end.is_some_and(|end| goal(end) != Goal::Reached) {
@@ -188,17 +196,6 @@ impl Move {
             report.line(&self.what_remains(&from, to.as_deref()));
         }
         Ok(exit::OK)
-    }
-
-    fn step(&self, id: &str, to: Option<&str>, has_primary: bool) -> Command {
-        let lifetime = self.for_ms.map(|ms| format!("PT{}S", ms.div_ceil(1_000)));
-        let step = tools::move_away(id)
-            .with("node", to.unwrap_or_default())
-            .with("lifetime", &lifetime.unwrap_or_default());
-        match has_primary {
-            true => step.flag("promoted"),
-            false => step,
-        }
     }
 
     /// A move that cannot take place would stop the service, or surprise somebody later.
@@ -257,7 +254,8 @@ impl Cleanup {
         let troubled = copies.filter(|it| it.report.problem.is_some() && is_meant(it));
         let steps =
             steps.chain(troubled.map(|it| tool("--refresh", &it.resource).with("node", &it.node)));
-        let order = Order::between(&source, &document, Some(after)).by(steps.collect());
+        let order = Order::between(&source, &document, Some(after))
+            .by(steps.map(Step::CrmResource).collect());
         let failures = |view: &View| self.failures(view, subject.as_ref());
         let goal = |view: &View| Goal::from(failures(view).is_empty());
         let Some((document, view)) =
@@ -298,10 +296,11 @@ impl Cleanup {
     }
 }
 
-fn set_role(id: &str, role: &str) -> Command {
-    tool("--meta", id)
+fn set_role(id: &str, role: &str) -> Step {
+    let command = tool("--meta", id)
         .with("set-parameter", TARGET_ROLE.name)
-        .with("parameter-value", role)
+        .with("parameter-value", role);
+    Step::CrmResource(command)
 }
 
 fn tool(option: &str, id: &str) -> Command {

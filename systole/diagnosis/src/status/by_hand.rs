@@ -1,6 +1,7 @@
 //! Stops, moves and bans that administrators made by hand and may have forgotten.
 
 use crate::{
+    moves::{BAN, PREFER},
     rolling::StoredPlan,
     status::{
         is_disabled,
@@ -12,10 +13,6 @@ use cib::{Element, marks::ROLLING, options::resource};
 use client::time;
 use scheduler::view::{Kind, Resource, View};
 use std::collections::{BTreeMap, BTreeSet};
-
-/// Prefixes of the constraint ids that `crm_resource` creates.
-const MOVE: &str = "cli-prefer-";
-const BAN: &str = "cli-ban-";
 
 /// Resources that are configured to stay stopped: not a failure, but no service either. A group stopped as a whole counts
 /// once.
@@ -149,7 +146,7 @@ fn constraints_once(cib: &Element, view: &View) -> Vec<Constraint> {
     let mut found = Vec::new();
     let mut seen = BTreeSet::new();
     for (id, resource, node, forbidden) in bans.chain(moves) {
-        let prefers = id.starts_with(MOVE);
+        let prefers = id.starts_with(PREFER);
         let is_ours = prefers || id.starts_with(BAN);
         if !is_ours || !seen.insert(id) {
             continue;

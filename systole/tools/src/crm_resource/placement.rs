@@ -2,11 +2,7 @@
 //! temporary.
 
 use super::{arguments::Arguments, state::State};
-use cib::{
-    Element,
-    dates::Duration,
-    edit::{Action, Operation},
-};
+use cib::{Element, dates::Duration, edit::Operation};
 use client::{
     Failure, exit,
     nodes::{self, Node},
@@ -14,17 +10,8 @@ use client::{
     source::Source,
     time::Moment,
 };
-use diagnosis::verification::data_loss;
-use scheduler::view::{Kind, ResourceIndex};
-
-/// A constraint to be created.
-struct Wish<'a> {
-    resource: &'a str,
-    node: &'a str,
-    role: &'static str,
-    /// When the constraint expires.
-    until: Option<Moment>,
-}
+use diagnosis::moves::{self, Move};
+use scheduler::view::ResourceIndex;
 
 /// Runs `--move`.
 ///
@@ -39,38 +26,20 @@ pub(super) fn move_it(
     output: &mut Output,
 ) -> Result<u8, Failure> {
     let Some(node) = &arguments.node else {
-        return leave(source, state, resource, arguments, output);
+        return ban(source, state, resource, arguments, output);
     };
-    let node = known_node(&state.document, node)?;
-    let id = state.constrained_id(resource);
-    let current = state.current(resource, arguments.promoted);
-    let mut away = current.clone();
-    if current.as_deref() == Some(node.name.as_str()) {
-        if !arguments.force {
-            let text = format!(
-                "Error performing operation: Requested item already exists: {id} is already \
-                 active on {}",
-                node.name
-            );
-            return Err(Failure::new(exit::EXISTS, text));
-        }
-        away = None;
+    let node = known_node(&state.document, node)?.name;
+    let moved = Move::of(&state.document, &state.view, resource, arguments.promoted);
+    if !arguments.force {
+        moved.check_destination(&node)?;
     }
     let until = ending(arguments, output)?;
-    clear_of(source, &state.document, &id, Some(&node.name), true)?;
-    let wish = Wish {
-        resource: &id,
-        node: &node.name,
-        role: role(arguments),
-        until,
-    };
-    add(source, data_loss::safe_move(&state.document, prefer(&wish)))?;
-    if let (true, Some(away)) = (arguments.force, away) {
-        let wish = Wish {
-            node: &away,
-            ..wish
-        };
-        make_ban(source, &wish, arguments, output)?;
+    for edit in moved.prefer(&node, until) {
+        source.apply(&edit)?;
+    }
+    let left = moved.present_node().ok().filter(|present| *present != node);
+    if let Some(left) = left.filter(|_| arguments.force) {
+        apply_ban(source, &moved.ban(left, until), left, arguments, output)?;
     }
     Ok(exit::OK)
 }
@@ -88,53 +57,7 @@ pub(super) fn known_node(document: &Element, name: &str) -> Result<Node, Failure
     })
 }
 
-fn role(arguments: &Arguments) -> &'static str {
-    match arguments.promoted {
-        true => "Promoted",
-        false => "Started",
-    }
-}
-
-/// Runs `--move` without a node: moves the resource away from where it is.
-fn leave(
-    source: &mut Source,
-    state: &State,
-    resource: ResourceIndex,
-    arguments: &Arguments,
-    output: &mut Output,
-) -> Result<u8, Failure> {
-    let id = state.constrained_id(resource);
-    match state.current(resource, arguments.promoted) {
-        Some(node) => {
-            let wish = Wish {
-                resource: &id,
-                node: &node,
-                role: role(arguments),
-                until: ending(arguments, output)?,
-            };
-            make_ban(source, &wish, arguments, output)?;
-            Ok(exit::OK)
-        }
-        None => {
-            let active = state.view.locations(resource).len();
-            let promoted = state.promoted_on(resource).len();
-            let r = &state.view.resources[resource];
-            let count = match (r.kind, promoted) {
-                (Kind::Clone | Kind::Bundle, p) if p > 0 => {
-                    format!("active in {active} locations (promoted in {p})")
-                }
-                _ => format!("active in {active} locations"),
-            };
-            Err(Failure::usage(format!(
-                "Resource '{id}' not moved: {count}.\nTo prevent '{id}' from running on a \
-                 specific location, specify a node.\nTo prevent '{id}' from being promoted at a \
-                 specific location, specify a node and the --promoted option."
-            )))
-        }
-    }
-}
-
-/// Runs `--ban`.
+/// Runs `--ban`, and `--move` without a node. Without a node, both ban the resource from where it is.
 ///
 /// # Errors
 /// The same as for [`move_it`].
@@ -145,17 +68,13 @@ pub(super) fn ban(
     arguments: &Arguments,
     output: &mut Output,
 ) -> Result<u8, Failure> {
-    let Some(node) = &arguments.node else {
-        return leave(source, state, resource, arguments, output);
+    let moved = Move::of(&state.document, &state.view, resource, arguments.promoted);
+    let node = match &arguments.node {
+        Some(node) => known_node(&state.document, node)?.name,
+        None => moved.present_node()?.to_owned(),
     };
-    let node = known_node(&state.document, node)?;
-    let wish = Wish {
-        resource: &state.constrained_id(resource),
-        node: &node.name,
-        role: role(arguments),
-        until: ending(arguments, output)?,
-    };
-    make_ban(source, &wish, arguments, output)?;
+    let edit = moved.ban(&node, ending(arguments, output)?);
+    apply_ban(source, &edit, &node, arguments, output)?;
     Ok(exit::OK)
 }
 
@@ -174,43 +93,22 @@ pub(super) fn clear(
         known_node(document, node)?;
     }
     let now = Moment::now();
-    let ours: Vec<&Element> = constraints(document)
-        .filter(|c| is_ours(c, resource))
+    let meant = moves::constraints(document, resource)
+        .into_iter()
         .filter(|c| is_about(c, arguments))
-        .filter(|c| !arguments.expired || ended(c, now))
-        .collect();
-    for constraint in ours {
-        remove(source, constraint)?;
+        .filter(|c| !arguments.expired || ended(c, now));
+    for constraint in meant {
+        source.apply(&moves::removal(constraint))?;
         let id = constraint.id().unwrap_or_default();
         output.line(&format!("Removing constraint: {id}"));
     }
     Ok(exit::OK)
 }
 
-fn constraints(document: &Element) -> impl Iterator<Item = &Element> {
-    document
-        .child("configuration")
-        .and_then(|c| c.child("constraints"))
-        .into_iter()
-        .flat_map(|c| c.children_named("rsc_location"))
-}
-
-fn is_ours(constraint: &Element, resource: Option<&str>) -> bool {
-    let id = constraint.id().unwrap_or_default();
-    match resource {
-        Some(resource) => {
-            id == format!("cli-prefer-{resource}")
-                || id.starts_with(&format!("cli-ban-{resource}-on-"))
-        }
-        None => id.starts_with("cli-prefer-") || id.starts_with("cli-ban-"),
-    }
-}
-
 /// Returns whether a constraint matches `--node`; with `--force`, a move to another node matches too.
 fn is_about(constraint: &Element, arguments: &Arguments) -> bool {
     let node = arguments.node.as_deref();
-    let id = constraint.id().unwrap_or_default();
-    let is_move = id.starts_with("cli-prefer-");
+    let is_move = moves::is_preference(constraint);
     node.is_none() || node_of(constraint) == node || (arguments.force && is_move)
 }
 
@@ -234,36 +132,6 @@ fn ended(constraint: &Element, now: Moment) -> bool {
     end.is_some_and(|end| end.epoch_s() <= now.epoch_s())
 }
 
-/// Removes the preference for any node and the ban from this one.
-fn clear_of(
-    source: &mut Source,
-    document: &Element,
-    resource: &str,
-    node: Option<&str>,
-    prefers: bool,
-) -> Result<(), Failure> {
-    let prefer = format!("cli-prefer-{resource}");
-    let ban = node.map(|node| format!("cli-ban-{resource}-on-{node}"));
-    for constraint in constraints(document) {
-        let id = constraint.id();
-        if (prefers && id == Some(&prefer)) || (id.is_some() && id == ban.as_deref()) {
-            remove(source, constraint)?;
-        }
-    }
-    Ok(())
-}
-
-fn remove(source: &mut Source, constraint: &Element) -> Result<(), Failure> {
-    let named = Element::new("rsc_location").with_attr("id", constraint.id().unwrap_or_default());
-    source.apply(&Operation::new(Action::Delete, Some(named)).in_section("constraints"))
-}
-
-fn add(source: &mut Source, constraint: Element) -> Result<(), Failure> {
-    let mut edit = Operation::new(Action::Modify, Some(constraint)).in_section("constraints");
-    edit.allow_create = true;
-    source.apply(&edit)
-}
-
 /// Returns when the constraint expires, from `--lifetime`.
 fn ending(arguments: &Arguments, output: &mut Output) -> Result<Option<Moment>, Failure> {
     let Some(text) = &arguments.lifetime else {
@@ -281,14 +149,16 @@ fn ending(arguments: &Arguments, output: &mut Output) -> Result<Option<Moment>, 
     Ok(Some(end))
 }
 
-fn make_ban(
+/// Warns of a ban from a node, and makes its edit.
+fn apply_ban(
     source: &mut Source,
-    wish: &Wish,
+    edit: &Operation,
+    node: &str,
     arguments: &Arguments,
     output: &mut Output,
 ) -> Result<(), Failure> {
-    let Wish { resource, node, .. } = wish;
-    let id = format!("cli-ban-{resource}-on-{node}");
+    let attribute = |name| edit.element.as_ref().and_then(|ban| ban.attr(name));
+    let [id, resource] = ["id", "rsc"].map(|name| attribute(name).unwrap_or_default());
     if !arguments.quiet {
         output.line(&format!(
             "WARNING: Creating rsc_location constraint '{id}' with a score of -INFINITY for \
@@ -302,51 +172,5 @@ fn make_ban(
             }
         ));
     }
-    let ids = [
-        format!("{id}-rule"),
-        format!("{id}-expr"),
-        format!("{id}-lifetime"),
-    ];
-    add(source, location(&id, wish, "-INFINITY", &ids))
-}
-
-fn prefer(wish: &Wish) -> Element {
-    let resource = wish.resource;
-    let ids = [
-        format!("cli-prefer-rule-{resource}"),
-        format!("cli-prefer-expr-{resource}"),
-        format!("cli-prefer-lifetime-end-{resource}"),
-    ];
-    location(&format!("cli-prefer-{resource}"), wish, "INFINITY", &ids)
-}
-
-/// Creates a constraint with a node and a score; if it expires, with a rule that has the same effect until then.
-fn location(id: &str, wish: &Wish, score: &str, ids: &[String; 3]) -> Element {
-    let constraint = Element::new("rsc_location")
-        .with_attr("id", id)
-        .with_attr("rsc", wish.resource)
-        .with_attr("role", wish.role);
-    let Some(until) = wish.until else {
-        return constraint
-            .with_attr("node", wish.node)
-            .with_attr("score", score);
-    };
-    let [rule, expression, end] = ids;
-    let node = Element::new("expression")
-        .with_attr("id", expression)
-        .with_attr("attribute", "#uname")
-        .with_attr("operation", "eq")
-        .with_attr("value", wish.node)
-        .with_attr("type", "string");
-    let end = Element::new("date_expression")
-        .with_attr("id", end)
-        .with_attr("operation", "lt")
-        .with_attr("end", until.show());
-    let rule = Element::new("rule")
-        .with_attr("id", rule)
-        .with_attr("score", score)
-        .with_attr("boolean-op", "and")
-        .with_child(node)
-        .with_child(end);
-    constraint.with_child(rule)
+    source.apply(edit)
 }

@@ -6,7 +6,8 @@ use client::{
     resources::{self, Definition},
     source::Source,
 };
-use scheduler::view::{Kind, NodeIndex, Resource, ResourceIndex, Role, Values, View};
+use diagnosis::moves;
+use scheduler::view::{Kind, NodeIndex, Resource, ResourceIndex, Values, View};
 use std::collections::BTreeMap;
 
 /// The document at one time, and the view derived from it.
@@ -84,57 +85,14 @@ impl State {
         found.copied()
     }
 
-    /// Returns the name that constraints use for a resource: that of its definition, unless its instances are
-    /// distinguishable.
+    /// Returns the name that constraints use for a resource.
     pub(super) fn constrained_id(&self, place: ResourceIndex) -> String {
-        let Some(r) = self.resource(place) else {
-            return String::new();
-        };
-        let top = self.resource(self.view.top_of(place));
-        let many = top.is_some_and(|t| match t.kind {
-            Kind::Clone => !t.unique,
-            Kind::Bundle => true,
-            Kind::Primitive | Kind::Group => false,
-        });
-        let base = r.id.rsplit_once(':').filter(|_| many && r.parent.is_some());
-        base.map_or(r.id.as_str(), |(base, _)| base).to_owned()
+        moves::constrained_id(&self.view, place)
     }
 
     fn node_name(&self, node: NodeIndex) -> String {
         let node = self.view.nodes.get(node);
         node.map(|n| n.name.clone()).unwrap_or_default()
-    }
-
-    /// Returns the node that a move starts from: the only one where the resource is active, or promoted.
-    pub(super) fn current(&self, place: ResourceIndex, promoted_only: bool) -> Option<String> {
-        let promoted = self.promoted_on(place);
-        let active = self.view.locations(place);
-        let in_promotable = self
-            .resource(place)
-            .is_some_and(|r| r.promotable || r.in_promotable);
-        let nodes = if in_promotable && (promoted_only || !promoted.is_empty()) {
-            promoted
-        } else {
-            active
-        };
-        match nodes.as_slice() {
-            [only] => Some(self.node_name(*only)),
-            _ => None,
-        }
-    }
-
-    /// Returns the nodes on which a resource, or any of its instances, is promoted.
-    pub(super) fn promoted_on(&self, place: ResourceIndex) -> Vec<NodeIndex> {
-        let mut nodes = Vec::new();
-        for primitive in self.view.primitives(place) {
-            let Some(r) = self.resource(primitive) else {
-                continue;
-            };
-            if r.role == Role::Promoted {
-                nodes.extend(r.running_on.iter().copied());
-            }
-        }
-        nodes
     }
 
     /// Returns the nodes where it is active, and whether it is promoted there, for `--locate`.
@@ -165,7 +123,7 @@ impl State {
         parts.reverse();
         let mut found = Vec::new();
         for part in parts {
-            let promoted = self.promoted_on(part);
+            let promoted = moves::promoted_on(&self.view, part);
             let mut nodes = self.view.locations(part);
             nodes.reverse();
             for node in nodes {

@@ -1,16 +1,16 @@
-//! Finds attributes in the document, and creates the edits that set and delete them.
+//! Finds attributes in the document, and sets and deletes them.
 
-use super::Wanted;
+use crate::{Failure, exit, names, nodes::Node, source::Source};
 use cib::{
     Element,
     edit::{Action, Operation},
 };
-use client::{Failure, nodes::Node, source::Source};
 use crmd_core::request::UTILIZATION;
 
 /// A section that holds attributes; where it covers all nodes, the part of one node.
 #[derive(Debug)]
-pub(crate) enum Place {
+#[non_exhaustive]
+pub enum Place {
     /// Attributes that a node keeps until it restarts.
     Transient(Node),
     /// Capacities that a node keeps until it restarts.
@@ -23,57 +23,23 @@ pub(crate) enum Place {
     Section(&'static str),
 }
 
-/// An existing attribute.
+/// An attribute, and where it is in the document.
 #[derive(Debug)]
-pub(crate) struct Found {
+#[non_exhaustive]
+pub struct Attribute {
     /// The name.
-    pub(crate) name: String,
+    pub name: String,
     /// The value.
-    pub(crate) value: String,
+    pub value: String,
     /// The id of the attribute.
-    pub(crate) id: String,
+    pub id: String,
     /// The id of the set that contains it.
-    pub(crate) set: String,
+    pub set: String,
 }
 
 impl Place {
-    /// Returns the place for a value of `--type`.
-    ///
-    /// # Errors
-    /// The section does not exist, or it needs a node and none is given.
-    pub(crate) fn new(
-        section: &str,
-        node: Option<Node>,
-        utilization: bool,
-    ) -> Result<Self, Failure> {
-        let node = || {
-            node.clone()
-                .ok_or_else(|| Failure::usage("specify the node with --node NAME"))
-        };
-        Ok(match section {
-            "nodes" if utilization => Self::Utilization(node()?),
-            "nodes" => Self::Node(node()?),
-            "status" if utilization => Self::TransientUtilization(node()?),
-            "status" => Self::Transient(node()?),
-            "crm_config" => Self::Section("crm_config"),
-            "rsc_defaults" => Self::Section("rsc_defaults"),
-            "op_defaults" => Self::Section("op_defaults"),
-            "tickets" => {
-                let text = "tickets are shown and changed with crm_ticket";
-                return Err(Failure::usage(text));
-            }
-            other => {
-                let text = format!(
-                    "'{other}' is not a section with attributes; use crm_config, nodes, status, \
-                     rsc_defaults or op_defaults"
-                );
-                return Err(Failure::usage(text));
-            }
-        })
-    }
-
     /// Returns the section's name.
-    pub(crate) fn section(&self) -> &'static str {
+    pub fn section(&self) -> &'static str {
         match self {
             Self::Transient(_) | Self::TransientUtilization(_) => "status",
             Self::Node(_) | Self::Utilization(_) => "nodes",
@@ -82,7 +48,7 @@ impl Place {
     }
 
     /// Returns the id of the set that new attributes are added to.
-    pub(crate) fn default_set(&self) -> String {
+    fn default_set(&self) -> String {
         match self {
             Self::Transient(node) => format!("status-{}", node.id),
             Self::TransientUtilization(node) => format!("utilization-status-{}", node.id),
@@ -103,13 +69,12 @@ impl Place {
         }
     }
 
-    /// Returns the matching attributes in document order.
-    pub(crate) fn find(&self, document: &Element, wanted: &Wanted) -> Vec<Found> {
-        let right_set = |set: &&Element| wanted.set.is_none() || set.id() == wanted.set.as_deref();
-        let sets = self.sets(document).into_iter().filter(right_set);
+    /// Returns the attributes with this name, or all, in document order.
+    pub fn find(&self, document: &Element, name: Option<&str>) -> Vec<Attribute> {
+        let sets = self.sets(document).into_iter();
         sets.flat_map(|set| {
             set.children_named("nvpair").filter_map(|pair| {
-                Some(Found {
+                Some(Attribute {
                     name: pair.attr("name")?.to_owned(),
                     value: pair.attr("value").unwrap_or_default().to_owned(),
                     id: pair.id()?.to_owned(),
@@ -117,9 +82,20 @@ impl Place {
                 })
             })
         })
-        .filter(|f| wanted.name.matches(&f.name))
-        .filter(|f| wanted.id.as_ref().is_none_or(|id| *id == f.id))
+        .filter(|found| name.is_none_or(|name| name == found.name))
         .collect()
+    }
+
+    /// Returns an attribute that is yet to be written. Its `set` and its `id` get the usual ids unless they are given.
+    pub fn new_attribute(&self, name: &str, set: Option<&str>, id: Option<&str>) -> Attribute {
+        let set = set.map_or_else(|| self.default_set(), str::to_owned);
+        let usual_id = || format!("{set}-{}", names::sanitized(name));
+        Attribute {
+            name: name.to_owned(),
+            value: String::new(),
+            id: id.map_or_else(usual_id, str::to_owned),
+            set,
+        }
     }
 
     fn sets<'d>(&self, document: &'d Element) -> Vec<&'d Element> {
@@ -157,14 +133,13 @@ impl Place {
     ///
     /// # Errors
     /// The change was refused.
-    pub(crate) fn write(
+    pub fn write(
         &self,
         source: &mut Source,
-        name: &str,
-        set: &str,
-        id: &str,
+        attribute: &Attribute,
         value: &str,
     ) -> Result<(), Failure> {
+        let Attribute { name, id, set, .. } = attribute;
         if let Some((node, name)) = self.transient(name) {
             return source.set_transient(node, &name, Some(value));
         }
@@ -190,15 +165,47 @@ impl Place {
         source.apply(&edit)
     }
 
+    /// Sets the last attribute with this name. If there is none, creates one, with the given `new_id` or the usual one.
+    ///
+    /// # Errors
+    /// The change was refused.
+    pub fn set(
+        &self,
+        source: &mut Source,
+        document: &Element,
+        name: &str,
+        value: &str,
+        new_id: Option<&str>,
+    ) -> Result<(), Failure> {
+        let present = self.find(document, Some(name)).pop();
+        let attribute = present.unwrap_or_else(|| self.new_attribute(name, None, new_id));
+        self.write(source, &attribute, value)
+    }
+
     /// Deletes an attribute.
     ///
     /// # Errors
     /// The change was refused.
-    pub(crate) fn delete(&self, source: &mut Source, name: &str, id: &str) -> Result<(), Failure> {
+    pub fn delete(&self, source: &mut Source, attribute: &Attribute) -> Result<(), Failure> {
+        let Attribute { name, id, .. } = attribute;
         if let Some((node, name)) = self.transient(name) {
             return source.set_transient(node, &name, None);
         }
         let pair = Element::new("nvpair").with_attr("id", id);
         source.apply(&Operation::new(Action::Delete, Some(pair)).in_section(self.section()))
+    }
+}
+
+/// Checks that a name stands for no more than one attribute.
+///
+/// # Errors
+/// Several were found.
+pub fn check_unique(found: &[Attribute]) -> Result<(), Failure> {
+    match found {
+        [] | [_] => Ok(()),
+        _ => Err(Failure::new(
+            exit::MULTIPLE,
+            "specify which one with --set-name or --id",
+        )),
     }
 }
