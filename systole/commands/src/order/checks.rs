@@ -6,7 +6,10 @@ use cib::{
     schema::{self, Problem},
 };
 use client::{Failure, exit, time};
-use diagnosis::verification::{advice, data_loss, mistakes};
+use diagnosis::verification::{
+    advice::{self, Advice},
+    data_loss, mistakes,
+};
 use std::collections::BTreeSet;
 
 /// What is wrong with a change.
@@ -78,10 +81,17 @@ pub(super) fn refusal() -> Failure {
 
 /// The advice that applies only after a change: on what may be meant, and on slips. Every warning of the schema is a slip.
 pub(crate) fn new_advice(before: &Element, after: &Element) -> (Vec<Problem>, Vec<Problem>) {
-    let (choices, mut slips): (Vec<_>, Vec<_>) = only_new(advice::find, before, after)
-        .into_iter()
-        .partition(may_be_meant);
-    let mut of_schema = only_new(schema::check, before, after);
+    let (mut choices, mut slips) = (Vec::new(), Vec::new());
+    for Advice {
+        problem, is_choice, ..
+    } in only_new(advice::classified, |it| &it.problem, before, after)
+    {
+        match is_choice {
+            true => choices.push(problem),
+            false => slips.push(problem),
+        }
+    }
+    let mut of_schema = only_new(schema::check, |it| it, before, after);
     of_schema.retain(|found| slips.iter().all(|slip| slip.id != found.id));
     slips.append(&mut of_schema);
     (choices, slips)
@@ -89,25 +99,23 @@ pub(crate) fn new_advice(before: &Element, after: &Element) -> (Vec<Problem>, Ve
 
 /// The ways to lose data that a change brings. They never stop it: the data may be a cache that nobody misses.
 pub(crate) fn new_risks(before: &Element, after: &Element) -> Vec<Problem> {
-    only_new(data_loss::find, before, after)
+    only_new(data_loss::find, |it| it, before, after)
 }
 
-fn only_new(find: fn(&Element) -> Vec<Problem>, before: &Element, after: &Element) -> Vec<Problem> {
+/// Returns the findings after a change whose problems were not found before it.
+fn only_new<T>(
+    find: fn(&Element) -> Vec<T>,
+    problem: fn(&T) -> &Problem,
+    before: &Element,
+    after: &Element,
+) -> Vec<T> {
+    let key = |found: &T| (problem(found).id.clone(), problem(found).text.clone());
     let mut new = find(after);
     if !new.is_empty() {
-        let known: BTreeSet<_> = find(before).into_iter().map(|p| (p.id, p.text)).collect();
-        new.retain(|p| !known.contains(&(p.id.clone(), p.text.clone())));
+        let known: BTreeSet<_> = find(before).iter().map(key).collect();
+        new.retain(|found| !known.contains(&key(found)));
     }
     new
-}
-
-/// Bans, colocations without an order, the timing of operations, and options that only Pacemaker reads are a matter of choice.
-fn may_be_meant(problem: &Problem) -> bool {
-    let is_choice = ["rsc_location", "rsc_colocation", "op"].contains(&&*problem.element)
-        || problem.text.ends_with("has no effect on a running cluster");
-    let is_misnamed =
-        problem.expected.contains("did you mean") || problem.text.starts_with("there is no ");
-    is_choice && !is_misnamed
 }
 
 fn mistakes_in(document: &Element) -> BTreeSet<String> {

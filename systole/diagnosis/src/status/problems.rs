@@ -421,7 +421,7 @@ pub(super) fn first_step(view: &View) -> Option<Problem> {
 
 /// The first probable mistake in the configuration that `crm_verify` finds.
 pub(super) fn probable_mistake(cib: &Element) -> Option<Problem> {
-    let found = advice::in_words(cib);
+    let found = advice::on_names_and_values(cib);
     let first = found.first()?;
     let more = match found.len() {
         1 => String::new(),

@@ -15,8 +15,24 @@ use cib::{
 use client::output::Output;
 use std::collections::{BTreeMap, BTreeSet};
 
+/// A piece of advice, and how seriously to take it.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Advice {
+    /// What was found.
+    pub problem: Problem,
+    /// Whether it may well be meant, as a ban or a short timeout may. Otherwise it is a slip, such as a misspelt name.
+    pub is_choice: bool,
+}
+
 /// Returns all advice, in document order.
 pub fn find(document: &Element) -> Vec<Problem> {
+    let all = classified(document).into_iter();
+    all.map(|advice| advice.problem).collect()
+}
+
+/// Like [`find`], but tells choices from slips.
+pub fn classified(document: &Element) -> Vec<Advice> {
     let Some(configuration) = document.child("configuration") else {
         return Vec::new();
     };
@@ -26,18 +42,19 @@ pub fn find(document: &Element) -> Vec<Problem> {
     constraints::find(configuration, &mut found);
     resources::find(configuration, &mut found);
     // The agent's message about a name is less helpful than one already found.
-    let pairs = found.iter().filter(|f| f.element == "nvpair");
-    let known: BTreeSet<_> = pairs.map(|f| (f.line, f.id.as_deref())).collect();
+    let problems = found.iter().map(|advice| &advice.problem);
+    let pairs = problems.filter(|p| p.element == "nvpair");
+    let known: BTreeSet<_> = pairs.map(|p| (p.line, p.id.as_deref())).collect();
     let mut of_agents = agents::find(document);
-    of_agents.retain(|p| !known.contains(&(p.line, p.id.as_deref())));
+    of_agents.retain(|Advice { problem: p, .. }| !known.contains(&(p.line, p.id.as_deref())));
     found.extend(of_agents);
     found.extend(fencing::find(document));
-    found.sort_by_key(|p| p.line);
+    found.sort_by_key(|advice| advice.problem.line);
     found
 }
 
 /// Returns only the advice on unknown names and values; no agent is called.
-pub(crate) fn in_words(document: &Element) -> Vec<Problem> {
+pub(crate) fn on_names_and_values(document: &Element) -> Vec<Problem> {
     let Some(configuration) = document.child("configuration") else {
         return Vec::new();
     };
@@ -45,13 +62,29 @@ pub(crate) fn in_words(document: &Element) -> Vec<Problem> {
     option_names(configuration, &mut found);
     hidden(document, &mut found);
     constraints::names(configuration, &mut found);
-    found.sort_by_key(|p| p.line);
-    found
+    found.sort_by_key(|advice| advice.problem.line);
+    found.into_iter().map(|advice| advice.problem).collect()
 }
 
-fn hidden(document: &Element, found: &mut Vec<Problem>) {
+fn hidden(document: &Element, found: &mut Vec<Advice>) {
     let options = hidden_options(document).into_iter();
-    found.extend(options.map(|(pair, text, expected)| problem(pair, text, expected)));
+    found.extend(options.map(|(pair, text, expected)| slip(pair, text, expected)));
+}
+
+/// Returns advice on something that is hardly meant.
+fn slip(element: &Element, text: String, expected: String) -> Advice {
+    Advice {
+        problem: problem(element, text, expected),
+        is_choice: false,
+    }
+}
+
+/// Returns advice on something that may well be meant.
+fn choice(element: &Element, text: String, expected: String) -> Advice {
+    Advice {
+        is_choice: true,
+        ..slip(element, text, expected)
+    }
 }
 
 pub(super) fn problem(element: &Element, text: String, expected: String) -> Problem {
@@ -110,7 +143,7 @@ fn misplaced(here: &str, name: &str, value: &str, own: bool) -> Option<(String, 
 }
 
 /// Reports options of clones on resources that are not clones.
-fn of_no_clone(configuration: &Element, found: &mut Vec<Problem>) {
+fn of_no_clone(configuration: &Element, found: &mut Vec<Advice>) {
     let is_clone = |e: &&Element| ["clone", "master"].contains(&e.name());
     let clones = configuration.descendants().filter(is_clone);
     let cloned: BTreeSet<&str> = clones
@@ -128,12 +161,12 @@ fn of_no_clone(configuration: &Element, found: &mut Vec<Problem>) {
         if !is_other && options::find(&[options::CLONE], name).is_some() {
             let text = format!("'{name}' has no effect: this is not a clone");
             let expected = "remove it, or put the resource into a <clone> and set it there";
-            found.push(problem(pair, text, expected.to_owned()));
+            found.push(slip(pair, text, expected.to_owned()));
         }
     }
 }
 
-fn option_names(configuration: &Element, found: &mut Vec<Problem>) {
+fn option_names(configuration: &Element, found: &mut Vec<Advice>) {
     of_no_clone(configuration, found);
     for element in configuration.descendants() {
         let of = match element.name() {
@@ -163,7 +196,7 @@ fn option_names(configuration: &Element, found: &mut Vec<Problem>) {
             let wrong = pairs("instance_attributes").filter_map(|pair| {
                 let (name, value) = (pair.attr("name")?, pair.attr("value")?);
                 let (text, expected) = misplaced("parameter", name, value, true)?;
-                Some(problem(pair, text, expected))
+                Some(slip(pair, text, expected))
             });
             found.extend(wrong);
         }
@@ -171,24 +204,33 @@ fn option_names(configuration: &Element, found: &mut Vec<Problem>) {
             // The schema checks names and keywords; only look for values without effect.
             let attributes = element.attrs().filter_map(|(name, value)| {
                 let known = options::find(of.1, name)?;
-                without_effect(known, of.0, value)
+                never_read(known, of.0, value).or_else(|| without_unit(known, of.0, value))
             });
-            found.extend(attributes.map(|(text, expected)| problem(element, text, expected)));
+            found.extend(attributes.map(|(text, expected)| choice(element, text, expected)));
         }
     }
 }
 
-fn option(pair: &Element, of: Options) -> Option<Problem> {
-    let (text, expected) = on_option(of, pair.attr("name")?, pair.attr("value")?)?;
-    Some(problem(pair, text, expected))
+fn option(pair: &Element, of: Options) -> Option<Advice> {
+    let (name, value) = (pair.attr("name")?, pair.attr("value")?);
+    if let Some((text, expected)) = wrong_option(of, name, value) {
+        return Some(slip(pair, text, expected));
+    }
+    let (text, expected) = never_read(options::find(of.1, name)?, of.0, value)?;
+    Some(choice(pair, text, expected))
 }
 
-/// Returns what is wrong with an option, and what would be correct. Custom names are allowed; only a name that is
-/// nearly an option is reported.
-fn on_option((what, lists): Options, name: &str, value: &str) -> Option<(String, String)> {
+/// Returns what there is to say about an option, and what would be correct.
+fn on_option(of: Options, name: &str, value: &str) -> Option<(String, String)> {
+    wrong_option(of, name, value).or_else(|| never_read(options::find(of.1, name)?, of.0, value))
+}
+
+/// Returns what is wrong with the name or the value of an option, and what would be correct. Custom names are allowed; only a
+/// name that is nearly an option is reported.
+fn wrong_option((what, lists): Options, name: &str, value: &str) -> Option<(String, String)> {
     if let Some(known) = options::find(lists, name) {
         if known.kind.accepts(value) {
-            return without_effect(known, what, value);
+            return without_unit(known, what, value).filter(|_| known.ignored_because.is_none());
         }
         let mut text = format!("'{value}' is not a valid value for the {what} '{name}'");
         if !known.kind.reads(value) && !known.default.is_empty() {
@@ -271,15 +313,18 @@ fn hidden_among<'e>(
     hidden.collect()
 }
 
-/// Reports a value that is valid but does not do what was probably intended.
-fn without_effect(known: &Setting, what: &str, value: &str) -> Option<(String, String)> {
-    if let Some(instead) = known.ignored_because.filter(|_| value != known.default) {
-        let text = format!(
-            "the {what} '{}' has no effect on a running cluster",
-            known.name
-        );
-        return Some((text, instead.to_owned()));
-    }
+/// Reports an option that only Pacemaker reads, unless it has its default.
+fn never_read(known: &Setting, what: &str, value: &str) -> Option<(String, String)> {
+    let instead = known.ignored_because.filter(|_| value != known.default)?;
+    let text = format!(
+        "the {what} '{}' has no effect on a running cluster",
+        known.name
+    );
+    Some((text, instead.to_owned()))
+}
+
+/// Reports a time that was probably meant in milliseconds.
+fn without_unit(known: &Setting, what: &str, value: &str) -> Option<(String, String)> {
     // No operation takes hours, but a failure may be remembered for a day.
     let is_time = what == OF_OPERATION.0 && known.kind == Kind::Duration;
     let is_bare = is_time && value.bytes().all(|b| b.is_ascii_digit());
@@ -324,6 +369,35 @@ mod tests {
         assert!(said.contains("did you mean 'alpha'?"), "{said}");
         let own = advice("<nvpair id='a' name='hana_site_mode' value='x'/>", "", "");
         assert_eq!(own, "", "people may have names of their own");
+    }
+
+    #[test]
+    fn choices_are_told_from_slips() {
+        let ignored = options::CLUSTER
+            .iter()
+            .find(|o| o.ignored_because.is_some() && o.kind.accepts("7") && o.default != "7");
+        let text = format!(
+            "<cib><configuration><crm_config><cluster_property_set id='o'>
+            <nvpair id='misspelt' name='stonith-enable' value='false'/>
+            <nvpair id='ignored' name='{}' value='7'/></cluster_property_set></crm_config>
+            <nodes><node id='1' uname='alpha'/></nodes><resources><primitive id='a'/><primitive id='b'><operations>
+            <op id='once' name='monitor' interval='0'/>
+            <op id='long' name='start' interval='0' timeout='20000'/></operations></primitive></resources><constraints>
+            <rsc_location id='cli-ban-a-on-alpha' rsc='a' node='alpha' score='-INFINITY'/>
+            <rsc_location id='nowhere' rsc='a' node='alhpa' score='5'/>
+            <rsc_colocation id='unordered' rsc='a' with-rsc='b' score='INFINITY'/></constraints></configuration></cib>",
+            ignored.unwrap().name
+        );
+        let found = classified(&Element::parse(&text).unwrap());
+        let ids = |is_choice| {
+            let meant = found.iter().filter(|advice| advice.is_choice == is_choice);
+            Vec::from_iter(meant.filter_map(|advice| advice.problem.id.as_deref()))
+        };
+        assert_eq!(ids(false), ["misspelt", "nowhere"]);
+        assert_eq!(
+            ids(true),
+            ["ignored", "once", "long", "cli-ban-a-on-alpha", "unordered"]
+        );
     }
 
     #[test]

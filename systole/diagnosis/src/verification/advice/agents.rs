@@ -1,7 +1,7 @@
 //! Advice from the metadata of the agents that are installed on this machine.
 
-use super::problem;
-use cib::{Element, options, schema::Problem, suggest};
+use super::{Advice, choice, slip};
+use cib::{Element, options, suggest};
 use client::agents::{runner, runtime};
 use ocf_runner::{Runner, metadata::Metadata};
 use scheduler::Reading;
@@ -24,7 +24,7 @@ const OPERATIONS: [&str; 12] = [
 ];
 
 /// Finds missing agents, unknown or missing parameters, and unknown operations.
-pub(super) fn find(document: &Element) -> Vec<Problem> {
+pub(super) fn find(document: &Element) -> Vec<Advice> {
     let runner = runner();
     let mut known = BTreeMap::new();
     let mut reading = None;
@@ -54,7 +54,7 @@ pub(super) fn find(document: &Element) -> Vec<Problem> {
                 operations(primitive, metadata, &mut found);
             }
             Agent::Missing { text, expected } => {
-                found.push(problem(primitive, text.clone(), expected.clone()))
+                found.push(slip(primitive, text.clone(), expected.clone()))
             }
             Agent::Unknown => {}
         }
@@ -134,14 +134,14 @@ fn parameters(
     primitive: &Element,
     definition: &Element,
     metadata: &Metadata,
-    found: &mut Vec<Problem>,
+    found: &mut Vec<Advice>,
 ) {
     let names = || metadata.parameters.iter().map(|p| p.name.as_str());
     let sets = primitive.children_named("instance_attributes");
     for pair in sets.flat_map(|set| set.children_named("nvpair")) {
         let unknown = pair.attr("name");
         let unknown = unknown.and_then(|name| unknown_parameter(definition, metadata, name));
-        found.extend(unknown.map(|(text, expected)| problem(pair, text, expected)));
+        found.extend(unknown.map(|(text, expected)| slip(pair, text, expected)));
     }
     let sets = primitive.children_named("meta_attributes");
     for pair in sets.flat_map(|set| set.children_named("nvpair")) {
@@ -152,7 +152,7 @@ fn parameters(
                 metadata.name
             );
             let expected = "set it in <instance_attributes>".to_owned();
-            found.push(problem(pair, text, expected));
+            found.push(slip(pair, text, expected));
         }
     }
 }
@@ -163,7 +163,7 @@ fn required<'d>(
     reading: &mut Option<Reading<'d>>,
     primitive: &Element,
     metadata: &Metadata,
-    found: &mut Vec<Problem>,
+    found: &mut Vec<Advice>,
 ) {
     let mut required = metadata.parameters.iter().filter(|p| p.required).peekable();
     if required.peek().is_none() {
@@ -198,11 +198,11 @@ fn required<'d>(
             "" => remedy.to_owned(),
             meaning => format!("{remedy}: {meaning}"),
         };
-        found.push(problem(primitive, text, expected));
+        found.push(slip(primitive, text, expected));
     }
 }
 
-fn operations(primitive: &Element, metadata: &Metadata, found: &mut Vec<Problem>) {
+fn operations(primitive: &Element, metadata: &Metadata, found: &mut Vec<Advice>) {
     let operations = primitive.child("operations").into_iter();
     for op in operations.flat_map(|o| o.children_named("op")) {
         let Some(name) = op.attr("name") else {
@@ -222,12 +222,12 @@ fn operations(primitive: &Element, metadata: &Metadata, found: &mut Vec<Problem>
                 own.collect::<Vec<_>>().join(", ")
             ),
         };
-        found.push(problem(op, text, expected));
+        found.push(slip(op, text, expected));
     }
 }
 
 /// Reports an operation whose timeout is shorter than the agent recommends. A notification that runs out of time is no failure.
-fn too_short(op: &Element, name: &str, metadata: &Metadata) -> Option<Problem> {
+fn too_short(op: &Element, name: &str, metadata: &Metadata) -> Option<Advice> {
     if name == "notify" {
         return None;
     }
@@ -240,5 +240,5 @@ fn too_short(op: &Element, name: &str, metadata: &Metadata) -> Option<Problem> {
         given_ms / 1000
     );
     let expected = format!("its metadata recommends {} s", least_ms / 1000);
-    (given_ms < least_ms).then(|| problem(op, text, expected))
+    (given_ms < least_ms).then(|| choice(op, text, expected))
 }

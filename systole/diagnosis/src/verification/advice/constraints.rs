@@ -1,11 +1,11 @@
 //! Advice on constraints that are probably mistakes.
 
-use super::problem;
-use cib::{Element, schema::Problem, suggest, value};
+use super::{Advice, choice, slip};
+use cib::{Element, suggest, value};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Finds forgotten bans, nodes that do not exist, colocations without an ordering, and circular orderings.
-pub(super) fn find(configuration: &Element, found: &mut Vec<Problem>) {
+pub(super) fn find(configuration: &Element, found: &mut Vec<Advice>) {
     let Some(constraints) = configuration.child("constraints") else {
         return;
     };
@@ -21,7 +21,7 @@ pub(super) fn find(configuration: &Element, found: &mut Vec<Problem>) {
 }
 
 /// Finds names of missing nodes that resemble the name of an existing one.
-pub(super) fn names(configuration: &Element, found: &mut Vec<Problem>) {
+pub(super) fn names(configuration: &Element, found: &mut Vec<Advice>) {
     let nodes = configuration.child("nodes").into_iter();
     let listed = nodes.flat_map(|n| n.children_named("node"));
     let listed: Vec<&str> = listed.filter_map(|n| n.attr("uname")).collect();
@@ -34,16 +34,16 @@ pub(super) fn names(configuration: &Element, found: &mut Vec<Problem>) {
         // Guests and remote nodes are resources and may not be listed as nodes.
         let expected = suggest(node, listed.iter().copied())?;
         let text = format!("there is no node '{node}': the constraint has no effect");
-        Some(problem(location, text, expected))
+        Some(slip(location, text, expected))
     });
     found.extend(misnamed);
 }
 
-fn by_hand(location: &Element) -> Option<Problem> {
+fn by_hand(location: &Element) -> Option<Advice> {
     let (resource, node) = (forgotten(location)?, location.attr("node")?);
     let text = format!("{resource} cannot run on {node} since it was moved or banned");
     let expected = format!("'crm_resource --clear --resource {resource}' removes the ban");
-    Some(problem(location, text, expected))
+    Some(choice(location, text, expected))
 }
 
 /// Returns the resource of a ban that `crm_resource --ban` or `--move` has created without an expiry.
@@ -85,7 +85,7 @@ fn unordered(
     colocation: &Element,
     orderings: &Orderings<'_>,
     outermost: &BTreeMap<&str, &str>,
-) -> Option<Problem> {
+) -> Option<Advice> {
     let (rsc, with) = (colocation.attr("rsc")?, colocation.attr("with-rsc")?);
     let is_must = value::score(colocation.attr("score")?) == Some(value::INFINITY);
     let (a, b) = (outermost.get(rsc)?, outermost.get(with)?);
@@ -94,14 +94,14 @@ fn unordered(
     let text = format!("{rsc} runs on the same node as {with}, but may start before it");
     let expected =
         format!("if it needs {with}, add <rsc_order first=\"{with}\" then=\"{rsc}\" …/>");
-    (is_must && a != b && !is_ordered).then(|| problem(colocation, text, expected))
+    (is_must && a != b && !is_ordered).then(|| choice(colocation, text, expected))
 }
 
 /// A resource and an action.
 type Step<'a> = (&'a str, &'a str);
 
 /// Finds circular orderings, whose resources never start.
-fn rings(constraints: &Element, found: &mut Vec<Problem>) {
+fn rings(constraints: &Element, found: &mut Vec<Advice>) {
     let mut after: BTreeMap<Step<'_>, Vec<(Step<'_>, &str)>> = BTreeMap::new();
     for order in constraints.children_named("rsc_order") {
         let is_must = order.attr("kind").is_none_or(|kind| kind == "Mandatory");
@@ -114,7 +114,7 @@ fn rings(constraints: &Element, found: &mut Vec<Problem>) {
         let then = (then, order.attr("then-action").unwrap_or(action));
         if let Some(other) = way(&after, then, first) {
             let text = format!("it forms a loop with '{other}': each waits for the other");
-            found.push(problem(order, text, "remove one of them".to_owned()));
+            found.push(slip(order, text, "remove one of them".to_owned()));
         }
         after
             .entry(first)

@@ -1,11 +1,10 @@
 //! Advice on fence devices that do not exist or cannot fence a node.
 
-use super::{problem, resources::options_of};
+use super::{Advice, choice, resources::options_of, slip};
 use crate::fence_agents;
 use cib::{
     Element,
     options::{cluster, fencing, operation},
-    schema::Problem,
     suggest,
 };
 use scheduler::Options;
@@ -14,7 +13,7 @@ use stonithd_plugins::Declaration;
 
 /// Finds agents that are not installed, settings that the fencing daemon cannot use, and nodes that no device can
 /// fence.
-pub(super) fn find(document: &Element) -> Vec<Problem> {
+pub(super) fn find(document: &Element) -> Vec<Advice> {
     let mut found = Vec::new();
     let (registry, unread) = Registry::read(document);
     for wrong in unread {
@@ -23,7 +22,7 @@ pub(super) fn find(document: &Element) -> Vec<Problem> {
             Some((text, expected)) => (text, expected),
             None => (wrong.text.as_str(), "it is ignored"),
         };
-        found.push(problem(element, text.to_owned(), expected.to_owned()));
+        found.push(slip(element, text.to_owned(), expected.to_owned()));
     }
     let agents = fence_agents::names();
     for device in registry.devices.values() {
@@ -61,14 +60,14 @@ pub(super) fn find(document: &Element) -> Vec<Problem> {
                 fencing::HOST_LIST.name,
                 fencing::HOST_MAP.name
             );
-            found.push(problem(node, text, expected));
+            found.push(slip(node, text, expected));
         }
     }
     found
 }
 
 /// Checks the parameters of a device against the declaration of its built-in plugin, without calling anything.
-fn parameters(element: &Element, device: &Device, of: &Declaration) -> Vec<Problem> {
+fn parameters(element: &Element, device: &Device, of: &Declaration) -> Vec<Advice> {
     let its_own = device.call(Verb::Monitor, "", 0).parameters;
     let sets = || element.children_named("instance_attributes");
     let pair = |name: &str| {
@@ -77,12 +76,12 @@ fn parameters(element: &Element, device: &Device, of: &Declaration) -> Vec<Probl
     };
     let wrong = of.check(&its_own).into_iter();
     wrong
-        .map(|w| problem(pair(&w.parameter).unwrap_or(element), w.text, w.expected))
+        .map(|w| slip(pair(&w.parameter).unwrap_or(element), w.text, w.expected))
         .collect()
 }
 
 /// Finds failures that should fence a node although fencing is disabled.
-fn wanted(document: &Element) -> Vec<Problem> {
+fn wanted(document: &Element) -> Vec<Advice> {
     let configuration = document.child("configuration").into_iter();
     let operations = configuration.flat_map(Element::descendants);
     let operations = operations.filter(|e| ["op", "op_defaults"].contains(&e.name()));
@@ -91,12 +90,15 @@ fn wanted(document: &Element) -> Vec<Problem> {
         let text = "on-fail is 'fence', but fencing is disabled: the resource is stopped instead";
         let option = cluster::FENCING_ENABLED.name;
         let expected = format!("enable it (crm_attribute -n {option} -v true), or use restart");
-        problem(op, text.to_owned(), expected)
+        match op.name() {
+            "op" => choice(op, text.to_owned(), expected),
+            _ => slip(op, text.to_owned(), expected),
+        }
     });
     wanted.collect()
 }
 
-fn agent(device: &Element, kind: &str, agents: &[String]) -> Option<Problem> {
+fn agent(device: &Element, kind: &str, agents: &[String]) -> Option<Advice> {
     if agents.iter().any(|a| a == kind) {
         return None;
     }
@@ -107,5 +109,5 @@ fn agent(device: &Element, kind: &str, agents: &[String]) -> Option<Problem> {
         None => "install it on every node".to_owned(),
     };
     let text = format!("no fence agent '{kind}' is installed on this machine");
-    Some(problem(device, text, expected))
+    Some(slip(device, text, expected))
 }

@@ -1,16 +1,15 @@
 //! Advice on resources that conflict with each other, and on operations and instances that will never run.
 
-use super::problem;
+use super::{Advice, choice, slip};
 use cib::{
     Element,
     options::{Setting, clone, operation},
-    schema::Problem,
     value,
 };
 use std::{collections::BTreeMap, net::IpAddr};
 
 /// Finds addresses used by two resources, monitors that run only once, and conflicting meta-attributes of clones.
-pub(super) fn find(configuration: &Element, found: &mut Vec<Problem>) {
+pub(super) fn find(configuration: &Element, found: &mut Vec<Advice>) {
     addresses(configuration, found);
     for element in configuration.descendants() {
         match element.name() {
@@ -27,7 +26,7 @@ fn pairs<'e>(owner: &'e Element, sets: &'e str) -> impl Iterator<Item = &'e Elem
 }
 
 /// Reports two resources with the same address: they would take it from each other.
-fn addresses(configuration: &Element, found: &mut Vec<Problem>) {
+fn addresses(configuration: &Element, found: &mut Vec<Advice>) {
     let mut first = BTreeMap::new();
     for claim in cib::addresses::claimed(configuration) {
         // One address has several notations.
@@ -37,14 +36,14 @@ fn addresses(configuration: &Element, found: &mut Vec<Problem>) {
         if owner != claim.resource {
             let text = format!("{owner} already brings up the address {}", claim.address);
             let expected = "give every resource its own address".to_owned();
-            found.push(problem(claim.pair, text, expected));
+            found.push(slip(claim.pair, text, expected));
         }
     }
 }
 
 /// Reports resources without a recurring monitor, whose failures would go unnoticed. A monitor without an interval is
 /// only a probe.
-fn never_again(operations: &Element) -> Option<Problem> {
+fn never_again(operations: &Element) -> Option<Advice> {
     let monitors = || {
         let all = operations.children_named("op");
         all.filter(|op| op.attr("name") == Some("monitor"))
@@ -67,7 +66,7 @@ fn never_again(operations: &Element) -> Option<Problem> {
         _ => return None,
     };
     let text = format!("{why}: a failure of the resource will go unnoticed");
-    Some(problem(first, text, expected.to_owned()))
+    Some(choice(first, text, expected.to_owned()))
 }
 
 /// Returns the options of an operation, from its attributes and its sets.
@@ -80,7 +79,7 @@ pub(super) fn options_of(op: &Element) -> BTreeMap<String, String> {
         .collect()
 }
 
-fn instances(clone: &Element, found: &mut Vec<Problem>) {
+fn instances(clone: &Element, found: &mut Vec<Advice>) {
     let set: Vec<&Element> = pairs(clone, "meta_attributes").collect();
     let named = |o: Setting| {
         let mut pairs = set.iter().copied();
@@ -99,7 +98,7 @@ fn instances(clone: &Element, found: &mut Vec<Problem>) {
     {
         let text = "identical instances run only once on each node".to_owned();
         let expected = format!("remove it, or set {}=true", unique.name);
-        found.push(problem(pair, text, expected));
+        found.push(slip(pair, text, expected));
     }
     for option in [clone::PROMOTED_MAX, clone::PROMOTED_NODE_MAX] {
         if let Some(pair) = named(option)
@@ -110,7 +109,7 @@ fn instances(clone: &Element, found: &mut Vec<Problem>) {
                 option.name
             );
             let expected = format!("set {}=true too", clone::PROMOTABLE.name);
-            found.push(problem(pair, text, expected));
+            found.push(slip(pair, text, expected));
         }
     }
 }
