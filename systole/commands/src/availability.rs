@@ -6,7 +6,10 @@ use client::{CommonArguments, Failure, Tool, exit, output::Output, source::Sourc
 use dashboard::model::{Availability, Cost, Drill, Outage, Service, span};
 use diagnosis::{
     checks,
-    drill::record,
+    drill::{
+        record,
+        report::{Report, Run},
+    },
     history::{self, Story},
     view::plural,
 };
@@ -17,7 +20,6 @@ use recorder::{
     search::Query,
 };
 use scheduler::view::{Kind, ResourceIndex, View};
-use serde::Deserialize;
 use std::{
     collections::{BTreeMap, BTreeSet},
     ffi::OsString,
@@ -387,23 +389,6 @@ fn costs(services: &[Service]) -> Vec<Cost> {
     costs
 }
 
-/// The part of a drill's report that is compared.
-#[derive(Debug, Deserialize)]
-struct Report {
-    drill: String,
-    label: String,
-    ok: bool,
-    runs: Vec<Run>,
-}
-
-#[derive(Debug, Deserialize)]
-struct Run {
-    downtime_per_resource_ms: BTreeMap<String, f64>,
-    /// The longest that a probe went without an answer.
-    #[serde(default)]
-    clients_waited_ms: f64,
-}
-
 fn kept_drills(directory: &Path) -> Vec<PathBuf> {
     let files = fs::read_dir(directory)
         .into_iter()
@@ -434,12 +419,6 @@ fn drill(file: &Path, services: &[Service]) -> Result<Drill, String> {
         "link-loss" | "cut-link" | "disk-full" | "daemon-crash" => None,
         _ => Some(Reason::LostNode),
     };
-    let longest_ms = |run: &Run| {
-        run.downtime_per_resource_ms
-            .values()
-            .fold(run.clients_waited_ms, |a: f64, b| a.max(*b))
-            .round() as i64
-    };
     let real = seen(services).filter(|outage| reason.map(name) == Some(&outage.reason));
     Ok(Drill {
         file: file
@@ -450,7 +429,7 @@ fn drill(file: &Path, services: &[Service]) -> Result<Drill, String> {
         name: report.drill,
         fault: report.label,
         ok: report.ok,
-        runs_ms: report.runs.iter().map(longest_ms).collect(),
+        runs_ms: report.runs.iter().map(Run::longest_outage_ms).collect(),
         real_ms: real.map(|outage| outage.at_most_ms).collect(),
     })
 }

@@ -1,11 +1,12 @@
 //! What drills have in common, in a lab and on a running cluster: where every resource serves, and what the scheduler would make
-//! of a fault. [`rules`] compares that with what happened. [`claim`] is what a drill puts into the configuration, and
-//! [`record`] what it leaves in the history.
+//! of a fault. [`rules`] compares that with what happened. [`claim`] is what a drill puts into the configuration,
+//! [`record`] what it leaves in the history, and [`report`] what it writes for programs.
 
 pub mod claim;
 pub mod faults;
 pub mod fencing;
 pub mod record;
+pub mod report;
 pub mod rules;
 
 use crate::{

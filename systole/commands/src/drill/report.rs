@@ -1,4 +1,4 @@
-//! The prediction and the report of a drill: as text, as JSON in the form of a lab's report, and as JUnit XML.
+//! The prediction and the report of a drill: as text, as JSON, and as JUnit XML.
 
 use super::{
     plan::Plan,
@@ -8,7 +8,10 @@ use crate::junit;
 use cib::Element;
 use client::{Failure, exit};
 use dashboard::model::Entry;
-use diagnosis::drill::Forecast;
+use diagnosis::drill::{
+    Forecast,
+    report::{self, Run},
+};
 use serde_json::{Value, json};
 use std::{
     fs::{self, OpenOptions},
@@ -151,32 +154,36 @@ impl Report {
             .collect()
     }
 
+    /// The report that everybody may read.
     fn figures(&self) -> Value {
-        let downtimes = self.seen.downtime_ms.clone().unwrap_or_default();
-        let waits = self.seen.probes.iter().flat_map(|probe| &probe.outages_ms);
-        json!({
-            "drill": self.name,
-            "label": format!("{}, on this cluster", self.what),
-            "live": true,
-            "ok": self.ok,
-            "proved": self.proved,
-            "runs": [{"downtime_per_resource_ms": downtimes, "clients_waited_ms": waits.max().unwrap_or(&0)}],
-        })
+        json!(self.report_of(self.measured()))
     }
 
     fn json(&self) -> Value {
-        let mut all = self.figures();
-        all["prediction"] = json!(self.forecast);
-        let run = &mut all["runs"][0];
-        run["during"] = json!(self.seen.cluster.during);
-        run["after"] = json!(self.seen.cluster.after);
-        run["probes"] = json!(self.seen.probes);
-        run["checks"] = json!(self.checks);
-        run["broken"] = json!(self.broken());
-        run["brought_back"] = json!(self.seen.brought_back);
-        run["still_wrong"] = json!(self.seen.still_wrong);
-        run["events"] = json!(self.events);
-        all
+        let run = self
+            .measured()
+            .with("during", &self.seen.cluster.during)
+            .with("after", &self.seen.cluster.after)
+            .with("probes", &self.seen.probes)
+            .with("checks", &self.checks)
+            .with("broken", self.broken())
+            .with("brought_back", self.seen.brought_back)
+            .with("still_wrong", &self.seen.still_wrong)
+            .with("events", &self.events);
+        json!(self.report_of(run).with("prediction", &self.forecast))
+    }
+
+    fn measured(&self) -> Run {
+        let downtime_ms = self.seen.downtime_ms.clone().unwrap_or_default();
+        let waits_ms = self.seen.probes.iter().flat_map(|probe| &probe.outages_ms);
+        Run::live(&downtime_ms, waits_ms.copied().max().unwrap_or(0))
+    }
+
+    fn report_of(&self, run: Run) -> report::Report {
+        let label = format!("{}, on this cluster", self.what);
+        report::Report::new(self.name, &label, self.ok, vec![run])
+            .with("live", true)
+            .with("proved", &self.proved)
     }
 
     fn junit(&self) -> Element {

@@ -9,8 +9,8 @@ use crate::{
     statistics::{median, round},
     timeline::Paint,
 };
-use diagnosis::drill::Placement;
-use serde_json::{Map, Value, json};
+use diagnosis::drill::{Placement, report};
+use serde_json::{Value, json};
 use std::{borrow::Borrow, collections::BTreeMap, path::Path};
 
 /// One run of a drill.
@@ -74,20 +74,19 @@ impl Run {
         self.spans_ms.push((name.into(), round(to_ms - from_ms)));
     }
 
-    fn json(&self) -> Value {
-        let mut all = Map::new();
-        all.insert("resource".into(), json!(self.resource));
-        all.insert("node".into(), json!(self.node));
-        for (name, value) in &self.spans_ms {
-            all.insert(name.clone(), json!(value));
+    fn for_programs(&self) -> report::Run {
+        let mut run = report::Run::in_lab(&self.downtime_ms)
+            .with("resource", &self.resource)
+            .with("node", &self.node)
+            .with("broken", &self.broken)
+            .with("events", &self.events);
+        for (name, ms) in &self.spans_ms {
+            run = run.with(name, ms);
         }
-        all.insert("downtime_per_resource_ms".into(), json!(self.downtime_ms));
-        if let Some(survivors) = &self.survivors {
-            all.insert("survivors".into(), json!(survivors));
+        match &self.survivors {
+            Some(survivors) => run.with("survivors", survivors),
+            None => run,
         }
-        all.insert("broken".into(), json!(self.broken));
-        all.insert("events".into(), json!(self.events));
-        Value::Object(all)
     }
 }
 
@@ -203,18 +202,15 @@ impl Report {
 
     /// Returns the report for programs: medians at the top, every run below.
     pub(crate) fn json(&self) -> Value {
-        let mut all = Map::new();
-        all.insert("drill".into(), json!(self.drill.name()));
-        all.insert("label".into(), json!(self.drill.label()));
-        all.insert("expectations".into(), json!(self.drill.expectations()));
+        let runs = self.runs.iter().map(Run::for_programs).collect();
+        let mut all = report::Report::new(&self.drill.name(), self.drill.label(), self.ok, runs)
+            .with("expectations", self.drill.expectations())
+            .with("double_active", self.doubles.len())
+            .with("doubles", &self.doubles);
         for name in self.names() {
-            all.insert(name.clone(), json!(median(&self.values(&name))));
+            all = all.with(&name, median(&self.values(&name)));
         }
-        all.insert("double_active".into(), json!(self.doubles.len()));
-        all.insert("doubles".into(), json!(self.doubles));
-        all.insert("ok".into(), json!(self.ok));
-        all.insert("runs".into(), self.runs.iter().map(Run::json).collect());
-        Value::Object(all)
+        json!(all)
     }
 
     /// Writes [`Report::json`].
