@@ -87,7 +87,7 @@ const OFF: CallResult = CallResult::Status(Power::Off);
 
 #[tokio::test]
 async fn the_cloud_says_that_a_server_is_off() {
-    let service = StandIn::start().await;
+    let service = StandIn::start();
     let mut device = Device::cloud(&service);
     assert_eq!(device.ask(Verb::Monitor).await, CallResult::Done);
     assert_eq!(device.ask(Verb::Status).await, ON);
@@ -107,7 +107,7 @@ async fn the_cloud_says_that_a_server_is_off() {
 
 #[tokio::test]
 async fn a_server_that_is_not_there_is_not_off() {
-    let service = StandIn::start().await;
+    let service = StandIn::start();
     let mut device = Device::cloud(&service);
     for port in ["n3", "4713"] {
         device.port = port.into();
@@ -129,7 +129,7 @@ async fn a_server_that_is_not_there_is_not_off() {
 
 #[tokio::test]
 async fn what_is_busy_is_asked_again() {
-    let service = StandIn::start().await;
+    let service = StandIn::start();
     let device = Device::cloud(&service);
     let limit = json!({"error": {"code": "rate_limit_exceeded", "message": "limit reached"}});
     service
@@ -149,7 +149,7 @@ async fn what_is_busy_is_asked_again() {
 
 #[tokio::test]
 async fn a_token_that_does_not_do_is_named_and_not_tried_again() {
-    let service = StandIn::start().await;
+    let service = StandIn::start();
     let mut device = Device::cloud(&service);
     device.set("token", "reads");
     assert_eq!(device.ask(Verb::Monitor).await, CallResult::Done);
@@ -169,7 +169,7 @@ async fn a_token_that_does_not_do_is_named_and_not_tried_again() {
 
 #[tokio::test]
 async fn robot_resets_and_says_no_more() {
-    let service = StandIn::start().await;
+    let service = StandIn::start();
     let mut device = Device::robot(&service);
     for _ in 0..5 {
         assert_eq!(device.ask(Verb::Monitor).await, CallResult::Done);
@@ -194,7 +194,7 @@ async fn robot_resets_and_says_no_more() {
 /// The third refusal would lock out every device at this address.
 #[tokio::test]
 async fn a_refused_login_is_not_tried_again() {
-    let service = StandIn::start().await;
+    let service = StandIn::start();
     let mut device = Device::robot(&service);
     device.set("password", "guess");
     for _ in 0..5 {
@@ -208,7 +208,7 @@ async fn a_refused_login_is_not_tried_again() {
 
 #[tokio::test]
 async fn robot_says_why_not() {
-    let service = StandIn::start().await;
+    let service = StandIn::start();
     let device = Device::robot(&service);
     let error = |status: u16, code: &str| {
         let error = json!({"status": status, "code": code, "message": "no", "max_request": 50, "interval": 3600});
@@ -230,7 +230,7 @@ async fn robot_says_why_not() {
 /// A new route takes time, and the number of requests per hour is limited.
 #[tokio::test]
 async fn a_failover_address_is_led_to_another_server() {
-    let service = StandIn::start().await;
+    let service = StandIn::start();
     let device = Device::robot(&service);
     for _ in 0..5 {
         assert_eq!(device.route("").await.unwrap(), "192.0.2.1");
@@ -261,7 +261,7 @@ fn refusal(status: u16, code: &str) -> (u16, serde_json::Value) {
 
 #[tokio::test]
 async fn the_cloud_lists_the_servers_of_all_pages() {
-    let service = StandIn::start().await;
+    let service = StandIn::start();
     let more = (0..120).map(|n| (5_000 + n, (format!("web-{n}"), "running".to_owned())));
     service.state().servers.extend(more);
     let CallResult::Targets(all) = Device::cloud(&service).ask(Verb::List).await else {
@@ -273,7 +273,7 @@ async fn the_cloud_lists_the_servers_of_all_pages() {
 /// The cluster retries within seconds, and 50 orders must last for an hour.
 #[tokio::test]
 async fn an_order_that_robot_keeps_refusing_is_not_repeated() {
-    let service = StandIn::start().await;
+    let service = StandIn::start();
     let mut device = Device::robot(&service);
     service.state().next = vec![refusal(409, "RESET_MANUAL_ACTIVE"); 30].into();
     for _ in 0..30 {
@@ -289,7 +289,7 @@ async fn an_order_that_robot_keeps_refusing_is_not_repeated() {
 /// A device's monitor and the questions about power all begin when it is configured.
 #[tokio::test]
 async fn calls_side_by_side_do_not_lock_the_address_out() {
-    let service = StandIn::start().await;
+    let service = StandIn::start();
     let mut device = Device::robot(&service);
     device.set("password", "guess");
     futures::future::join_all((0..4).map(|_| device.fails(Verb::Monitor))).await;
@@ -307,7 +307,7 @@ const PRESS: &str = "POST /reset/324 type=power";
 
 #[tokio::test]
 async fn a_power_button_is_pressed_only_to_change_something() {
-    let service = StandIn::start().await;
+    let service = StandIn::start();
     let device = with_power_button(&service);
     assert_eq!(device.ask(Verb::Status).await, ON);
     for (verb, power) in [(Verb::Off, OFF), (Verb::On, ON)] {
@@ -326,7 +326,7 @@ async fn a_power_button_is_pressed_only_to_change_something() {
 
 #[tokio::test]
 async fn a_press_that_takes_long_is_not_undone_by_the_next_try() {
-    let service = StandIn::start().await;
+    let service = StandIn::start();
     service.state().takes = Duration::from_secs(3);
     let mut device = with_power_button(&service);
     device.set("power_timeout", "1s");
@@ -339,7 +339,7 @@ async fn a_press_that_takes_long_is_not_undone_by_the_next_try() {
 
 #[tokio::test]
 async fn a_server_is_reset_if_its_power_button_is_of_no_use() {
-    let service = StandIn::start().await;
+    let service = StandIn::start();
     let mut device = with_power_button(&service);
     assert_eq!(device.ask(Verb::Status).await, ON);
     let limit = refusal(403, "RATE_LIMIT_EXCEEDED");
@@ -354,7 +354,7 @@ async fn a_server_is_reset_if_its_power_button_is_of_no_use() {
 /// The cluster asks every minute, and every few seconds while a node is silent.
 #[tokio::test]
 async fn questions_about_power_stay_within_the_limit() {
-    let service = StandIn::start().await;
+    let service = StandIn::start();
     let (reports, mute) = (with_power_button(&service), Device::robot(&service));
     for _ in 0..100 {
         assert_eq!(reports.ask(Verb::Status).await, ON);
@@ -366,7 +366,7 @@ async fn questions_about_power_stay_within_the_limit() {
 
 #[tokio::test]
 async fn an_address_moves_although_robot_answers_no_more_queries() {
-    let service = StandIn::start().await;
+    let service = StandIn::start();
     service.state().asked = vec!["GET /failover/203.0.113.7".to_owned(); 100];
     let device = Device::robot(&service);
     assert_eq!(device.route("192.0.2.2").await.unwrap(), "192.0.2.2");
@@ -378,7 +378,7 @@ async fn an_address_moves_although_robot_answers_no_more_queries() {
 async fn an_incomplete_switch_is_checked_and_ordered_again() {
     let at = |server: &str| (200, json!({"failover": {"active_server_ip": server}}));
     for (then_at, orders) in [("192.0.2.2", 1), ("192.0.2.1", 2)] {
-        let service = StandIn::start().await;
+        let service = StandIn::start();
         let incomplete = refusal(500, "FAILOVER_NOT_COMPLETE");
         service.state().next = [at("192.0.2.1"), incomplete, at(then_at)].into();
         let routed = Device::robot(&service).route("192.0.2.2").await;
@@ -389,7 +389,7 @@ async fn an_incomplete_switch_is_checked_and_ordered_again() {
 
 #[tokio::test]
 async fn ipv6_is_routed_from_subnet_to_subnet() {
-    let service = StandIn::start().await;
+    let service = StandIn::start();
     let device = Device::robot(&service);
     let call = device.call(Verb::Monitor);
     let to = |server: &str| Route {
@@ -404,7 +404,7 @@ async fn ipv6_is_routed_from_subnet_to_subnet() {
 
 #[tokio::test]
 async fn an_address_moves_once_robot_can_be_reached_again() {
-    let service = StandIn::start().await;
+    let service = StandIn::start();
     let mut device = Device::robot(&service);
     // A socket that does not listen refuses connections.
     let socket = tokio::net::TcpSocket::new_v4().unwrap();

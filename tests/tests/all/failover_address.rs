@@ -75,7 +75,7 @@ async fn a_failover_address_follows_its_resource() {
     let Some(program) = executable("a failover address") else {
         return;
     };
-    let service = StandIn::start().await;
+    let service = StandIn::start();
     let cluster = Cluster::with(&program, &[], "", "");
     offer(&service, cluster.lab.dir().join("shared/robot.sock")).await;
     for node in NODES {
@@ -133,7 +133,7 @@ async fn the_manuals_cluster_loses_a_server(boot: Duration, switch: Duration) {
     let Some(program) = executable("the manual's dedicated servers") else {
         return;
     };
-    let service = StandIn::start().await;
+    let service = StandIn::start();
     service.state().dedicated = (321..=323).map(|n| (n, Dedicated::Reset)).collect();
     service.state().takes = switch;
     let cluster = Cluster::with(&program, &[], "", "");

@@ -1,22 +1,18 @@
-//! A stand-in for Hetzner's two webservices, over plain HTTP on the loopback interface. It has the answers, codes, limits and
-//! delays of their documentation (robot.hetzner.com/doc/webservice, docs.hetzner.cloud).
+//! An account behind the lab's stand-in for Hetzner's web services, on the loopback interface. Its machines are only in memory.
+//! It has the limits and delays of the documentation, and gives whatever answer a test has prepared.
 
-use http_body_util::{BodyExt, Full};
-use hyper::{
-    Method, Request, Response,
-    body::{Bytes, Incoming},
-    header::AUTHORIZATION,
-    service::service_fn,
-};
-use hyper_util::rt::TokioIo;
-use serde_json::{Value, json};
+#[path = "../../../../systole/lab/src/hetzner/api.rs"]
+mod api;
+
+use api::{Answer, Provider, Request, Route, error};
+use serde_json::json;
 use std::{
     collections::{BTreeMap, VecDeque},
-    convert::Infallible,
+    net::TcpListener,
     sync::{Arc, Mutex, MutexGuard},
+    thread,
     time::{Duration, Instant},
 };
-use tokio::net::TcpListener;
 
 /// How long an action of the cloud takes.
 const ACTION: Duration = Duration::from_millis(700);
@@ -56,13 +52,22 @@ pub(crate) enum Dedicated {
     },
 }
 
+/// An action of the cloud.
+struct Action {
+    server: u64,
+    ends: Instant,
+    fails: bool,
+    /// The status that the server is yet to get from it.
+    status: Option<&'static str>,
+}
+
 /// The state of both services.
 #[derive(Default)]
 pub(crate) struct State {
     /// All requests so far.
     pub(crate) asked: Vec<String>,
     /// Answers to give before the usual ones.
-    pub(crate) next: VecDeque<(u16, Value)>,
+    pub(crate) next: VecDeque<Answer>,
     /// Cloud servers by number: name and status.
     pub(crate) servers: BTreeMap<u64, (String, String)>,
     /// Dedicated servers by number.
@@ -73,13 +78,14 @@ pub(crate) struct State {
     pub(crate) limited: usize,
     /// Whether actions of the cloud fail.
     pub(crate) action_fails: bool,
-    actions: Vec<(Instant, u64, &'static str, bool)>,
+    /// The actions of the cloud, numbered from 1.
+    actions: Vec<Action>,
     /// Refused logins of Robot. After the third one, every login is refused.
     refused: u32,
     /// The server that the failover address is routed to, and from when on.
     pub(crate) failover: Option<(String, Instant)>,
     /// The server that it was routed to before.
-    led: String,
+    former_server: String,
 }
 
 #[derive(Clone)]
@@ -88,16 +94,9 @@ pub(crate) struct StandIn {
     pub(crate) address: String,
 }
 
-type Answer = (u16, Value);
-
-fn error(status: u16, code: &str, message: &str) -> Answer {
-    let error = json!({"status": status, "code": code, "message": message});
-    (status, json!({ "error": error }))
-}
-
 impl StandIn {
-    pub(crate) async fn start() -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    pub(crate) fn start() -> Self {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = format!("http://{}", listener.local_addr().unwrap());
         let state = State {
             servers: BTreeMap::from([
@@ -123,13 +122,11 @@ impl StandIn {
             address,
         };
         let server = stand_in.clone();
-        tokio::spawn(async move {
-            while let Ok((stream, _)) = listener.accept().await {
+        thread::spawn(move || {
+            for stream in listener.incoming().flatten() {
                 let server = server.clone();
-                let answer = service_fn(move |request| server.clone().answer(request));
-                tokio::spawn(async move {
-                    let http = hyper::server::conn::http1::Builder::new();
-                    let _ = http.serve_connection(TokioIo::new(stream), answer).await;
+                thread::spawn(move || {
+                    api::converse(stream, |request| server.state().answer(request))
                 });
             }
         });
@@ -146,53 +143,42 @@ impl StandIn {
         let orders = state.asked.iter().filter(|a| a.starts_with("POST"));
         orders.cloned().collect()
     }
-
-    async fn answer(self, request: Request<Incoming>) -> Result<Response<Full<Bytes>>, Infallible> {
-        let (head, body) = request.into_parts();
-        let body = body.collect().await.unwrap().to_bytes();
-        let body = String::from_utf8_lossy(&body).into_owned();
-        let login = head.headers.get(AUTHORIZATION);
-        let login = login.and_then(|l| l.to_str().ok()).unwrap_or_default();
-        let path = head.uri.path_and_query().unwrap().to_string();
-        let (status, answer) = self.state().answer(&head.method, &path, login, &body);
-        let answer = Response::builder()
-            .status(status)
-            .body(Full::from(answer.to_string()));
-        Ok(answer.unwrap())
-    }
 }
 
 impl State {
-    fn answer(&mut self, method: &Method, path: &str, login: &str, body: &str) -> Answer {
+    fn answer(&mut self, request: &Request) -> Answer {
+        let Request {
+            method, path, body, ..
+        } = request;
         self.asked
             .push(format!("{method} {path} {body}").trim_end().to_owned());
-        match path.strip_prefix("/v1") {
-            Some(path) => self.cloud(method, path, login),
-            None => self.robot(method, path, login, body),
-        }
+        self.finish_actions();
+        self.refuse_login(request)
+            .or_else(|| self.next.pop_front())
+            .or_else(|| self.refuse_beyond_limit(request))
+            .unwrap_or_else(|| request.answer(self))
     }
 
-    fn robot(&mut self, method: &Method, path: &str, login: &str, body: &str) -> Answer {
-        if !USERS.contains(&login) || self.refused >= 3 {
-            self.refused += 1;
-            return error(401, "UNAUTHORIZED", "Unauthorized");
-        }
-        if let Some(answer) = self.next.pop_front() {
-            return answer;
-        }
-        if let Some(answer) = self.beyond_limit(method, path) {
-            return answer;
-        }
-        match path.strip_prefix("/failover/") {
-            Some(address) => self.lead(method, address, body),
-            None => self.reset(method, path.trim_start_matches("/reset/"), body),
+    fn refuse_login(&mut self, request: &Request) -> Option<Answer> {
+        match (request.is_for_cloud(), request.login.as_str()) {
+            (true, READ_ONLY) if request.is_order() => Some(error(
+                403,
+                "token_readonly",
+                "token is only allowed to perform GET requests",
+            )),
+            (true, TOKEN | READ_ONLY) => None,
+            (false, login) if USERS.contains(&login) && self.refused < 3 => None,
+            (is_for_cloud, _) => {
+                self.refused += u32::from(!is_for_cloud);
+                Some(request.unauthorized())
+            }
         }
     }
 
     /// No test lasts for an hour, so every request counts.
-    fn beyond_limit(&mut self, method: &Method, path: &str) -> Option<Answer> {
-        let request = format!("{method} {path}");
-        let (kind, most) = LIMITS.iter().find(|(kind, _)| request.starts_with(kind))?;
+    fn refuse_beyond_limit(&mut self, request: &Request) -> Option<Answer> {
+        let line = format!("{} {}", request.method, request.path);
+        let (kind, most) = LIMITS.iter().find(|(kind, _)| line.starts_with(kind))?;
         let made = self.asked.iter().filter(|a| a.starts_with(kind)).count();
         (made > *most).then(|| {
             self.limited += 1;
@@ -204,159 +190,98 @@ impl State {
         })
     }
 
-    fn reset(&mut self, method: &Method, number: &str, body: &str) -> Answer {
-        let (now, number) = (Instant::now(), number.parse().unwrap_or_default());
-        let Some(server) = self.dedicated.get_mut(&number) else {
-            return error(404, "SERVER_NOT_FOUND", "Server not found");
-        };
-        let (types, status): (&[&str], _) = match server {
-            Dedicated::Manual => (&["man"], "not supported"),
-            Dedicated::Reset => (&["sw", "hw", "man"], "not supported"),
-            Dedicated::Power { runs, toggles } => {
-                *runs ^= toggles.take_if(|at| *at <= now).is_some();
-                let status = if *runs { "running" } else { "shut off" };
-                (&["power", "power_long", "hw", "man"], status)
-            }
-        };
-        let mut reset = json!({"server_ip": "192.0.2.1", "server_ipv6_net": "2001:db8:1::"});
-        if method == Method::GET {
-            reset["server_number"] = json!(number);
-            (reset["type"], reset["operating_status"]) = (json!(types), json!(status));
-            return (200, json!({ "reset": reset }));
-        }
-        let Some(kind) = body.strip_prefix("type=").filter(|k| types.contains(k)) else {
-            return error(400, "INVALID_INPUT", "invalid input");
-        };
-        if let (Dedicated::Power { toggles, .. }, true) = (server, kind.starts_with("power")) {
-            // A second press undoes the first.
-            *toggles = toggles.xor(Some(now + self.takes));
-        }
-        reset["type"] = json!(kind);
-        (200, json!({ "reset": reset }))
-    }
-
-    fn lead(&mut self, method: &Method, address: &str, body: &str) -> Answer {
-        let Some((_, servers)) = FAILOVER.iter().find(|(known, _)| *known == address) else {
-            return error(404, "NOT_FOUND", "No failover IP found");
-        };
+    fn finish_actions(&mut self) {
         let now = Instant::now();
-        let (active, is_locked) = match &self.failover {
-            Some((server, from)) if *from <= now => (server.clone(), false),
-            Some(_) => (self.led.clone(), true),
-            None => (servers[0].to_owned(), false),
-        };
-        if let (&Method::POST, Some(to)) = (method, body.strip_prefix("active_server_ip=")) {
-            if is_locked {
-                return error(409, "FAILOVER_LOCKED", "another request is active");
-            }
-            if to == active {
-                return error(409, "FAILOVER_ALREADY_ROUTED", "already routed");
-            }
-            if !servers.contains(&to) {
-                return error(404, "FAILOVER_NEW_SERVER_NOT_FOUND", "no such server");
-            }
-            self.led.clone_from(&active);
-            self.failover = Some((to.to_owned(), now + self.takes));
-        }
-        let failover = json!({
-            "ip": address, "server_ip": "192.0.2.1", "server_number": 321, "active_server_ip": active
-        });
-        (200, json!({ "failover": failover }))
-    }
-
-    fn cloud(&mut self, method: &Method, path: &str, login: &str) -> Answer {
-        if ![TOKEN, READ_ONLY].contains(&login) {
-            return error(401, "unauthorized", "unable to authenticate");
-        }
-        if method == Method::POST && login == READ_ONLY {
-            return error(
-                403,
-                "token_readonly",
-                "token is only allowed to perform GET requests",
-            );
-        }
-        if let Some(answer) = self.next.pop_front() {
-            return answer;
-        }
-        self.finish();
-        let parts: Vec<&str> = path.split(['/', '?']).skip(1).collect();
-        let number = parts
-            .get(1)
-            .and_then(|n| n.parse().ok())
-            .unwrap_or_default();
-        match parts.as_slice() {
-            ["servers", query] if query.contains('=') => (200, self.page(query)),
-            ["servers", _] => match self.servers.get(&number) {
-                Some(found) => (200, json!({ "server": server(number, found) })),
-                None => error(404, "not_found", "server not found"),
-            },
-            ["servers", _, "actions", action] => self.begin(number, action),
-            ["actions", _] => (200, self.action(number)),
-            _ => error(404, "not_found", "not found"),
-        }
-    }
-
-    fn page(&self, query: &str) -> Value {
-        let value = |name: &str| query.split('&').find_map(|pair| pair.strip_prefix(name));
-        let number = |name: &str| value(name).map(|n| n.parse::<usize>().unwrap());
-        let page = number("page=").unwrap_or(1);
-        let size = number("per_page=").unwrap_or(25).min(50);
-        let all = self.servers.iter();
-        let found = all.filter(|(_, (own, _))| value("name=").is_none_or(|name| name == own));
-        let found: Vec<Value> = found.map(|(n, s)| server(*n, s)).collect();
-        let next = (page * size < found.len()).then_some(page + 1);
-        json!({
-            "servers": found.chunks(size).nth(page - 1).unwrap_or_default(),
-            "meta": {"pagination": {"page": page, "per_page": size, "next_page": next, "total_entries": found.len()}}
-        })
-    }
-
-    fn begin(&mut self, server: u64, action: &str) -> Answer {
-        let to = match action {
-            "poweroff" => "off",
-            "poweron" | "reset" => "running",
-            _ => return error(404, "not_found", "not found"),
-        };
-        let is_busy =
-            |(ends, of, ..): &(Instant, u64, _, _)| *of == server && *ends > Instant::now();
-        if self.actions.iter().any(is_busy) {
-            return error(423, "locked", "server is locked");
-        }
-        let ends = Instant::now() + ACTION;
-        self.actions.push((ends, server, to, self.action_fails));
-        (201, self.action(self.actions.len() as u64))
-    }
-
-    fn finish(&mut self) {
-        for (ends, server, to, fails) in &self.actions {
-            if let (false, true, Some(found)) = (
-                *fails,
-                *ends <= Instant::now(),
-                self.servers.get_mut(server),
-            ) {
-                found.1 = (*to).to_owned();
+        for action in self
+            .actions
+            .iter_mut()
+            .filter(|a| a.ends <= now && !a.fails)
+        {
+            if let Some(status) = action.status.take() {
+                self.servers.get_mut(&action.server).unwrap().1 = status.to_owned();
             }
         }
-        // Every action that has ended is applied once.
-        for action in self.actions.iter_mut().filter(|a| a.0 <= Instant::now()) {
-            action.1 = 0;
-        }
-    }
-
-    fn action(&self, number: u64) -> Value {
-        let (ends, _, _, fails) = &self.actions[number as usize - 1];
-        let (status, error) = match (*ends > Instant::now(), fails) {
-            (true, _) => ("running", Value::Null),
-            (_, false) => ("success", Value::Null),
-            _ => (
-                "error",
-                json!({"code": "action_failed", "message": "Action failed"}),
-            ),
-        };
-        json!({"action": {"id": number, "status": status, "progress": 0, "error": error}})
     }
 }
 
-fn server(number: u64, (name, status): &(String, String)) -> Value {
-    json!({"id": number, "name": name, "status": status, "locked": false})
+impl Provider for State {
+    fn servers(&mut self) -> Result<Vec<(u64, String)>, Answer> {
+        let all = self.servers.iter();
+        Ok(all
+            .map(|(number, (name, _))| (*number, name.clone()))
+            .collect())
+    }
+
+    fn status(&mut self, server: u64) -> Result<String, Answer> {
+        Ok(self.servers[&server].1.clone())
+    }
+
+    fn begin(&mut self, server: u64, action: &str) -> Result<u64, Answer> {
+        let now = Instant::now();
+        if self
+            .actions
+            .iter()
+            .any(|a| a.server == server && a.ends > now)
+        {
+            return Err(error(423, "locked", "server is locked"));
+        }
+        self.actions.push(Action {
+            server,
+            ends: now + ACTION,
+            fails: self.action_fails,
+            status: Some(if action == "poweroff" {
+                "off"
+            } else {
+                "running"
+            }),
+        });
+        Ok(self.actions.len() as u64)
+    }
+
+    fn outcome(&mut self, action: u64) -> Option<bool> {
+        let action = &self.actions[action as usize - 1];
+        (action.ends <= Instant::now()).then_some(!action.fails)
+    }
+
+    fn buttons(&mut self, server: u64) -> Option<(&'static [&'static str], &'static str)> {
+        Some(match self.dedicated.get_mut(&server)? {
+            Dedicated::Manual => (&["man"], "not supported"),
+            Dedicated::Reset => (&["sw", "hw", "man"], "not supported"),
+            Dedicated::Power { runs, toggles } => {
+                *runs ^= toggles.take_if(|at| *at <= Instant::now()).is_some();
+                let status = if *runs { "running" } else { "shut off" };
+                (&["power", "power_long", "hw", "man"], status)
+            }
+        })
+    }
+
+    fn press(&mut self, server: u64, kind: &str) -> Result<(), Answer> {
+        if let Some(Dedicated::Power { toggles, .. }) = self.dedicated.get_mut(&server)
+            && kind.starts_with("power")
+        {
+            // A second press undoes the first.
+            *toggles = toggles.xor(Some(Instant::now() + self.takes));
+        }
+        Ok(())
+    }
+
+    fn route(&mut self, address: &str) -> Option<Route> {
+        let (_, servers) = FAILOVER.iter().find(|(known, _)| *known == address)?;
+        let (active, is_locked) = match &self.failover {
+            Some((server, from)) if *from <= Instant::now() => (server.clone(), false),
+            Some(_) => (self.former_server.clone(), true),
+            None => (servers[0].to_owned(), false),
+        };
+        Some(Route {
+            servers: servers.map(str::to_owned).into(),
+            active,
+            is_locked,
+        })
+    }
+
+    fn switch(&mut self, _address: &str, from: &str, to: &str) -> Result<(), Answer> {
+        from.clone_into(&mut self.former_server);
+        self.failover = Some((to.to_owned(), Instant::now() + self.takes));
+        Ok(())
+    }
 }
