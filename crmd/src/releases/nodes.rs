@@ -193,7 +193,9 @@ fn check_record(stored: &Stored) {
     let Answer::Events(found) = ask(Question::Events(Query::since(0))) else {
         panic!("no events");
     };
-    let lines = stored.text("state/recorder/events/open").lines().count();
+    // From 0.3.0 on, a line with a checksum follows each event.
+    let text = stored.text("state/recorder/events/open");
+    let lines = text.lines().filter(|line| !line.starts_with('#')).count();
     assert_eq!(found.events.len(), lines);
     let Answer::State(last) = ask(Question::State(found.events[lines - 1].at_ms + 60_000)) else {
         panic!("no state");

@@ -80,6 +80,8 @@ impl<'de> de::Deserializer<'de> for Sampler<'_> {
         visitor.visit_str(match self.field {
             "addresses" | "bind" | "allow" => "192.0.2.1",
             "listen" => "192.0.2.1:9000",
+            // No release has ever filled it.
+            "snapshot_id" => "",
             field => field,
         })
     }

@@ -23,10 +23,6 @@ use transport::{config::Config, members::List};
 const BEHIND_A_LEVEL: &[Variant] = &[
     // In `Position::spares`.
     ("Spared", "DevicesChange"),
-    ("Spared", "FencingIsDisabled"),
-    ("Spared", "Maintenance"),
-    ("Spared", "Unmanaged"),
-    ("Spared", "Witness"),
 ];
 
 /// A type that is stored or sent.
