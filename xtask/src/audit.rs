@@ -1,31 +1,18 @@
 //! `audit`: the checks of the sources that need further programs or a build of their own. They cover the licences and sources of
-//! dependencies, the links in comments, and the public interface against that of the last release.
+//! dependencies, the links in comments, and the public interface against its listing and against the last release.
 
 use crate::{
-    dist, last_release,
+    api, last_release,
     run::{self, Show, cargo},
+    rustdoc::{self, Items},
     tally::Tally,
 };
-use std::{
-    fs, io,
-    path::{Path, PathBuf},
-    time::Duration,
-};
+use std::{io, path::Path, time::Duration};
 
 /// What must be installed.
 pub(crate) const PROGRAMS: [&str; 2] = ["cargo-deny", "cargo-semver-checks"];
 
 const DEADLINE: Duration = Duration::from_secs(3600);
-
-/// The form in which cargo-semver-checks reads an interface. Left to itself, it would check the dependencies anew for each crate.
-const RUSTDOC_FLAGS: &str =
-    "-Zunstable-options --output-format=json --document-private-items --document-hidden-items";
-
-/// The crates that only test or build the product. Their interfaces may change.
-const INTERNAL: [&str; 5] = ["sim", "sim-shell", "suites", "tests", "xtask"];
-
-/// Release 0.2.0 has a stand-in for this dependency of openraft in its workspace. The interface is that crate's, not ours.
-const STAND_IN: &str = "base2histogram.json";
 
 /// Runs all these checks.
 pub fn audit(mut tally: Tally) -> Tally {
@@ -49,53 +36,27 @@ pub fn audit(mut tally: Tally) -> Tally {
     tally
 }
 
+/// Left to itself, cargo-semver-checks would check the dependencies anew for each crate, so it gets descriptions that are ready.
 fn interfaces(tally: &mut Tally) -> io::Result<()> {
-    let (current, warnings) = document(&run::root(), "api/current")?;
-    print!("{warnings}");
-    tally.check("rustdoc has no warnings", warnings.is_empty());
-    let (released, _) = document(&last_release::unpack()?, "api/released")?;
-    for entry in fs::read_dir(&released)? {
-        let file = PathBuf::from(entry?.file_name());
-        if file
-            .extension()
-            .is_some_and(|extension| extension == "json")
-            && file != Path::new(STAND_IN)
-        {
-            compare(&released.join(&file), &current.join(&file), tally);
+    let root = run::root();
+    let workspace = rustdoc::enter(&root)?;
+    let current = workspace.describe(Items::All, "api/current")?;
+    print!("{}", current.warnings);
+    tally.check("rustdoc has no warnings", current.warnings.is_empty());
+    api::check(&workspace, tally)?;
+    let released =
+        rustdoc::enter(&last_release::unpack()?)?.describe(Items::All, "api/released")?;
+    for old in &released.files {
+        let mut files = current.files.iter();
+        match files.find(|new| new.file_name() == old.file_name()) {
+            Some(new) => compare(old, new, tally),
+            None => tally.check(
+                &format!("the crate of {} still exists", old.display()),
+                false,
+            ),
         }
     }
     Ok(())
-}
-
-/// Has rustdoc describe the libraries of a workspace. Returns a folder with a file for each, and the warnings.
-fn document(workspace: &Path, folder: &str) -> io::Result<(PathBuf, String)> {
-    let target = std::path::absolute(run::target().join("api/build"))?;
-    let cargo_there = |args: &[&str]| {
-        let mut command = cargo(args);
-        command
-            .args(["--quiet", "--locked", "--workspace"])
-            // The profile of the last release optimises the crates with macros, which would take most of the time.
-            .args(["--config", r#"profile.dev.package."*".opt-level=0"#])
-            .current_dir(workspace);
-        command
-            .env("CARGO_TARGET_DIR", &target)
-            .env("CARGO_INCREMENTAL", "0");
-        command
-            .env("RUSTC_BOOTSTRAP", "1")
-            .env("RUSTDOCFLAGS", RUSTDOC_FLAGS);
-        command
-    };
-    // Both workspaces share the dependencies in this folder, and cargo would take one's crates for the other's.
-    run::output(&mut cargo_there(&["clean"]))?;
-    let mut doc = cargo_there(&["doc", "--lib", "--no-deps"]);
-    doc.args(INTERNAL.map(|name| format!("--exclude={name}")));
-    let documented = run::run(&mut doc, Show::OnlyFailure, DEADLINE);
-    if !documented.ok {
-        return Err(io::Error::other("rustdoc failed"));
-    }
-    let folder = dist::empty_folder(folder)?;
-    fs::rename(target.join("doc"), &folder)?;
-    Ok((folder, documented.output))
 }
 
 /// Judges a crate as a compatible release, whatever its version says: below 1.0, a new version would allow every change.

@@ -3,6 +3,7 @@
 //! They run other programs, count the results and end with a summary line. Something that did not run must never count as passed:
 //! whatever cannot run here is listed as skipped, with the reason.
 
+pub mod api;
 pub mod audit;
 mod boundaries;
 pub mod checks;
@@ -15,6 +16,7 @@ pub mod programs;
 pub mod release;
 mod rpm;
 pub mod run;
+mod rustdoc;
 pub mod simulate;
 mod sshd;
 pub mod tally;

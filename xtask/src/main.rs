@@ -2,7 +2,9 @@
 
 use clap::{Parser, Subcommand};
 use std::{ffi::OsString, os::unix::process::CommandExt, path::PathBuf, process::ExitCode};
-use xtask::{audit, checks, deb, dist, programs::Simulators, release, run, simulate, tally::Tally};
+use xtask::{
+    api, audit, checks, deb, dist, programs::Simulators, release, run, simulate, tally::Tally,
+};
 
 #[derive(Parser)]
 #[command(
@@ -41,8 +43,10 @@ enum Task {
     },
     /// Create a Debian package.
     Deb(deb::DebArgs),
-    /// Check the licences of dependencies, rustdoc, and the public interface against that of the last release.
+    /// Check the licences of dependencies, rustdoc, and the public interface against its listing and the last release.
     Audit,
+    /// Rewrite the listing of the public interface in xtask/api.
+    Api,
     /// Run `audit`, and create a Debian package, an RPM package and a tarball with checksums.
     Release(release::ReleaseArgs),
     #[command(external_subcommand)]
@@ -66,6 +70,7 @@ fn main() -> ExitCode {
         Task::Dist { dir, profile } => dist::dist(&dir, &profile),
         Task::Deb(args) => deb::deb(&args),
         Task::Audit => audit::audit(tally).finish(),
+        Task::Api => api::rewrite(tally).finish(),
         Task::Release(args) => release::release(&args, tally).finish(),
         Task::Suite(words) => {
             let mut suites = run::cargo(&["run", "--quiet", "--locked", "-p", "suites", "--"]);
