@@ -1,6 +1,6 @@
 //! The `<date_expression>` of a rule: whether it holds at a given time, and when that changes.
 
-use super::{Duration, Fields, Written, fields, local_fields, parse_moment};
+use super::{Duration, Fields, local_fields, parse_moment};
 use crate::{Element, value};
 
 /// Where a time lies in relation to the times at which an expression holds.
@@ -27,14 +27,11 @@ enum Times<'e> {
         last_s: Option<i64>,
     },
     /// The times whose calendar fields match a `<date_spec>`. Without that element, every time matches.
-    Calendar {
-        spec: Option<&'e Element>,
-        fields_at: fn(i64) -> Fields,
-    },
+    Calendar(Option<&'e Element>),
 }
 
 impl<'e> Expression<'e> {
-    /// Reads an expression as the cluster does: it forgives sloppy dates, and counts durations and calendar fields in local time.
+    /// Reads an expression. It forgives sloppy dates, and counts durations and calendar fields in local time.
     /// A time without a date is on the day of `now_s`.
     ///
     /// Returns `None` if the operation is unknown, or lacks the dates that it needs.
@@ -42,35 +39,13 @@ impl<'e> Expression<'e> {
         let moment = |name| parse_moment(xml.attr(name)?, now_s);
         let start_s = moment("start");
         let end_s = moment("end").or_else(|| Some(duration(xml)?.after(start_s?)));
-        Self::new(xml, start_s, end_s, local_fields)
-    }
-
-    /// Like [`Self::read`], as `crm_rule` does: it takes only strictly spelt dates, and counts a duration in the zone of its start
-    /// and calendar fields in UTC.
-    pub fn read_strictly(xml: &'e Element, now_s: i64) -> Option<Self> {
-        let written = |name| Written::parse_strictly(xml.attr(name)?, now_s);
-        let start = written("start");
-        let end = written("end").or_else(|| {
-            let shown_s = duration(xml)?.after_shown(start?.shown_s)?;
-            Some(Written { shown_s, ..start? })
-        });
-        let [start_s, end_s] = [start, end].map(|at| at.map(|at| at.shown_s - at.offset_s));
-        Self::new(xml, start_s, end_s, fields)
-    }
-
-    fn new(
-        xml: &'e Element,
-        start_s: Option<i64>,
-        end_s: Option<i64>,
-        fields_at: fn(i64) -> Fields,
-    ) -> Option<Self> {
         let (first_s, last_s) = match xml.attr("operation").unwrap_or("in_range") {
             "gt" => (Some(start_s? + 1), None),
             "lt" => (None, Some(end_s? - 1)),
             "in_range" if start_s.or(end_s).is_some() => (start_s, end_s),
             "date_spec" => {
                 let spec = xml.child("date_spec");
-                return Some(Self(Times::Calendar { spec, fields_at }));
+                return Some(Self(Times::Calendar(spec)));
             }
             _ => return None,
         };
@@ -86,11 +61,8 @@ impl<'e> Expression<'e> {
             Times::Range { last_s, .. } if last_s.is_some_and(|last_s| at_s > last_s) => {
                 Standing::Expired
             }
-            Times::Calendar {
-                spec: Some(spec),
-                fields_at,
-            } => by_calendar(spec, fields_at(at_s)),
-            Times::Range { .. } | Times::Calendar { .. } => Standing::InEffect,
+            Times::Calendar(Some(spec)) => by_calendar(spec, local_fields(at_s)),
+            Times::Range { .. } | Times::Calendar(None) => Standing::InEffect,
         }
     }
 
@@ -182,22 +154,18 @@ mod tests {
             ),
         ] {
             let xml = xml(&format!("operation='{operation}' {ends}"), "");
-            for read in [Expression::read, Expression::read_strictly] {
-                let (expression, times_s) = (read(&xml, 0).unwrap(), [10, 20, 21]);
-                assert_eq!(times_s.map(|s| expression.standing(s)), standings);
-                assert_eq!(times_s.map(|s| expression.next_change_s(s)), changes_s);
-            }
+            let (expression, times_s) = (Expression::read(&xml, 0).unwrap(), [10, 20, 21]);
+            assert_eq!(times_s.map(|s| expression.standing(s)), standings);
+            assert_eq!(times_s.map(|s| expression.next_change_s(s)), changes_s);
         }
     }
 
     #[test]
     fn a_duration_gives_the_end() {
         let xml = xml("start='1970-01-02'", "<duration weeks='1' hours='2'/>");
-        for read in [Expression::read, Expression::read_strictly] {
-            let expression = read(&xml, 0).unwrap();
-            assert_eq!(expression.next_change_s(0), Some(86_400));
-            assert_eq!(expression.next_change_s(86_400), Some(8 * 86_400 + 7_201));
-        }
+        let expression = Expression::read(&xml, 0).unwrap();
+        assert_eq!(expression.next_change_s(0), Some(86_400));
+        assert_eq!(expression.next_change_s(86_400), Some(8 * 86_400 + 7_201));
     }
 
     #[test]
@@ -223,6 +191,5 @@ mod tests {
         }
         let sloppy = xml("start='2027-3-1'", "");
         assert!(Expression::read(&sloppy, 0).is_some());
-        assert!(Expression::read_strictly(&sloppy, 0).is_none());
     }
 }

@@ -153,7 +153,7 @@ fn check(document: &Element, id: &str, at: Moment) -> Result<(u8, &'static str),
         let spec = date.child("date_spec").ok_or(Unclear::Operation)?;
         spec.attr("years").ok_or(Unclear::NoYears)?;
     }
-    let expression = Expression::read_strictly(date, time::now_s()).ok_or(Unclear::Operation)?;
+    let expression = Expression::read(date, time::now_s()).ok_or(Unclear::Operation)?;
     Ok(match expression.standing(at.epoch_s()) {
         Standing::NotYet => (exit::NOT_YET_IN_EFFECT, "has not yet taken effect"),
         Standing::Expired => (exit::EXPIRED, "is expired"),
