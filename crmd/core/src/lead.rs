@@ -61,7 +61,7 @@ pub(crate) struct Lead<'a> {
 impl<'a> Lead<'a> {
     /// Returns `None` unless this node leads.
     pub(crate) fn new(local: &'a mut Local, c: Option<&'a mut Coordinator>) -> Option<Self> {
-        let term = local.leads?;
+        let term = local.facts.leads?;
         Some(Self { term, local, c: c? })
     }
 }
@@ -69,11 +69,11 @@ impl<'a> Lead<'a> {
 impl Lead<'_> {
     /// Starts a new term: resumes what an earlier coordinator had begun, and queries every member.
     pub(crate) fn begin(&mut self) {
-        self.c.fencing.adopt_intents(self.local);
+        self.c.fencing.adopt_intents(&self.local.facts);
         for (node, may_be_ahead) in std::mem::take(&mut self.local.given_up) {
             self.unlist(&node);
             // It stays until the holds are there, because this term may end first.
-            if may_be_ahead && !self.local.state.members.contains_key(&node) {
+            if may_be_ahead && !self.local.facts.state.members.contains_key(&node) {
                 self.local.given_up.insert(node, true);
             }
         }
@@ -84,19 +84,19 @@ impl Lead<'_> {
     pub(crate) fn coordinate(&mut self) {
         self.ask_due();
         self.bootstrap();
-        if !self.local.may_coordinate() {
+        if !self.local.facts.may_coordinate() {
             return self.abdicate();
         }
-        self.c.fencing.note_quorum(self.local.ms());
+        self.c.fencing.note_quorum(self.local.facts.ms());
         self.unanswering();
         self.local.ask_lost_hosts();
         self.settle();
         self.hand_over_if_better();
-        if self.c.full_stop.step(self.local) {
+        if self.c.full_stop.step(&self.local.facts) {
             self.note_end_of_quorum();
         }
         self.lives();
-        if !self.c.full_stop.is_on(self.local) {
+        if !self.c.full_stop.is_on(&self.local.facts) {
             let local = &mut *self.local;
             let asks = |node: &NodeName| local.regroup.hears_position_of(node);
             self.c
@@ -122,7 +122,7 @@ impl Lead<'_> {
         self.dispatch();
         self.report_end_of_transition();
         self.leavers();
-        let doubts = self.c.doubts.publish(self.local);
+        let doubts = self.c.doubts.publish(&self.local.facts);
         self.local.set_attribute(DOUBTS, doubts);
         let stopped = self.c.unproven.names_taken_for_stopped();
         self.local.set_attribute(TAKEN_FOR_STOPPED, stopped);
@@ -134,8 +134,8 @@ impl Lead<'_> {
     /// If this node hears no majority, it may be the only one that does not: the others may still hear it and therefore
     /// elect nobody else. So it asks each of them in turn to lead.
     fn abdicate(&mut self) {
-        if self.local.ms() >= self.c.abdication_ms(self.local) {
-            let voters = self.local.voter_names();
+        if self.local.facts.ms() >= self.c.abdication_ms(self.local) {
+            let voters = self.local.facts.voter_names();
             let (facts, out) = (&self.local.facts, &mut self.local.out);
             let why = if facts.runs_on_cut_off(facts.me()) {
                 "it has been fenced"
@@ -148,9 +148,16 @@ impl Lead<'_> {
 
     /// The first leader of a new cluster is its first member.
     fn bootstrap(&mut self) {
-        if !self.local.state.members.contains_key(self.local.me()) && self.once("", "member") {
+        if !self
+            .local
+            .facts
+            .state
+            .members
+            .contains_key(self.local.facts.me())
+            && self.once("", "member")
+        {
             self.raise_level();
-            let member = self.local.identity.member.clone();
+            let member = self.local.facts.identity.member.clone();
             self.propose(Entry::MemberAdded(member));
         }
     }
@@ -162,20 +169,20 @@ impl Lead<'_> {
 
     /// The same with another interval.
     fn every(&mut self, node: &str, what: &'static str, pause_ms: u64) -> bool {
-        let ms = self.local.ms();
+        let ms = self.local.facts.ms();
         self.c.proposals.is_due(ms, node, what, pause_ms)
     }
 
     /// Hands the leadership to a node that hears more members (safety.md, 4), or away from this one while it is leaving
     /// or its disk fails (safety.md, 5).
     fn hand_over_if_better(&mut self) {
-        let ms = self.local.ms();
+        let ms = self.local.facts.ms();
         let cannot_fence = self.c.fencing.cannot_fence();
-        let unfit = if self.local.is_leaving(self.local.me()) {
+        let unfit = if self.local.facts.is_leaving(self.local.facts.me()) {
             Some("it is leaving")
-        } else if self.local.storage_fails(self.local.me()) {
+        } else if self.local.facts.storage_fails(self.local.facts.me()) {
             Some("its disk accepts no writes")
-        } else if self.local.is_witness(self.local.me()) {
+        } else if self.local.facts.is_witness(self.local.facts.me()) {
             Some("it is only a witness")
         } else {
             cannot_fence.then_some("its fencing daemon does not answer")
@@ -187,6 +194,7 @@ impl Lead<'_> {
         }
         let better = self
             .local
+            .facts
             .membership
             .better_placed(ms, || self.successors());
         let better = better.into_iter().collect();
@@ -198,17 +206,19 @@ impl Lead<'_> {
 
     /// The other voters that are fit to lead.
     fn successors(&self) -> BTreeSet<NodeName> {
-        let voters = self.local.voter_names().into_iter();
+        let voters = self.local.facts.voter_names().into_iter();
         voters
-            .filter(|n| n != self.local.me() && self.is_ready(n) && !self.local.is_leaving(n))
-            .filter(|n| !self.local.storage_fails(n) && !self.local.is_witness(n))
+            .filter(|n| {
+                n != self.local.facts.me() && self.is_ready(n) && !self.local.facts.is_leaving(n)
+            })
+            .filter(|n| !self.local.facts.storage_fails(n) && !self.local.facts.is_witness(n))
             .collect()
     }
 
     /// The unique part of this coordinator's transition keys. It ends in the term, which tells the scheduler which of
     /// two decisions is the later one.
     fn uuid(&self) -> String {
-        let name = self.local.me().bytes().fold(0xcbf2_9ce4_u32, |h, b| {
+        let name = self.local.facts.me().bytes().fold(0xcbf2_9ce4_u32, |h, b| {
             (h ^ u32::from(b)).wrapping_mul(0x0100_0193)
         });
         format!("{name:08x}-0000-4000-8000-{:012x}", self.term)
@@ -267,7 +277,7 @@ impl Lead<'_> {
 
     /// Handles a committed entry.
     pub(crate) fn applied(&mut self, entry: &Entry) {
-        let now_ms = self.local.ms();
+        let now_ms = self.local.facts.ms();
         match entry {
             Entry::Blank
             | Entry::Continued(_)
@@ -298,7 +308,7 @@ impl Lead<'_> {
             Entry::MemberAdded(member) => {
                 self.c.proposals.committed("", "member");
                 let node = member.node.clone();
-                if node != *self.local.me() {
+                if node != *self.local.facts.me() {
                     self.ask(&node);
                 }
                 self.c.dirty("a member was added");
@@ -318,9 +328,10 @@ impl Lead<'_> {
                 self.c.proposals.committed(node, "left");
                 self.c.dirty("a member has left");
             }
-            Entry::FenceIntent { intent, .. } => {
-                self.c.fencing.intent_committed(self.local, &intent.clone())
-            }
+            Entry::FenceIntent { intent, .. } => self
+                .c
+                .fencing
+                .intent_committed(&self.local.facts, &intent.clone()),
             Entry::FenceResult { .. } => self.result_committed(entry),
             Entry::FenceCalledOff {
                 intent,

@@ -44,7 +44,7 @@ use peers::{
 };
 use reports::{alerts::Alerts, concerns::Concerns, metrics::Counters};
 use scheduler::Options;
-use std::{collections::BTreeMap, ops::Deref};
+use std::collections::BTreeMap;
 use view_change::{hung_disk::HungDisk, regroup::Regroup, takeover::Takeover};
 
 pub(crate) use facts::Facts;
@@ -78,7 +78,7 @@ impl Identity {
 }
 
 /// This node as a member of the cluster: the facts, the parts that act on them, and their outbox. It passes what one
-/// part returns to the next. It dereferences to the facts for reading only, so every change of them names `facts`.
+/// part returns to the next.
 #[derive(Clone, Debug)]
 pub(crate) struct Local {
     pub(crate) facts: Facts,
@@ -111,14 +111,6 @@ pub(crate) struct Local {
     pub(crate) wiring: Wiring,
     pub(crate) quarantine: Quarantine,
     pub(crate) out: Outbox,
-}
-
-impl Deref for Local {
-    type Target = Facts;
-
-    fn deref(&self) -> &Facts {
-        &self.facts
-    }
 }
 
 impl Local {
@@ -160,8 +152,7 @@ impl Local {
     /// Resumes what an earlier incarnation in the same life was doing. Call once, before any input.
     pub(crate) fn recover(&mut self, records: Vec<JournalRecord>) {
         self.journal_records = records.len();
-        let mine =
-            |r: &JournalRecord| matches!(r, JournalRecord::Life(l) if *l == self.identity.life);
+        let mine = |r: &JournalRecord| matches!(r, JournalRecord::Life(l) if *l == self.facts.identity.life);
 
         if let Some(start) = records.iter().rposition(mine) {
             let records = &records[start..];
@@ -173,9 +164,9 @@ impl Local {
             }
             self.facts
                 .executor
-                .recover(self.now, records, &self.facts.own);
+                .recover(self.facts.now, records, &self.facts.own);
         } else {
-            let life = self.identity.life.clone();
+            let life = self.facts.identity.life.clone();
             self.out.push(Command::Journal(JournalRecord::Life(life)));
         }
         self.tell_clock();
@@ -190,12 +181,12 @@ impl Local {
     /// the record of what the older life was migrating, and where to, would be lost.
     pub(crate) fn take_status(&mut self, node: &NodeName, status: &NodeStatus) -> StatusUpdate {
         self.facts.others.pull_is_answered(node);
-        let ids = status.member.zip(self.state.members.get(node));
+        let ids = status.member.zip(self.facts.state.members.get(node));
         let has_joined_since = ids.is_some_and(|(of, now)| of < now.member.raft_id);
         if has_joined_since {
             return StatusUpdate::Nothing;
         }
-        if self.is_too_new(node, &status.stamp) {
+        if self.facts.is_too_new(node, &status.stamp) {
             self.takeover.note_position(node, status);
             return StatusUpdate::Nothing;
         }
@@ -206,19 +197,19 @@ impl Local {
     /// Asks a member for its complete status, unless that is on its way: every change that arrives before it shows a gap
     /// too, and a status can have megabytes.
     pub(crate) fn pull_status(&mut self, node: &NodeName) {
-        let (run, ms) = (self.identity_of(node), self.ms());
-        let again_ms = ms + self.settings.order_resend_ms;
+        let (run, ms) = (self.facts.identity_of(node), self.facts.ms());
+        let again_ms = ms + self.facts.settings.order_resend_ms;
         if self.facts.others.note_pull(node, run, ms, again_ms) {
             self.out.send(node, Message::StatusPull);
         }
     }
 
     pub(crate) fn configuration_changed(&mut self) {
-        self.facts.options = Options::of(&self.state.cib, self.now.wall_s);
-        self.facts.devices = Devices::of(&self.state.cib);
-        self.facts.holds = view_change::holds::Holds::of(&self.state.cib);
-        self.facts.unmanaged = view_change::spared::Unmanaged::of(&self.state.cib);
-        self.facts.primitives = cycle::renamed::primitive_ids(&self.state.cib);
+        self.facts.options = Options::of(&self.facts.state.cib, self.facts.now.wall_s);
+        self.facts.devices = Devices::of(&self.facts.state.cib);
+        self.facts.holds = view_change::holds::Holds::of(&self.facts.state.cib);
+        self.facts.unmanaged = view_change::spared::Unmanaged::of(&self.facts.state.cib);
+        self.facts.primitives = cycle::renamed::primitive_ids(&self.facts.state.cib);
         self.alerts.log_mistakes(&self.facts, &mut self.out);
         self.power.ask_anew();
         self.rehearse_soon();
@@ -226,13 +217,13 @@ impl Local {
 
     /// Tells the membership whose end is expected.
     pub(crate) fn note_who_left(&mut self) {
-        let left = self.state.members.iter().filter(|(_, m)| m.left);
+        let left = self.facts.state.members.iter().filter(|(_, m)| m.left);
         self.facts.membership.left = left.map(|(name, _)| name.clone()).collect();
     }
 
     pub(crate) fn peers_changed(&mut self) {
         self.note_who_left();
-        let ms = self.ms();
+        let ms = self.facts.ms();
         let members = self.facts.state.members.iter();
         let members = members.map(|(name, m)| (name, m.member.raft_id));
         for gone in self.facts.membership.set_peers(ms, members) {
@@ -253,11 +244,16 @@ impl Local {
         self.journal_records += self.out.iter().filter(|c| journalled(c)).count();
         if self.journal_records > JOURNAL_RECORDS && !self.out.iter().any(journalled) {
             self.journal_records = 0;
-            let mut records = vec![JournalRecord::Life(self.identity.life.clone())];
-            records.extend(self.executor.records());
-            records.extend(self.own.records());
-            let lost = self.state.members.keys().filter(|n| self.is_lost(n));
-            records.extend(lost.filter_map(|n| self.last_heard_of(n)));
+            let mut records = vec![JournalRecord::Life(self.facts.identity.life.clone())];
+            records.extend(self.facts.executor.records());
+            records.extend(self.facts.own.records());
+            let lost = self
+                .facts
+                .state
+                .members
+                .keys()
+                .filter(|n| self.facts.is_lost(n));
+            records.extend(lost.filter_map(|n| self.facts.last_heard_of(n)));
             self.out.push(Command::JournalRewrite(records));
         }
         self.out.release();
@@ -265,19 +261,19 @@ impl Local {
 
     pub(crate) fn schedule(&mut self, cib: Element) -> RunId {
         // Options may contain rules that depend on the time.
-        self.facts.options = Options::of(&self.state.cib, self.now.wall_s);
-        self.out.schedule(cib, self.now.wall_s)
+        self.facts.options = Options::of(&self.facts.state.cib, self.facts.now.wall_s);
+        self.out.schedule(cib, self.facts.now.wall_s)
     }
 
     pub(crate) fn keep_own_lease(&mut self) {
-        if let Some(until_ms) = self.quorum_until() {
+        if let Some(until_ms) = self.facts.quorum_until() {
             self.facts.membership.extend_lease(until_ms);
         }
     }
 
     pub(crate) fn beat_if_due(&mut self) {
-        if self.membership.is_beat_due(self.ms()) {
-            let (ms, content) = (self.ms(), self.beat_content());
+        if self.facts.membership.is_beat_due(self.facts.ms()) {
+            let (ms, content) = (self.facts.ms(), self.facts.beat_content());
             let (facts, out) = (&mut self.facts, &mut self.out);
             facts.membership.beat_to_all(ms, &content, out);
         }
@@ -286,19 +282,22 @@ impl Local {
     /// Publishes the members this node does not hear, so that tools on any node can report a broken path that only its
     /// two ends see.
     pub(crate) fn tell_unheard(&mut self) {
-        let unheard = self.unheard().join(" ");
+        let unheard = self.facts.unheard().join(" ");
         let value = Some(unheard).filter(|names| !names.is_empty());
         self.set_attribute(UNHEARD, value);
     }
 
     pub(crate) fn member_view(&self, now: Now, name: &NodeName) -> MemberView {
-        let Some(state) = self.state.members.get(name) else {
+        let Some(state) = self.facts.state.members.get(name) else {
             return MemberView::default();
         };
-        let peer = self.membership.peer(name);
+        let peer = self.facts.membership.peer(name);
         let identity = peer.and_then(|p| p.identity.as_ref());
-        let (life, incarnation) = if name == self.me() {
-            (self.identity.life.number, self.identity.incarnation)
+        let (life, incarnation) = if name == self.facts.me() {
+            (
+                self.facts.identity.life.number,
+                self.facts.identity.incarnation,
+            )
         } else {
             identity.map_or((state.admitted.as_ref().map_or(0, |l| l.number), 0), |i| {
                 (i.life.number, i.incarnation)
@@ -306,13 +305,13 @@ impl Local {
         };
         let reach = peer.map(|p| p.reach);
         let text = match reach {
-            _ if state.left && !self.awaits_quorum(name) => "left",
+            _ if state.left && !self.facts.awaits_quorum(name) => "left",
             None | Some(Reach::Up) if state.is_active() => "online",
             None | Some(Reach::Up) => "joining",
             Some(Reach::DaemonDown { .. }) => "daemon-down",
             _ if !state.is_active() => "off",
             Some(Reach::Unknown) => "unknown",
-            Some(Reach::Lost { .. }) if self.unheard().contains(name) => "online",
+            Some(Reach::Lost { .. }) if self.facts.unheard().contains(name) => "online",
             Some(Reach::Lost { .. }) => "lost",
         };
         MemberView {
@@ -321,20 +320,20 @@ impl Local {
             state: text.to_owned(),
             life,
             incarnation,
-            storage_failing: self.storage_fails(name),
-            unheard: self.unheard_by(name),
+            storage_failing: self.facts.storage_fails(name),
+            unheard: self.facts.unheard_by(name),
             silent_ms: peer.map_or(0, |p| now.mono_ms.saturating_sub(p.silent_since_ms)),
-            waits: self.waits(name),
-            known_off: self.known_off(name).is_some(),
+            waits: self.facts.waits(name),
+            known_off: self.facts.known_off(name).is_some(),
             devices_silent: self.power.are_devices_silent(&self.facts, name),
-            votes: self.raft.may_vote(state.member.raft_id),
-            witness: self.is_witness(name),
+            votes: self.facts.raft.may_vote(state.member.raft_id),
+            witness: self.facts.is_witness(name),
             watchdog_ms: state.watchdog_ms,
-            fence_loop: self.fence_loop(name),
-            fence_time_ms: self.fence_time_ms(name),
-            slack_ms: peer.map_or(0, |p| self.membership.slack_ms(p)),
-            supports: self.supported_by(name),
-            stalls: self.membership.stalls_of(now.mono_ms, name),
+            fence_loop: self.facts.fence_loop(name),
+            fence_time_ms: self.facts.fence_time_ms(name),
+            slack_ms: peer.map_or(0, |p| self.facts.membership.slack_ms(p)),
+            supports: self.facts.supported_by(name),
+            stalls: self.facts.membership.stalls_of(now.mono_ms, name),
             addresses: state.member.addresses.clone(),
             ports: state.member.ports,
         }
@@ -349,8 +348,9 @@ impl Local {
         self.facts.executor.void(term, next_order);
         self.facts.obeyed = Some((term, from.clone()));
         let lost = |r: Reach| matches!(r, Reach::Lost { .. });
-        let lost = self.membership.peers().filter(|(_, p)| lost(p.reach));
-        let of_lost = lost.filter_map(|(n, _)| Some((n.clone(), self.others.get(n)?.to_status())));
+        let lost = self.facts.membership.peers().filter(|(_, p)| lost(p.reach));
+        let of_lost =
+            lost.filter_map(|(n, _)| Some((n.clone(), self.facts.others.get(n)?.to_status())));
         for (node, status) in of_lost.collect::<Vec<_>>() {
             self.out.send(from, Message::StatusOf { node, status });
         }
@@ -359,7 +359,7 @@ impl Local {
             ..self.facts.own.full()
         };
         self.out.send(from, Message::Answer { term, status });
-        let content = self.beat_content();
+        let content = self.facts.beat_content();
         let (facts, out) = (&mut self.facts, &mut self.out);
         facts
             .membership
@@ -387,8 +387,8 @@ impl Local {
 
     /// What every member does when another one is lost.
     fn lost(&mut self, node: &NodeName) {
-        if self.raft.leader.as_ref() == Some(node) && self.is_first_voter_up() {
-            let gone = if self.membership.left.contains(node) {
+        if self.facts.raft.leader.as_ref() == Some(node) && self.facts.is_first_voter_up() {
+            let gone = if self.facts.membership.left.contains(node) {
                 "has left"
             } else {
                 "is lost"
@@ -397,7 +397,7 @@ impl Local {
             self.out.log(Severity::Info, text);
             self.out.push(Command::Campaign);
         }
-        let record = self.last_heard_of(node);
+        let record = self.facts.last_heard_of(node);
         self.out.extend(record.map(Command::Journal));
     }
 
@@ -405,7 +405,7 @@ impl Local {
     pub(crate) fn member_event(&mut self, event: &Event, lead: impl FnOnce(&mut Self)) {
         if let Event::Lost(node) = event {
             self.lost(node);
-            self.counters.losses += u64::from(!self.membership.left.contains(node));
+            self.counters.losses += u64::from(!self.facts.membership.left.contains(node));
         }
         lead(self);
         self.alerts.member(&self.facts, event, &mut self.out);
@@ -423,7 +423,7 @@ impl Local {
         self.note_arrivals(changes);
         self.note_addresses(node, changes);
         let history = |r: &JournalRecord| matches!(r, JournalRecord::Resource { .. });
-        if node == self.me() && changes.iter().any(history) {
+        if node == self.facts.me() && changes.iter().any(history) {
             self.rehearse_soon();
         }
         self.alerts
@@ -445,13 +445,13 @@ impl Local {
     /// Checks the invariants of every part.
     pub(crate) fn check(&self) -> Checked {
         self.facts.check()?;
-        self.takeover.check(self)?;
-        self.regroup.ballot.check(self)?;
-        self.power.check(self)?;
+        self.takeover.check(&self.facts)?;
+        self.regroup.ballot.check(&self.facts)?;
+        self.power.check(&self.facts)?;
         self.isolated.check()?;
         self.requests.check()?;
-        self.greetings.check(self)?;
-        self.watchdog.check(self)?;
+        self.greetings.check(&self.facts)?;
+        self.watchdog.check(&self.facts)?;
         self.out.check()
     }
 }

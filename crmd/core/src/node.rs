@@ -75,7 +75,13 @@ impl Node {
     /// Whether that is still needed. If not, the shell discards it.
     #[must_use]
     pub fn carries(&self) -> bool {
-        self.local.own.status().attributes.contains_key(CARRIED) || self.local.exiting
+        self.local
+            .facts
+            .own
+            .status()
+            .attributes
+            .contains_key(CARRIED)
+            || self.local.facts.exiting
     }
 
     /// Restores the replicated state from a snapshot. `Applied` continues after it.
@@ -94,6 +100,7 @@ impl Node {
         self.local.peers_changed();
         let ended = self
             .local
+            .facts
             .state
             .members
             .iter()
@@ -119,7 +126,7 @@ impl Node {
             self.slept(gap_ms);
         }
         // The lease may have expired while no input came: check it before handling this one.
-        let lease = self.local.has_lease();
+        let lease = self.local.facts.has_lease();
         if !broken::is(Breakage::LeaseOutlivesAPause) {
             self.local.set_lease(lease);
         }
@@ -127,17 +134,18 @@ impl Node {
             lease && (self.is_routine(&input) || matches!(input, Input::LogEnds { .. }));
         self.take(input);
         // Raft reports a new leader only when it has stored the term, which a hanging disk prevents.
-        if self.local.storage_trouble.is_some()
+        if self.local.facts.storage_trouble.is_some()
             && self
                 .local
+                .facts
                 .leads
-                .is_some_and(|term| term < self.local.executor.term())
+                .is_some_and(|term| term < self.local.facts.executor.term())
         {
             self.step_down();
         }
         if is_routine
             && self.local.out.is_empty()
-            && !self.local.membership.is_beat_due(now.mono_ms)
+            && !self.local.facts.membership.is_beat_due(now.mono_ms)
         {
             return self.local.keep_own_lease();
         }
@@ -159,9 +167,9 @@ impl Node {
     pub fn check_invariants(&self) -> Result<(), &'static str> {
         self.local.check()?;
         if let Some(coordinator) = &self.coordinator {
-            coordinator.check(&self.local)?;
+            coordinator.check(&self.local.facts)?;
         }
-        let holds = self.local.leads == self.coordinates().then_some(self.led);
+        let holds = self.local.facts.leads == self.coordinates().then_some(self.led);
         ensure(holds, "a coordinator's state lasts as long as its term")
     }
 
@@ -175,11 +183,11 @@ impl Node {
         else {
             return false;
         };
-        let ms = self.local.ms();
+        let ms = self.local.facts.ms();
         self.due_ms.is_some_and(|due_ms| ms < due_ms)
             && self.local.showing.is_quorate()
-            && self.local.membership.is_repetition(ms, from, beat)
-            && (self.coordinator.is_none() || self.local.may_coordinate())
+            && self.local.facts.membership.is_repetition(ms, from, beat)
+            && (self.coordinator.is_none() || self.local.facts.may_coordinate())
     }
 
     /// Returns the next command to execute, oldest first. `None`: wait for an input or the deadline.
@@ -194,22 +202,27 @@ impl Node {
 
     fn next_deadline(&self) -> Option<u64> {
         let local = &self.local;
-        let patience_ms = local.startup.patience_ms(local);
+        let patience_ms = local.startup.patience_ms(&local.facts);
         let deadlines = [
-            Some(local.membership.deadline(local.ms(), patience_ms)),
-            local.executor.deadline(),
-            local.carriers.deadline(local.ms()),
+            Some(
+                local
+                    .facts
+                    .membership
+                    .deadline(local.facts.ms(), patience_ms),
+            ),
+            local.facts.executor.deadline(),
+            local.facts.carriers.deadline(local.facts.ms()),
             local.requests.deadline(),
             local.dampened.deadline(),
-            local.isolated.deadline(local, &local.takeover),
-            local.probes.deadline(local),
-            local.departures_deadline(),
-            local.takeover.deadline(local, &local.power),
-            local.power.deadline(local),
+            local.isolated.deadline(&local.facts, &local.takeover),
+            local.probes.deadline(&local.facts),
+            local.facts.departures_deadline(),
+            local.takeover.deadline(&local.facts, &local.power),
+            local.power.deadline(&local.facts),
             local.wiring.messages.deadline(),
-            local.pause_deadline(),
-            local.forecast.deadline(local),
-            local.quarantine.deadline(local),
+            local.facts.pause_deadline(),
+            local.forecast.deadline(&local.facts),
+            local.quarantine.deadline(&local.facts),
             local.showing.deadline(),
             self.coordinator.as_ref().and_then(|c| c.deadline(local)),
         ];
@@ -236,11 +249,11 @@ impl Node {
                     .greetings
                     .greeted(facts, from, daemon, member, out)
                 {
-                    self.local.facts.membership.hurry(self.local.ms());
+                    self.local.facts.membership.hurry(self.local.facts.ms());
                 }
             }
             Input::LinkClosed { peer } => {
-                let ms = self.local.ms();
+                let ms = self.local.facts.ms();
                 let (facts, out) = (&mut self.local.facts, &mut self.local.out);
                 facts.membership.link_closed(ms, &peer, out);
             }
@@ -251,7 +264,7 @@ impl Node {
             }
             Input::Disowned { by } => self.local.disowned(&by),
             Input::HostProbed { peer, finding } => {
-                let ms = self.local.ms();
+                let ms = self.local.facts.ms();
                 let (facts, out) = (&mut self.local.facts, &mut self.local.out);
                 let event = facts.membership.probed(ms, &peer, finding, out);
                 self.member_events(event.into_iter().collect());
@@ -266,8 +279,16 @@ impl Node {
                 self.local.facts.raft.voters = voters;
                 self.local.facts.raft.learners = learners;
                 // Only the voters' heartbeats make a quorum.
-                if self.local.raft.may_vote(self.local.identity.member.raft_id) {
-                    self.local.facts.membership.hurry(self.local.now.mono_ms);
+                if self
+                    .local
+                    .facts
+                    .raft
+                    .may_vote(self.local.facts.identity.member.raft_id)
+                {
+                    self.local
+                        .facts
+                        .membership
+                        .hurry(self.local.facts.now.mono_ms);
                 }
                 self.local.rehearse_if_affected();
                 if let Some(mut lead) = self.leading() {
@@ -295,7 +316,7 @@ impl Node {
                 self.local.facts.executor.declared(agent, declared)
             }
             Input::AgentDone { exec, outcome } => {
-                let mut outcome = self.local.by_present_clock(outcome);
+                let mut outcome = self.local.facts.by_present_clock(outcome);
                 outcome.reason = cib::text::one_line(&outcome.reason);
                 let (facts, out) = (&mut self.local.facts, &mut self.local.out);
                 facts
@@ -332,7 +353,10 @@ impl Node {
             return;
         }
         if !matches!(message, Message::Beat(_)) {
-            let (ms, membership) = (self.local.now.mono_ms, &mut self.local.facts.membership);
+            let (ms, membership) = (
+                self.local.facts.now.mono_ms,
+                &mut self.local.facts.membership,
+            );
             membership.note_silence(ms, from, &mut self.local.out);
             membership.message_from(ms, from);
         }
@@ -351,8 +375,9 @@ impl Node {
                 self.status_taken(from, taken, true);
             }
             Message::StatusOf { node, status } => {
-                let is_relayed = self.local.coordinator() == Some(from) && node != *self.name();
-                if is_relayed || self.coordinator.is_some() && !self.local.is_present(&node) {
+                let is_relayed =
+                    self.local.facts.coordinator() == Some(from) && node != *self.name();
+                if is_relayed || self.coordinator.is_some() && !self.local.facts.is_present(&node) {
                     let taken = self.local.take_status(&node, &status);
                     self.status_taken(&node, taken, true);
                 }
@@ -366,7 +391,7 @@ impl Node {
                 request_id,
                 request,
                 ..
-            } if self.local.is_untrusted() => self.local.quarantine.repair(
+            } if self.local.facts.is_untrusted() => self.local.quarantine.repair(
                 &self.local.facts,
                 request_id,
                 &request,
@@ -383,9 +408,9 @@ impl Node {
             }
             Message::Order { term, life, order } => {
                 // The order may have been meant for an earlier run of this daemon.
-                let leave =
-                    matches!(order.kind, OrderKind::Leave) && life == self.local.identity.life;
-                let wanted = self.local.is_leaving(self.local.me());
+                let leave = matches!(order.kind, OrderKind::Leave)
+                    && life == self.local.facts.identity.life;
+                let wanted = self.local.facts.is_leaving(self.local.facts.me());
                 let holds = self.local.order(from, term, &life, order);
                 self.local.facts.exiting |= leave && wanted && holds;
             }
@@ -396,13 +421,15 @@ impl Node {
                 }
             }
             Message::Down(proof) => self.local.proof_received(from, proof),
-            Message::WhenHeard { node } => self.local.out.send(from, self.local.when_heard(node)),
+            Message::WhenHeard { node } => {
+                self.local.out.send(from, self.local.facts.when_heard(node))
+            }
             Message::LastHeard {
                 node,
                 life_number,
                 silent_ms,
             } => self.local.facts.hearsay.last_heard(
-                self.local.ms(),
+                self.local.facts.ms(),
                 from,
                 &node,
                 life_number,
@@ -413,7 +440,7 @@ impl Node {
             Message::State { snapshot } => self.state_received(from, &snapshot),
             Message::Restarting { back_in_ms } => {
                 let event = self.local.facts.membership.restarting(
-                    self.local.now.mono_ms,
+                    self.local.facts.now.mono_ms,
                     from,
                     back_in_ms,
                 );
@@ -423,7 +450,13 @@ impl Node {
     }
 
     fn beat(&mut self, from: &NodeName, beat: Beat) {
-        let ended = self.local.state.members.get(from).map_or(0, |m| m.ended);
+        let ended = self
+            .local
+            .facts
+            .state
+            .members
+            .get(from)
+            .map_or(0, |m| m.ended);
         self.local.hears_leader(from, &beat, ended);
         self.local.hears_ended_life(from, &beat, ended);
         self.local.hears_boot(from, &beat, ended);
@@ -433,13 +466,18 @@ impl Node {
         let (facts, out) = (&self.local.facts, &mut self.local.out);
         self.local.greetings.check_greeting(facts, from, &beat, out);
         let (stamp, first_echo) = (beat.stamp.clone(), beat.echo_ms.is_none());
-        let ms = self.local.ms();
+        let ms = self.local.facts.ms();
         self.local.facts.clocks.hear(ms, from, &beat);
-        let ended = ended.max(self.local.renumbered_from(from, &stamp.life).unwrap_or(0));
+        let ended = ended.max(
+            self.local
+                .facts
+                .renumbered_from(from, &stamp.life)
+                .unwrap_or(0),
+        );
         let (facts, out) = (&mut self.local.facts, &mut self.local.out);
         let events = facts.membership.beat(ms, from, beat, ended, out);
         if first_echo || !events.is_empty() {
-            let content = self.local.beat_content();
+            let content = self.local.facts.beat_content();
             let (facts, out) = (&mut self.local.facts, &mut self.local.out);
             facts.membership.beat_to(ms, from, &content, out);
         }
@@ -453,7 +491,7 @@ impl Node {
             }
         }
         if self.local.facts.others.is_behind(from, &stamp)
-            && (!self.local.is_too_new(from, &stamp)
+            && (!self.local.facts.is_too_new(from, &stamp)
                 || self
                     .local
                     .takeover
@@ -483,16 +521,16 @@ impl Node {
     }
 
     fn applied(&mut self, index: Index, entry: &Entry) {
-        if index <= self.local.state.applied {
+        if index <= self.local.facts.state.applied {
             // Already contained in the snapshot that was installed.
             return;
         }
-        let known = self.local.is_known_fencing(entry);
-        let outlives = self.local.kept_until(entry);
+        let known = self.local.facts.is_known_fencing(entry);
+        let outlives = self.local.facts.kept_until(entry);
         self.local.date(entry);
-        let was_quarantined = self.local.state.quarantined.is_some();
+        let was_quarantined = self.local.facts.state.quarantined.is_some();
         let configuration = self.local.facts.state.apply(index, entry);
-        let is_repaired = was_quarantined && self.local.state.quarantined.is_none();
+        let is_repaired = was_quarantined && self.local.facts.state.quarantined.is_none();
         if configuration {
             self.local.configuration_changed();
         }
@@ -519,9 +557,10 @@ impl Node {
                 origin,
                 deadline_s,
                 ..
-            } if self.local.leads.is_none()
-                && self.local.raft.has_started()
-                && self.local.fencing_date_s(intent, *deadline_s) > self.local.now.wall_s =>
+            } if self.local.facts.leads.is_none()
+                && self.local.facts.raft.has_started()
+                && self.local.facts.fencing_date_s(intent, *deadline_s)
+                    > self.local.facts.now.wall_s =>
             {
                 let text = entry::intent_line(target, Action::of(action), origin);
                 self.local.out.log(Severity::Warning, text);
@@ -536,8 +575,12 @@ impl Node {
             Entry::Left { node, detached, .. } => {
                 self.local.note_left_promoted(detached);
                 self.local.rehearse_if_affected();
-                let is_news = self.local.leads.is_none() && self.local.raft.has_started();
-                if is_news && self.local.is_present(node) && !self.local.awaits_quorum(node) {
+                let is_news =
+                    self.local.facts.leads.is_none() && self.local.facts.raft.has_started();
+                if is_news
+                    && self.local.facts.is_present(node)
+                    && !self.local.facts.awaits_quorum(node)
+                {
                     let text = format!("{node} has stopped all resources and is leaving");
                     self.local.out.log(Severity::Info, text);
                 }
@@ -567,7 +610,7 @@ impl Node {
     }
 
     fn life_ended(&mut self, target: &NodeName) {
-        let Some(member) = self.local.state.members.get(target) else {
+        let Some(member) = self.local.facts.state.members.get(target) else {
             return;
         };
         let ended = member.ended;
@@ -578,7 +621,7 @@ impl Node {
             }
             let (facts, out) = (&self.local.facts, &mut self.local.out);
             self.local.alerts.membership(facts, target, false, out);
-        } else if target != self.local.me()
+        } else if target != self.local.facts.me()
             && let Some(mut lead) = self.leading()
         {
             // What its new life has reported so far was ignored.
@@ -593,11 +636,13 @@ impl Node {
         if !moved.is_empty() {
             self.mark_dirty("a resource that it was migrating may have arrived");
         }
-        let here = moved.into_iter().filter(|(_, to)| to == self.local.me());
+        let here = moved
+            .into_iter()
+            .filter(|(_, to)| to == self.local.facts.me());
         for (resource, _) in here.collect::<Vec<_>>() {
             let (facts, out) = (&mut self.local.facts, &mut self.local.out);
             facts.executor.source_ended(&resource, out);
-            let history = self.local.own.status().resources.get(&resource);
+            let history = self.local.facts.own.status().resources.get(&resource);
             if history
                 .is_some_and(|h| !scheduler::history::is_running(h) && !history::is_pending(h))
             {
@@ -608,10 +653,10 @@ impl Node {
     }
 
     pub(crate) fn lead(&mut self, term: Term) {
-        if self.local.leads.is_some_and(|led| led >= term) {
+        if self.local.facts.leads.is_some_and(|led| led >= term) {
             return;
         }
-        if self.local.is_untrusted() {
+        if self.local.facts.is_untrusted() {
             // Its copy of the configuration is not trusted: another node must lead.
             self.local.quarantine.decline(term);
             return self.local.hand_over_in_quarantine();
@@ -631,19 +676,19 @@ impl Node {
             return;
         }
         self.led = term;
-        let ms = self.local.ms();
-        let me = self.local.me().clone();
+        let ms = self.local.facts.ms();
+        let me = self.local.facts.me().clone();
         let coordinator = Coordinator::new(&self.local);
         self.local.facts.obeyed = Some((term, me.clone()));
         // A generation that has begun without proofs cannot hear those that it has left out, and fences none of them.
-        let (is_unproven, facts) = (self.local.ignores_quorum(), &mut self.local.facts);
+        let (is_unproven, facts) = (self.local.facts.ignores_quorum(), &mut self.local.facts);
         let is_given_up = |node: &NodeName| is_unproven && facts.state.lineage.has_left_out(node);
         facts.membership.restart_silence_clocks(ms, is_given_up);
         self.local.wait_for_late_nodes();
         self.local.facts.membership.hurry(ms);
         // The status that an earlier run of this daemon kept may be of a machine that has been replaced since.
         for (name, member) in &self.local.facts.state.members {
-            if let (None, Some(life)) = (self.local.identity_of(name), &member.admitted) {
+            if let (None, Some(life)) = (self.local.facts.identity_of(name), &member.admitted) {
                 self.local.facts.others.keep_life(name, life);
             }
         }
@@ -670,7 +715,7 @@ impl Node {
         if let (Some(_), Some(term)) = (self.coordinator.take(), self.local.facts.leads.take()) {
             let text = format!(
                 "{} is no longer the coordinator (term {term})",
-                self.local.me()
+                self.local.facts.me()
             );
             self.local.out.log(Severity::Info, text);
         }
@@ -678,9 +723,9 @@ impl Node {
 
     fn leader(&mut self, term: Term, leader: Option<NodeName>) {
         self.local.facts.raft.term = term;
-        let mine = leader.as_ref() == Some(&self.local.identity.node);
+        let mine = leader.as_ref() == Some(&self.local.facts.identity.node);
         self.local.facts.raft.leader = leader;
-        let keeps = mine && self.local.leads == Some(term);
+        let keeps = mine && self.local.facts.leads == Some(term);
         if self.coordinator.is_some() && !keeps {
             self.step_down();
         }
@@ -718,7 +763,7 @@ impl Node {
 
     /// Waits longer for the outcome of a fencing, in whichever role this node has ordered it.
     fn fence_goes_on(&mut self, intent: &str, within_ms: u64) {
-        let until_ms = self.local.ms().saturating_add(within_ms);
+        let until_ms = self.local.facts.ms().saturating_add(within_ms);
         self.local.facts.evidence.goes_on(intent, until_ms);
         self.local
             .change_open_orders(|orders| orders.set_end(intent, until_ms));
@@ -750,24 +795,27 @@ impl Node {
     }
 
     fn slept(&mut self, gap_ms: u64) {
-        self.local.facts.woke_ms = self.local.now.mono_ms;
+        self.local.facts.woke_ms = self.local.facts.now.mono_ms;
         let text = format!(
             "{}: this daemon was suspended for {gap_ms} ms: discarding queued orders, checking for a quorum first",
-            self.local.identity.node
+            self.local.facts.identity.node
         );
         self.local.out.log(Severity::Warning, text);
         self.local
             .facts
             .executor
             .drop_queued("the node was suspended");
-        self.local.facts.membership.hurry(self.local.now.mono_ms);
+        self.local
+            .facts
+            .membership
+            .hurry(self.local.facts.now.mono_ms);
         self.mark_dirty("this node was suspended");
     }
 
     /// Performs everything that can be done now, until nothing more follows from it.
     fn progress(&mut self) {
-        let ms = self.local.ms();
-        let patience_ms = self.local.startup.patience_ms(&self.local);
+        let ms = self.local.facts.ms();
+        let patience_ms = self.local.startup.patience_ms(&self.local.facts);
         let (facts, out) = (&mut self.local.facts, &mut self.local.out);
         let events = facts.membership.tick(ms, patience_ms, out);
         self.member_events(events);
@@ -795,11 +843,11 @@ impl Node {
         self.requests_tick();
         self.quarantine_step();
         for _ in 0..ROUNDS {
-            if let Some(counts) = self.local.possible_starts.renewed(&self.local) {
+            if let Some(counts) = self.local.facts.possible_starts.renewed(&self.local.facts) {
                 self.local.facts.possible_starts = counts;
             }
             self.local.keep_own_lease();
-            let lease = self.local.has_lease();
+            let lease = self.local.facts.has_lease();
             self.local.set_lease(lease);
             match self.leading() {
                 Some(mut lead) => lead.coordinate(),
@@ -823,8 +871,8 @@ impl Node {
         }
         self.local.beat_if_due();
         self.local.alert_operations();
-        if self.local.has_lease() {
-            let me = self.local.me().clone();
+        if self.local.facts.has_lease() {
+            let me = self.local.facts.me().clone();
             let (facts, out) = (&self.local.facts, &mut self.local.out);
             self.local.alerts.membership(facts, &me, true, out);
         }
@@ -847,6 +895,7 @@ impl Node {
             let lost = |r: Reach| matches!(r, Reach::Lost { .. });
             let peers = self
                 .local
+                .facts
                 .membership
                 .peers()
                 .filter(|(_, p)| !lost(p.reach));
@@ -856,12 +905,12 @@ impl Node {
             }
             self.local.showing.outdate();
             if let Message::StatusDelta { changes, .. } = delta {
-                let me = self.local.identity.node.clone();
+                let me = self.local.facts.identity.node.clone();
                 self.status_changed(&me, &changes, false);
             }
         }
         for (to, message) in messages {
-            if to == self.local.identity.node {
+            if to == self.local.facts.identity.node {
                 self.received(&to, message);
             } else {
                 self.local.out.send(&to, message);
@@ -875,12 +924,12 @@ impl Node {
 impl Node {
     /// Configuration and status in one document, as tools see it.
     pub fn document(&self) -> Element {
-        self.local.document()
+        self.local.facts.document()
     }
 
     /// This node's name.
     pub fn name(&self) -> &NodeName {
-        &self.local.identity.node
+        &self.local.facts.identity.node
     }
 
     /// Whether this node is the coordinator, even if it has no quorum at the moment.
@@ -891,13 +940,13 @@ impl Node {
     /// The only member whose vote request may reach Raft from another generation. Ask after every input.
     #[must_use]
     pub fn supported_founder(&self) -> Option<RaftId> {
-        self.local.regroup.ballot.founder(&self.local)
+        self.local.regroup.ballot.founder(&self.local.facts)
     }
 
     /// Whether Raft may stand for election on its own. Ask after every input.
     #[must_use]
     pub fn may_stand_for_election(&self) -> bool {
-        !self.local.raft.in_log.is_empty() && !self.local.doubts_own_log()
+        !self.local.facts.raft.in_log.is_empty() && !self.local.facts.doubts_own_log()
     }
 
     /// The indexes of the entries that the core needs although they are not known to be committed. Ask after every input, and
@@ -909,32 +958,32 @@ impl Node {
 
     /// Takes the entries that [`Node::wanted_entries`] has named, without applying them.
     pub fn read_ahead(&mut self, now: Now, entries: &[Entry]) {
-        self.local.facts.pending = Pending::read(&self.local, entries);
+        self.local.facts.pending = Pending::read(&self.local.facts, entries);
         self.handle(now, Input::Tick);
     }
 
     /// The replicated state, serialised for a snapshot.
     pub fn snapshot(&self) -> Vec<u8> {
-        self.local.state.snapshot()
+        self.local.facts.state.snapshot()
     }
 
     /// The configuration without the status, including its version counters: what `cib.xml` contains.
     pub fn configuration(&self) -> &Element {
-        &self.local.state.cib
+        &self.local.facts.state.cib
     }
 
     /// The replicated state.
     pub fn replicated(&self) -> &Replicated {
-        &self.local.state
+        &self.local.facts.state
     }
 
     /// Every member in the log, with the addresses at which it is called: the shell keeps connections to them and needs
     /// them for `ChangeVoters`. Members that have joined in this node's absence follow, once they have greeted it.
     pub fn members(&self) -> Vec<Member> {
-        let names = self.local.state.members.keys();
+        let names = self.local.facts.state.members.keys();
         let members =
             names.filter_map(|node| self.local.greetings.to_call(&self.local.facts, node));
-        let unknown = self.local.greetings.unknown_members(&self.local);
+        let unknown = self.local.greetings.unknown_members(&self.local.facts);
         members.chain(unknown).cloned().collect()
     }
 
@@ -946,39 +995,41 @@ impl Node {
 
     /// The version of the configuration.
     pub fn version(&self) -> (u32, u32, u32) {
-        evaluate::version(&self.local.state.cib)
+        evaluate::version(&self.local.facts.state.cib)
     }
 
     /// This node's view of itself and the cluster, for people and tests.
     pub fn view(&self, now: Now) -> NodeView {
         NodeView {
-            node: self.local.me().to_string(),
-            version: self.local.identity.version.clone(),
-            coordinator: self.local.coordinator().cloned(),
-            term: self.local.executor.term(),
-            quorate: self.local.has_lease(),
+            node: self.local.facts.me().to_string(),
+            version: self.local.facts.identity.version.clone(),
+            coordinator: self.local.facts.coordinator().cloned(),
+            term: self.local.facts.executor.term(),
+            quorate: self.local.facts.has_lease(),
             keeps_up: self.keeps_up(),
-            cannot_commit: self.local.leads_in_vain(),
-            applied: self.local.state.applied,
-            digest: self.local.state.digest.clone(),
+            cannot_commit: self.local.facts.leads_in_vain(),
+            applied: self.local.facts.state.applied,
+            digest: self.local.facts.state.digest.clone(),
             idle: self
                 .coordinator
                 .as_ref()
                 .is_some_and(|c| c.is_idle(&self.local)),
             alone: self.local.alone_state(),
             takeover: self.local.takeover.view(&self.local.facts),
-            is_last: self.local.is_last() && !crate::document::has_unfencing(&self.local.state.cib),
-            relies_on_watchdogs: self.local.relies_on_watchdogs(),
-            pauses: self.local.pause_views(),
-            doubts: self.local.current_doubts(),
-            intents: self.local.state.targets(),
-            concerns: self.local.known_concerns(),
-            stall_tolerance_ms: self.local.membership.tolerance_ms(),
-            continues_without_voters: Some(self.local.state.continues()),
-            positions: self.local.state.positions(),
-            feature_level: Some(self.local.state.level().number()),
+            is_last: self.local.facts.is_last()
+                && !crate::document::has_unfencing(&self.local.facts.state.cib),
+            relies_on_watchdogs: self.local.facts.relies_on_watchdogs(),
+            pauses: self.local.facts.pause_views(),
+            doubts: self.local.facts.current_doubts(),
+            intents: self.local.facts.state.targets(),
+            concerns: self.local.facts.known_concerns(),
+            stall_tolerance_ms: self.local.facts.membership.tolerance_ms(),
+            continues_without_voters: Some(self.local.facts.state.continues()),
+            positions: self.local.facts.state.positions(),
+            feature_level: Some(self.local.facts.state.level().number()),
             members: self
                 .local
+                .facts
                 .state
                 .members
                 .keys()
@@ -990,28 +1041,28 @@ impl Node {
     /// When each join token ends, by its digest, in seconds since the epoch by this node's clock.
     #[must_use]
     pub fn token_ends_s(&self) -> BTreeMap<String, i64> {
-        let digests = self.local.state.tokens.keys();
-        let ends =
-            digests.filter_map(|digest| Some((digest.clone(), self.local.token_end_s(digest)?)));
+        let digests = self.local.facts.state.tokens.keys();
+        let ends = digests
+            .filter_map(|digest| Some((digest.clone(), self.local.facts.token_end_s(digest)?)));
         ends.collect()
     }
 
     /// A number that changes whenever this node's wall clock is set.
     #[must_use]
     pub fn clock_setting(&self) -> i64 {
-        self.local.clock_setting()
+        self.local.facts.clock_setting()
     }
 
     /// How many seconds this node's wall clock is ahead of the coordinator's; 0 if they agree to a few seconds.
     #[must_use]
     pub fn ahead_of_cluster_s(&self) -> i64 {
-        self.local.ahead_of_cluster_s()
+        self.local.facts.ahead_of_cluster_s()
     }
 
     /// Whether this node learns within moments what the cluster commits: it has a quorum, and its disk takes the log.
     #[must_use]
     pub fn keeps_up(&self) -> bool {
-        self.local.has_lease() && !self.local.storage_fails(self.name())
+        self.local.facts.has_lease() && !self.local.facts.storage_fails(self.name())
     }
 
     /// The node's metrics, calculated now.

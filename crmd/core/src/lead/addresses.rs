@@ -6,11 +6,13 @@ use crate::{command::Severity, entry::Entry};
 impl Lead<'_> {
     /// Proposes what the running daemon of a member says about itself, if the log says otherwise.
     pub(super) fn record_addresses(&mut self) {
-        let members = self.local.state.members.keys();
+        let members = self.local.facts.state.members.keys();
         let moved =
             members.filter_map(|node| self.local.greetings.unrecorded(&self.local.facts, node));
         for member in moved.cloned().collect::<Vec<_>>() {
-            if self.once(&member.node, "addresses") && self.local.objection_to(&member).is_none() {
+            if self.once(&member.node, "addresses")
+                && self.local.facts.objection_to(&member).is_none()
+            {
                 let text = format!("recording that {} is at {}", member.node, member.place());
                 self.log(Severity::Info, text);
                 self.propose(Entry::MemberMoved(member));

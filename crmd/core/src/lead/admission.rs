@@ -151,12 +151,13 @@ impl Admissions {
 impl Lead<'_> {
     /// Admits nodes that have come, and declares lives over that a newer life has replaced.
     pub(super) fn lives(&mut self) {
-        let names: Vec<NodeName> = self.local.state.members.keys().cloned().collect();
+        let names: Vec<NodeName> = self.local.facts.state.members.keys().cloned().collect();
         for name in names {
-            if self.local.proof_by_successor(&name).is_some()
-                && self.local.state.may_run_on(&name)
+            if self.local.facts.proof_by_successor(&name).is_some()
+                && self.local.facts.state.may_run_on(&name)
                 && let Some(old) = self
                     .local
+                    .facts
                     .state
                     .members
                     .get(&name)
@@ -164,9 +165,10 @@ impl Lead<'_> {
             {
                 self.old_life_over(&name, &old);
             }
-            let (Some(identity), true) =
-                (self.local.identity_of(&name), self.local.is_present(&name))
-            else {
+            let (Some(identity), true) = (
+                self.local.facts.identity_of(&name),
+                self.local.facts.is_present(&name),
+            ) else {
                 continue;
             };
             self.life_of(&name, &identity.life);
@@ -175,7 +177,7 @@ impl Lead<'_> {
     }
 
     fn life_of(&mut self, name: &NodeName, life: &Life) {
-        let Some(member) = self.local.state.members.get(name) else {
+        let Some(member) = self.local.facts.state.members.get(name) else {
             return;
         };
         if member.is_active_in(life) {
@@ -199,14 +201,14 @@ impl Lead<'_> {
         if member.admitted.as_ref().is_some_and(is_taken) {
             return;
         }
-        if self.local.state.intent_against(name).is_some()
-            || self.local.leads_in_vain()
-            || self.c.fencing.may_still_hit(self.local.ms(), name)
+        if self.local.facts.state.intent_against(name).is_some()
+            || self.local.facts.leads_in_vain()
+            || self.c.fencing.may_still_hit(self.local.facts.ms(), name)
             || self.local.is_under_order(name)
             || !self.is_ready(name)
-            || self.local.is_leaving(name)
+            || self.local.facts.is_leaving(name)
             || self.c.full_stop.ends_quorum()
-            || self.local.may_yet_drop_promise(name, life)
+            || self.local.facts.may_yet_drop_promise(name, life)
         {
             return;
         }
@@ -214,18 +216,18 @@ impl Lead<'_> {
             return;
         }
         let id = member.member.raft_id;
-        if !self.local.raft.votes(id)
+        if !self.local.facts.raft.votes(id)
             && self
                 .c
                 .voters
-                .wanted(self.local, &self.local.power)
+                .wanted(&self.local.facts, &self.local.power)
                 .contains(&id)
         {
             return;
         }
         if member.ended > 0
             && self.c.admissions.waits_for_promotion(
-                self.local,
+                &self.local.facts,
                 &self.c.planner,
                 &self.c.queries,
                 name,
@@ -245,7 +247,7 @@ impl Lead<'_> {
 
     /// Decides again when a node that keeps being fenced begins or ends its time in standby.
     fn fence_loops(&mut self) {
-        if self.local.state.fencing.is_empty() || !self.once("", "fence loops") {
+        if self.local.facts.state.fencing.is_empty() || !self.once("", "fence loops") {
             return;
         }
         if self
@@ -261,6 +263,7 @@ impl Lead<'_> {
     fn old_life_over(&mut self, name: &NodeName, old: &Life) {
         let open = self
             .local
+            .facts
             .state
             .intent_against(name)
             .map(|(id, _)| id.clone());
@@ -277,6 +280,7 @@ impl Lead<'_> {
         }
         let member = self
             .local
+            .facts
             .state
             .members
             .get(name)
@@ -293,7 +297,7 @@ impl Lead<'_> {
             result: Ok(Grade::NewLife),
             device: String::new(),
             by: None,
-            at_s: self.local.now.wall_s,
+            at_s: self.local.facts.now.wall_s,
         });
     }
 
@@ -307,9 +311,9 @@ impl Lead<'_> {
     /// Witnesses that the configuration lists as nodes because it was written elsewhere. The scheduler would have them
     /// fenced.
     pub(super) fn listed_witnesses(&self) -> Vec<NodeName> {
-        let witnesses = self.local.state.witnesses.iter();
-        let names = witnesses.filter_map(|id| self.local.state.name_of(*id));
-        let cib = &self.local.state.cib;
+        let witnesses = self.local.facts.state.witnesses.iter();
+        let names = witnesses.filter_map(|id| self.local.facts.state.name_of(*id));
+        let cib = &self.local.facts.state.cib;
         names
             .filter(|n| evaluate::listed(cib, n).is_some())
             .cloned()
@@ -318,13 +322,13 @@ impl Lead<'_> {
 
     /// Every member except witnesses must be listed under `<nodes>`.
     pub(super) fn listable_members(&self) -> impl Iterator<Item = (&NodeName, &MemberState)> {
-        let members = self.local.state.members.iter();
-        members.filter(|(name, _)| !self.local.is_witness(name))
+        let members = self.local.facts.state.members.iter();
+        members.filter(|(name, _)| !self.local.facts.is_witness(name))
     }
 
     /// Members that are not listed, although they must be.
     pub(super) fn unlisted_members(&self) -> Vec<NodeName> {
-        let cib = &self.local.state.cib;
+        let cib = &self.local.facts.state.cib;
         let members = self.listable_members().map(|(name, _)| name);
         members
             .filter(|name| !evaluate::is_listed_as_member(cib, name))
@@ -341,13 +345,13 @@ impl Lead<'_> {
         }
         for name in self.unlisted_members() {
             if self.once(&name, "node entry") {
-                let id = self.local.node_id(&name);
-                let entry = match evaluate::listed(&self.local.state.cib, &name) {
+                let id = self.local.facts.node_id(&name);
+                let entry = match evaluate::listed(&self.local.facts.state.cib, &name) {
                     Some(entry) => entry
                         .clone()
                         .with_attr("uname", &name)
                         .with_attr("type", "member"),
-                    None => evaluate::node_entry(&self.local.state.cib, &name, &id),
+                    None => evaluate::node_entry(&self.local.facts.state.cib, &name, &id),
                 };
                 self.change_own(&name, "nodes", "modify", &entry);
             }
@@ -356,12 +360,13 @@ impl Lead<'_> {
 
     /// Removes a node that is no longer a member from `<nodes>`.
     pub(super) fn unlist(&mut self, name: &NodeName) {
-        let element = cib::Element::new("node").with_attr("id", self.local.node_id(name));
+        let element = cib::Element::new("node").with_attr("id", self.local.facts.node_id(name));
         if self
             .local
+            .facts
             .state
             .cib
-            .find_id(&self.local.node_id(name))
+            .find_id(&self.local.facts.node_id(name))
             .is_some()
         {
             self.change_own(name, "nodes", "delete", &element);
@@ -376,7 +381,7 @@ impl Lead<'_> {
         action: &str,
         element: &Element,
     ) {
-        let (admin_epoch, epoch, _) = evaluate::version(&self.local.state.cib);
+        let (admin_epoch, epoch, _) = evaluate::version(&self.local.facts.state.cib);
         let request_id = RequestId {
             node: name.to_string(),
             unique: format!("{section}-{action}-{admin_epoch}.{epoch}"),
@@ -387,7 +392,7 @@ impl Lead<'_> {
             xpath: None,
             xml: element.to_xml_compact(),
             allow_create: true,
-            origin: format!("coordinator/{}", self.local.me()),
+            origin: format!("coordinator/{}", self.local.facts.me()),
         };
         self.c.work.changes.queue(request_id, change);
     }

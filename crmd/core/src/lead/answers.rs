@@ -11,10 +11,10 @@ use crate::{
 
 impl Lead<'_> {
     pub(super) fn ask_due(&mut self) {
-        let ms = self.local.ms();
+        let ms = self.local.facts.ms();
         let (term, next_order) = (self.term, self.c.orders.next_number());
-        for name in self.c.queries.take_due(self.local) {
-            let content = self.local.beat_content();
+        for name in self.c.queries.take_due(&self.local.facts) {
+            let content = self.local.facts.beat_content();
             let (facts, out) = (&mut self.local.facts, &mut self.local.out);
             facts.membership.beat_to(ms, &name, &content, out);
             self.local
@@ -26,7 +26,7 @@ impl Lead<'_> {
     /// Schedules a query of a member before it gets another order. Earlier orders that it has not started become void:
     /// this node has forgotten them and may decide otherwise.
     pub(crate) fn ask(&mut self, node: &NodeName) {
-        let ms = self.local.ms();
+        let ms = self.local.facts.ms();
         self.c.queries.ask(ms, node, self.c.orders.next_number());
     }
 
@@ -39,15 +39,15 @@ impl Lead<'_> {
     /// A member that is heard but does not answer is asked repeatedly, and counts as lost after a while: it must not
     /// block all decisions for ever (safety.md, 4).
     pub(super) fn unanswering(&mut self) {
-        let ms = self.local.ms();
-        let limit_ms = self.local.answer_timeout_ms();
+        let ms = self.local.facts.ms();
+        let limit_ms = self.local.facts.answer_timeout_ms();
         if broken::is(Breakage::WaitForAnswersForEver) {
             return;
         }
         let late = self
             .c
             .queries
-            .owing(self.local)
+            .owing(&self.local.facts)
             .filter(|(_, by_ms)| *by_ms <= ms);
         let late: Vec<NodeName> = late.map(|(n, _)| n.clone()).collect();
         for name in late {
@@ -65,7 +65,7 @@ impl Lead<'_> {
             // Only an answer brings it back.
             self.c
                 .queries
-                .ask_at(&name, ms + self.local.settings.failure_timeout_ms);
+                .ask_at(&name, ms + self.local.facts.settings.failure_timeout_ms);
         }
     }
 
@@ -73,7 +73,7 @@ impl Lead<'_> {
         if self.term != term {
             return;
         }
-        let member = self.local.state.members.get(from);
+        let member = self.local.facts.state.members.get(from);
         if member.is_some_and(|m| status.stamp.life.number <= m.ended) {
             return;
         }
@@ -92,6 +92,7 @@ impl Lead<'_> {
         };
         if self
             .local
+            .facts
             .identity_of(from)
             .is_some_and(|now| now != identity)
         {
@@ -112,7 +113,7 @@ impl Lead<'_> {
         if self.c.queries.note_answer(from, identity) {
             self.node_changed(from, "has answered");
         }
-        let content = self.local.beat_content();
+        let content = self.local.facts.beat_content();
         let (facts, out) = (&mut self.local.facts, &mut self.local.out);
         facts
             .membership
@@ -121,6 +122,6 @@ impl Lead<'_> {
 
     /// Whether a node may be given orders: it has answered in this term, in its current life and incarnation.
     pub(super) fn is_ready(&self, node: &NodeName) -> bool {
-        self.c.queries.is_ready(self.local, node)
+        self.c.queries.is_ready(&self.local.facts, node)
     }
 }

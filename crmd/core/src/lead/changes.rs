@@ -169,13 +169,13 @@ impl Lead<'_> {
 
     /// Turns the configuration into this one on the coordinator's own account, before the changes that wait.
     pub(super) fn change_first(&mut self, new: &Element) {
-        let (old, me) = (&self.local.state.cib, self.local.me());
+        let (old, me) = (&self.local.facts.state.cib, self.local.facts.me());
         let Some(patch) = patch::diff(old, new, Style::UNVERSIONED) else {
             return;
         };
         let id = RequestId {
             node: me.to_string(),
-            unique: format!("own-{}-{}", self.term, self.local.state.applied),
+            unique: format!("own-{}-{}", self.term, self.local.facts.state.applied),
         };
         let change = CibChange {
             action: "patch".to_owned(),
@@ -196,7 +196,7 @@ impl Lead<'_> {
         {
             return;
         }
-        let elements = self.local.state.cib.descendants().count().max(1);
+        let elements = self.local.facts.state.cib.descendants().count().max(1);
         let most = (ELEMENTS / elements).clamp(1, MOST);
         while self.c.work.changes.may_go_on() {
             let batch = self.gather(most);
@@ -206,7 +206,7 @@ impl Lead<'_> {
 
     fn gather(&mut self, most: usize) -> Batch {
         let mut batch = Batch {
-            cib: self.local.state.cib.clone(),
+            cib: self.local.facts.state.cib.clone(),
             members: Vec::new(),
             authors: Vec::new(),
             refused: Vec::new(),
@@ -214,16 +214,19 @@ impl Lead<'_> {
         while batch.members.len() < most
             && let Some(next) = self.next_change()
         {
-            if self.local.state.is_done(&next.id) {
+            if self.local.facts.state.is_done(&next.id) {
                 self.reply_version(next.origin);
                 continue;
             }
             match self.evaluated(&batch.cib, &next) {
                 Ok(mut new) => {
                     if new != batch.cib {
-                        let at = next.origin.as_ref().map_or(self.local.me(), |o| &o.node);
+                        let at = next
+                            .origin
+                            .as_ref()
+                            .map_or(self.local.facts.me(), |o| &o.node);
                         let by = next.change.origin;
-                        evaluate::sign(&mut new, &by, at, self.local.now.wall_s);
+                        evaluate::sign(&mut new, &by, at, self.local.facts.now.wall_s);
                         batch.continued_by(by, at);
                     }
                     batch.cib = new;
@@ -246,7 +249,7 @@ impl Lead<'_> {
     fn evaluated(&self, cib: &Element, next: &Change) -> Result<Element, Refusal> {
         let mut new = evaluate::changed(cib, &next.change, next.user.as_ref())?;
         let is_restored = evaluate::version(&new).0 != evaluate::version(cib).0;
-        let dropped = self.local.holds.dropped_by(&new);
+        let dropped = self.local.facts.holds.dropped_by(&new);
         if let Some(Hold { id, resource, .. }) =
             dropped.filter(|hold| !is_restored && cib.find_id(&hold.id).is_some())
         {
@@ -268,7 +271,7 @@ impl Lead<'_> {
                 text: unsupported.to_string(),
             });
         }
-        if let Some(text) = self.local.obstacle_to_switch(cib, &new) {
+        if let Some(text) = self.local.facts.obstacle_to_switch(cib, &new) {
             return Err(Refusal {
                 kind: RefusalKind::Invalid,
                 text,
@@ -281,7 +284,13 @@ impl Lead<'_> {
             listed.map(|(name, m)| (name, m.member.raft_id)),
         );
         evaluate::leaves_members_their_addresses(cib, &new, |claim| {
-            let mut members = self.local.state.members.iter().filter(|(_, m)| !m.left);
+            let mut members = self
+                .local
+                .facts
+                .state
+                .members
+                .iter()
+                .filter(|(_, m)| !m.left);
             let own = |m: &MemberState| m.member.addresses.iter().any(|a| claim.is_of(a));
             members.find(|(_, m)| own(m)).map(|(name, _)| name.clone())
         })?;
@@ -294,10 +303,13 @@ impl Lead<'_> {
 
     /// Proposes the batch. Refusals may depend on changes in the same batch, so they are answered after it.
     fn commit(&mut self, mut batch: Batch) {
-        let records = batch.records(self.local.now.wall_s, &mut self.c.work.changes.scribes);
+        let records = batch.records(
+            self.local.facts.now.wall_s,
+            &mut self.c.work.changes.scribes,
+        );
         let refused = batch.refused.into_iter();
         let refused = refused.map(|(origin, refusal)| (origin, Response::Refused(refusal)));
-        let old = &self.local.state.cib;
+        let old = &self.local.facts.state.cib;
         let answer = match evaluate::patch(old, &batch.cib) {
             None => Some(Response::Cib {
                 version: evaluate::version(old),
@@ -357,7 +369,7 @@ impl Lead<'_> {
     }
 
     fn reply_version(&mut self, origin: Option<Origin>) {
-        let version = evaluate::version(&self.local.state.cib);
+        let version = evaluate::version(&self.local.facts.state.cib);
         if let Some(origin) = origin {
             self.reply(&origin, Response::Cib { version });
         }

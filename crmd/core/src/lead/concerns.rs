@@ -15,11 +15,11 @@ use scheduler::Stuck;
 impl Coordinator {
     /// The concerns of the cluster as a whole.
     pub(crate) fn concerns(&self, local: &Local) -> Vec<Finding> {
-        if !local.may_coordinate() {
+        if !local.facts.may_coordinate() {
             return Vec::new();
         }
         let mut found = Vec::from_iter(super::tolerance::held_back(local));
-        for node in local.state.members.keys() {
+        for node in local.facts.state.members.keys() {
             found.extend(self.not_proven_down(local, node));
             found.extend(self.pending(local, node));
             found.extend(alive_after_its_end(local, node));
@@ -28,37 +28,38 @@ impl Coordinator {
         if found.is_empty() && !self.queries.is_settled() {
             let what = format!(
                 "Not every member has answered {}: nothing is started or stopped",
-                local.me()
+                local.facts.me()
             );
             found.push(finding(
                 "answers",
-                local.me(),
+                local.facts.me(),
                 2 * SLOW_MS,
                 what,
                 "see who is missing: systole status",
             ));
         }
-        found.extend(self.held(local));
+        found.extend(self.held(&local.facts));
         found.extend(
             self.planner
                 .stuck()
                 .iter()
-                .map(|stuck| given_up(local.me(), stuck)),
+                .map(|stuck| given_up(local.facts.me(), stuck)),
         );
         found
     }
 
     /// A node whose resources wait for a proof that is not coming.
     fn not_proven_down(&self, local: &Local, node: &NodeName) -> Option<Finding> {
-        if local.failed_unfencing(node).is_some() {
+        if local.facts.failed_unfencing(node).is_some() {
             return None;
         }
 
         let is_to_fence = self.planner.fence_reasons().contains_key(&**node);
         let has_failed = self.backoff.has_failed(node);
-        let is_unclean = local.options.fencing && local.standing(node) == Standing::Unclean;
-        let holds_any = || local.runs_any(node) || self.doubts.concerns(node);
-        let resting = local.devices.resting(local.now.wall_s);
+        let is_unclean =
+            local.facts.options.fencing && local.facts.standing(node) == Standing::Unclean;
+        let holds_any = || local.facts.runs_any(node) || self.doubts.concerns(node);
+        let resting = local.facts.devices.resting(local.facts.now.wall_s);
         let resting = Vec::from_iter(resting.map(|(id, _)| id)).join(" and ");
         let is_paused = is_to_fence && self.held.is_held_back(node);
         let is_resting = is_to_fence && has_failed && !resting.is_empty();
@@ -66,7 +67,7 @@ impl Coordinator {
             true => "must be fenced, but fencing is out of service".to_owned(),
             false => format!("must be fenced, but {resting} is out of service"),
         };
-        if (is_paused || is_resting) && local.is_present(node) {
+        if (is_paused || is_resting) && local.facts.is_present(node) {
             let what = format!("{node} {out}: its resources are not recovered");
             let next = format!("{}; to fence it now: systole fence enable", clean_up(node));
             return Some(finding("fencing", node, CERTAIN_MS, what, next));
@@ -78,14 +79,17 @@ impl Coordinator {
                 "must be fenced, but no device has proven it down",
                 "systole fence check",
             )
-        } else if is_unclean && self.unproven.is_unfenceable(node) && local.options.maintenance {
+        } else if is_unclean
+            && self.unproven.is_unfenceable(node)
+            && local.facts.options.maintenance
+        {
             (
                 "is lost, and no node is fenced in maintenance mode",
                 "crm_attribute -n maintenance-mode -D",
             )
         } else if is_unclean && self.unproven.is_unfenceable(node) {
             ("is lost, and no device can fence it", "systole fence check")
-        } else if local.waits(node) == Some(Waits::ForPerson) && holds_any() {
+        } else if local.facts.waits(node) == Some(Waits::ForPerson) && holds_any() {
             ("is lost, and fencing is disabled", "bring it back")
         } else {
             return None;
@@ -100,17 +104,17 @@ impl Coordinator {
     /// A node that will be fenced when a pause, of fencing or of a device, ends soon.
     fn pending(&self, local: &Local, node: &NodeName) -> Option<Finding> {
         let is_to_fence = self.planner.fence_reasons().contains_key(&**node);
-        let harmless = match (is_to_fence, local.is_requested(node)) {
+        let harmless = match (is_to_fence, local.facts.is_requested(node)) {
             (false, false) => return None,
             (false, true) => format!("systole fence cancel {node}"),
-            (true, _) if local.is_present(node) => clean_up(node),
+            (true, _) if local.facts.is_present(node) => clean_up(node),
             (true, _) => "bring it back, or confirm that it is off".to_owned(),
         };
         let has_failed = self.backoff.has_failed(node);
-        let resting = local.devices.resting(local.now.wall_s);
+        let resting = local.facts.devices.resting(local.facts.now.wall_s);
         let device_s = resting.map(|(_, left_s)| left_s).min();
-        let left_ms = match local.pause_of(node) {
-            Some((_, _, end_ms)) => end_ms - local.ms(),
+        let left_ms = match local.facts.pause_of(node) {
+            Some((_, _, end_ms)) => end_ms - local.facts.ms(),
             None => device_s.filter(|_| has_failed)?.saturating_mul(1_000),
         };
         pause_ends(node, left_ms, &harmless)
@@ -123,8 +127,9 @@ fn clean_up(node: &NodeName) -> String {
 }
 
 fn alive_after_its_end(local: &Local, node: &NodeName) -> Option<Finding> {
-    let ended = local.state.members.get(node)?.ended;
-    let is_over = local.is_present(node) && local.identity_of(node)?.life.number <= ended;
+    let ended = local.facts.state.members.get(node)?.ended;
+    let is_over =
+        local.facts.is_present(node) && local.facts.identity_of(node)?.life.number <= ended;
     is_over.then(|| {
         let what = format!(
             "{node} was declared down but is running: it cannot join until it has rebooted"
@@ -134,8 +139,8 @@ fn alive_after_its_end(local: &Local, node: &NodeName) -> Option<Finding> {
 }
 
 fn left_running(local: &Local, node: &NodeName) -> Option<Finding> {
-    let is_detached = local.standing(node) == Standing::Detached;
-    let names = is_detached.then(|| local.perhaps_renamed(node).join(", "))?;
+    let is_detached = local.facts.standing(node) == Standing::Detached;
+    let names = is_detached.then(|| local.facts.perhaps_renamed(node).join(", "))?;
     (!names.is_empty()).then(|| {
         let what = format!("{names} may be running on {node} under a name that was deleted after it left: not started elsewhere");
         let next = format!("start systole on {node} again, or, if it is off: stonith_admin --confirm {node}");

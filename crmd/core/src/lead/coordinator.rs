@@ -57,18 +57,18 @@ impl Coordinator {
 
     /// Starts a term after that of the coordinator that this node has obeyed; every peer is queried first.
     pub(crate) fn new(local: &Local) -> Self {
-        let began_ms = local.now.mono_ms;
+        let began_ms = local.facts.now.mono_ms;
 
         Self {
             proposals: Proposals::default(),
-            queries: Queries::new(local),
+            queries: Queries::new(&local.facts),
             voters: Voters::default(),
             full_stop: FullStop::default(),
             admissions: Admissions::default(),
             planner: Planner::new(),
             unproven: Unproven::default(),
             orders: Orders::default(),
-            doubts: DoubtTracker::new(local),
+            doubts: DoubtTracker::new(&local.facts),
             held: HeldFencing::default(),
             held_copies: HeldCopies::default(),
             vanished: Vanished::default(),
@@ -86,11 +86,11 @@ impl Coordinator {
 
     /// When the coordinator next has something to do.
     pub(crate) fn deadline(&self, local: &Local) -> Option<u64> {
-        let now_ms = local.ms();
+        let now_ms = local.facts.ms();
         let later = |ms: u64| ms.max(now_ms + 1);
-        let asks = self.queries.deadline(local).map(later);
-        let owing = self.queries.owing(local).map(|(_, ms)| later(ms));
-        if !local.may_coordinate() {
+        let asks = self.queries.deadline(&local.facts).map(later);
+        let owing = self.queries.owing(&local.facts).map(|(_, ms)| later(ms));
+        if !local.facts.may_coordinate() {
             // Nothing else happens until members answer again, and their answers wake this node.
             return asks
                 .into_iter()
@@ -99,7 +99,7 @@ impl Coordinator {
         }
 
         let recheck = self.planner.recheck_at_s().map(|at_s| {
-            let in_s = u64::try_from(at_s - local.now.wall_s).unwrap_or(0);
+            let in_s = u64::try_from(at_s - local.facts.now.wall_s).unwrap_or(0);
             later(now_ms + in_s * 1_000)
         });
         let queued = self.fencing.queued(now_ms).map(|(_, ms)| *ms);
@@ -107,7 +107,7 @@ impl Coordinator {
             .chain(self.backoff.deadlines())
             .chain(local.boots.ends_ms());
         let future = |ms: &u64| *ms > now_ms;
-        let patience_ms = local.settings.promotion_patience_ms;
+        let patience_ms = local.facts.settings.promotion_patience_ms;
         let back = self.admissions.waiting().values();
         let back = back.flat_map(|since_ms| [1, 3].map(|times| since_ms + times * patience_ms));
         [
@@ -124,7 +124,7 @@ impl Coordinator {
                 .transition()
                 .and_then(Transition::deadline)
                 .map(later),
-            local.unfenced_deadline().map(later),
+            local.facts.unfenced_deadline().map(later),
         ]
         .into_iter()
         .flatten()
@@ -133,23 +133,23 @@ impl Coordinator {
 
     /// When a leader without a quorum next asks another node to lead.
     pub(super) fn abdication_ms(&self, local: &Local) -> u64 {
-        let without_ms = local.quorum_until().unwrap_or(0).max(self.began_ms);
-        let first_ms = if local.runs_on_cut_off(local.me()) {
+        let without_ms = local.facts.quorum_until().unwrap_or(0).max(self.began_ms);
+        let first_ms = if local.facts.runs_on_cut_off(local.facts.me()) {
             0
         } else {
-            without_ms + 2 * local.settings.failure_timeout_ms
+            without_ms + 2 * local.facts.settings.failure_timeout_ms
         };
         first_ms.max(local.handed_over.next_ms())
     }
 
     /// Whether a node is about to be admitted.
     fn somebody_comes(&self, local: &Local) -> bool {
-        let held = self.fencing.queued(local.ms()).map(|(node, _)| node);
+        let held = self.fencing.queued(local.facts.ms()).map(|(node, _)| node);
         self.admissions.waiting().keys().chain(held).any(|node| {
-            let member = local.state.members.get(node);
+            let member = local.facts.state.members.get(node);
             member.is_some_and(|m| !m.is_active())
-                && self.queries.is_ready(local, node)
-                && !local.is_leaving(node)
+                && self.queries.is_ready(&local.facts, node)
+                && !local.facts.is_leaving(node)
         })
     }
 
@@ -159,9 +159,9 @@ impl Coordinator {
             && self.planner.rests()
             && self.work.is_idle()
             && self.fencing.is_empty()
-            && !local.somebody_leaves()
+            && !local.facts.somebody_leaves()
             && !self.somebody_comes(local)
-            && !local.takes_over_soon()
-            && local.may_coordinate()
+            && !local.facts.takes_over_soon()
+            && local.facts.may_coordinate()
     }
 }

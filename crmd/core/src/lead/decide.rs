@@ -111,7 +111,7 @@ impl Lead<'_> {
     /// because no decision involves it.
     pub(super) fn node_changed(&mut self, node: &NodeName, what: &str) {
         let promotes = self.c.planner.promotes();
-        if !(promotes && self.local.standing(node) == Standing::Joining) {
+        if !(promotes && self.local.facts.standing(node) == Standing::Joining) {
             self.c.dirty(&format!("{node} {what}"));
         }
     }
@@ -121,19 +121,19 @@ impl Lead<'_> {
         if self.c.queries.is_settled() {
             return;
         }
-        let open = self.c.queries.unanswered(self.local);
+        let open = self.c.queries.unanswered(&self.local.facts);
         if !open.is_empty() {
-            return self.c.doubts.doubt_the_silent(self.local, &open);
+            return self.c.doubts.doubt_the_silent(&self.local.facts, &open);
         }
         self.c.queries.settle();
         self.c
             .dirty("every member has answered, is proven down or has left");
-        self.c.doubts.doubt_the_lost(self.local);
+        self.c.doubts.doubt_the_lost(&self.local.facts);
     }
 
     /// Runs the scheduler when the last decision is out of date and nothing is under way.
     pub(super) fn decide(&mut self) {
-        self.c.planner.recheck(self.local.now.wall_s);
+        self.c.planner.recheck(self.local.facts.now.wall_s);
         if self
             .c
             .unproven
@@ -150,19 +150,22 @@ impl Lead<'_> {
             return;
         }
         self.expire_constraints();
-        let me = self.local.me().clone();
-        let names: Vec<NodeName> = self.local.state.members.keys().cloned().collect();
+        let me = self.local.facts.me().clone();
+        let names: Vec<NodeName> = self.local.facts.state.members.keys().cloned().collect();
         let standings: Vec<(NodeName, Standing)> = names
             .iter()
-            .map(|n| (n.clone(), self.local.standing(n)))
+            .map(|n| (n.clone(), self.local.facts.standing(n)))
             .collect();
-        let dc = self.local.node_id(&me);
-        let is_quorate = !self.c.full_stop.anticipates_loss(self.local);
-        let mut cib = self.local.assembled(&standings, Some(&dc), is_quorate);
+        let dc = self.local.facts.node_id(&me);
+        let is_quorate = !self.c.full_stop.anticipates_loss(&self.local.facts);
+        let mut cib = self
+            .local
+            .facts
+            .assembled(&standings, Some(&dc), is_quorate);
         self.revoke_expired_tickets(&mut cib);
         self.c.vanished.ban(&mut cib);
         let cib = document::before_the_end_of_what_is_under_way(cib);
-        let is_futile = self.local.is_last() || self.local.all_loop(&standings);
+        let is_futile = self.local.facts.is_last() || self.local.facts.all_loop(&standings);
         let cib = match is_futile && !document::has_unfencing(&cib) {
             true => document::without_fencing(cib),
             false => cib,
@@ -184,23 +187,24 @@ impl Lead<'_> {
         if !self.listed_witnesses().is_empty() || !self.unlisted_members().is_empty() {
             return false;
         }
-        let open = self.c.queries.unanswered(self.local);
+        let open = self.c.queries.unanswered(&self.local.facts);
         if self.c.queries.is_settled() {
             // A member that is back must report what it runs before anything is decided from its old status.
             let waits = !broken::is(Breakage::DecideWithoutAnswer);
-            return !(waits && open.iter().any(|n| self.local.membership.is_up(n)));
+            return !(waits && open.iter().any(|n| self.local.facts.membership.is_up(n)));
         }
         open.iter()
-            .any(|n| self.local.standing(n) == Standing::Unclean)
+            .any(|n| self.local.facts.standing(n) == Standing::Unclean)
     }
 
     /// Whether an active member is heard in a newer life while its older one has not been declared over yet.
     fn life_is_open(&self) -> bool {
-        self.local.state.members.iter().any(|(name, m)| {
-            let (Some(identity), Some(old)) = (self.local.identity_of(name), &m.admitted) else {
+        self.local.facts.state.members.iter().any(|(name, m)| {
+            let (Some(identity), Some(old)) = (self.local.facts.identity_of(name), &m.admitted)
+            else {
                 return false;
             };
-            m.is_active() && self.local.is_present(name) && identity.life.number > old.number
+            m.is_active() && self.local.facts.is_present(name) && identity.life.number > old.number
         })
     }
 
@@ -211,9 +215,17 @@ impl Lead<'_> {
         if broken::is(Breakage::DecideWithoutAnswer) {
             return unfinished;
         }
-        for node in self.local.state.members.keys().filter(|n| self.is_ready(n)) {
+        for node in self
+            .local
+            .facts
+            .state
+            .members
+            .keys()
+            .filter(|n| self.is_ready(n))
+        {
             let histories = self
                 .local
+                .facts
                 .status_of(node)
                 .into_iter()
                 .flat_map(|k| k.resources.pending());
@@ -232,13 +244,13 @@ impl Lead<'_> {
 
     /// Takes over a decision of the scheduler.
     pub(crate) fn scheduled(&mut self, run: RunId, decision: Decision) {
-        let node_limit = match usize::try_from(self.local.options.node_action_limit) {
+        let node_limit = match usize::try_from(self.local.facts.options.node_action_limit) {
             Ok(limit) if limit > 0 => limit,
-            _ => self.local.settings.node_action_limit,
+            _ => self.local.facts.settings.node_action_limit,
         };
-        let recheck_s = (self.local.options.recheck_ms / 1_000).max(1);
-        let latest_s =
-            (self.local.options.recheck_ms > 0).then_some(self.local.now.wall_s + recheck_s);
+        let recheck_s = (self.local.facts.options.recheck_ms / 1_000).max(1);
+        let latest_s = (self.local.facts.options.recheck_ms > 0)
+            .then_some(self.local.facts.now.wall_s + recheck_s);
 
         let kept = match decision.fencing.is_empty() {
             true => cluster::PE_INPUT_SERIES_MAX,
@@ -268,7 +280,7 @@ impl Lead<'_> {
             let begins = Progress::Begins {
                 transition: id,
                 run,
-                series: Series::bounded_by(&kept, self.local.options.values()),
+                series: Series::bounded_by(&kept, self.local.facts.options.values()),
             };
             self.local.out.push(Command::Transition(begins));
         }
@@ -299,7 +311,7 @@ impl Lead<'_> {
 
     /// The history of an action's resource on its node.
     fn history_for(&self, action: &Action) -> Option<&Element> {
-        let status = self.local.status_of(action.node.as_deref()?)?;
+        let status = self.local.facts.status_of(action.node.as_deref()?)?;
         status.resources.get(&action.resource.as_ref()?.id)
     }
 

@@ -7,16 +7,20 @@ use cib::fencing::Kind;
 impl Lead<'_> {
     /// Commits which members run sbd, for a coordinator that has never heard them.
     pub(super) fn commit_sbd_daemons(&mut self) {
-        if self.local.state.level() < Level::THREE || !self.local.devices.any_is(Kind::Message) {
+        if self.local.facts.state.level() < Level::THREE
+            || !self.local.facts.devices.any_is(Kind::Message)
+        {
             return;
         }
         let ready = self
             .local
+            .facts
             .state
             .members
             .keys()
             .filter(|node| self.is_ready(node));
-        let news = ready.filter_map(|node| Some((node.clone(), self.local.unlogged_sbd(node)?)));
+        let news =
+            ready.filter_map(|node| Some((node.clone(), self.local.facts.unlogged_sbd(node)?)));
         for (node, entry) in news.collect::<Vec<_>>() {
             if self.once(&node, "sbd") {
                 self.propose(entry);
@@ -25,7 +29,7 @@ impl Lead<'_> {
     }
 
     pub(super) fn commit_lessons(&mut self) {
-        if self.local.state.level() < Level::TWO {
+        if self.local.facts.state.level() < Level::TWO {
             return;
         }
         let miswiring = self

@@ -60,7 +60,7 @@ impl Lead<'_> {
         if matches!(&*action.operation, "delete" | "lrm_delete") && self.has_left(&name) {
             return true;
         }
-        let Some(identity) = self.local.identity_of(&name) else {
+        let Some(identity) = self.local.facts.identity_of(&name) else {
             return false;
         };
         let resource = action
@@ -70,14 +70,18 @@ impl Lead<'_> {
         if resource.is_some_and(|r| {
             self.c
                 .doubts
-                .doubted_on(self.local, &r.id, Some(&name))
+                .doubted_on(&self.local.facts, &r.id, Some(&name))
                 .is_some()
         }) {
             return false;
         }
         // What may run there already may have other parameters, and a start would bring up a second instance beside it.
         let starts = resource.filter(|_| action.operation == "start");
-        if starts.is_some_and(|r| self.local.may_run_unseen(&name, without_instance(&r.id))) {
+        if starts.is_some_and(|r| {
+            self.local
+                .facts
+                .may_run_unseen(&name, without_instance(&r.id))
+        }) {
             return false;
         }
         if resource.is_some() && self.c.proposals.is_let_go(&name)
@@ -85,23 +89,31 @@ impl Lead<'_> {
         {
             return false;
         }
-        let member = self.local.state.members.get(&name);
+        let member = self.local.facts.state.members.get(&name);
         self.is_ready(&name) && member.is_some_and(|m| m.is_active_in(&identity.life))
     }
 
     fn has_left(&self, node: &NodeName) -> bool {
-        self.local.state.members.get(node).is_some_and(|m| m.left)
+        self.local
+            .facts
+            .state
+            .members
+            .get(node)
+            .is_some_and(|m| m.left)
     }
 
     fn may_fence(&self, action: &Action) -> bool {
-        let ms = self.local.ms();
+        let ms = self.local.facts.ms();
         let Some(target) = action.node.as_deref() else {
             return false;
         };
 
         // No device is needed for a node that is known to be off.
-        let is_held = self.local.is_paused(target, Fence::of(action.fencing()))
-            && self.local.known_off(&target.into()).is_none();
+        let is_held = self
+            .local
+            .facts
+            .is_paused(target, Fence::of(action.fencing()))
+            && self.local.facts.known_off(&target.into()).is_none();
         let is_booting = self.local.boots.left_ms(&self.local.facts, &target.into()) > 0;
         self.c.backoff.allows(ms, target) && !is_held && !is_booting
     }
@@ -161,12 +173,13 @@ impl Lead<'_> {
     /// Clears the fail counts and the record of the last failure. That record may ban the resource everywhere, although
     /// it belongs to old parameters.
     fn clear_failcount(&mut self, transition: u64, action: u32, node: &NodeName, resource: &str) {
-        for name in self.local.fail_counts(node, resource) {
+        for name in self.local.facts.fail_counts(node, resource) {
             let kind = OrderKind::SetAttribute { name, value: None };
             self.order(node, kind, String::new(), None, None);
         }
         let failures = self
             .local
+            .facts
             .status_of(node)
             .and_then(|k| k.resources.get(resource));
         if failures.is_some_and(|h| h.children().any(history::is_last_failure)) {
@@ -202,7 +215,7 @@ impl Lead<'_> {
         let source = agent.parameters.get("CRM_meta_migrate_source");
         let source = source.filter(|_| agent.operation == "migrate_from");
         let moves = source
-            .and_then(|source| self.local.status_of(source))
+            .and_then(|source| self.local.facts.status_of(source))
             .map(|k| &k.moves);
         match moves.and_then(|moves| moves.get(&agent.resource)) {
             Some(with) => agent.with_identity_of(with),
@@ -239,8 +252,9 @@ impl Lead<'_> {
             .map(|s| (LOCK.to_owned(), s.to_string()));
         record.extend(lock);
         // The result may be held up by a stall that is ridden out.
-        let delay_ms = delay_ms + self.local.membership.tolerance_ms().unwrap_or(0);
-        let deadline_ms = self.local.ms() + agent.timeout_ms + delay_ms + start_delay_ms(&agent);
+        let delay_ms = delay_ms + self.local.facts.membership.tolerance_ms().unwrap_or(0);
+        let deadline_ms =
+            self.local.facts.ms() + agent.timeout_ms + delay_ms + start_delay_ms(&agent);
         if let Some(t) = self.c.planner.transition_mut(transition) {
             t.set_deadline(action.id, deadline_ms);
         }
@@ -265,7 +279,7 @@ impl Lead<'_> {
         let number = self
             .c
             .orders
-            .add(self.local, node, kind, transition_key, step, work);
+            .add(&self.local.facts, node, kind, transition_key, step, work);
         self.send_order(number);
     }
 
@@ -274,11 +288,11 @@ impl Lead<'_> {
             return;
         };
         let (node, order) = (sent.node.clone(), sent.order.clone());
-        let Some(identity) = self.local.identity_of(&node) else {
+        let Some(identity) = self.local.facts.identity_of(&node) else {
             return;
         };
         let (term, life) = (self.term, identity.life);
-        if node == *self.local.me() {
+        if node == *self.local.facts.me() {
             self.local.order(&node, term, &life, order);
         } else {
             self.local
@@ -293,10 +307,10 @@ impl Lead<'_> {
 
     /// Resends orders that were not acknowledged.
     pub(super) fn resend_orders(&mut self) {
-        let (due, deaf) = self.c.orders.take_due(self.local);
+        let (due, deaf) = self.c.orders.take_due(&self.local.facts);
         // A node that acknowledges nothing is queried: if it does not answer that either, it counts as lost.
         for node in deaf {
-            if node != *self.local.me() && self.is_ready(&node) {
+            if node != *self.local.facts.me() && self.is_ready(&node) {
                 self.ask(&node);
             }
         }
@@ -335,7 +349,7 @@ impl Lead<'_> {
     }
 
     fn settle_orders(&mut self, node: &NodeName) {
-        let Some(held) = self.local.status_of(node).map(|k| k.stamp.clone()) else {
+        let Some(held) = self.local.facts.status_of(node).map(|k| k.stamp.clone()) else {
             return;
         };
         for number in self.c.orders.done_by(node, &held) {
@@ -375,14 +389,14 @@ impl Lead<'_> {
         if let Some(sent) = self.c.orders.get(number)
             && let Some(resource) = sent.brings_up()
         {
-            self.c.doubts.doubt(self.local, &sent.node, resource);
+            self.c.doubts.doubt(&self.local.facts, &sent.node, resource);
         }
     }
 
     /// Fails actions that have timed out, and queries their nodes: orders that have not started there must not start
     /// after a new decision.
     pub(super) fn overdue(&mut self) {
-        let ms = self.local.ms();
+        let ms = self.local.facts.ms();
         let Some(transition) = self.c.planner.transition() else {
             return;
         };
@@ -404,7 +418,7 @@ impl Lead<'_> {
     }
 
     fn give_up_orders_to(&mut self, node: &NodeName) {
-        if node != self.local.me() {
+        if node != self.local.facts.me() {
             self.ask(node);
         } else {
             self.local
@@ -430,7 +444,7 @@ impl Lead<'_> {
                 }
                 // If the resource is still configured, it was redefined: it is probed again before it starts.
                 JournalRecord::Resource { resource, xml: None } => {
-                    !self.local.is_configured(resource) && self.c.orders.is_ordered(node, |k| matches!(k, OrderKind::Forget { resource: r } if r == resource))
+                    !self.local.facts.is_configured(resource) && self.c.orders.is_ordered(node, |k| matches!(k, OrderKind::Forget { resource: r } if r == resource))
                 }
                 JournalRecord::Attribute { name, .. } if name.starts_with(PRIVATE) => continue,
                 JournalRecord::Attribute { name, value } => self.c.orders.is_ordered(node, |k| {
@@ -438,7 +452,7 @@ impl Lead<'_> {
                 }),
                 _ => true,
             };
-            if (!expected || whole) && self.local.standing(node) != Standing::Offline {
+            if (!expected || whole) && self.local.facts.standing(node) != Standing::Offline {
                 self.node_changed(node, &format!("has a new status: {}", described(change)));
             }
         }
@@ -449,6 +463,7 @@ impl Lead<'_> {
     fn results_of(&mut self, node: &NodeName, resource: &str) -> bool {
         let Some(element) = self
             .local
+            .facts
             .status_of(node)
             .and_then(|k| k.resources.get(resource))
             .cloned()
@@ -493,7 +508,7 @@ impl Lead<'_> {
         };
         match code("op-status") {
             -1 => {
-                self.order_taken(node, self.local.executor.term(), number);
+                self.order_taken(node, self.local.facts.executor.term(), number);
             }
             0 if u64::try_from(code("rc-code")) == Ok(target_rc) => self.end_order(number, Ok(())),
             _ => {
@@ -501,7 +516,7 @@ impl Lead<'_> {
                 // A probe that finds the resource running has not failed.
                 let is_probe = entry.attr("operation") == Some("monitor")
                     && entry.attr("interval") == Some("0");
-                if node != self.local.me() && !is_probe {
+                if node != self.local.facts.me() && !is_probe {
                     self.log(Severity::Warning, text.clone());
                 }
                 self.end_order(number, Err(&text));

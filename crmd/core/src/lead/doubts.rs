@@ -229,8 +229,8 @@ impl Facts {
 impl Local {
     /// Drops the doubts of the time when this node coordinated, once it obeys another coordinator: that one has them.
     pub(crate) fn drop_old_doubts(&mut self) {
-        let obeyed = self.obeyed.as_ref();
-        if obeyed.is_some_and(|(_, coordinator)| coordinator != self.me()) {
+        let obeyed = self.facts.obeyed.as_ref();
+        if obeyed.is_some_and(|(_, coordinator)| coordinator != self.facts.me()) {
             self.set_attribute(DOUBTS, None);
             self.set_attribute(TAKEN_FOR_STOPPED, None);
         }

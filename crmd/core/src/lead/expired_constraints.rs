@@ -63,13 +63,14 @@ fn is_plain(text: &str) -> bool {
 impl Lead<'_> {
     /// Deletes expired constraints; each attempt is repeated only after a while.
     pub(super) fn expire_constraints(&mut self) {
-        for Expired { id, end } in expired(&self.local.state.cib, self.local.now.wall_s) {
+        for Expired { id, end } in expired(&self.local.facts.state.cib, self.local.facts.now.wall_s)
+        {
             if !self.once(&id, "expired constraint") {
                 continue;
             }
-            let (admin_epoch, epoch, _) = evaluate::version(&self.local.state.cib);
+            let (admin_epoch, epoch, _) = evaluate::version(&self.local.facts.state.cib);
             let request_id = RequestId {
-                node: self.local.me().to_string(),
+                node: self.local.facts.me().to_string(),
                 unique: format!("expired-{id}-{admin_epoch}.{epoch}"),
             };
             // Do not delete another constraint that was created under the same id since.
@@ -83,7 +84,7 @@ impl Lead<'_> {
                 xpath: Some(xpath),
                 xml: String::new(),
                 allow_create: false,
-                origin: format!("coordinator/{}", self.local.me()),
+                origin: format!("coordinator/{}", self.local.facts.me()),
             };
             let text = format!("constraint {id} expired at {end}: removing it");
             self.log(Severity::Info, text);

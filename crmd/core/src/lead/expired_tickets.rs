@@ -17,8 +17,8 @@ impl Lead<'_> {
         for ticket in tickets.into_iter().flat_map(Element::children_mut) {
             if let Some(id) = ticket.id()
                 && let Some(end_s) = end_of_grant(ticket)
-                && end_s <= self.local.now.wall_s
-                && !is_in_use(self.local, id)
+                && end_s <= self.local.facts.now.wall_s
+                && !is_in_use(&self.local.facts, id)
             {
                 self.queue_revocation(id, end_s);
                 ticket.set_attr("granted", "false");
@@ -33,8 +33,8 @@ impl Lead<'_> {
         let text = format!("ticket {id} has expired, and another site may have it: revoking it");
         self.log(Severity::Warning, text);
         let request_id = RequestId {
-            node: self.local.me().to_string(),
-            unique: format!("expired-ticket-{id}-{}", self.local.now.wall_s),
+            node: self.local.facts.me().to_string(),
+            unique: format!("expired-ticket-{id}-{}", self.local.facts.now.wall_s),
         };
         let revoked = Element::new("ticket_state")
             .with_attr("id", id)
@@ -48,7 +48,7 @@ impl Lead<'_> {
             )),
             xml: revoked.to_xml_compact(),
             allow_create: false,
-            origin: format!("coordinator/{}", self.local.me()),
+            origin: format!("coordinator/{}", self.local.facts.me()),
         };
         self.c.work.changes.queue(request_id, change);
     }

@@ -9,17 +9,17 @@ impl Lead<'_> {
     /// Proposes the highest level that all members support, if that is more than the cluster uses. The founder of a
     /// cluster calls this before it adds itself, so a new cluster has its level from the start.
     pub(super) fn raise_level(&mut self) {
-        let (used, own) = (self.local.state.level(), self.local.supports);
+        let (used, own) = (self.local.facts.state.level(), self.local.facts.supports);
         if used >= own || self.c.work.has_newcomers() {
             return;
         }
-        let lowest = |lowest: u32, node| Some(lowest.min(self.local.supported_by(node)?));
-        let common = (self.local.state.members.keys()).try_fold(own.number(), lowest);
+        let lowest = |lowest: u32, node| Some(lowest.min(self.local.facts.supported_by(node)?));
+        let common = (self.local.facts.state.members.keys()).try_fold(own.number(), lowest);
         let common = common.and_then(|number| Level::try_from(number).ok());
         if let Some(level) = common.filter(|level| *level > used)
             && self.once("", "feature level")
         {
-            if !self.local.state.members.is_empty() {
+            if !self.local.facts.state.members.is_empty() {
                 let text = format!(
                     "every member supports feature level {level}: the cluster uses it from now on, and older versions \
                      can no longer take part"

@@ -61,12 +61,12 @@ impl Lead<'_> {
         if let Some(text) = failed.and_then(|resource| self.failure_line(node, resource)) {
             return text;
         }
-        match self.local.membership.peer(node) {
+        match self.local.facts.membership.peer(node) {
             Some(peer) if matches!(peer.reach, Reach::Lost { .. }) => {
-                let silent_ms = self.local.ms().saturating_sub(peer.spoke_ms);
+                let silent_ms = self.local.facts.ms().saturating_sub(peer.spoke_ms);
                 let sign = if peer.refuses() {
                     "its host refuses all connections".to_owned()
-                } else if self.local.was_found_off(node) {
+                } else if self.local.facts.was_found_off(node) {
                     "it has no power".to_owned()
                 } else if peer.identity.is_none() {
                     "not heard since this node started".to_owned()
@@ -81,7 +81,7 @@ impl Lead<'_> {
 
     /// Describes the last failure of a resource on a node.
     fn failure_line(&self, node: &NodeName, resource: &str) -> Option<String> {
-        let histories = &self.local.status_of(node)?.resources;
+        let histories = &self.local.facts.status_of(node)?.resources;
         let base = resource.split(':').next().unwrap_or(resource);
         let history = histories.get(resource).or_else(|| histories.get(base))?;
         let mut entries = history.children();
@@ -99,7 +99,7 @@ impl Lead<'_> {
 
     /// Starts committed operations, fails those that timed out, and commits results.
     pub(super) fn fencing_tick(&mut self) {
-        let blocked = self.c.fencing.blocked_by_target(self.local);
+        let blocked = self.c.fencing.blocked_by_target(&self.local.facts);
         self.local.set_attribute(BLOCKED_FENCING, blocked);
         for intent in self.c.fencing.intents() {
             let (operations, cx) = &mut self.operations();
@@ -117,25 +117,30 @@ impl Lead<'_> {
             return;
         };
         let is_decided = Cause::of(intent, &order.target, &order.origin) != Cause::Request;
-        let under_way = self.local.evidence.deadline_of(intent);
+        let under_way = self.local.facts.evidence.deadline_of(intent);
         let deadline_ms = self
             .c
             .fencing
-            .note_fired(self.local.ms(), &order, under_way);
+            .note_fired(self.local.facts.ms(), &order, under_way);
         if under_way.is_some() {
             return;
         }
         // A voter with a hung disk may have been fenced for this intent before it could be committed.
-        let may_be_done = is_decided || self.local.storage_fails(&order.target);
-        let known = self.local.known_off(&order.target).filter(|_| may_be_done);
+        let may_be_done = is_decided || self.local.facts.storage_fails(&order.target);
+        let known = self
+            .local
+            .facts
+            .known_off(&order.target)
+            .filter(|_| may_be_done);
         if let Some(outcome) = self
             .local
+            .facts
             .evidence
             .confirmation_of(intent)
             .cloned()
             .or(known)
         {
-            if self.local.was_found_off(&order.target) && order.action() == Action::Reboot {
+            if self.local.facts.was_found_off(&order.target) && order.action() == Action::Reboot {
                 let (intent, action) = (Purpose::EndOfReboot.id(intent), Action::On.to_string());
                 self.local.out.push(Command::Fence(FenceOrder {
                     intent,
@@ -145,7 +150,7 @@ impl Lead<'_> {
             }
             return self.fence_done(intent, outcome);
         }
-        let is_paused = self.local.is_paused(&order.target, order.action());
+        let is_paused = self.local.facts.is_paused(&order.target, order.action());
         if is_paused && is_decided {
             let text = "fencing was disabled before it started".to_owned();
             let (operations, cx) = &mut self.operations();
@@ -199,7 +204,7 @@ impl Lead<'_> {
         let fencing = self.c.fencing.remove(intent);
         let action = fencing.as_ref().map_or(Action::Off, |f| f.action);
         let confirmed =
-            |grade: &Grade| Confirmation::of(*grade, action, device, &self.local.state.cib);
+            |grade: &Grade| Confirmation::of(*grade, action, device, &self.local.facts.state.cib);
         let (severity, text) = match result.as_ref().map(confirmed) {
             Ok(Confirmation::AccessRestored) => (
                 Severity::Info,
@@ -254,6 +259,7 @@ impl Lead<'_> {
         let has_access = !fencing.steps.is_empty()
             || self
                 .local
+                .facts
                 .devices
                 .among(device, Kind::Access)
                 .next()
@@ -277,7 +283,7 @@ impl Lead<'_> {
         if fencing.may_act_late {
             self.c
                 .backoff
-                .hold_attempt(self.local, target, BACKOFF_MAX_MS);
+                .hold_attempt(&self.local.facts, target, BACKOFF_MAX_MS);
         }
     }
 
@@ -290,7 +296,7 @@ impl Lead<'_> {
         let action = fencing.steps.iter().find_map(of_step);
         let attribute = |name: &str| action.and_then(|a| a.attributes.get(name).cloned());
         let marks = [
-            (UNFENCED, Some(self.local.now.wall_s.to_string())),
+            (UNFENCED, Some(self.local.facts.now.wall_s.to_string())),
             ("#digests-all", attribute("CRM_meta_digests_all")),
             ("#digests-secure", attribute("CRM_meta_digests_secure")),
         ];
@@ -320,7 +326,7 @@ impl Lead<'_> {
         // If the log accepts nothing, proposals fail at once; without a delay this node would do nothing but retry.
         self.c
             .backoff
-            .hold_attempt(self.local, &fencing.target, INTENT_AGAIN_MS);
+            .hold_attempt(&self.local.facts, &fencing.target, INTENT_AGAIN_MS);
         self.log(Severity::Warning, text);
     }
 

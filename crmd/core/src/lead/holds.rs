@@ -29,7 +29,7 @@ use upkeep::{Cluster, Member, Role};
 impl Lead<'_> {
     /// Brings the holds up to date. The change is evaluated before any other, so it undoes nothing that a person has just done.
     pub(super) fn holds_step(&mut self) {
-        if self.c.vanished.update(self.local) {
+        if self.c.vanished.update(&self.local.facts) {
             self.c
                 .dirty("a copy begins or ends its wait for a promotion elsewhere");
         }
@@ -75,7 +75,7 @@ impl Lead<'_> {
 
     /// The nodes that may have newer data, and that no hold awaits yet.
     fn ahead(&self) -> BTreeSet<NodeName> {
-        let state = &self.local.state;
+        let state = &self.local.facts.state;
         let given_up = self.local.given_up.iter();
         let removed =
             given_up.filter(|(node, is_ahead)| **is_ahead && !state.members.contains_key(*node));

@@ -16,20 +16,20 @@ use crate::{
 impl Lead<'_> {
     /// Lets members leave once everything they ran is stopped.
     pub(super) fn leavers(&mut self) {
-        let now_ms = self.local.ms();
+        let now_ms = self.local.facts.ms();
         let transition = self.c.planner.transition();
         let whole = transition.is_some_and(|t| t.is_over(&|_| true) && t.aborted().is_none());
         // While another node cannot be fenced, no decision is ever complete: a member without resources may leave all
         // the same.
         let holds = self.c.backoff.delays_any(now_ms);
         let is_booting = |node| self.local.boots.left_ms(&self.local.facts, node) > 0;
-        let holds = holds || self.local.state.members.keys().any(is_booting);
+        let holds = holds || self.local.facts.state.members.keys().any(is_booting);
         let fencing = self.c.queries.is_settled() && (!self.c.fencing.is_empty() || holds);
         let quiet =
             fencing || (self.c.queries.is_settled() && !self.c.planner.is_to_decide() && whole);
-        let members = self.local.state.members.keys();
+        let members = self.local.facts.state.members.keys();
         let leaving: Vec<NodeName> = members
-            .filter(|n| self.local.is_leaving(n))
+            .filter(|n| self.local.facts.is_leaving(n))
             .cloned()
             .collect();
         let ends_quorum = self.c.full_stop.ends_quorum();
@@ -51,7 +51,7 @@ impl Lead<'_> {
         let text = match self.c.full_stop.ends_quorum() {
             true => format!(
                 "the nodes that stay are no majority: following no-quorum-policy={} before the others leave",
-                self.local.options.no_quorum
+                self.local.facts.options.no_quorum
             ),
             false => "a majority of the nodes is staying again".to_owned(),
         };
@@ -61,12 +61,12 @@ impl Lead<'_> {
 
     /// The active nodes that stay, and on which nothing runs that the cluster manages. Nodes that ignore the quorum go on instead.
     fn idle_minority(&self) -> Vec<NodeName> {
-        let members = self.local.state.members.iter();
+        let members = self.local.facts.state.members.iter();
         let idle = members.filter(|(name, m)| {
             m.is_active()
-                && !self.local.is_leaving(name)
-                && !self.local.is_witness(name)
-                && !self.local.ignores_quorum()
+                && !self.local.facts.is_leaving(name)
+                && !self.local.facts.is_witness(name)
+                && !self.local.facts.ignores_quorum()
                 && self.has_finished(name)
         });
         idle.map(|(name, _)| name.clone()).collect()
@@ -74,11 +74,14 @@ impl Lead<'_> {
 
     /// Lets a member leave that takes the quorum along. It exits only when nothing more is to be committed.
     fn last_leaver(&mut self, name: &NodeName, quiet: bool) {
-        let (is_me, members) = (name == self.local.me(), &self.local.state.members);
+        let (is_me, members) = (
+            name == self.local.facts.me(),
+            &self.local.facts.state.members,
+        );
         let is_active = |node: &NodeName| members.get(node).is_some_and(|m| m.is_active());
         let mut leavers = members
             .keys()
-            .filter(|node| self.local.is_present(node) && self.local.is_leaving(node));
+            .filter(|node| self.local.facts.is_present(node) && self.local.facts.is_leaving(node));
         if is_active(name) {
             // A coordinator that stays can tell the others what was committed last.
             if quiet && self.has_finished(name) && (!is_me || self.successors().is_empty()) {
@@ -100,7 +103,7 @@ impl Lead<'_> {
     /// Lets the daemon of a member exit whose leave is committed.
     fn dismiss(&mut self, name: &NodeName) {
         if !self.c.proposals.is_being_admitted(name)
-            && self.local.membership.is_up(name)
+            && self.local.facts.membership.is_up(name)
             && self.once(name, "leave order")
         {
             self.order_leave(name);
@@ -108,24 +111,26 @@ impl Lead<'_> {
     }
 
     fn leaver(&mut self, name: &NodeName, quiet: bool) {
-        let alone = self.local.voter_names().len() == 1 && name == self.local.me();
-        let together = self.c.full_stop.is_on(self.local);
-        let Some(member) = self.local.state.members.get(name) else {
+        let alone = self.local.facts.voter_names().len() == 1 && name == self.local.facts.me();
+        let together = self.c.full_stop.is_on(&self.local.facts);
+        let Some(member) = self.local.facts.state.members.get(name) else {
             return;
         };
         // Wait until every voter change that involves it is complete. Other nodes may still be given votes.
         let id = member.member.raft_id;
         let concerned = match together {
-            true => self.c.full_stop.needs_votes(self.local),
-            false => self.c.voters.involves(self.local, id) || self.needs_silent_voter(id),
+            true => self.c.full_stop.needs_votes(&self.local.facts),
+            false => self.c.voters.involves(&self.local.facts, id) || self.needs_silent_voter(id),
         };
         if !member.is_active() {
-            if name == self.local.me() {
+            if name == self.local.facts.me() {
                 let is_here = |node| {
-                    node != name && self.local.is_present(node) && !self.local.is_witness(node)
+                    node != name
+                        && self.local.facts.is_present(node)
+                        && !self.local.facts.is_witness(node)
                 };
                 let is_last =
-                    together && !concerned && !self.local.state.members.keys().any(is_here);
+                    together && !concerned && !self.local.facts.state.members.keys().any(is_here);
                 self.local.facts.exiting |= alone || is_last;
             } else if !concerned {
                 self.dismiss(name);
@@ -133,7 +138,7 @@ impl Lead<'_> {
             return;
         }
         let must_hand_over =
-            name == self.local.me() && !alone && !(together && self.local.is_last());
+            name == self.local.facts.me() && !alone && !(together && self.local.facts.is_last());
         if quiet && !must_hand_over && self.has_finished(name) {
             self.record_leave(name, "is leaving");
         }
@@ -142,15 +147,15 @@ impl Lead<'_> {
     /// Whether the voters besides this one are a majority only with one that has fallen silent. If that has failed, the leaving
     /// node's vote is needed to fence it. The wait ends when it is heard again, or counts as lost.
     fn needs_silent_voter(&self, leaving: RaftId) -> bool {
-        let is_heard = |id: &&RaftId| **id != leaving && voters::is_heard(self.local, **id);
-        let mut sets = self.local.raft.voters.iter();
-        self.local.keeps_votes()
+        let is_heard = |id: &&RaftId| **id != leaving && voters::is_heard(&self.local.facts, **id);
+        let mut sets = self.local.facts.raft.voters.iter();
+        self.local.facts.keeps_votes()
             && sets.any(|set| 2 * set.iter().filter(is_heard).count() <= set.len())
     }
 
     /// Commits that a member runs nothing that the cluster manages. `next` is what it does then, for people.
     fn record_leave(&mut self, name: &NodeName, next: &str) {
-        let member = self.local.state.members.get(name);
+        let member = self.local.facts.state.members.get(name);
         let Some(life) = member.and_then(|m| m.admitted.clone()) else {
             return;
         };
@@ -173,12 +178,12 @@ impl Lead<'_> {
     /// Whether everything on the node is known to be stopped, or left running on purpose.
     fn has_finished(&self, name: &NodeName) -> bool {
         let transition = self.c.planner.transition();
-        let histories = self.local.status_of(name).map(|k| k.resources.iter());
+        let histories = self.local.facts.status_of(name).map(|k| k.resources.iter());
         let mut histories = histories.into_iter().flatten();
         transition.is_some_and(|t| !t.unfinished_nodes().contains(&**name))
             && self.is_ready(name)
-            && self.local.unseen_on(name).next().is_none()
-            && self.local.named_by(name, ARRIVING).next().is_none()
+            && self.local.facts.unseen_on(name).next().is_none()
+            && self.local.facts.named_by(name, ARRIVING).next().is_none()
             && histories.all(|(resource, e)| {
                 !history::is_pending(e)
                     && (!scheduler::history::is_running(e)
@@ -189,7 +194,13 @@ impl Lead<'_> {
     /// Ends the wait of a resource for a node that has left (`shutdown-lock`). The log keeps what waits, because the
     /// node itself is away. Returns the proposal, if the resource did wait.
     pub(super) fn end_wait_for(&mut self, node: &NodeName, resource: &str) -> Option<ProposalId> {
-        let member = self.local.state.members.get(node).filter(|m| m.left)?;
+        let member = self
+            .local
+            .facts
+            .state
+            .members
+            .get(node)
+            .filter(|m| m.left)?;
         let life = member.admitted.clone()?;
         if self.c.proposals.is_being_admitted(node) {
             // It is back: nothing waits for it any more.
@@ -222,11 +233,11 @@ impl Lead<'_> {
     /// The histories of resources that still run there, or that wait for the node to come back (`shutdown-lock`),
     /// and the names of the others.
     fn still_running(&self, name: &NodeName) -> Vec<String> {
-        let histories = self.local.status_of(name).map(|k| k.resources.iter());
+        let histories = self.local.facts.status_of(name).map(|k| k.resources.iter());
         let active = histories.into_iter().flatten().filter(|(_, e)| {
             scheduler::history::is_running(e) || e.attr(history::LOCKED).is_some()
         });
-        let absent = self.local.status_of(name).and_then(renamed::absent);
+        let absent = self.local.facts.status_of(name).and_then(renamed::absent);
         active
             .map(|(_, e)| e.to_xml_compact())
             .chain(absent)

@@ -71,7 +71,7 @@ impl Lead<'_> {
             return self.reply(&origin, refused(RefusalKind::Other, text));
         }
         if let Some(node) = &wish.node
-            && !self.local.state.members.contains_key(node)
+            && !self.local.facts.state.members.contains_key(node)
         {
             let text = format!("{node} is not a member of this cluster");
             return self.reply(&origin, refused(RefusalKind::NotFound, text));
@@ -89,7 +89,7 @@ impl Lead<'_> {
             reason: wish.reason,
             origin: wish.who,
             refuses: wish.refuses,
-            since_s: self.local.now.wall_s,
+            since_s: self.local.facts.now.wall_s,
             remaining: self.remaining(wish.for_ms),
             held: Vec::new(),
         };
@@ -102,7 +102,7 @@ impl Lead<'_> {
     /// Tells the operator that the pause is in force. Half of the voters may fence on their own, and they learn only with
     /// the next entry that this one is committed.
     pub(super) fn pause_committed(&mut self, origin: Origin) {
-        match self.local.raft.is_even() {
+        match self.local.facts.raft.is_even() {
             true => self.reply_if_still_leading(Some(origin), Response::Done),
             false => self.reply(&origin, Response::Done),
         }
@@ -110,11 +110,11 @@ impl Lead<'_> {
 
     /// Enables fencing again before the pause expires, of one node or altogether.
     pub(super) fn resume_fencing(&mut self, origin: Origin, node: Option<&NodeName>, who: &str) {
-        let pauses = self.local.pauses();
+        let pauses = self.local.facts.pauses();
         let meant = pauses.filter(|(_, pause, _)| node.is_none() || pause.node.as_ref() == node);
         let meant: Vec<String> = meant.map(|(id, ..)| id.clone()).collect();
         let Some((last, others)) = meant.split_last() else {
-            let text = match node.and_then(|node| self.local.pause_of(node)) {
+            let text = match node.and_then(|node| self.local.facts.pause_of(node)) {
                 Some(_) => {
                     "fencing is disabled for all nodes: enable it without naming a node".to_owned()
                 }
@@ -135,7 +135,7 @@ impl Lead<'_> {
             return self.reply(&origin, refused(RefusalKind::Fencing, text));
         }
         let holds = |pause: &Pause| pause.held.iter().any(|h| h.target == target);
-        let pause = self.local.pauses().find(|(_, pause, _)| holds(pause));
+        let pause = self.local.facts.pauses().find(|(_, pause, _)| holds(pause));
         let Some(id) = pause.map(|(id, ..)| id.clone()) else {
             let text = match self.c.held.is_held_back(&target) {
                 true => format!(
@@ -166,17 +166,17 @@ impl Lead<'_> {
         who: &str,
         answer: Option<(Origin, Response)>,
     ) {
-        let Some(pause) = self.local.state.pauses.current.get(id).cloned() else {
+        let Some(pause) = self.local.facts.state.pauses.current.get(id).cloned() else {
             return;
         };
         let text = format!("fencing of {} is enabled again: {who}", whose(&pause.node));
         self.log(Severity::Warning, text);
         for held in pause.held {
-            let ms = self.local.ms();
+            let ms = self.local.facts.ms();
             let lasts = |(other, pause, end_ms): &(&String, &Pause, u64)| {
                 !ending.contains(other) && *end_ms > ms && pause.covers(&held.target)
             };
-            let other = self.local.pauses().find(lasts);
+            let other = self.local.facts.pauses().find(lasts);
             let other = other.map(|(other, ..)| other.clone());
             if let Some(other) = other.filter(|_| !self.c.held.cancelled.contains(&held.target)) {
                 self.propose_pause(&other, PauseChange::Holds(held), None);
@@ -184,16 +184,16 @@ impl Lead<'_> {
             }
             self.fence_held(&held);
         }
-        let (origin, at_s) = (who.to_owned(), self.local.now.wall_s);
+        let (origin, at_s) = (who.to_owned(), self.local.facts.now.wall_s);
         self.propose_pause(id, PauseChange::Ends { origin, at_s }, answer);
     }
 
     /// Carries out a held request, unless the node has gone down or booted since.
     fn fence_held(&mut self, held: &Held) {
-        if !self.local.is_wanted(held) || self.c.held.cancelled.contains(&held.target) {
+        if !self.local.facts.is_wanted(held) || self.c.held.cancelled.contains(&held.target) {
             return;
         }
-        let timeout_ms = u64::try_from(self.local.options.fencing_timeout_ms).unwrap_or(0);
+        let timeout_ms = u64::try_from(self.local.facts.options.fencing_timeout_ms).unwrap_or(0);
         let Held {
             target,
             action,
@@ -210,7 +210,7 @@ impl Lead<'_> {
             self.c.held.cancelled.remove(target);
         }
         if let PauseChange::Holds(held) = change
-            && !self.local.state.pauses.current.contains_key(pause)
+            && !self.local.facts.state.pauses.current.contains_key(pause)
         {
             self.take_up(held);
         }
@@ -218,7 +218,7 @@ impl Lead<'_> {
 
     /// Handles a request that was still held when its pause ended.
     pub(crate) fn take_up(&mut self, held: &Held) {
-        let other = self.local.pause_of(&held.target);
+        let other = self.local.facts.pause_of(&held.target);
         match other.map(|(id, ..)| id.clone()) {
             Some(id) => self.propose_pause(&id, PauseChange::Holds(held.clone()), None),
             None => self.fence_held(held),
@@ -227,8 +227,8 @@ impl Lead<'_> {
 
     /// Ends expired pauses, and commits the remaining time of the others.
     pub(super) fn pauses_step(&mut self) {
-        let ms = self.local.ms();
-        let pauses = self.local.pauses();
+        let ms = self.local.facts.ms();
+        let pauses = self.local.facts.pauses();
         let pauses: Vec<(String, u64)> =
             pauses.map(|(id, _, end_ms)| (id.clone(), end_ms)).collect();
         for (id, end_ms) in pauses {
@@ -254,13 +254,13 @@ impl Lead<'_> {
         action: Action,
         who: &str,
     ) -> bool {
-        let pause = self.local.pause_of(target);
+        let pause = self.local.facts.pause_of(target);
         let pause = pause.map(|(id, pause, _)| (id.clone(), pause.refuses));
-        let text = self.local.tells_of_pause(target);
+        let text = self.local.facts.tells_of_pause(target);
         let (Some((id, refuses)), Some(text)) = (pause, text) else {
             return false;
         };
-        if !self.local.is_paused(target, action) {
+        if !self.local.facts.is_paused(target, action) {
             return false;
         }
         if refuses {
@@ -271,7 +271,7 @@ impl Lead<'_> {
         self.c.held.cancelled.remove(target);
         let held = Held {
             target: target.clone(),
-            life_number: self.local.life_to_end(target),
+            life_number: self.local.facts.life_to_end(target),
             action: action.to_string(),
             origin: who.to_owned(),
         };
@@ -287,7 +287,7 @@ impl Lead<'_> {
     fn remaining(&self, ms: u64) -> Remaining {
         Remaining {
             ms,
-            at_s: self.local.now.wall_s,
+            at_s: self.local.facts.now.wall_s,
             term: self.term,
         }
     }

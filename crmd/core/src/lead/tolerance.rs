@@ -22,38 +22,45 @@ impl Lead<'_> {
             && awaited(self.local).is_none()
             && self.once("", "tolerance")
         {
-            let after = self.local.state.tolerance_index();
+            let after = self.local.facts.state.tolerance_index();
             self.propose(Entry::Tolerance { after, tolerance });
         }
     }
 }
 
 fn next_step(local: &Local) -> Option<Tolerance> {
-    let may = local.settings.follows.failure_timeout && local.state.level() >= Level::TWO;
-    let wanted_ms = may.then_some(local.options.stall_tolerance_ms)?;
-    local.state.tolerance().towards(wanted_ms)
+    let may =
+        local.facts.settings.follows.failure_timeout && local.facts.state.level() >= Level::TWO;
+    let wanted_ms = may.then_some(local.facts.options.stall_tolerance_ms)?;
+    local.facts.state.tolerance().towards(wanted_ms)
 }
 
 /// A member that has not confirmed the last step.
 fn awaited(local: &Local) -> Option<&NodeName> {
-    let last = Some(local.state.tolerance_index()).filter(|index| *index > 0)?;
+    let last = Some(local.facts.state.tolerance_index()).filter(|index| *index > 0)?;
     let applied = |node: &NodeName| {
         local
+            .facts
             .status_of(node)?
             .attributes
             .get(TOLERANCE)?
             .parse()
             .ok()
     };
-    let members = local.state.members.iter();
-    let serving = members.filter(|(n, m)| m.is_active() && !local.is_witness(n));
-    let mut others = serving.map(|(node, _)| node).filter(|n| *n != local.me());
+    let members = local.facts.state.members.iter();
+    let serving = members.filter(|(n, m)| m.is_active() && !local.facts.is_witness(n));
+    let mut others = serving
+        .map(|(node, _)| node)
+        .filter(|n| *n != local.facts.me());
     others.find(|node| applied(node) != Some(last))
 }
 
 /// The concern that the option is set but does not apply.
 pub(super) fn held_back(local: &Local) -> Option<Finding> {
-    let (wanted_ms, ms) = (local.options.stall_tolerance_ms, local.state.tolerance().ms);
+    let (wanted_ms, ms) = (
+        local.facts.options.stall_tolerance_ms,
+        local.facts.state.tolerance().ms,
+    );
     next_step(local).filter(|_| wanted_ms != ms)?;
     let node = awaited(local)?;
     let what = format!(

@@ -128,7 +128,7 @@ impl Lead<'_> {
             .work
             .answers
             .note(&origin.request_id, response.clone());
-        if origin.node == *self.local.me() {
+        if origin.node == *self.local.facts.me() {
             self.local.finish(origin.id, response);
         } else {
             self.local.out.send(
@@ -144,7 +144,7 @@ impl Lead<'_> {
     // Long: one arm for each kind of request.
     pub(crate) fn work_on(&mut self, origin: Origin, request: Request) {
         if let (Request::Cib(_) | Request::CibFor(..), Some(text)) =
-            (&request, self.local.unstorable())
+            (&request, self.local.facts.unstorable())
         {
             return self.reply(&origin, refused(RefusalKind::Storage, text));
         }
@@ -187,7 +187,7 @@ impl Lead<'_> {
                 origin: who,
             } => self.confirm_down(origin, &target, &who),
             Request::ForgetFencing { target } => {
-                let at_s = self.local.now.wall_s;
+                let at_s = self.local.facts.now.wall_s;
                 self.propose_for(origin, Entry::FencingSeen { target, at_s });
             }
             Request::PauseFencing {
@@ -212,7 +212,7 @@ impl Lead<'_> {
             Request::CancelFencing { target } => self.cancel_fencing(origin, target),
             Request::MakeToken { digest, valid_s } => {
                 let valid_s = i64::try_from(valid_s).unwrap_or(i64::MAX);
-                let expires_s = self.local.now.wall_s.saturating_add(valid_s);
+                let expires_s = self.local.facts.now.wall_s.saturating_add(valid_s);
                 self.propose_for(origin, Entry::TokenMade { digest, expires_s });
             }
             Request::CancelToken { digest } => {
@@ -224,7 +224,13 @@ impl Lead<'_> {
                 kind,
                 what,
             } => {
-                let record = Record::new(self.local.now.wall_s, &who, &origin.node, kind, &[what]);
+                let record = Record::new(
+                    self.local.facts.now.wall_s,
+                    &who,
+                    &origin.node,
+                    kind,
+                    &[what],
+                );
                 let request = origin.request_id.clone();
                 self.propose_for(origin, Entry::Recorded { request, record });
             }
@@ -290,7 +296,7 @@ impl Lead<'_> {
                 let Some(origin) = self.c.work.joining.remove(&member.node) else {
                     return;
                 };
-                let members = self.local.members();
+                let members = self.local.facts.members();
                 let member = member.clone();
                 self.reply(&origin, Response::Joined { member, members });
             }
@@ -313,7 +319,7 @@ impl Lead<'_> {
             }
             Purpose::Admitted(_) | Purpose::Left(_) => {}
             Purpose::Intent(intent) => self.intent_failed(&intent, error),
-            Purpose::Result(intent) => self.c.fencing.result_failed(self.local, &intent),
+            Purpose::Result(intent) => self.c.fencing.result_failed(&self.local.facts, &intent),
             Purpose::Join(node) => {
                 let Some(origin) = self.c.work.joining.remove(&node) else {
                     return;
@@ -333,7 +339,7 @@ impl Lead<'_> {
         name: String,
         value: Option<String>,
     ) {
-        if !self.local.state.members.contains_key(node) {
+        if !self.local.facts.state.members.contains_key(node) {
             self.reply(
                 &origin,
                 refused(
@@ -345,11 +351,12 @@ impl Lead<'_> {
         }
         let active = self
             .local
+            .facts
             .state
             .members
             .get(node)
             .is_some_and(|m| m.is_active());
-        if !self.is_ready(node) && active && !self.local.is_lost(node) {
+        if !self.is_ready(node) && active && !self.local.facts.is_lost(node) {
             // Its daemon is restarting: the request is resent until it is back or the request times out.
             return self.forget_accepted(&origin.request_id);
         }
@@ -413,9 +420,16 @@ impl Lead<'_> {
     pub(super) fn pump_cleanups(&mut self) {
         for asked in std::mem::take(&mut self.c.work.cleanups) {
             let (resource, node) = (asked.resource.as_deref(), asked.node.as_deref());
-            let is_awaited =
-                |n: &NodeName| node.is_none_or(|node| node == &**n) && self.local.may_return(n);
-            match self.c.queries.unanswered(self.local).iter().any(is_awaited) {
+            let is_awaited = |n: &NodeName| {
+                node.is_none_or(|node| node == &**n) && self.local.facts.may_return(n)
+            };
+            match self
+                .c
+                .queries
+                .unanswered(&self.local.facts)
+                .iter()
+                .any(is_awaited)
+            {
                 true => self.c.work.cleanups.push(asked),
                 false => self.cleanup(asked.origin, resource, node, asked.failed_only),
             }
@@ -433,17 +447,18 @@ impl Lead<'_> {
         let mut orders: Vec<(NodeName, OrderKind)> = Vec::new();
         let names = self
             .local
+            .facts
             .state
             .members
             .keys()
             .filter(|n| node.is_none_or(|w| w == &***n));
         for name in names.filter(|n| self.is_ready(n)) {
-            let Some(known) = self.local.status_of(name) else {
+            let Some(known) = self.local.facts.status_of(name) else {
                 continue;
             };
             for (id, element) in known.resources.iter() {
                 let wanted = resource.is_none_or(|w| w == id || id.split(':').next() == Some(w));
-                let counts = self.local.fail_counts(name, id);
+                let counts = self.local.facts.fail_counts(name, id);
                 let failed = !counts.is_empty()
                     || element.children().any(scheduler::history::tells_of_failure);
                 if !wanted || (failed_only && !failed) {
@@ -487,7 +502,7 @@ impl Lead<'_> {
         timeout_ms: u64,
         who: &str,
     ) {
-        if !self.local.state.members.contains_key(target) {
+        if !self.local.facts.state.members.contains_key(target) {
             self.reply(
                 &origin,
                 refused(
@@ -497,12 +512,12 @@ impl Lead<'_> {
             );
             return;
         }
-        let action = match self.local.requested_action(target, action) {
+        let action = match self.local.facts.requested_action(target, action) {
             Ok(action) => action,
             Err(text) => return self.reply(&origin, refused(RefusalKind::Other, text)),
         };
         let intent = cause::requested_intent(&origin.request_id);
-        let mut records = self.local.state.fencing.iter().rev();
+        let mut records = self.local.facts.state.fencing.iter().rev();
         let done = records.find(|r| r.intent == intent).cloned();
         if let Some((record, result)) = done.and_then(|r| Some((r.clone(), r.result?))) {
             // An earlier coordinator did it, but failed before it could answer.
@@ -530,7 +545,7 @@ impl Lead<'_> {
 
     /// An operator declares a node to be down (safety.md, 24).
     fn confirm_down(&mut self, origin: Origin, target: &NodeName, who: &str) {
-        let Some(member) = self.local.state.members.get(target) else {
+        let Some(member) = self.local.facts.state.members.get(target) else {
             self.reply(
                 &origin,
                 refused(
@@ -540,7 +555,7 @@ impl Lead<'_> {
             );
             return;
         };
-        if self.local.is_present(target) {
+        if self.local.facts.is_present(target) {
             self.reply(
                 &origin,
                 refused(
@@ -551,8 +566,8 @@ impl Lead<'_> {
             return;
         }
         // Another entry would release nothing, and a forwarded request may be older than this boot (safety.md, 18).
-        if self.local.down_by_word_only().contains(&target) {
-            let me = self.local.me();
+        if self.local.facts.down_by_word_only().contains(&target) {
+            let me = self.local.facts.me();
             let text = format!(
                 "{me} has booted since {target} was declared down: wait a few seconds, then confirm it on {me}"
             );
@@ -561,6 +576,7 @@ impl Lead<'_> {
         let life_number = member.admitted.as_ref().map_or(0, |l| l.number);
         let open = self
             .local
+            .facts
             .state
             .intent_against(target)
             .map(|(id, _)| id.clone());
@@ -578,16 +594,17 @@ impl Lead<'_> {
             result: Ok(Grade::Human),
             device: who.to_owned(),
             by: None,
-            at_s: self.local.now.wall_s,
+            at_s: self.local.facts.now.wall_s,
         };
         self.propose_for(origin, entry);
     }
 
     /// Stores the key of a member that joined before keys were recorded. Once a key is known it cannot be changed.
     fn tell_key(&mut self, origin: Origin, node: NodeName, key: String) {
-        let may =
-            origin.node == node && self.local.state.members.contains_key(&node) && !key.is_empty();
-        match self.local.state.keys.get(&node) {
+        let may = origin.node == node
+            && self.local.facts.state.members.contains_key(&node)
+            && !key.is_empty();
+        match self.local.facts.state.keys.get(&node) {
             None if may => {
                 let entry = Entry::TokenUsed {
                     digest: String::new(),
@@ -607,7 +624,7 @@ impl Lead<'_> {
     }
 
     fn change_keys(&mut self, origin: Origin, node: NodeName, from: Keys, to: Keys) {
-        match self.local.state.keys_of(&node) {
+        match self.local.facts.state.keys_of(&node) {
             // An earlier coordinator did it, but failed before it could answer.
             Some(keys) if keys == to => self.reply(&origin, Response::Done),
             Some(keys) if keys == from && self.is_majority_away(&node) => {
@@ -628,9 +645,9 @@ impl Lead<'_> {
 
     /// Ends tokens in the log that have expired although a clock was set back: a daemon that starts later would not know.
     pub(super) fn expire_tokens(&mut self) {
-        for digest in self.local.tokens_that_seem_valid() {
+        for digest in self.local.facts.tokens_that_seem_valid() {
             if self.once(&digest, "the end of a token") {
-                let at_s = Some(self.local.now.wall_s);
+                let at_s = Some(self.local.facts.now.wall_s);
                 self.propose(Entry::TokenEnds { digest, at_s });
             }
         }
@@ -639,10 +656,10 @@ impl Lead<'_> {
     /// The Raft id that a token has already given to this node and key, if any; an error if the token is not valid for
     /// them.
     fn token_gave(&self, digest: &str, node: &str, key: &str) -> Result<Option<RaftId>, &str> {
-        let token = self.local.state.tokens.get(digest);
+        let token = self.local.facts.state.tokens.get(digest);
         let token =
             token.ok_or("the join token was cancelled, or this cluster did not create it")?;
-        let is_valid = self.local.token_end_s(digest) > Some(self.local.now.wall_s);
+        let is_valid = self.local.facts.token_end_s(digest) > Some(self.local.facts.now.wall_s);
         match (&token.used_by, &token.gave) {
             (None, _) if is_valid => Ok(None),
             (None, _) => Err("the join token has expired: create a new one"),
@@ -655,7 +672,7 @@ impl Lead<'_> {
 
     /// Returns an error text if a machine would join with an address that a cluster resource brings up.
     fn brought_up_by_a_resource(&self, member: &Member) -> Option<String> {
-        let mut claimed = cib::addresses::claimed(&self.local.state.cib);
+        let mut claimed = cib::addresses::claimed(&self.local.facts.state.cib);
         let claim = claimed.find(|c| member.addresses.iter().any(|a| c.is_of(a)))?;
         Some(format!(
             "address {} is managed by resource {}: join with an address that belongs to the machine (--address)",
@@ -666,14 +683,16 @@ impl Lead<'_> {
     /// Whether so many members besides this one are away that they could go on by themselves (safety.md, 33).
     fn is_majority_away(&self, besides: &NodeName) -> bool {
         // A node that has left and was switched off still counts as up until its silence is noticed.
-        let members = self.local.state.members.iter();
-        let away = members.filter(|(n, m)| *n != besides && (m.left || !self.local.may_return(n)));
-        self.local.may_be_left_out() && self.local.could_go_on(away.map(|(node, _)| node))
+        let members = self.local.facts.state.members.iter();
+        let away =
+            members.filter(|(n, m)| *n != besides && (m.left || !self.local.facts.may_return(n)));
+        self.local.facts.may_be_left_out()
+            && self.local.facts.could_go_on(away.map(|(node, _)| node))
     }
 
     /// The other node of a pair, if this one has begun a generation without it. Its own log may say that it ran last (safety.md, 34).
     fn left_out_partner(&self) -> Option<&NodeName> {
-        let state = &self.local.state;
+        let state = &self.local.facts.state;
         state.lineage.left_out().find(|_| state.members.len() == 2)
     }
 
@@ -696,6 +715,7 @@ impl Lead<'_> {
         };
         if let Some(member) = self
             .local
+            .facts
             .state
             .member_called(&node)
             .filter(|m| **m != node)
@@ -705,13 +725,13 @@ impl Lead<'_> {
             );
             return self.reply(&origin, refused(RefusalKind::Exists, text));
         }
-        if let Some(known) = self.local.state.members.get(&node) {
+        if let Some(known) = self.local.facts.state.members.get(&node) {
             if given == Some(known.member.raft_id) {
                 let member = known.member.clone();
-                let members = self.local.members();
+                let members = self.local.facts.members();
                 return self.reply(&origin, Response::Joined { member, members });
             }
-            if known.is_active() || self.local.is_present(&node) {
+            if known.is_active() || self.local.facts.is_present(&node) {
                 let text = format!(
                     "{node} is already a member; if that machine was reinstalled, first fence it, or confirm that it is down \
                      (stonith_admin --confirm {node})"
@@ -724,7 +744,7 @@ impl Lead<'_> {
             {
                 return self.reply(&origin, refused(RefusalKind::Other, text));
             }
-        } else if let Some(text) = self.local.state.would_change_keys(&node) {
+        } else if let Some(text) = self.local.facts.state.would_change_keys(&node) {
             return self.reply(&origin, refused(RefusalKind::Other, text));
         }
         // They would not know that they have to fence the newcomer.
@@ -745,9 +765,10 @@ impl Lead<'_> {
         // Until the founder itself is in the log, the next free id would be its own.
         if !self
             .local
+            .facts
             .state
             .members
-            .contains_key(&self.local.identity.node)
+            .contains_key(&self.local.facts.identity.node)
         {
             return self.reply(
                 &origin,
@@ -757,7 +778,7 @@ impl Lead<'_> {
                 ),
             );
         }
-        member.raft_id = self.local.state.last_raft_id + 1;
+        member.raft_id = self.local.facts.state.last_raft_id + 1;
         if !self.c.work.joining.is_empty() {
             self.c.work.accepted.remove(&origin.request_id);
             return;
@@ -769,7 +790,7 @@ impl Lead<'_> {
         );
         self.propose(Entry::TokenEnds {
             digest: digest.clone(),
-            at_s: Some(self.local.now.wall_s.saturating_add(RETRY_S)),
+            at_s: Some(self.local.facts.now.wall_s.saturating_add(RETRY_S)),
         });
         self.propose(Entry::TokenUsed {
             digest,
@@ -785,7 +806,7 @@ impl Lead<'_> {
     /// Returns why a member that left cannot be removed or replaced yet: the record of what it still runs would be
     /// lost.
     fn runs_on_there(&self, node: &NodeName) -> Option<String> {
-        let left = self.local.state.left_running(node)?.resources;
+        let left = self.local.facts.state.left_running(node)?.resources;
         // The others are stopped, and wait for the node (`shutdown-lock`).
         let names: Vec<&str> = left.running().collect();
         (!names.is_empty()).then(|| {
@@ -800,10 +821,10 @@ impl Lead<'_> {
     /// Returns why a voter cannot be removed or replaced yet. If the entry were committed with its vote, nobody could take that
     /// vote away afterwards.
     fn needs_vote_of(&self, node: &NodeName) -> Option<String> {
-        let mut sets = self.local.raft.in_log.iter();
+        let mut sets = self.local.facts.raft.in_log.iter();
         let is_here = |id: &&RaftId| {
-            let name = self.local.state.name_of(**id);
-            name.is_some_and(|name| name != node && self.local.may_return(name))
+            let name = self.local.facts.state.name_of(**id);
+            name.is_some_and(|name| name != node && self.local.facts.may_return(name))
         };
         sets.any(|set| 2 * set.iter().filter(is_here).count() <= set.len())
             .then(|| {
@@ -814,7 +835,7 @@ impl Lead<'_> {
     }
 
     fn remove_member(&mut self, origin: Origin, node: NodeName) {
-        let Some(member) = self.local.state.members.get(&node) else {
+        let Some(member) = self.local.facts.state.members.get(&node) else {
             return self.reply(
                 &origin,
                 refused(
@@ -824,9 +845,9 @@ impl Lead<'_> {
             );
         };
         // A witness runs nothing, so nothing has to prove that a lost one is down.
-        let is_harmless = self.local.is_witness(&node) && self.local.is_lost(&node);
-        if !is_harmless && (member.is_active() || self.local.is_present(&node)) {
-            let text = match self.local.is_lost(&node) {
+        let is_harmless = self.local.facts.is_witness(&node) && self.local.facts.is_lost(&node);
+        if !is_harmless && (member.is_active() || self.local.facts.is_present(&node)) {
+            let text = match self.local.facts.is_lost(&node) {
                 true => format!(
                     "{node} is lost and may still be running: first fence it, or confirm that it is down \
                      (stonith_admin --confirm {node})"
@@ -841,7 +862,7 @@ impl Lead<'_> {
         {
             return self.reply(&origin, refused(RefusalKind::Other, text));
         }
-        if let Some(text) = self.local.state.would_change_keys(&node) {
+        if let Some(text) = self.local.facts.state.would_change_keys(&node) {
             return self.reply(&origin, refused(RefusalKind::Other, text));
         }
         let id = member.member.raft_id;
@@ -851,7 +872,7 @@ impl Lead<'_> {
 
     pub(super) fn answer_waiters(&mut self) {
         for (origin, id) in std::mem::take(&mut self.c.work.removals) {
-            match self.local.raft.may_vote(id) {
+            match self.local.facts.raft.may_vote(id) {
                 true => self.c.work.removals.push((origin, id)),
                 false => self.reply(&origin, Response::Done),
             }

@@ -39,13 +39,13 @@ use crate::{
 impl Local {
     /// Whether this node itself carries out a request to fence a node, because no coordinator can.
     pub(crate) fn takes_fence_request(&self, target: &NodeName) -> bool {
-        self.fences_alone() && self.state.members.contains_key(target)
-            || self.blocking_voter() == Some(target) && self.whom_to_ask().is_none()
+        self.fences_alone() && self.facts.state.members.contains_key(target)
+            || self.facts.blocking_voter() == Some(target) && self.facts.whom_to_ask().is_none()
     }
 
     /// Starts a fencing attempt for which no coordinator waits.
     pub(super) fn fire_alone(&mut self, order: FenceOrder) {
-        let deadline_ms = self.ms() + order.timeout_ms + AGAIN_MS;
+        let deadline_ms = self.facts.ms() + order.timeout_ms + AGAIN_MS;
         if order.action().fences() {
             self.change_open_orders(|orders| {
                 orders.open(&order.intent, &order.target, deadline_ms)
@@ -56,14 +56,14 @@ impl Local {
 
     /// Changes the orders that may still take effect, and forgets those that cannot.
     pub(crate) fn change_open_orders(&mut self, change: impl FnOnce(&mut OpenOrders)) {
-        let mut orders = OpenOrders::of(&self.facts, self.me());
+        let mut orders = OpenOrders::of(&self.facts, self.facts.me());
         change(&mut orders);
-        self.set_attribute(OPEN_ORDERS, orders.into_attribute(self.ms()));
+        self.set_attribute(OPEN_ORDERS, orders.into_attribute(self.facts.ms()));
     }
 
     /// Whether this node or one that it hears has an open order against a node.
     pub(crate) fn is_under_order(&self, node: &NodeName) -> bool {
-        self.under_order().contains(node) || self.regroup.tells_of_order(node)
+        self.facts.under_order().contains(node) || self.regroup.tells_of_order(node)
     }
 
     /// Fences a node, or switches it on, on an operator's request without a quorum.
@@ -85,7 +85,7 @@ impl Local {
     ) -> Option<FenceOutcome> {
         self.facts
             .evidence
-            .note_shot(self.ms(), &order, deadline_ms, alone);
+            .note_shot(self.facts.ms(), &order, deadline_ms, alone);
         let intent = order.intent.clone();
         let (facts, out) = (&self.facts, &mut self.out);
         let reason = self.wiring.order_fencing(facts, order, out).err()?;
@@ -96,17 +96,17 @@ impl Local {
 
     /// Handles the outcome of a fencing attempt. Returns whether it is settled: no coordinator waits for it.
     pub(crate) fn shot_done(&mut self, intent: &str, outcome: &FenceOutcome) -> bool {
-        let at_ms = self.ms();
+        let at_ms = self.facts.ms();
         let queued_ms = match outcome {
             FenceOutcome::Confirmed {
                 grade: Grade::Acknowledged | Grade::AcknowledgedTrusted,
                 ..
-            } => self.settings.acknowledged_silence_ms,
+            } => self.facts.settings.acknowledged_silence_ms,
             _ => 0,
         };
         self.change_open_orders(|orders| orders.set_end(intent, at_ms + queued_ms));
         let was_requested = self.orders.answer_operator(intent, outcome, &mut self.out);
-        let Some(shot) = self.evidence.attempt(intent) else {
+        let Some(shot) = self.facts.evidence.attempt(intent) else {
             return was_requested;
         };
         let (target, alone, life_number) = (shot.target, shot.alone, shot.life_number);
@@ -127,7 +127,7 @@ impl Local {
                 }
 
                 let is_trusted =
-                    *grade == Grade::AcknowledgedTrusted && self.parted_half().is_none();
+                    *grade == Grade::AcknowledgedTrusted && self.facts.parted_half().is_none();
                 (!grade.frees_leadership() && !is_trusted).then(|| {
                     format!(
                         "{device} cannot prove that {target} is down ({}), so this node may not take over: \
@@ -161,19 +161,19 @@ impl Local {
     pub(crate) fn note_down(&mut self, node: &NodeName, grade: Grade, says: &str) {
         let proof = Proof {
             node: node.clone(),
-            life_number: self.life_to_end(node),
+            life_number: self.facts.life_to_end(node),
             intent: String::new(),
             grade,
             device: says.to_owned(),
-            by: self.me().clone(),
+            by: self.facts.me().clone(),
         };
-        self.facts.evidence.accept(self.ms(), proof);
+        self.facts.evidence.accept(self.facts.ms(), proof);
         self.takeover.share_soon();
     }
 
     /// Handles what the devices say about a node's power. Returns an event if they prove that the node is lost.
     pub(crate) fn power_said(&mut self, node: &NodeName, said: &[DeviceSays]) -> Option<Event> {
-        if node == self.me() {
+        if node == self.facts.me() {
             self.own_access_said(said);
             return None;
         }
@@ -191,7 +191,7 @@ impl Local {
                 .failure_alone(facts, node, "its fence devices do not answer", out);
         }
         let off = off?;
-        let is_heard = self.is_undoubted_elsewhere(node, self.life_to_end(node));
+        let is_heard = self.is_undoubted_elsewhere(node, self.facts.life_to_end(node));
         if !self
             .power
             .confirm_off(&self.facts, node, &off, is_heard, &mut self.out)
@@ -204,22 +204,24 @@ impl Local {
 
     /// Blames the devices whose targets are up long after their reports.
     pub(crate) fn wiring_step(&mut self) {
-        for claim in self.open_claims() {
+        for claim in self.facts.open_claims() {
             let target = &claim.target;
-            let heard = self.identity_of(target);
+            let heard = self.facts.identity_of(target);
             if heard.is_some_and(|i| i.life.number > claim.life_number) {
                 continue;
             }
-            let member = self.state.members.get(target);
+            let member = self.facts.state.members.get(target);
             if member.is_some_and(|m| m.ended < claim.life_number) {
                 self.follow_hearsay(target, claim.life_number, claim.at_ms);
             }
-            let word_ms = match target == self.me() {
-                true => self.ms(),
-                false => self.word_ms(target),
+            let word_ms = match target == self.facts.me() {
+                true => self.facts.ms(),
+                false => self.facts.word_ms(target),
             };
             // What this node reads after a suspension may have been sent long before.
-            if word_ms > claim.at_ms.max(self.woke_ms) + self.settings.acknowledged_silence_ms {
+            if word_ms
+                > claim.at_ms.max(self.facts.woke_ms) + self.facts.settings.acknowledged_silence_ms
+            {
                 self.facts.evidence.close_claim(target);
                 self.wiring.blame(&self.facts, &claim);
             }
@@ -229,33 +231,37 @@ impl Local {
     /// Notes a heartbeat of a life that the log declares over. The membership ignores it.
     pub(crate) fn hears_ended_life(&mut self, from: &NodeName, beat: &Beat, ended: u64) {
         let is_known = || {
-            self.identity_of(from)
+            self.facts
+                .identity_of(from)
                 .is_some_and(|i| i.life == beat.stamp.life)
         };
         if beat.stamp.life.number <= ended && is_known() {
-            self.facts.hearsay.note_word(from, self.now.mono_ms);
+            self.facts.hearsay.note_word(from, self.facts.now.mono_ms);
         }
     }
 
     /// The same, but a member that misses one heartbeat no longer counts. Asks those that do.
     pub(crate) fn is_undoubted_elsewhere(&mut self, node: &NodeName, life_number: u64) -> bool {
-        let missing_ms = self.settings.heartbeat_interval_ms * 5 / 4;
-        let hearers = self.hearers(node, life_number, missing_ms);
+        let missing_ms = self.facts.settings.heartbeat_interval_ms * 5 / 4;
+        let hearers = self.facts.hearers(node, life_number, missing_ms);
         self.ask_hearers(node, &hearers);
         // One that fell silent together with the node may have lost its power, too.
-        let since_ms = self.membership.last_word_ms(node) + self.settings.heartbeat_interval_ms;
+        let since_ms =
+            self.facts.membership.last_word_ms(node) + self.facts.settings.heartbeat_interval_ms;
         hearers
             .iter()
-            .any(|n| self.membership.last_word_ms(n) > since_ms)
+            .any(|n| self.facts.membership.last_word_ms(n) > since_ms)
     }
 
     /// Follows what the others say of a node that was reported off at `since_ms`. After a silence they may be hearing its
     /// next life, so only what has gone on since then shows that this life was up.
     pub(super) fn follow_hearsay(&mut self, node: &NodeName, life_number: u64, since_ms: u64) {
-        let (ms, fresh_ms) = (self.ms(), self.fresh_ms());
-        let hearers = self.hearers(node, life_number, fresh_ms);
+        let (ms, fresh_ms) = (self.facts.ms(), self.facts.fresh_ms());
+        let hearers = self.facts.hearers(node, life_number, fresh_ms);
         self.ask_hearers(node, &hearers);
-        let told = hearers.iter().map(|n| self.membership.last_word_ms(n));
+        let told = hearers
+            .iter()
+            .map(|n| self.facts.membership.last_word_ms(n));
         let Some(told_ms) = told.max() else {
             return;
         };
@@ -265,10 +271,13 @@ impl Local {
     }
 
     fn ask_hearers(&mut self, node: &NodeName, hearers: &[NodeName]) {
-        if hearers.is_empty() || self.state.level() < Level::TWO {
+        if hearers.is_empty() || self.facts.state.level() < Level::TWO {
             return;
         }
-        let (ms, pause_ms) = (self.ms(), self.settings.heartbeat_interval_ms / 2);
+        let (ms, pause_ms) = (
+            self.facts.ms(),
+            self.facts.settings.heartbeat_interval_ms / 2,
+        );
         if self.facts.hearsay.take_question(ms, node, pause_ms) {
             for member in hearers {
                 self.out
@@ -287,12 +296,12 @@ impl Local {
     /// Whether this node must handle fencing requests itself: it is alone without a quorum, so nobody could commit
     /// them.
     pub(crate) fn fences_alone(&self) -> bool {
-        !self.has_lease() && self.alone_state().is_some()
+        !self.facts.has_lease() && self.alone_state().is_some()
     }
 
     /// Whether an operator may end pauses here without the log: this is one of two nodes, and the pause keeps it from
     /// fencing the other and so from having a quorum.
     pub(crate) fn ends_pauses_alone(&self) -> bool {
-        self.is_paused_pair() && self.fences_alone()
+        self.facts.is_paused_pair() && self.fences_alone()
     }
 }

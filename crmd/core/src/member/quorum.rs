@@ -134,9 +134,9 @@ impl Facts {
 impl Local {
     /// Lets the tools know which quorum the cluster has, because its configuration need not say so.
     pub(crate) fn tell_quorum(&mut self) {
-        if self.told_plain_majority != Some(self.state.plain_majority) {
-            self.told_plain_majority = Some(self.state.plain_majority);
-            let value = self.state.plain_majority.then(|| "true".to_owned());
+        if self.told_plain_majority != Some(self.facts.state.plain_majority) {
+            self.told_plain_majority = Some(self.facts.state.plain_majority);
+            let value = self.facts.state.plain_majority.then(|| "true".to_owned());
             self.set_attribute(&format!("{PRIVATE}{PLAIN_MAJORITY}"), value);
         }
     }

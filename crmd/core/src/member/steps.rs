@@ -29,7 +29,7 @@ impl Local {
     pub(crate) fn notice(&mut self, event: HostEvent) {
         match event {
             HostEvent::UnitEnded { resource } => {
-                let now_ms = self.ms();
+                let now_ms = self.facts.ms();
                 self.facts.executor.unit_ended(now_ms, &resource);
             }
             HostEvent::Carriers {
@@ -43,7 +43,10 @@ impl Local {
     pub(crate) fn hears_leader(&mut self, from: &NodeName, beat: &Beat, ended_life: u64) {
         self.facts.split_brain.accepted_by(from);
         let is_replaced = self.greetings.is_replaced(&self.facts, from);
-        match self.rival(from, beat, if is_replaced { 0 } else { ended_life }) {
+        match self
+            .facts
+            .rival(from, beat, if is_replaced { 0 } else { ended_life })
+        {
             Some(Rival::Prevails(why)) => self.give_way(&why),
             Some(Rival::Yields) => {
                 let me = &self.facts.identity.node;
@@ -55,14 +58,17 @@ impl Local {
 
     /// Listens to a restored machine, unless its former life may run something and this node can still have that fenced.
     pub(crate) fn hears_boot(&mut self, from: &NodeName, beat: &Beat, ended_life: u64) {
-        let ms = self.ms();
+        let ms = self.facts.ms();
         if !self.facts.membership.note_boot(ms, from, beat) || beat.stamp.life.number <= ended_life
         {
             return;
         }
-        let former = self.identity_of(from).zip(self.state.members.get(from));
+        let former = self
+            .facts
+            .identity_of(from)
+            .zip(self.facts.state.members.get(from));
         let may_run = former.is_some_and(|(former, member)| member.is_active_in(&former.life));
-        if !may_run || !self.has_lease() && self.half().is_none() {
+        if !may_run || !self.facts.has_lease() && self.facts.half().is_none() {
             self.facts.membership.forget_life(ms, from);
         }
     }
@@ -87,15 +93,15 @@ impl Local {
         }
         self.out.push(Command::TrustLog);
         // The old log declared nodes down that are up, so their messages were ignored.
-        let (me, settings) = (self.me().clone(), self.settings.clone());
+        let (me, settings) = (self.facts.me().clone(), self.facts.settings.clone());
         self.facts.others = Others::default();
-        self.facts.membership = Membership::new(me, settings, self.ms());
+        self.facts.membership = Membership::new(me, settings, self.facts.ms());
     }
 
     /// Handles a member that refuses this node because it was removed from the cluster there.
     pub(crate) fn disowned(&mut self, by: &NodeName) {
-        if self.facts.split_brain.refused_by(by) && self.votes_alone() {
-            let me = self.me();
+        if self.facts.split_brain.refused_by(by) && self.facts.votes_alone() {
+            let me = self.facts.me();
             let text = format!(
                 "{by} has removed {me} from its cluster; {me} is now the only voter in its own and starts nothing, \
                  because its resources may run there: run 'systole cluster leave' here and rejoin, or to drop {by}: \
@@ -107,10 +113,10 @@ impl Local {
 
     /// Handles the admission of a life, unless the log has refused it.
     pub(crate) fn admitted(&mut self, node: &NodeName, life: &Life) {
-        let member = self.state.members.get(node);
+        let member = self.facts.state.members.get(node);
         if member.is_some_and(|m| m.is_active_in(life)) {
             // The end of an earlier life, which may just have been read in the log, says nothing about this one.
-            self.facts.membership.expect_anew(self.ms(), node);
+            self.facts.membership.expect_anew(self.facts.ms(), node);
         }
         self.startup.note_admission(&self.facts, node, life);
         self.rehearse_if_affected();
@@ -119,41 +125,47 @@ impl Local {
     /// Notes that a node's lives up to this number are over. Returns whether that includes its current one; of a node
     /// that was never heard, only the log knows which that is.
     pub(crate) fn end_lives(&mut self, node: &NodeName, ended: u64) -> bool {
-        let is_active = self.state.members.get(node).is_some_and(|m| m.is_active());
-        let is_unheard = self.identity_of(node).is_none();
+        let is_active = self
+            .facts
+            .state
+            .members
+            .get(node)
+            .is_some_and(|m| m.is_active());
+        let is_unheard = self.facts.identity_of(node).is_none();
         !(is_active && is_unheard) && self.facts.membership.end_life(node, ended)
     }
 
     /// Gives absent members their full grace if this node becomes the coordinator while it starts: a host that refused
     /// a probe a moment ago may be about to start its daemons.
     pub(crate) fn wait_for_late_nodes(&mut self) {
-        if self.is_admitted() && !self.startup.was_just_admitted(&self.facts) {
+        if self.facts.is_admitted() && !self.startup.was_just_admitted(&self.facts) {
             return;
         }
-        let members = self.state.members.iter();
-        let late = members.filter(|(name, m)| m.is_active() && self.known_off(name).is_none());
+        let members = self.facts.state.members.iter();
+        let late =
+            members.filter(|(name, m)| m.is_active() && self.facts.known_off(name).is_none());
         for node in late.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
-            self.facts.membership.expect_anew(self.ms(), &node);
+            self.facts.membership.expect_anew(self.facts.ms(), &node);
         }
     }
 
     /// Follows `no-quorum-policy` while this node has no quorum.
     pub(crate) fn isolated_step(&mut self) {
-        if let Some(number) = self.next_life_after_restore() {
+        if let Some(number) = self.facts.next_life_after_restore() {
             let (facts, out) = (&self.facts, &mut self.out);
             return self.isolated.renumber_life(facts, number, out);
         }
-        if self.has_lease() {
+        if self.facts.has_lease() {
             self.isolated.end(&self.facts, &mut self.out);
             self.settle_unseen(self.probes.due(&self.facts));
             return;
         }
-        if self.own_life_ended() {
+        if self.facts.own_life_ended() {
             self.end_with_life();
         }
-        if self.ms() < self.isolated_from_ms(&self.takeover)
-            || !self.may_run_here()
-            || self.may_run_on()
+        if self.facts.ms() < self.facts.isolated_from_ms(&self.takeover)
+            || !self.facts.may_run_here()
+            || self.facts.may_run_on()
         {
             return;
         }
@@ -161,7 +173,7 @@ impl Local {
             self.facts.executor.drop_queued("the node has no quorum");
         }
 
-        if self.runs_on_by_policy() {
+        if self.facts.runs_on_by_policy() {
             return;
         }
         if self.isolated.begin_stopping() {
@@ -169,10 +181,10 @@ impl Local {
             let (facts, out) = (&mut self.facts, &mut self.out);
             facts.executor.end_starts(facts.now, &facts.state.cib, out);
         }
-        self.settle_unseen(self.unseen_probes(|_| true));
+        self.settle_unseen(self.facts.unseen_probes(|_| true));
         self.isolated.take_results(&self.facts);
         for stop in self.isolated.dispatch(&self.facts) {
-            let text = format!("{} on {}, without a quorum", stop.name, self.me());
+            let text = format!("{} on {}, without a quorum", stop.name, self.facts.me());
             self.out.log(Severity::Warning, text);
             self.run_own(stop.agent, stop.transition_key);
         }
@@ -187,15 +199,19 @@ impl Local {
     /// (safety.md, 24).
     fn end_with_life(&mut self) {
         // Like a host that is shutting down, whatever no-quorum-policy says.
-        let since = self.now.wall_s.max(1).to_string();
-        let stays = !self.may_run_here() && self.next_life_number().is_some();
-        if !self.is_leaving(self.me()) && !stays {
+        let since = self.facts.now.wall_s.max(1).to_string();
+        let stays = !self.facts.may_run_here() && self.facts.next_life_number().is_some();
+        if !self.facts.is_leaving(self.facts.me()) && !stays {
             self.set_attribute("shutdown", Some(since));
         }
-        if self.exiting || self.may_run_here() {
+        if self.facts.exiting || self.facts.may_run_here() {
             return;
         }
-        if let Some(number) = self.next_life_number().filter(|_| self.leavers.is_empty()) {
+        if let Some(number) = self
+            .facts
+            .next_life_number()
+            .filter(|_| self.leavers.is_empty())
+        {
             self.set_attribute("shutdown", None);
             let (facts, out) = (&self.facts, &mut self.out);
             return self.isolated.renumber_life(facts, number, out);
@@ -203,7 +219,7 @@ impl Local {
         let text = format!(
             "{} was declared down although it was up; it has stopped all its resources: reboot this host to make it a \
              member again",
-            self.me()
+            self.facts.me()
         );
         self.out.log(Severity::Error, text);
         self.facts.exiting = true;
@@ -228,12 +244,12 @@ impl Local {
         if !self.forecast.take_due(&self.facts) {
             return;
         }
-        if !self.may_run_here() {
+        if !self.facts.may_run_here() {
             self.set_attribute(WITHOUT_QUORUM, None);
             self.tell_importance(0);
             return;
         }
-        let run = self.schedule(self.alone());
+        let run = self.schedule(self.facts.alone());
         self.forecast.awaits(run);
     }
 
@@ -242,23 +258,23 @@ impl Local {
         if !self.forecast.take_run(run) {
             return false;
         }
-        let limits = self.stop_limits_ms(decision);
+        let limits = self.facts.stop_limits_ms(decision);
         self.facts.executor.stop_limits_ms.extend(limits);
-        let importance = decision.importance.get(&**self.me());
+        let importance = decision.importance.get(&**self.facts.me());
         self.tell_importance(importance.copied().unwrap_or(0));
         let left_alone = decision.left_alone.iter();
-        let here = left_alone.filter(|(node, _)| **node == **self.me());
+        let here = left_alone.filter(|(node, _)| **node == **self.facts.me());
         self.facts.executor.left_alone = here.map(|(_, name)| name.clone()).collect();
-        let answer = self.promise_without_quorum(decision);
+        let answer = self.facts.promise_without_quorum(decision);
         self.set_attribute(WITHOUT_QUORUM, Some(answer));
         true
     }
 
     /// Probes lost hosts: it must be known whether they still answer before their resources run elsewhere.
     pub(crate) fn ask_lost_hosts(&mut self) {
-        let ms = self.ms();
-        for name in self.unfenced() {
-            if self.is_host_in_doubt(&name) {
+        let ms = self.facts.ms();
+        for name in self.facts.unfenced() {
+            if self.facts.is_host_in_doubt(&name) {
                 self.facts.membership.ask_host(ms, &name, &mut self.out);
             }
         }
@@ -275,8 +291,8 @@ impl Local {
         if self.quarantine.may_repair(&self.facts) {
             return;
         }
-        let mut others = self.voter_names();
-        others.retain(|n| self.membership.is_up(n));
+        let mut others = self.facts.voter_names();
+        others.retain(|n| self.facts.membership.is_up(n));
         let (facts, out) = (&self.facts, &mut self.out);
         let why = "its copy of the configuration is not trusted";
         self.handed_over.ask(facts, &others, why, out);
@@ -285,15 +301,20 @@ impl Local {
     /// Feeds the watchdog if that is due and allowed. A run of the daemon that has had no lease yet does not touch it: a
     /// daemon that crashes again and again would keep its host alive.
     pub(crate) fn watchdog_step(&mut self) {
-        let is_released = self.is_released_from_promise(self.me(), &self.identity.life);
+        let is_released = self
+            .facts
+            .is_released_from_promise(self.facts.me(), &self.facts.identity.life);
         if is_released {
             self.set_attribute(WATCHDOG, None);
         }
-        if self.settings.watchdog_timeout_ms == 0 || self.exiting || self.lease_until().is_none() {
+        if self.facts.settings.watchdog_timeout_ms == 0
+            || self.facts.exiting
+            || self.facts.lease_until().is_none()
+        {
             return;
         }
         if self.watchdog.is_promised(&self.facts) && !is_released {
-            let promise = Some(self.watchdog_promise_ms().to_string());
+            let promise = Some(self.facts.watchdog_promise_ms().to_string());
             self.set_attribute(WATCHDOG, promise);
         }
         self.watchdog.feed(&self.facts, &mut self.out);
@@ -312,31 +333,42 @@ impl Local {
             return;
         }
         if self.concerns.take_committed_due(&self.facts) {
-            self.set_attribute(COMMITTED, Some(self.state.applied.to_string()));
+            self.set_attribute(COMMITTED, Some(self.facts.state.applied.to_string()));
         }
         let (mut found, alone) = (of_cluster(self), self.alone_state());
-        let (successor, obstacle) = (self.waiting_successor(), self.regroup.obstacle(self));
+        let (successor, obstacle) = (
+            self.facts.waiting_successor(),
+            self.regroup.obstacle(&self.facts),
+        );
         if successor.is_none() && obstacle.is_none() {
-            found.extend(self.lack_of_quorum(alone));
+            found.extend(self.facts.lack_of_quorum(alone));
         }
         // A group says best what it waits for, and a pair has none.
-        found.extend(match self.state.members.len() {
+        found.extend(match self.facts.state.members.len() {
             2 => successor.or(obstacle),
             _ => obstacle.or(successor),
         });
-        found.extend(self.regroup.reconciler.concerns(self));
-        let coordinator = self.coordinator().filter(|node| *node != self.me());
-        found.extend(coordinator.and_then(|node| self.holds.stuck_under(&self.state.cib, node)));
-        found.extend(self.pending_in_half(alone));
+        found.extend(self.regroup.reconciler.concerns(&self.facts));
+        let coordinator = self
+            .facts
+            .coordinator()
+            .filter(|node| *node != self.facts.me());
+        found.extend(
+            coordinator.and_then(|node| self.facts.holds.stuck_under(&self.facts.state.cib, node)),
+        );
+        found.extend(self.facts.pending_in_half(alone));
         found.extend(
             self.concerns
                 .lack_of_progress(&self.facts, self.out.awaited()),
         );
-        found.extend(self.troubles_of_host(&self.watchdog));
+        found.extend(self.facts.troubles_of_host(&self.watchdog));
         found.extend(self.wiring.concerns(&self.facts));
-        found.extend(self.lack_of_access());
-        found.extend(self.lack_of_sbd());
-        found.extend(copies::concerns(self.me(), &self.own.status().attributes));
+        found.extend(self.facts.lack_of_access());
+        found.extend(self.facts.lack_of_sbd());
+        found.extend(copies::concerns(
+            self.facts.me(),
+            &self.facts.own.status().attributes,
+        ));
         found.extend(self.greetings.waiting_addresses(&self.facts));
         let (facts, out) = (&self.facts, &mut self.out);
         let json = self.concerns.update(facts, found, &mut self.alerts, out);
@@ -354,7 +386,7 @@ impl Local {
     /// Gives up a resource whose history an operator has just erased, if it is deleted and the cluster is told not to
     /// stop it. It may run on under another name, and would be stopped under the old one once that is allowed again.
     pub(crate) fn refreshed(&mut self, resource: &str) {
-        if !self.is_configured(resource) && self.leaves_deleted_alone() {
+        if !self.facts.is_configured(resource) && self.facts.leaves_deleted_alone() {
             let (facts, out) = (&mut self.facts, &mut self.out);
             facts.executor.give_up(resource, &facts.own, out);
         }
@@ -367,7 +399,7 @@ impl Local {
                 action.resource
             );
             self.out.log(Severity::Warning, text);
-            let key = format!("0:0:7:isolated-{}-unseen", self.identity.incarnation);
+            let key = format!("0:0:7:isolated-{}-unseen", self.facts.identity.incarnation);
             self.run_own(action, key);
         }
     }
@@ -381,20 +413,21 @@ impl Local {
 
     /// Starts to count down a pause that the log has reported.
     pub(crate) fn time_pause(&mut self, id: &str) {
-        self.facts.pause_ends.set(id, self.pause_end_ms(id));
+        self.facts.pause_ends.set(id, self.facts.pause_end_ms(id));
     }
 
     /// Recalculates all ends after the replicated state was replaced.
     pub(crate) fn time_pauses(&mut self) {
         self.facts.pause_ends = PauseEnds::default();
-        let all: Vec<String> = self.state.pauses.current.keys().cloned().collect();
+        let all: Vec<String> = self.facts.state.pauses.current.keys().cloned().collect();
         all.iter().for_each(|id| self.time_pause(id));
     }
 
     /// Ends the pause of a node, or all pauses, by this node's clock. The log follows once it leads.
     pub(crate) fn end_pauses(&mut self, client: ClientId, node: Option<&NodeName>, who: &str) {
-        let ms = self.ms();
+        let ms = self.facts.ms();
         let meant = self
+            .facts
             .pauses()
             .filter(|(_, p, _)| node.is_none() || p.node.as_ref() == node);
         let meant: Vec<String> = meant.map(|(id, ..)| id.clone()).collect();
@@ -426,7 +459,7 @@ impl Local {
             let text = format!(
                 "{}: the wall clock jumped by {by_s:+} s: check time synchronisation; only what the configuration \
                  gives a date for is affected, such as rules and the lifetime of a move",
-                self.me()
+                self.facts.me()
             );
             self.out.log(Severity::Warning, text);
         }
@@ -434,20 +467,22 @@ impl Local {
     }
 
     pub(crate) fn tell_clock(&mut self) {
-        if !self.exiting {
+        if !self.facts.exiting {
             self.facts.clocks.tell(&mut self.facts.own, &mut self.out);
         }
     }
 
     /// Notes by which clock an entry is dated. Call it before the entry is applied.
     pub(crate) fn date(&mut self, entry: &Entry) {
-        if let Some((dated, by_s)) = self.dated_by(entry) {
+        if let Some((dated, by_s)) = self.facts.dated_by(entry) {
             self.facts.clocks.correct(&self.facts.state, dated, by_s);
         }
     }
 
     pub(crate) fn note_catching_up(&mut self) {
-        let (is_quorate, leads) = (self.has_lease(), self.leads.is_some());
-        self.facts.clocks.catch_up(self.ms(), is_quorate, leads);
+        let (is_quorate, leads) = (self.facts.has_lease(), self.facts.leads.is_some());
+        self.facts
+            .clocks
+            .catch_up(self.facts.ms(), is_quorate, leads);
     }
 }

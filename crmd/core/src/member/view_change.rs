@@ -86,14 +86,14 @@ impl Local {
     /// heard are removed, so that they cannot come back with a diverged log.
     pub(crate) fn take_over_for(&mut self, who: &str) {
         // Whoever follows a coordinator cannot judge from whom it hears itself.
-        if self.is_stuck() {
+        if self.facts.is_stuck() {
             self.go_on(Ground::Order(who.to_owned()), Vec::new());
         }
     }
 
     /// Finds out who is here, and lets the grounds that do not hold stand down.
     fn gather(&mut self) -> Option<Ground> {
-        let half = self.parted_half();
+        let half = self.facts.parted_half();
         for (name, value) in self.takeover.attributes(&self.facts, half.as_ref()) {
             self.set_attribute(name, value);
         }
@@ -112,7 +112,10 @@ impl Local {
         }
         let hung = self.hung_disk.due(&self.facts);
         let hung = hung.map(|(node, action)| Ground::HungDisk(node, action));
-        let reinstalled = self.proof_of_replaced_partner().map(Ground::Reinstalled);
+        let reinstalled = self
+            .facts
+            .proof_of_replaced_partner()
+            .map(Ground::Reinstalled);
         let reinstalled = reinstalled.filter(|_| !self.regroup.ballot.is_voting());
         let group = group.map(Ground::Group);
         group.or(reinstalled).or(half.map(Ground::Half)).or(hung)
@@ -126,9 +129,11 @@ impl Local {
                 .takeover
                 .shot_due_ms(&self.facts, &self.power, half, rival);
             may_fire
-                && due_ms.is_some_and(|ms| ms <= self.ms() && !self.may_have_lost_race(half, ms))
+                && due_ms.is_some_and(|ms| {
+                    ms <= self.facts.ms() && !self.facts.may_have_lost_race(half, ms)
+                })
         });
-        let action = Action::of(self.options.fencing_action);
+        let action = Action::of(self.facts.options.fencing_action);
         Progress {
             shots: due.map(|rival| (rival.clone(), action)).collect(),
             proofs: self
@@ -200,24 +205,24 @@ impl Local {
         );
         for rival in &half.rivals {
             // The next coordinator need not wait to see whether it is still heard.
-            let life_number = self.life_to_end(rival);
+            let life_number = self.facts.life_to_end(rival);
             self.facts.membership.end_life(rival, life_number);
         }
     }
 
     fn go_on_by_order(&mut self, who: &str) {
-        let gone: Vec<(NodeName, RaftId)> = self.missing().collect();
-        if self.split_brain.distrusts_log() {
+        let gone: Vec<(NodeName, RaftId)> = self.facts.missing().collect();
+        if self.facts.split_brain.distrusts_log() {
             self.facts.state.quarantined = None;
             self.trust();
         }
         let mut entries = Vec::new();
         for (node, raft_id) in &gone {
-            let life_number = self.life_to_end(node);
+            let life_number = self.facts.life_to_end(node);
             let text = format!(
                 "{who} ordered {} to lead alone: {node} (life {life_number}) is declared down, NOT verified, and \
                  removed from the cluster",
-                self.me()
+                self.facts.me()
             );
             self.out.log(Severity::Error, text);
             entries.push(Entry::FenceResult {
@@ -227,11 +232,11 @@ impl Local {
                 result: Ok(Grade::Human),
                 device: who.to_owned(),
                 by: None,
-                at_s: self.now.wall_s,
+                at_s: self.facts.now.wall_s,
             });
             entries.push(Entry::MemberRemoved { node: node.clone() });
-            let is_unbroken = self.is_admitted() && self.cannot_be_left_running();
-            let may_be_ahead = !is_unbroken && !self.is_witness(node);
+            let is_unbroken = self.facts.is_admitted() && self.facts.cannot_be_left_running();
+            let may_be_ahead = !is_unbroken && !self.facts.is_witness(node);
             self.given_up.insert(node.clone(), may_be_ahead);
         }
         self.out.push(Command::TakeOver(command::Takeover {
@@ -249,22 +254,24 @@ impl Local {
     /// whether no coordinator need hear it.
     pub(crate) fn takes_word(&mut self, node: &NodeName, who: &str) -> bool {
         let rivals = self
+            .facts
             .parted_half()
             .map(|half| half.rivals)
             .unwrap_or_default();
-        let is_rival = rivals.contains(node) && !self.has_lease();
-        let is_unproven = self.has_listened() && self.down_by_word_only().contains(&node);
-        let is_outsider =
-            self.regroup.awaits_word(&self.facts, node) || self.replaced_partner() == Some(node);
-        if is_outsider || is_unproven || is_rival && !self.is_proven_down(node) {
-            let life_number = self.life_to_end(node);
+        let is_rival = rivals.contains(node) && !self.facts.has_lease();
+        let is_unproven =
+            self.facts.has_listened() && self.facts.down_by_word_only().contains(&node);
+        let is_outsider = self.regroup.awaits_word(&self.facts, node)
+            || self.facts.replaced_partner() == Some(node);
+        if is_outsider || is_unproven || is_rival && !self.facts.is_proven_down(node) {
+            let life_number = self.facts.life_to_end(node);
             let text = format!(
                 "{who} declared {node} (life {life_number}) to be down: accepted, NOT verified"
             );
             self.out.log(Severity::Error, text);
             self.note_down(node, Grade::Human, who);
         }
-        if let Some(proof) = self.proof(node).filter(|_| is_unproven) {
+        if let Some(proof) = self.facts.proof(node).filter(|_| is_unproven) {
             // Another voter may be the one that leads.
             for voter in self
                 .facts
@@ -275,49 +282,56 @@ impl Local {
                 self.out.send(voter, Message::Down(proof.clone()));
             }
         }
-        is_outsider || is_rival && rivals.iter().any(|n| n != node && !self.is_proven_down(n))
+        is_outsider
+            || is_rival
+                && rivals
+                    .iter()
+                    .any(|n| n != node && !self.facts.is_proven_down(n))
     }
 
     /// Handles the proof of another voter.
     pub(crate) fn proof_received(&mut self, from: &NodeName, proof: Proof) {
-        if self.accepts_proof(from, &proof) {
-            self.facts.evidence.accept(self.ms(), proof);
+        if self.facts.accepts_proof(from, &proof) {
+            self.facts.evidence.accept(self.facts.ms(), proof);
         }
     }
 
     fn ask_about_own_access(&mut self) {
-        if !self.has_access_to_lose() {
+        if !self.facts.has_access_to_lose() {
             return;
         }
         let question = Command::AskPower {
-            target: self.me().clone(),
+            target: self.facts.me().clone(),
             in_doubt: false,
-            timeout_ms: self.settings.power_timeout_ms,
+            timeout_ms: self.facts.settings.power_timeout_ms,
         };
-        let ms = self.ms();
+        let ms = self.facts.ms();
         if let Some(question) = self.facts.own_access.ask(ms, question) {
             self.out.push(question);
         }
     }
 
     pub(super) fn own_access_said(&mut self, said: &[DeviceSays]) {
-        let is_at_stake = self.parted_half().is_some() && self.has_access_to_lose();
+        let is_at_stake = self.facts.parted_half().is_some() && self.facts.has_access_to_lose();
         let denial = said.iter().find(|says| {
             is_at_stake
                 && !says.is_on
-                && self.devices.has_cut_off(&says.device, Grade::VerifiedOff)
+                && self
+                    .facts
+                    .devices
+                    .has_cut_off(&says.device, Grade::VerifiedOff)
                 && !self
                     .wiring
-                    .is_miswired(&self.facts, &says.device, self.me())
+                    .is_miswired(&self.facts, &says.device, self.facts.me())
         });
         if let Some(DeviceSays { device, .. }) = denial {
             let text = format!(
                 "{} has been fenced by {device}: stopping all its resources",
-                self.me()
+                self.facts.me()
             );
             self.out.log(Severity::Error, text);
         }
-        let ms = self.ms();
+        let ms = self.facts.ms();
         self.facts.own_access.answered(ms, denial.is_some());
     }
 

@@ -12,17 +12,19 @@ const LENGTHENED_BY: usize = 16;
 impl Node {
     /// Does what a quarantined member can do to recover.
     pub(crate) fn quarantine_step(&mut self) {
-        if !self.local.is_untrusted() {
+        if !self.local.facts.is_untrusted() {
             return;
         }
         if self.coordinator.is_some() {
             self.step_down();
         }
-        if !self.local.quarantine.take_due(self.local.ms()) {
+        if !self.local.quarantine.take_due(self.local.facts.ms()) {
             return;
         }
-        match self.local.raft.leader.clone() {
-            Some(leader) if leader == *self.local.me() => self.local.hand_over_in_quarantine(),
+        match self.local.facts.raft.leader.clone() {
+            Some(leader) if leader == *self.local.facts.me() => {
+                self.local.hand_over_in_quarantine()
+            }
             Some(leader) => self.local.out.send(&leader, Message::StatePull),
             None => {}
         }
@@ -30,8 +32,8 @@ impl Node {
 
     /// Answers a quarantined member that requests the complete state.
     pub(crate) fn state_pulled(&mut self, from: &NodeName) {
-        self.local.quarantine.pulled(from, self.local.ms());
-        if self.local.leads.is_none() || self.local.state.quarantined.is_some() {
+        self.local.quarantine.pulled(from, self.local.facts.ms());
+        if self.local.facts.leads.is_none() || self.local.facts.state.quarantined.is_some() {
             return;
         }
         let text = format!(
@@ -51,19 +53,19 @@ impl Node {
     /// Installs the coordinator's state, unless it is older than what was applied here. Entries that it already
     /// contains are skipped when they arrive.
     pub(crate) fn state_received(&mut self, from: &NodeName, snapshot: &str) {
-        if self.local.state.quarantined.is_none() {
+        if self.local.facts.state.quarantined.is_none() {
             return;
         }
         let new = Replicated::restore(snapshot.as_bytes());
-        if !new
-            .is_ok_and(|new| new.applied >= self.local.state.applied && new.quarantined.is_none())
-        {
+        if !new.is_ok_and(|new| {
+            new.applied >= self.local.facts.state.applied && new.quarantined.is_none()
+        }) {
             return;
         }
         if self.install_snapshot(snapshot.as_bytes()).is_ok() {
             let text = format!(
                 "{}: replaced its state with that of {from}; quarantine is over",
-                self.local.me()
+                self.local.facts.me()
             );
             self.local.out.log(Severity::Warning, text);
         }
@@ -72,10 +74,10 @@ impl Node {
     /// A whole document has ended the quarantine. A leader coordinates now; one that has done so in this term before cannot again.
     pub(crate) fn repaired(&mut self) {
         self.local.quarantine.end();
-        let (me, term) = (self.local.me().clone(), self.local.raft.term);
+        let (me, term) = (self.local.facts.me().clone(), self.local.facts.raft.term);
         let text = format!("{me}: the whole configuration was replaced; quarantine is over");
         self.local.out.log(Severity::Warning, text);
-        if self.local.raft.leader != Some(me) {
+        if self.local.facts.raft.leader != Some(me) {
             return;
         }
         if self.led == term {

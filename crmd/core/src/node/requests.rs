@@ -28,35 +28,44 @@ impl Node {
 
     pub(crate) fn client(&mut self, client: ClientId, mut request: Request) {
         if let Some(name) = request.node_mut()
-            && let Some(member) = self.local.state.member_called(name)
+            && let Some(member) = self.local.facts.state.member_called(name)
         {
             *name = member.clone();
         }
         match request {
             Request::FenceHistory { target } => {
-                let records = self.local.state.fencing_to_tell();
+                let records = self.local.facts.state.fencing_to_tell();
                 let wanted = records.filter(|r| target.as_ref().is_none_or(|t| r.target == *t));
                 let dated = wanted.map(|record| FenceRecord {
-                    at_s: self.local.fencing_date_s(&record.intent, record.at_s),
+                    at_s: self.local.facts.fencing_date_s(&record.intent, record.at_s),
                     ..record.clone()
                 });
                 let response = Response::FenceHistory(dated.collect());
                 self.local.out.reply(client, response);
             }
             Request::FencingPauses => {
-                let events = self.local.state.pauses.events.iter().cloned().collect();
+                let events = self
+                    .local
+                    .facts
+                    .state
+                    .pauses
+                    .events
+                    .iter()
+                    .cloned()
+                    .collect();
                 let response = Response::FencingPauses(events);
                 self.local.out.reply(client, response);
             }
             Request::History => {
-                let response = Response::History(self.local.history_of_cluster());
+                let response = Response::History(self.local.facts.history_of_cluster());
                 self.local.out.reply(client, response);
             }
             Request::Tokens => {
-                let mut tokens = self.local.state.token_views();
+                let mut tokens = self.local.facts.state.token_views();
                 for token in &mut tokens {
                     token.expires_s = self
                         .local
+                        .facts
                         .token_end_s(&token.digest)
                         .unwrap_or(token.expires_s);
                 }
@@ -64,7 +73,7 @@ impl Node {
                 self.local.out.reply(client, response);
             }
             Request::PrivateAttributes => {
-                let response = Response::PrivateAttributes(self.local.private_attributes());
+                let response = Response::PrivateAttributes(self.local.facts.private_attributes());
                 self.local.out.reply(client, response);
             }
             Request::DampenedAttributes => {
@@ -85,7 +94,7 @@ impl Node {
                 value,
                 delay_ms,
             } => {
-                let due_ms = self.local.ms().saturating_add(delay_ms);
+                let due_ms = self.local.facts.ms().saturating_add(delay_ms);
                 self.local.dampened.dampen(node, name, value, due_ms);
                 self.local.out.reply(client, Response::Done);
             }
@@ -95,7 +104,7 @@ impl Node {
                 timeout_ms,
                 origin,
             } if self.local.takes_fence_request(&target) => {
-                let action = match self.local.requested_action(&target, &action) {
+                let action = match self.local.facts.requested_action(&target, &action) {
                     Ok(action) => action,
                     Err(text) => {
                         return self
@@ -115,7 +124,7 @@ impl Node {
             Request::ResumeFencing { node, origin } if self.local.ends_pauses_alone() => {
                 self.local.end_pauses(client, node.as_ref(), &origin);
             }
-            Request::CancelFencing { .. } if self.local.state.level() < Level::TWO => {
+            Request::CancelFencing { .. } if self.local.facts.state.level() < Level::TWO => {
                 let text = "a queued request can be cancelled only once every node is upgraded; it lapses when its node reboots";
                 let response = refused(RefusalKind::Other, text);
                 self.local.out.reply(client, response);
@@ -159,7 +168,7 @@ impl Node {
     }
 
     pub(crate) fn dampened_tick(&mut self) {
-        for request in self.local.dampened.take_due(self.local.ms()) {
+        for request in self.local.dampened.take_due(self.local.facts.ms()) {
             match request {
                 Request::Attribute { node, name, value }
                     if node == *self.name() && self.local.alone_state().is_some() =>
@@ -173,9 +182,9 @@ impl Node {
 
     /// Sends an open request, or resends it.
     pub(super) fn carry(&mut self, id: u64) {
-        let target = self.local.whom_to_ask();
+        let target = self.local.facts.whom_to_ask();
         let request_id = self.local.requests.request_id(id);
-        let me = self.local.me().clone();
+        let me = self.local.facts.me().clone();
         let Some(request) = self.local.requests.note_sent(&self.local.facts, id) else {
             return;
         };
@@ -210,8 +219,8 @@ impl Node {
     }
 
     pub(crate) fn requests_tick(&mut self) {
-        let ms = self.local.ms();
-        let target = self.local.whom_to_ask();
+        let ms = self.local.facts.ms();
+        let target = self.local.facts.whom_to_ask();
         for id in self.local.requests.due(ms, target.as_ref()) {
             if self.local.grants_own_attribute(id) {
                 continue;
@@ -223,7 +232,7 @@ impl Node {
             {
                 let text = format!(
                     "{} has no quorum and cannot reach a coordinator",
-                    self.local.me()
+                    self.local.facts.me()
                 );
                 self.local.finish(id, refused(RefusalKind::NoQuorum, text));
                 continue;
@@ -252,10 +261,10 @@ impl Node {
     pub(super) fn wants_to_leave(&mut self, client: ClientId) {
         self.local.leavers.add(&self.local.facts, client);
         self.local.facts.exiting |= self.local.leavers.may_go_unasked(&self.local.facts);
-        if self.local.exiting {
+        if self.local.facts.exiting {
             return;
         }
-        let since = self.local.now.wall_s.max(1).to_string();
+        let since = self.local.facts.now.wall_s.max(1).to_string();
         self.local.set_attribute("shutdown", Some(since));
         self.mark_dirty("this node is leaving");
     }
@@ -269,8 +278,8 @@ impl Node {
     }
 
     pub(super) fn stay(&mut self, why: &str) {
-        if !self.local.exiting && self.local.is_leaving(self.local.me()) {
-            let text = format!("{} is no longer leaving: {why}", self.local.me());
+        if !self.local.facts.exiting && self.local.facts.is_leaving(self.local.facts.me()) {
+            let text = format!("{} is no longer leaving: {why}", self.local.facts.me());
             self.local.out.log(Severity::Info, text);
             self.local.set_attribute("shutdown", None);
             self.mark_dirty("this node stays");

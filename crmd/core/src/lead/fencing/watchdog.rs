@@ -7,9 +7,9 @@ use cib::{Element, options::cluster};
 impl Lead<'_> {
     /// Commits the promises that members publish.
     pub(in crate::lead) fn watchdogs(&mut self) {
-        let members = self.local.state.members.iter();
+        let members = self.local.facts.state.members.iter();
         let changed = members.filter_map(|(node, member)| {
-            let known = self.local.status_of(node)?;
+            let known = self.local.facts.status_of(node)?;
             let within_ms = known
                 .attributes
                 .get(WATCHDOG)
@@ -33,14 +33,14 @@ impl Lead<'_> {
 
     /// Sets the option from which the scheduler and the tools learn that nodes can be fenced without a device.
     fn keep_have_watchdog(&mut self) {
-        let (options, option) = (&self.local.options, &cluster::HAVE_WATCHDOG);
-        let mut members = self.local.state.members.values();
+        let (options, option) = (&self.local.facts.options, &cluster::HAVE_WATCHDOG);
+        let mut members = self.local.facts.state.members.values();
         let have = options.watchdog_timeout_ms != 0
             && (options.have_watchdog || members.any(|m| m.watchdog_ms.is_some()));
         if have == options.have_watchdog || !self.once("", option.name) {
             return;
         }
-        let sets = self.local.state.cib.child("configuration");
+        let sets = self.local.facts.state.cib.child("configuration");
         let sets = sets.and_then(|c| c.child("crm_config"));
         let mut pairs = sets.into_iter().flat_map(Element::descendants);
         let change = match pairs.find(|pair| pair.attr("name") == Some(option.name)) {
@@ -55,7 +55,7 @@ impl Lead<'_> {
                     .with_child(pair)
             }
         };
-        let me = self.local.me().clone();
+        let me = self.local.facts.me().clone();
         self.change_own(&me, "crm_config", "modify", &change);
     }
 }

@@ -75,7 +75,7 @@ impl Lead<'_> {
         if changed.is_empty() || self.c.work.changes.is_in_flight() || !self.once("", "holds") {
             return;
         }
-        let mut cib = self.local.state.cib.clone();
+        let mut cib = self.local.facts.state.cib.clone();
         changed.iter().for_each(|hold| holds::write(&mut cib, hold));
         self.change_first(&cib);
     }

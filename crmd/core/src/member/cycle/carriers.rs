@@ -180,7 +180,7 @@ impl Local {
 
     /// Has the monitors run once a loss is no stall, and the failures cleared once a carrier is back.
     pub(crate) fn carriers_step(&mut self) {
-        if self.carriers.is_settled() {
+        if self.facts.carriers.is_settled() {
             return;
         }
         let around = Surroundings::of(&self.facts);
@@ -206,7 +206,12 @@ impl Local {
         let facts = &mut self.facts;
         let (suspects, is_stall) = (facts.carriers.suspects(), facts.carriers.is_stall());
         facts.executor.set_link_trouble(suspects, is_stall);
-        let has_lost = self.carriers.loss.is_some().then(|| "true".to_owned());
+        let has_lost = self
+            .facts
+            .carriers
+            .loss
+            .is_some()
+            .then(|| "true".to_owned());
         self.set_attribute(LOST_CARRIER, has_lost);
     }
 }

@@ -110,8 +110,8 @@ impl Local {
         } = entry
             && grade.frees_resources()
             && *grade != Grade::Human
-            && !self.devices.has_cut_off(device, *grade)
-            && let Some(status) = self.status_of(target)
+            && !self.facts.devices.has_cut_off(device, *grade)
+            && let Some(status) = self.facts.status_of(target)
             && status.stamp.life.number <= *life_number
         {
             self.free_addresses.note_off(self.facts.ms(), target);
@@ -130,12 +130,17 @@ impl Local {
         }
         let digest = scheduler::history::params_digest(action);
         // Without fencing, a lost node may have started it unseen.
-        let is_certain =
-            self.options.fencing || !self.state.members.keys().any(|n| self.is_lost(n));
+        let is_certain = self.facts.options.fencing
+            || !self
+                .facts
+                .state
+                .members
+                .keys()
+                .any(|n| self.facts.is_lost(n));
         if is_certain
             && self
                 .free_addresses
-                .is_free(self.ms(), &agent.resource, &digest)
+                .is_free(self.facts.ms(), &agent.resource, &digest)
         {
             agent
                 .parameters

@@ -74,9 +74,11 @@ impl Local {
             else {
                 continue;
             };
-            if action.migrates_to() == Some(self.me()) && !self.is_running_here(resource) {
+            if action.migrates_to() == Some(self.facts.me())
+                && !self.facts.is_running_here(resource)
+            {
                 self.facts.executor.arrives(action, &mut self.out);
-                let me = self.me().clone();
+                let me = self.facts.me().clone();
                 self.isolated.moved(&self.facts, &me);
                 self.rehearse_soon();
             }
@@ -85,13 +87,13 @@ impl Local {
 
     /// Tells the other nodes what is being migrated here. What its source has given up is to be probed for.
     pub(crate) fn tell_arrivals(&mut self) {
-        let names: Vec<String> = self.executor.arriving().map(str::to_owned).collect();
+        let names: Vec<String> = self.facts.executor.arriving().map(str::to_owned).collect();
         for name in &names {
-            if self.has_lease() && self.is_abandoned(name) {
+            if self.facts.has_lease() && self.facts.is_abandoned(name) {
                 self.facts.executor.source_ended(name, &mut self.out);
             }
         }
-        let expected = self.expected();
+        let expected = self.facts.expected();
         for (attribute, list) in [(ARRIVING, names), (EXPECTS, expected)] {
             let value = (!list.is_empty()).then(|| list.join(" "));
             self.set_attribute(attribute, value);
@@ -142,15 +144,15 @@ impl Facts {
 impl Local {
     /// Begins the migrations that their targets expect, and fails those that have waited in vain.
     pub(crate) fn departures_step(&mut self) {
-        let departures: Vec<Departure> = self.executor.departures().collect();
+        let departures: Vec<Departure> = self.facts.executor.departures().collect();
         for departure in departures {
             let resource = &departure.resource;
-            if let Some(reason) = self.reason_to_stay(&departure) {
+            if let Some(reason) = self.facts.reason_to_stay(&departure) {
                 let (facts, out) = (&mut self.facts, &mut self.out);
                 facts
                     .executor
                     .stay(facts.now, resource, reason, &mut facts.own, out);
-            } else if self.is_expected(&departure) {
+            } else if self.facts.is_expected(&departure) {
                 self.facts.executor.depart(resource, &mut self.out);
             }
         }

@@ -31,7 +31,7 @@ pub(crate) fn forgotten_promotions<'a>(
 impl Local {
     /// Records what was promoted in a life that has ended, for the next coordinator.
     pub(crate) fn note_lost_promotions(&mut self, node: &NodeName, ended: u64) {
-        let known = self.others.get(node);
+        let known = self.facts.others.get(node);
         let known = known.filter(|k| k.stamp.life.number <= ended);
         let histories = known.into_iter().flat_map(|k| k.resources.values());
         self.note_promotions(&histories.cloned().collect::<Vec<_>>());
@@ -39,7 +39,7 @@ impl Local {
 
     /// Records what was promoted on a node whose daemon has restarted without its journal.
     pub(crate) fn note_forgotten_promotions(&mut self, node: &NodeName, new: &NodeStatus) {
-        let earlier = self.others.get(node).filter(|known| {
+        let earlier = self.facts.others.get(node).filter(|known| {
             known.stamp.life == new.stamp.life && known.stamp.incarnation < new.stamp.incarnation
         });
         let histories = earlier.into_iter().flat_map(|known| known.resources.iter());
@@ -65,7 +65,7 @@ impl Local {
         if lost.is_empty() {
             return;
         }
-        lost.extend(lost_promotions(&self.own.status().attributes));
+        lost.extend(lost_promotions(&self.facts.own.status().attributes));
         let lost = lost.into_iter().collect::<Vec<_>>().join(" ");
         self.set_attribute(LOST_PROMOTIONS, Some(lost));
     }

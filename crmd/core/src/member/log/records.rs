@@ -58,7 +58,7 @@ impl Local {
     /// Logs the records of an entry, unless it is only replayed.
     pub(crate) fn log_records(&mut self, entry: &Entry) {
         for record in entry.records() {
-            if self.raft.has_started() && self.is_news(record.at_s) {
+            if self.facts.raft.has_started() && self.facts.is_news(record.at_s) {
                 self.out
                     .log(Severity::Info, format!("for the history: {record}"));
             }

@@ -210,7 +210,7 @@ impl Local {
 
     /// Sets an attribute of this node without involving the coordinator.
     pub(crate) fn set_own_attribute(&mut self, name: &str, value: Option<String>) {
-        let value = evaluated(self.own.status().attributes.get(name), value);
+        let value = evaluated(self.facts.own.status().attributes.get(name), value);
         self.set_attribute(name, value);
     }
 
@@ -224,8 +224,8 @@ impl Local {
         };
         // The lost coordinator may have had it carried out, and an increment must not count twice.
         let is_increment = evaluated(None, value.clone()) != *value;
-        let expects_answer = self.has_lease() && self.alone_state().is_none();
-        if node != self.me() || is_increment || expects_answer {
+        let expects_answer = self.facts.has_lease() && self.alone_state().is_none();
+        if node != self.facts.me() || is_increment || expects_answer {
             return false;
         }
         let (name, value) = (name.clone(), value.clone());

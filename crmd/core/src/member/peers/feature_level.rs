@@ -35,8 +35,11 @@ impl Facts {
 impl Local {
     /// Publishes the level that this daemon supports. Programs of level 1 say nothing.
     pub(crate) fn tell_supported_level(&mut self) {
-        if self.supports > Level::ONE {
-            let value = format!("{} {}", self.supports, self.identity.incarnation);
+        if self.facts.supports > Level::ONE {
+            let value = format!(
+                "{} {}",
+                self.facts.supports, self.facts.identity.incarnation
+            );
             self.set_attribute(SUPPORTS, Some(value));
         }
     }

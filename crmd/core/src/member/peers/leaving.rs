@@ -107,8 +107,13 @@ impl Local {
     /// Announces a planned restart, so that the others do not treat this daemon as lost before the grace period for a
     /// crashed one is over.
     pub(crate) fn say_restarting(&mut self) {
-        let back_in_ms = self.settings.daemon_grace_ms;
-        let peers: Vec<NodeName> = self.membership.peers().map(|(n, _)| n.clone()).collect();
+        let back_in_ms = self.facts.settings.daemon_grace_ms;
+        let peers: Vec<NodeName> = self
+            .facts
+            .membership
+            .peers()
+            .map(|(n, _)| n.clone())
+            .collect();
         for peer in peers {
             self.out.send(&peer, Message::Restarting { back_in_ms });
         }
@@ -116,13 +121,13 @@ impl Local {
 
     pub(crate) fn leave_if_done(&mut self) {
         self.facts.exiting |=
-            self.is_leaving(self.me()) && self.leavers.may_go_unasked(&self.facts);
+            self.facts.is_leaving(self.facts.me()) && self.leavers.may_go_unasked(&self.facts);
         if !self.leavers.answer(&self.facts, &mut self.out) {
             return;
         }
         // From now on, people may start and stop resources here by hand. When the node is back everything is probed
         // again, unless probes are disabled.
-        let looked_for = self.options.probes;
+        let looked_for = self.facts.options.probes;
         // Only this history shows where a resource went that has not arrived yet.
         let stays = |e: &Element| {
             !looked_for && scheduler::history::is_running(e) || history::moved_to(e).is_some()
@@ -131,18 +136,18 @@ impl Local {
             true => Some(e.clone()),
             false => history::left(e),
         };
-        let known = self.own.status().resources.iter();
+        let known = self.facts.own.status().resources.iter();
         let known: Vec<_> = known.map(|(n, e)| (n.clone(), left(e))).collect();
         for (name, left) in known {
             self.facts.own.set_resource(&name, left, &mut self.out);
         }
         // Attributes that last until the node leaves (failures, temporary standby, promotion scores) end here.
-        let transient: Vec<String> = self.own.status().attributes.keys().cloned().collect();
+        let transient: Vec<String> = self.facts.own.status().attributes.keys().cloned().collect();
         for name in transient {
             self.set_attribute(&name, None);
         }
         self.watchdog.stop(&self.facts, &mut self.out);
-        let reason = format!("{} has left the cluster", self.me());
+        let reason = format!("{} has left the cluster", self.facts.me());
         self.out.push(Command::Exit { reason });
     }
 }

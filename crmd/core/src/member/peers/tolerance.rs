@@ -48,12 +48,12 @@ impl Facts {
 impl Local {
     /// Puts the committed tolerance into effect.
     pub(crate) fn take_tolerance(&mut self) {
-        self.facts.membership.tolerance = self.state.tolerance();
+        self.facts.membership.tolerance = self.facts.state.tolerance();
     }
 
     /// Tells the coordinator which step of the tolerance this node has applied.
     pub(crate) fn tell_tolerance(&mut self) {
-        let index = Some(self.state.tolerance_index()).filter(|index| *index > 0);
+        let index = Some(self.facts.state.tolerance_index()).filter(|index| *index > 0);
         let value = index.map(|index| index.to_string());
         self.set_attribute(TOLERANCE, value);
     }

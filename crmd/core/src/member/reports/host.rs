@@ -33,10 +33,10 @@ impl Facts {
 impl Local {
     /// Takes note of the state of the disk that holds the log.
     pub(crate) fn storage_is(&mut self, trouble: Option<String>) {
-        if trouble == self.storage_trouble {
+        if trouble == self.facts.storage_trouble {
             return;
         }
-        let me = self.me().clone();
+        let me = self.facts.me().clone();
         match &trouble {
             Some(text) => self.out.log(
                 Severity::Error,
@@ -50,10 +50,10 @@ impl Local {
                 format!("{me}: the disk is healthy again"),
             ),
         }
-        if trouble.is_some() && self.storage_trouble.is_none() {
+        if trouble.is_some() && self.facts.storage_trouble.is_none() {
             self.counters.storage_troubles += 1;
         }
         self.facts.storage_trouble = trouble;
-        self.facts.membership.hurry(self.now.mono_ms);
+        self.facts.membership.hurry(self.facts.now.mono_ms);
     }
 }

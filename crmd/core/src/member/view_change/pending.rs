@@ -112,9 +112,9 @@ impl Facts {
 impl Local {
     /// The entries that must be read before this node goes on without a quorum.
     pub(crate) fn unread_entries(&self) -> Option<RangeInclusive<Index>> {
-        let is_needed = self.has_pending_entries()
-            && self.pending().is_none()
-            && (self.regroup.is_gathered() || self.parted_half().is_some());
-        is_needed.then(|| self.state.applied + 1..=self.raft.log_end.1)
+        let is_needed = self.facts.has_pending_entries()
+            && self.facts.pending().is_none()
+            && (self.regroup.is_gathered() || self.facts.parted_half().is_some());
+        is_needed.then(|| self.facts.state.applied + 1..=self.facts.raft.log_end.1)
     }
 }

@@ -264,13 +264,13 @@ impl Regroup {
 impl Local {
     /// Exchanges positions, votes, and gives way if another generation prevails.
     pub(crate) fn regroup_step(&mut self) {
-        if !self.raft.has_started() || self.exiting {
+        if !self.facts.raft.has_started() || self.facts.exiting {
             return;
         }
         self.pass_on_words();
         self.regroup.positions.expire(&self.facts);
         self.boot_guard_step();
-        if self.has_delivered() {
+        if self.facts.has_delivered() {
             self.set_attribute(CARRIED, None);
         }
         let (facts, parts) = (&self.facts, &mut self.regroup);
@@ -326,7 +326,7 @@ impl Local {
 
     /// Takes the answers of a node's devices.
     pub(crate) fn outsider_power_said(&mut self, node: &NodeName, said: &[DeviceSays]) {
-        let (facts, ms) = (&self.facts, self.ms());
+        let (facts, ms) = (&self.facts, self.facts.ms());
         let guards =
             |says: &DeviceSays| facts.devices.has_cut_off(&says.device, Grade::VerifiedOff);
         let power = match said.iter().max_by_key(|says| (says.is_on, !guards(says))) {
@@ -372,12 +372,12 @@ impl Local {
     pub(crate) fn admits(&mut self, from: &NodeName, message: &Message) -> bool {
         if let Message::Position(position) = message {
             if position.term == 0 && position.raft_id.is_some() {
-                let ms = self.ms();
+                let ms = self.facts.ms();
                 self.facts.boot_guard.note_empty_log(ms, position.raft_id);
                 return false;
             }
-            if self.state.members.is_empty() {
-                let own = Message::Position(Box::new(self.position_without_log()));
+            if self.facts.state.members.is_empty() {
+                let own = Message::Position(Box::new(self.facts.position_without_log()));
                 self.out.send(from, own);
             }
         }

@@ -133,15 +133,15 @@ impl Local {
     /// Notes a successor's request. Returns why it cannot join yet.
     pub(crate) fn successor_asks(&mut self, successor: Successor) -> Option<String> {
         let node = successor.node.clone();
-        let (id, ms) = (self.raft_id_of(&node)?, self.ms());
+        let (id, ms) = (self.facts.raft_id_of(&node)?, self.facts.ms());
         let asked = &mut self.facts.successors.asked;
         asked.retain(|_, (_, at_ms)| ms < *at_ms + FRESH_MS);
         asked.insert(id, (successor, ms));
-        let why = if self.is_present(&node) {
+        let why = if self.facts.is_present(&node) {
             format!("another machine is still running as {node}")
-        } else if self.is_stuck() {
+        } else if self.facts.is_stuck() {
             "it has no quorum, and a reinstalled node has no vote".to_owned()
-        } else if self.state.may_run_on(&node) {
+        } else if self.facts.state.may_run_on(&node) {
             format!("the former {node} is not yet proven to be down")
         } else {
             return None;
@@ -151,15 +151,17 @@ impl Local {
 
     /// Begins a generation without the other node of a pair, which holds the promotions if that may have newer data.
     pub(super) fn go_on_for_successor(&mut self, proof: &Proof) {
-        self.facts.successors.again_ms = self.ms() + AGAIN_MS;
-        let (me, node) = (self.me().clone(), &proof.node);
+        self.facts.successors.again_ms = self.facts.ms() + AGAIN_MS;
+        let (me, node) = (self.facts.me().clone(), &proof.node);
         let text = format!(
             "{node} has been reinstalled: {me} leads alone until it has joined; any change that {node} made while {me} was off is lost"
         );
         self.out.log(Severity::Warning, text);
-        let generation = self.generation_after(self.raft.term, &me);
-        let mut founding = self.founding(generation, &[me].into(), self.is_admitted());
-        founding.facts.extend(self.entries_of(proof, "off"));
+        let generation = self.facts.generation_after(self.facts.raft.term, &me);
+        let mut founding = self
+            .facts
+            .founding(generation, &[me].into(), self.facts.is_admitted());
+        founding.facts.extend(self.facts.entries_of(proof, "off"));
         self.out.push(Command::FoundGeneration(founding));
     }
 }
