@@ -36,7 +36,7 @@ pub(crate) use coordinator::Coordinator;
 pub(crate) use work::Origin;
 
 use crate::{
-    attributes::{DOUBTS, TAKEN_FOR_STOPPED},
+    attributes::Attribute,
     command::{ProposalId, Severity},
     entry::Entry,
     ids::{NodeName, Term},
@@ -123,9 +123,9 @@ impl Lead<'_> {
         self.report_end_of_transition();
         self.leavers();
         let doubts = self.c.doubts.publish(&self.local.facts);
-        self.local.set_attribute(DOUBTS, doubts);
-        let stopped = self.c.unproven.names_taken_for_stopped();
-        self.local.set_attribute(TAKEN_FOR_STOPPED, stopped);
+        self.local.publish(Attribute::Doubts(doubts));
+        let stopped = self.c.unproven.taken_for_stopped().clone();
+        self.local.publish(Attribute::TakenForStopped(stopped));
         self.commit_lessons();
         self.prefer();
         self.answer_waiters();

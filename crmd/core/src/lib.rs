@@ -37,7 +37,7 @@ use protocol::{attributes, cause};
 
 // Short paths: every module is reached as `crate::NAME`, whichever layer it is in.
 use member::{
-    cycle::{document, executor, history, promotions, status, transition},
+    cycle::{document, executor, history, status, transition},
     isolation::recovery_without_fencing,
     log::{evaluate, recent},
     peers::membership,

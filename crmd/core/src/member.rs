@@ -15,7 +15,7 @@ mod steps;
 pub(crate) mod view_change;
 
 use crate::{
-    attributes::UNHEARD,
+    attributes::Attribute,
     command::{Command, RunId, Severity},
     entry::Member,
     ids::{Incarnation, Life, NodeName, Now, Term},
@@ -282,9 +282,7 @@ impl Local {
     /// Publishes the members this node does not hear, so that tools on any node can report a broken path that only its
     /// two ends see.
     pub(crate) fn tell_unheard(&mut self) {
-        let unheard = self.facts.unheard().join(" ");
-        let value = Some(unheard).filter(|names| !names.is_empty());
-        self.set_attribute(UNHEARD, value);
+        self.publish(Attribute::Unheard(self.facts.unheard()));
     }
 
     pub(crate) fn member_view(&self, now: Now, name: &NodeName) -> MemberView {
@@ -321,7 +319,13 @@ impl Local {
             life,
             incarnation,
             storage_failing: self.facts.storage_fails(name),
-            unheard: self.facts.unheard_by(name),
+            unheard: Vec::from_iter(
+                self.facts
+                    .statuses()
+                    .published(name)
+                    .unheard()
+                    .map(str::to_owned),
+            ),
             silent_ms: peer.map_or(0, |p| now.mono_ms.saturating_sub(p.silent_since_ms)),
             waits: self.facts.waits(name),
             known_off: self.facts.known_off(name).is_some(),
@@ -433,6 +437,11 @@ impl Local {
     /// Sets an attribute in this node's status, which journals and publishes it.
     pub(crate) fn set_attribute(&mut self, name: &str, value: Option<String>) {
         self.facts.own.set_attribute(name, value, &mut self.out);
+    }
+
+    /// Tells the other members something about this node.
+    pub(crate) fn publish(&mut self, attribute: Attribute) {
+        self.facts.own.set(attribute, &mut self.out);
     }
 
     /// Tells the executor whether it may start anything.

@@ -4,7 +4,7 @@ mod quarantine;
 mod requests;
 
 use crate::{
-    attributes::{CARRIED, SBD},
+    attributes::Attribute,
     broken::{self, Breakage},
     command::{Command, RunId, Severity},
     entry::{self, Entry, Member},
@@ -68,7 +68,7 @@ impl Node {
 
     /// Passes on what [`Replicated::carried_into`] has returned when this node last gave way. Call it after [`Node::recover`].
     pub fn take_along(&mut self, carried: String) {
-        self.local.set_attribute(CARRIED, Some(carried));
+        self.local.publish(Attribute::Carried(Some(carried)));
         self.local.flush();
     }
 
@@ -79,8 +79,9 @@ impl Node {
             .facts
             .own
             .status()
-            .attributes
-            .contains_key(CARRIED)
+            .published()
+            .carried()
+            .is_some()
             || self.local.facts.exiting
     }
 
@@ -334,10 +335,7 @@ impl Node {
                     Err(wait_ms) => self.fence_goes_on(&intent, 2 * wait_ms),
                 }
             }
-            Input::Sbd(daemon) => self.local.set_attribute(
-                SBD,
-                daemon.and_then(|daemon| serde_json::to_string(&daemon).ok()),
-            ),
+            Input::Sbd(daemon) => self.local.publish(Attribute::Sbd(daemon)),
             Input::FenceGoesOn { intent, within_ms } => self.fence_goes_on(&intent, within_ms),
             Input::Client { client, request } => self.client(client, request),
             Input::ClientGone { client } => self.client_gone(client),

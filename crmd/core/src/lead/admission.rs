@@ -10,7 +10,6 @@ use crate::{
     evaluate, history,
     ids::{Life, NodeName, RequestId},
     member::{Facts, Outbox, view_change::holds::Kind},
-    promotions::lost_promotions,
     request::CibChange,
     state::MemberState,
     status::HeldStatus,
@@ -81,7 +80,7 @@ impl Admissions {
         };
         let scored = known.iter().flat_map(|k| k.attributes.keys());
         let mut may_be = scored.filter_map(|name| name.strip_prefix(SCORE));
-        let lost = known.iter().flat_map(|k| lost_promotions(&k.attributes));
+        let lost = known.iter().flat_map(|k| k.published().lost_promotions());
         let planned = planner
             .transition()
             .into_iter()

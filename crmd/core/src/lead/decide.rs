@@ -54,10 +54,9 @@ impl Unproven {
         }
     }
 
-    /// The lost nodes whose resources count as stopped, as the other members are told.
-    pub(super) fn names_taken_for_stopped(&self) -> Option<String> {
-        let names = Vec::from_iter(self.taken_for_stopped.iter().map(|name| &**name));
-        (!names.is_empty()).then(|| names.join(" "))
+    /// The lost nodes whose resources count as stopped.
+    pub(super) fn taken_for_stopped(&self) -> &BTreeSet<NodeName> {
+        &self.taken_for_stopped
     }
 
     /// Logs when a lost node's resources have come to count as stopped. Returns whether any have.

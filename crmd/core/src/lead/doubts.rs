@@ -4,7 +4,7 @@
 //! The coordinator tells the members its doubts, because the next one must have them too.
 
 use crate::{
-    attributes::{DOUBTS, TAKEN_FOR_STOPPED},
+    attributes::{ANYTHING, Attribute, DoubtList, Doubts},
     broken::{self, Breakage},
     document::Standing,
     ids::NodeName,
@@ -12,13 +12,7 @@ use crate::{
     member::{Facts, Local},
     recovery_without_fencing::without_instance,
 };
-use std::collections::{BTreeMap, BTreeSet};
-
-/// Names of resources without instance numbers, by node.
-pub(crate) type Doubts = BTreeMap<NodeName, BTreeSet<String>>;
-
-/// Stands for the resources that a coordinator cannot name before every member has answered.
-const ANYTHING: &str = "*";
+use std::collections::BTreeSet;
 
 /// The doubts of one term.
 #[derive(Clone, Debug, Default)]
@@ -28,13 +22,16 @@ pub(super) struct DoubtTracker {
     /// Members that the previous coordinator had already lost.
     lost_before: BTreeSet<NodeName>,
     /// The doubts as the members are told them, unless they have changed since. There may be thousands.
-    told: Option<String>,
+    told: Option<DoubtList<'static>>,
 }
 
 impl DoubtTracker {
     /// What always holds.
     pub(crate) fn check(&self, facts: &Facts) -> Checked {
-        let holds = self.told.iter().all(|told| *told == write(&self.doubts));
+        let holds = self
+            .told
+            .iter()
+            .all(|told| *told == DoubtList::of(&self.doubts));
         ensure(holds, "the members are told the current doubts")?;
         let holds = !self.doubts.contains_key(facts.me());
         ensure(holds, "a coordinator knows what runs on its own node")
@@ -134,23 +131,24 @@ impl DoubtTracker {
     }
 
     /// Drops the doubts about ended lives, and returns the others as the members are told them.
-    pub(super) fn publish(&mut self, facts: &Facts) -> Option<String> {
+    pub(super) fn publish(&mut self, facts: &Facts) -> DoubtList<'static> {
         let members = &facts.state.members;
         let has_ended = |node: &NodeName| !members.get(node).is_some_and(|m| m.is_active());
         while let Some(node) = self.doubts.keys().find(|n| has_ended(n)).cloned() {
             self.forget(&node);
         }
-        let told = self.told.get_or_insert_with(|| write(&self.doubts));
-        Some(told.clone()).filter(|told| !told.is_empty())
+        let told = self.told.get_or_insert_with(|| DoubtList::of(&self.doubts));
+        told.clone()
     }
 }
 
 impl Facts {
     /// The doubts of coordinators, as the members told them. This node always knows what runs on itself.
     pub(crate) fn reported_doubts(&self) -> Doubts {
-        let members = self.state.members.keys();
-        let values = members.filter_map(|n| self.status_of(n)?.attributes.get(DOUBTS));
-        let mut doubts = read(values.map(String::as_str));
+        let mut doubts = Doubts::new();
+        for node in self.state.members.keys() {
+            self.statuses().published(node).doubts().add_to(&mut doubts);
+        }
         doubts.remove(self.me());
         doubts
     }
@@ -177,19 +175,15 @@ impl Facts {
     }
 
     fn doubts_of_coordinator(&self) -> Doubts {
-        read([self.told_doubts()].into_iter())
+        let mut doubts = Doubts::new();
+        self.told_doubts().add_to(&mut doubts);
+        doubts
     }
 
     /// The doubts of the current coordinator, as it has told them.
-    pub(crate) fn told_doubts(&self) -> &str {
-        let status = self.coordinator().and_then(|n| self.status_of(n));
-        let told = status.and_then(|s| s.attributes.get(DOUBTS));
-        told.map_or("", String::as_str)
-    }
-
-    /// Whether the coordinator cannot yet name what may run on some node.
-    pub(crate) fn doubts_anything(&self) -> bool {
-        self.told_doubts().contains(ANYTHING)
+    pub(crate) fn told_doubts(&self) -> DoubtList<'_> {
+        let published = self.coordinator().map(|n| self.statuses().published(n));
+        published.unwrap_or_default().doubts()
     }
 
     /// The resources that the current coordinator has doubts about.
@@ -231,26 +225,8 @@ impl Local {
     pub(crate) fn drop_old_doubts(&mut self) {
         let obeyed = self.facts.obeyed.as_ref();
         if obeyed.is_some_and(|(_, coordinator)| coordinator != self.facts.me()) {
-            self.set_attribute(DOUBTS, None);
-            self.set_attribute(TAKEN_FOR_STOPPED, None);
+            self.publish(Attribute::Doubts(DoubtList::default()));
+            self.publish(Attribute::TakenForStopped(BTreeSet::new()));
         }
     }
-}
-
-fn read<'a>(values: impl Iterator<Item = &'a str>) -> Doubts {
-    let mut doubts = Doubts::new();
-    let places = values.flat_map(|value| value.split(' '));
-    for (node, resource) in places.filter_map(|place| place.split_once('/')) {
-        let of_node = doubts.entry(node.into()).or_default();
-        of_node.insert(resource.to_owned());
-    }
-    doubts
-}
-
-fn write(doubts: &Doubts) -> String {
-    let places = doubts.iter().flat_map(|(node, resources)| {
-        let of_node = resources.iter();
-        of_node.map(move |resource| format!("{node}/{resource}"))
-    });
-    places.collect::<Vec<_>>().join(" ")
 }

@@ -9,7 +9,7 @@ use super::{
     work::{self, Origin},
 };
 use crate::{
-    attributes::{BLOCKED_FENCING, UNFENCED},
+    attributes::Attribute,
     broken::{self, Breakage},
     cause::Cause,
     command::{Command, FenceOrder, Severity},
@@ -100,7 +100,7 @@ impl Lead<'_> {
     /// Starts committed operations, fails those that timed out, and commits results.
     pub(super) fn fencing_tick(&mut self) {
         let blocked = self.c.fencing.blocked_by_target(&self.local.facts);
-        self.local.set_attribute(BLOCKED_FENCING, blocked);
+        self.local.publish(Attribute::BlockedFencing(blocked));
         for intent in self.c.fencing.intents() {
             let (operations, cx) = &mut self.operations();
             if operations.step(cx, &intent) {
@@ -296,7 +296,7 @@ impl Lead<'_> {
         let action = fencing.steps.iter().find_map(of_step);
         let attribute = |name: &str| action.and_then(|a| a.attributes.get(name).cloned());
         let marks = [
-            (UNFENCED, Some(self.local.facts.now.wall_s.to_string())),
+            Attribute::UnfencedAtS(self.local.facts.now.wall_s).encode(),
             ("#digests-all", attribute("CRM_meta_digests_all")),
             ("#digests-secure", attribute("CRM_meta_digests_secure")),
         ];

@@ -8,7 +8,6 @@ pub(super) mod vanished;
 
 use super::{Coordinator, Lead};
 use crate::{
-    attributes::CARRIED,
     command::Severity,
     entry::Entry,
     history,
@@ -136,10 +135,7 @@ impl Coordinator {
                 is_present: facts.is_present(node),
                 is_new: state.admitted.is_none(),
                 is_back: is_admitted && self.queries.is_ready(facts, node),
-                carried: facts
-                    .status_of(node)
-                    .and_then(|status| status.attributes.get(CARRIED))
-                    .map(String::as_str),
+                carried: facts.statuses().published(node).carried(),
                 first_syncs: roles
                     .clone()
                     .filter(|resource| holds.named(&resource.id, Kind::Outdates).contains(node))

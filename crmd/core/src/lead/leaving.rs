@@ -5,7 +5,6 @@
 
 use super::{Lead, proposals::Purpose, voters};
 use crate::{
-    attributes::ARRIVING,
     command::{ProposalId, Severity},
     entry::Entry,
     history,
@@ -183,7 +182,14 @@ impl Lead<'_> {
         transition.is_some_and(|t| !t.unfinished_nodes().contains(&**name))
             && self.is_ready(name)
             && self.local.facts.unseen_on(name).next().is_none()
-            && self.local.facts.named_by(name, ARRIVING).next().is_none()
+            && self
+                .local
+                .facts
+                .statuses()
+                .published(name)
+                .arriving()
+                .next()
+                .is_none()
             && histories.all(|(resource, e)| {
                 !history::is_pending(e)
                     && (!scheduler::history::is_running(e)

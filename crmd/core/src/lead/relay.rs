@@ -2,7 +2,7 @@
 //! migration: source and target agree on it through their statuses.
 
 use super::Lead;
-use crate::{attributes::UNHEARD, ids::NodeName, message::Message};
+use crate::{ids::NodeName, message::Message};
 use std::collections::BTreeSet;
 
 impl Lead<'_> {
@@ -28,6 +28,12 @@ impl Lead<'_> {
     /// Whether a member that is up has reported that it does not hear another.
     fn misses(&self, node: &NodeName, other: &str) -> bool {
         self.local.facts.membership.is_up(node)
-            && self.local.facts.named_by(node, UNHEARD).any(|n| n == other)
+            && self
+                .local
+                .facts
+                .statuses()
+                .published(node)
+                .unheard()
+                .any(|n| n == other)
     }
 }

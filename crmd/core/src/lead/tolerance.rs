@@ -4,7 +4,6 @@
 
 use super::Lead;
 use crate::{
-    attributes::TOLERANCE,
     entry::Entry,
     ids::NodeName,
     level::Level,
@@ -38,15 +37,7 @@ fn next_step(local: &Local) -> Option<Tolerance> {
 /// A member that has not confirmed the last step.
 fn awaited(local: &Local) -> Option<&NodeName> {
     let last = Some(local.facts.state.tolerance_index()).filter(|index| *index > 0)?;
-    let applied = |node: &NodeName| {
-        local
-            .facts
-            .status_of(node)?
-            .attributes
-            .get(TOLERANCE)?
-            .parse()
-            .ok()
-    };
+    let applied = |node: &NodeName| local.facts.statuses().published(node).tolerance();
     let members = local.facts.state.members.iter();
     let serving = members.filter(|(n, m)| m.is_active() && !local.facts.is_witness(n));
     let mut others = serving

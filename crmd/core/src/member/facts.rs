@@ -9,7 +9,7 @@ use super::{
         document::{self, Shown, Standing},
         executor::Executor,
         showing::Appearance,
-        status::{Others, Own},
+        status::{Others, Own, Statuses},
     },
     fencing::{devices::Devices, evidence::Evidence, own_access::OwnAccess, pauses::PauseEnds},
     isolation::possible_starts::PossibleStarts,
@@ -26,7 +26,6 @@ use super::{
     },
 };
 use crate::{
-    attributes::UNHEARD,
     broken::{self, Breakage},
     entry::Member,
     ids::{NodeName, Now, RaftId, Stamp, Term},
@@ -305,10 +304,14 @@ impl Facts {
 
     /// The latest status of a node that has reached this one.
     pub(crate) fn status_of(&self, node: &str) -> Option<&crate::status::HeldStatus> {
-        if node == &**self.me() {
-            Some(self.own.status())
-        } else {
-            self.others.get(node)
+        self.statuses().of(node)
+    }
+
+    pub(crate) fn statuses(&self) -> Statuses<'_> {
+        Statuses {
+            me: self.me(),
+            own: self.own.status(),
+            others: &self.others,
         }
     }
 
@@ -320,13 +323,6 @@ impl Facts {
         let heard = coordinator.into_iter();
         let heard = heard.flat_map(|(_, name)| self.membership.heard_by(name));
         heard.filter(|n| self.is_lost(n)).cloned().collect()
-    }
-
-    pub(super) fn unheard_by(&self, node: &NodeName) -> Vec<String> {
-        let attributes = self.status_of(node).map(|k| &k.attributes);
-        let names = attributes.and_then(|a| a.get(UNHEARD));
-        let names = names.iter().flat_map(|names| names.split(' '));
-        names.map(str::to_owned).collect()
     }
 
     pub(crate) fn appearance(&self) -> Appearance {

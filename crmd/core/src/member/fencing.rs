@@ -18,7 +18,6 @@ pub(super) mod watchdog;
 pub(super) mod wiring;
 
 use crate::{
-    attributes::OPEN_ORDERS,
     command::{FenceOrder, Severity},
     confirmation::Confirmation,
     entry::{Entry, Grade},
@@ -58,7 +57,7 @@ impl Local {
     pub(crate) fn change_open_orders(&mut self, change: impl FnOnce(&mut OpenOrders)) {
         let mut orders = OpenOrders::of(&self.facts, self.facts.me());
         change(&mut orders);
-        self.set_attribute(OPEN_ORDERS, orders.into_attribute(self.facts.ms()));
+        self.publish(orders.into_attribute(self.facts.ms()));
     }
 
     /// Whether this node or one that it hears has an open order against a node.

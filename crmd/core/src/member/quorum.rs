@@ -9,6 +9,7 @@
 //! A person's takeover works in all of them, and so does `no-quorum-policy=ignore` without fencing.
 
 use crate::{
+    attributes::Attribute,
     entry::Entry,
     ids::RaftId,
     level::Level,
@@ -16,9 +17,7 @@ use crate::{
         Facts, Local,
         view_change::holds::{Holds, section, tickets},
     },
-    request::PRIVATE,
     state::{MemberState, Replicated},
-    view::PLAIN_MAJORITY,
 };
 use cib::{Element, options::cluster::LAST_MAN_STANDING};
 use scheduler::NoQuorum;
@@ -136,8 +135,7 @@ impl Local {
     pub(crate) fn tell_quorum(&mut self) {
         if self.told_plain_majority != Some(self.facts.state.plain_majority) {
             self.told_plain_majority = Some(self.facts.state.plain_majority);
-            let value = self.facts.state.plain_majority.then(|| "true".to_owned());
-            self.set_attribute(&format!("{PRIVATE}{PLAIN_MAJORITY}"), value);
+            self.publish(Attribute::PlainMajority(self.facts.state.plain_majority));
         }
     }
 }

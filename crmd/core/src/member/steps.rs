@@ -1,7 +1,7 @@
 //! Connects the parts of a member that do not fence. A part only reads the facts; what it returns is written here.
 
 use crate::{
-    attributes::{COMMITTED, CONCERNS, IMPORTANCE, UNSEEN, WATCHDOG, WITHOUT_QUORUM},
+    attributes::{Attribute, WithoutQuorum},
     command::{AgentAction, Command, RunId, Severity},
     entry::Entry,
     host::HostEvent,
@@ -15,7 +15,6 @@ use crate::{
     membership::Membership,
     message::Beat,
     pauses::PauseEnds,
-    recovery_without_fencing::RUNS_ON,
     request::{RefusalKind, Response, refused},
     status::Others,
 };
@@ -228,7 +227,7 @@ impl Local {
     /// Has the forecast calculated anew.
     pub(crate) fn rehearse_soon(&mut self) {
         if self.forecast.outdated(&self.facts) {
-            self.set_attribute(WITHOUT_QUORUM, Some(RUNS_ON.to_owned()));
+            self.publish(Attribute::WithoutQuorum(Some(WithoutQuorum::RunsOn)));
         }
     }
 
@@ -245,8 +244,8 @@ impl Local {
             return;
         }
         if !self.facts.may_run_here() {
-            self.set_attribute(WITHOUT_QUORUM, None);
-            self.tell_importance(0);
+            self.publish(Attribute::WithoutQuorum(None));
+            self.publish(Attribute::Importance(0));
             return;
         }
         let run = self.schedule(self.facts.alone());
@@ -261,12 +260,12 @@ impl Local {
         let limits = self.facts.stop_limits_ms(decision);
         self.facts.executor.stop_limits_ms.extend(limits);
         let importance = decision.importance.get(&**self.facts.me());
-        self.tell_importance(importance.copied().unwrap_or(0));
+        self.publish(Attribute::Importance(importance.copied().unwrap_or(0)));
         let left_alone = decision.left_alone.iter();
         let here = left_alone.filter(|(node, _)| **node == **self.facts.me());
         self.facts.executor.left_alone = here.map(|(_, name)| name.clone()).collect();
         let answer = self.facts.promise_without_quorum(decision);
-        self.set_attribute(WITHOUT_QUORUM, Some(answer));
+        self.publish(Attribute::WithoutQuorum(Some(answer)));
         true
     }
 
@@ -278,12 +277,6 @@ impl Local {
                 self.facts.membership.ask_host(ms, &name, &mut self.out);
             }
         }
-    }
-
-    fn tell_importance(&mut self, sum: i64) {
-        let value = Some(sum).filter(|sum| *sum != 0);
-        let value = value.map(|sum| sum.to_string());
-        self.set_attribute(IMPORTANCE, value);
     }
 
     /// Hands the leadership to any other voter that is up, unless none of them is better off.
@@ -305,7 +298,7 @@ impl Local {
             .facts
             .is_released_from_promise(self.facts.me(), &self.facts.identity.life);
         if is_released {
-            self.set_attribute(WATCHDOG, None);
+            self.publish(Attribute::WatchdogMs(None));
         }
         if self.facts.settings.watchdog_timeout_ms == 0
             || self.facts.exiting
@@ -314,8 +307,9 @@ impl Local {
             return;
         }
         if self.watchdog.is_promised(&self.facts) && !is_released {
-            let promise = Some(self.facts.watchdog_promise_ms().to_string());
-            self.set_attribute(WATCHDOG, promise);
+            self.publish(Attribute::WatchdogMs(Some(
+                self.facts.watchdog_promise_ms(),
+            )));
         }
         self.watchdog.feed(&self.facts, &mut self.out);
     }
@@ -333,7 +327,7 @@ impl Local {
             return;
         }
         if self.concerns.take_committed_due(&self.facts) {
-            self.set_attribute(COMMITTED, Some(self.facts.state.applied.to_string()));
+            self.publish(Attribute::Committed(self.facts.state.applied));
         }
         let (mut found, alone) = (of_cluster(self), self.alone_state());
         let (successor, obstacle) = (
@@ -371,8 +365,8 @@ impl Local {
         ));
         found.extend(self.greetings.waiting_addresses(&self.facts));
         let (facts, out) = (&self.facts, &mut self.out);
-        let json = self.concerns.update(facts, found, &mut self.alerts, out);
-        self.set_attribute(CONCERNS, json);
+        let lasting = self.concerns.update(facts, found, &mut self.alerts, out);
+        self.publish(Attribute::Concerns(lasting));
     }
 
     /// Tells the other nodes what may run here without a history.
@@ -380,7 +374,7 @@ impl Local {
         self.tell_arrivals();
         let has_seen_all = self.facts.executor.has_seen_all(&self.facts.own);
         let names = self.probes.update(&self.facts, has_seen_all);
-        self.set_attribute(UNSEEN, names);
+        self.publish(Attribute::Unseen(names));
     }
 
     /// Gives up a resource whose history an operator has just erased, if it is deleted and the cluster is told not to

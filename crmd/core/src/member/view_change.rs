@@ -94,8 +94,8 @@ impl Local {
     /// Finds out who is here, and lets the grounds that do not hold stand down.
     fn gather(&mut self) -> Option<Ground> {
         let half = self.facts.parted_half();
-        for (name, value) in self.takeover.attributes(&self.facts, half.as_ref()) {
-            self.set_attribute(name, value);
+        for attribute in self.takeover.attributes(&self.facts, half.as_ref()) {
+            self.publish(attribute);
         }
         if half.is_none() && self.takeover.stand_down(&self.facts) {
             self.orders.forget_failures();

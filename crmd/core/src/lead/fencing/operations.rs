@@ -163,14 +163,14 @@ impl Operations {
         self.fencing.keys().cloned().collect()
     }
 
-    /// The action and the target of an intent that is not committed yet, if the disk of that target fails.
-    pub(super) fn blocked_by_target(&self, facts: &Facts) -> Option<String> {
+    /// The target and the action of an intent that is not committed yet, if the disk of that target fails.
+    pub(super) fn blocked_by_target(&self, facts: &Facts) -> Option<(NodeName, Action)> {
         let mut proposed = self
             .fencing
             .values()
             .filter(|f| matches!(f.phase, Phase::Proposed) && f.action.fences());
         let blocked = proposed.find(|f| facts.storage_fails(&f.target))?;
-        Some(format!("{} {}", blocked.action, blocked.target))
+        Some((blocked.target.clone(), blocked.action))
     }
 
     pub(crate) fn is_against(&self, node: &NodeName) -> bool {

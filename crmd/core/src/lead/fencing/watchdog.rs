@@ -1,7 +1,7 @@
 //! Fencing by watchdog, as the coordinator sees it: commit what each node promises (safety.md, 25).
 
 use super::Lead;
-use crate::{attributes::WATCHDOG, entry::Entry};
+use crate::entry::Entry;
 use cib::{Element, options::cluster};
 
 impl Lead<'_> {
@@ -10,10 +10,7 @@ impl Lead<'_> {
         let members = self.local.facts.state.members.iter();
         let changed = members.filter_map(|(node, member)| {
             let known = self.local.facts.status_of(node)?;
-            let within_ms = known
-                .attributes
-                .get(WATCHDOG)
-                .and_then(|ms| ms.parse().ok());
+            let within_ms = known.published().watchdog_ms();
             let is_news = within_ms != member.watchdog_ms
                 && member.is_active_in(&known.stamp.life)
                 && self.is_ready(node);

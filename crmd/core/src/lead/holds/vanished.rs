@@ -7,7 +7,6 @@ use super::{histories, role, upkeep::Role};
 use crate::{
     ids::NodeName,
     member::{Facts, view_change::holds::Promotable},
-    promotions::forgotten_promotions,
 };
 use cib::Element;
 use std::collections::{BTreeMap, BTreeSet};
@@ -74,7 +73,7 @@ fn is_forgotten(facts: &Facts, resource: &Promotable, node: &NodeName) -> bool {
         .keys()
         .filter_map(|other| facts.status_of(other));
     let mut forgotten =
-        others.flat_map(|other| forgotten_promotions(&other.attributes, node, &status.stamp));
+        others.flat_map(|other| other.published().forgotten_promotions(node, &status.stamp));
     let mut entries = histories(resource, status).flat_map(Element::children);
     forgotten.any(|id| resource.primitives.iter().any(|primitive| primitive == id))
         && role(facts, resource, node).is_none()

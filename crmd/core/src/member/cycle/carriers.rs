@@ -5,7 +5,7 @@
 //! passed (safety.md, 31). The failures that a loss has caused are cleared when the carrier returns.
 
 use crate::{
-    attributes::LOST_CARRIER,
+    attributes::Attribute,
     member::{Facts, Local},
 };
 use std::collections::BTreeSet;
@@ -157,7 +157,7 @@ impl Surroundings {
         let unaffected_ms = runners.clone().filter_map(|node| {
             let (peer, status) = (facts.membership.peer(node)?, facts.status_of(node)?);
             let is_current = peer.beat.as_ref()?.stamp <= status.stamp;
-            (is_current && !status.attributes.contains_key(LOST_CARRIER)).then_some(peer.spoke_ms)
+            (is_current && !status.published().has_lost_carrier()).then_some(peer.spoke_ms)
         });
         Self {
             failure_timeout_ms: facts.membership.failure_timeout_ms(),
@@ -206,12 +206,6 @@ impl Local {
         let facts = &mut self.facts;
         let (suspects, is_stall) = (facts.carriers.suspects(), facts.carriers.is_stall());
         facts.executor.set_link_trouble(suspects, is_stall);
-        let has_lost = self
-            .facts
-            .carriers
-            .loss
-            .is_some()
-            .then(|| "true".to_owned());
-        self.set_attribute(LOST_CARRIER, has_lost);
+        self.publish(Attribute::LostCarrier(self.facts.carriers.loss.is_some()));
     }
 }

@@ -5,7 +5,7 @@
 //! knows of it.
 
 use crate::{
-    attributes::{ARRIVING, EXPECTS},
+    attributes::Attribute,
     executor::Departure,
     history,
     ids::NodeName,
@@ -18,7 +18,7 @@ impl Facts {
     /// Whether a node is the source or the target of a migration that is not settled.
     pub(crate) fn is_migrating(&self, node: &str) -> bool {
         let known = self.status_of(node);
-        known.is_some_and(|k| !k.moves.is_empty() || k.attributes.contains_key(ARRIVING))
+        known.is_some_and(|k| !k.moves.is_empty() || k.published().arriving().next().is_some())
     }
 }
 
@@ -44,7 +44,7 @@ impl Facts {
 
     /// Whether a resource may have arrived on a node by a migration that was given up.
     pub(super) fn may_have_arrived(&self, node: &NodeName, resource: &str) -> bool {
-        let mut arriving = self.named_by(node, ARRIVING);
+        let mut arriving = self.statuses().published(node).arriving();
         arriving.any(|name| without_instance(name) == resource && self.is_abandoned(name))
     }
 
@@ -94,10 +94,8 @@ impl Local {
             }
         }
         let expected = self.facts.expected();
-        for (attribute, list) in [(ARRIVING, names), (EXPECTS, expected)] {
-            let value = (!list.is_empty()).then(|| list.join(" "));
-            self.set_attribute(attribute, value);
-        }
+        self.publish(Attribute::Arriving(names));
+        self.publish(Attribute::Expects(expected));
     }
 }
 
@@ -124,7 +122,7 @@ impl Facts {
     fn is_expected(&self, departure: &Departure) -> bool {
         let target = &departure.target;
         let member = self.state.members.get(target).zip(self.status_of(target));
-        let mut expected = self.named_by(target, EXPECTS);
+        let mut expected = self.statuses().published(target).expects();
         member.is_some_and(|(member, known)| member.is_active_in(&known.stamp.life))
             && expected.any(|key| key == departure.transition_key)
     }

@@ -1,32 +1,8 @@
 //! Remembers what was promoted in lives that have ended, because the next coordinator must know it (safety.md, 8).
 
-use crate::{
-    attributes::{FORGOTTEN_PROMOTIONS, LOST_PROMOTIONS},
-    history,
-    ids::{NodeName, Stamp},
-    member::Local,
-    message::NodeStatus,
-};
+use crate::{attributes::Attribute, history, ids::NodeName, member::Local, message::NodeStatus};
 use cib::Element;
-use std::collections::{BTreeMap, BTreeSet};
-
-/// The resources that a node recorded as promoted on machines whose lives have ended, read from its attributes. They
-/// may have been promoted elsewhere since.
-pub(crate) fn lost_promotions(attributes: &BTreeMap<String, String>) -> impl Iterator<Item = &str> {
-    let lost = attributes.get(LOST_PROMOTIONS);
-    lost.into_iter().flat_map(|names| names.split(' '))
-}
-
-/// The resources that were promoted on a member before this run of its daemon lost its journal, read from another node's attributes.
-pub(crate) fn forgotten_promotions<'a>(
-    attributes: &'a BTreeMap<String, String>,
-    node: &NodeName,
-    run: &Stamp,
-) -> impl Iterator<Item = &'a str> + use<'a> {
-    let value = attributes.get(FORGOTTEN_PROMOTIONS);
-    let names = value.and_then(|value| value.strip_prefix(&daemon_prefix(node, run)));
-    names.into_iter().flat_map(|names| names.split(' '))
-}
+use std::collections::BTreeSet;
 
 impl Local {
     /// Records what was promoted in a life that has ended, for the next coordinator.
@@ -45,10 +21,13 @@ impl Local {
         let histories = earlier.into_iter().flat_map(|known| known.resources.iter());
         let forgotten = histories.filter(|(id, _)| !new.resources.contains_key(*id));
         let promoted = forgotten.filter(|(_, history)| was_promoted(history));
-        let names = Vec::from_iter(promoted.map(|(id, _)| id.as_str())).join(" ");
+        let names = Vec::from_iter(promoted.map(|(id, _)| id.clone()));
         if !names.is_empty() {
-            let value = format!("{}{names}", daemon_prefix(node, &new.stamp));
-            self.set_attribute(FORGOTTEN_PROMOTIONS, Some(value));
+            self.publish(Attribute::ForgottenPromotions(
+                node.clone(),
+                new.stamp.clone(),
+                names,
+            ));
         }
     }
 
@@ -65,17 +44,14 @@ impl Local {
         if lost.is_empty() {
             return;
         }
-        lost.extend(lost_promotions(&self.facts.own.status().attributes));
-        let lost = lost.into_iter().collect::<Vec<_>>().join(" ");
-        self.set_attribute(LOST_PROMOTIONS, Some(lost));
+        lost.extend(self.facts.own.status().published().lost_promotions());
+        self.publish(Attribute::LostPromotions(
+            lost.into_iter().map(str::to_owned).collect(),
+        ));
     }
 }
 
 fn was_promoted(history: &Element) -> bool {
     let before = history::before_its_end(history);
     scheduler::history::is_promoted(before.as_ref().unwrap_or(history))
-}
-
-fn daemon_prefix(node: &NodeName, run: &Stamp) -> String {
-    format!("{node} {} {} ", run.life.id, run.incarnation)
 }

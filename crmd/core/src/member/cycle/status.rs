@@ -7,6 +7,7 @@
 mod histories;
 
 use crate::{
+    attributes::{Attribute, Published},
     command::{AgentAction, Command},
     history,
     ids::{Incarnation, Life, NodeName, RaftId, Stamp},
@@ -33,6 +34,11 @@ pub(crate) struct HeldStatus {
 }
 
 impl HeldStatus {
+    /// What the node tells the other members about itself.
+    pub(crate) fn published(&self) -> Published<'_> {
+        Published::new(&self.attributes)
+    }
+
     fn apply(&mut self, change: &JournalRecord) {
         match change {
             JournalRecord::Resource { resource, xml } => {
@@ -84,6 +90,28 @@ impl HeldStatus {
             attributes: status.attributes.clone(),
             moves: status.moves.clone(),
         }
+    }
+}
+
+/// The latest status of every node, for reading.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Statuses<'a> {
+    pub(crate) me: &'a NodeName,
+    pub(crate) own: &'a HeldStatus,
+    pub(crate) others: &'a Others,
+}
+
+impl<'a> Statuses<'a> {
+    pub(crate) fn of(self, node: &str) -> Option<&'a HeldStatus> {
+        match node == &**self.me {
+            true => Some(self.own),
+            false => self.others.get(node),
+        }
+    }
+
+    /// What a node tells the other members about itself. That is nothing if its status has not arrived.
+    pub(crate) fn published(self, node: &str) -> Published<'a> {
+        self.of(node).map(HeldStatus::published).unwrap_or_default()
     }
 }
 
@@ -165,6 +193,12 @@ impl Own {
             },
             out,
         );
+    }
+
+    /// Sets or removes one of the attributes in which members tell each other about themselves.
+    pub(crate) fn set(&mut self, attribute: Attribute, out: &mut Vec<Command>) {
+        let (name, value) = attribute.encode();
+        self.set_attribute(name, value, out);
     }
 
     /// Records the parameters of a resource that is migrating away; `None`: it is stopped here.

@@ -5,7 +5,6 @@
 //! (safety.md, 8).
 
 use crate::{
-    attributes::UNSEEN,
     broken::{self, Breakage},
     command::AgentAction,
     evaluate,
@@ -36,7 +35,7 @@ pub(crate) struct ProbeTimer {
 
 impl ProbeTimer {
     /// Returns what may run here without a history, for the others. What is being migrated here is known to them.
-    pub(crate) fn update(&mut self, facts: &Facts, has_seen_all: bool) -> Option<String> {
+    pub(crate) fn update(&mut self, facts: &Facts, has_seen_all: bool) -> BTreeSet<String> {
         let names: BTreeSet<String> = match has_seen_all {
             true => BTreeSet::new(),
             false => {
@@ -51,8 +50,7 @@ impl ProbeTimer {
         };
         let since_ms = (!names.is_empty()).then_some(facts.ms());
         self.since_ms = self.since_ms.or(since_ms).filter(|_| !names.is_empty());
-        let names = names.into_iter().collect::<Vec<_>>().join(" ");
-        Some(names).filter(|names| !names.is_empty())
+        names
     }
 
     /// The probes that no coordinator orders.
@@ -117,19 +115,7 @@ impl Facts {
 
     /// What may run on a node without a history.
     pub(crate) fn unseen_on(&self, node: &NodeName) -> impl Iterator<Item = &str> {
-        self.named_by(node, UNSEEN)
-    }
-
-    /// The words in an attribute of a node.
-    pub(crate) fn named_by(
-        &self,
-        node: &NodeName,
-        attribute: &'static str,
-    ) -> impl Iterator<Item = &str> {
-        let names = self
-            .status_of(node)
-            .and_then(|k| k.attributes.get(attribute));
-        names.into_iter().flat_map(|names| names.split(' '))
+        self.statuses().published(node).unseen()
     }
 
     /// The probes for resources that may be running here unseen and that `concerns` names. Those being migrated here

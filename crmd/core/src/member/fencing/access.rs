@@ -2,7 +2,6 @@
 
 use super::devices::Devices;
 use crate::{
-    attributes::UNFENCED,
     entry::FenceRecord,
     ids::NodeName,
     member::{
@@ -187,10 +186,7 @@ impl Facts {
     }
 
     fn is_yet_to_be_unfenced(&self, node: &NodeName) -> bool {
-        self.devices.provide_unfencing()
-            && self
-                .status_of(node)
-                .is_none_or(|status| !status.attributes.contains_key(UNFENCED))
+        self.devices.provide_unfencing() && !self.statuses().published(node).is_unfenced()
     }
 
     /// Whether a device could take this node's access away.

@@ -3,22 +3,22 @@
 //! They are kept in an attribute of its status. So they are journalled, and every coordinator can keep their targets from being
 //! admitted, as it does for the intents in the log.
 
-use crate::{attributes::OPEN_ORDERS, ids::NodeName, member::Facts};
-use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
+use crate::{
+    attributes::{Attribute, OrdersByIntent},
+    ids::NodeName,
+    member::Facts,
+};
 
-/// The target of each order by its intent, and until when it may take effect, by the monotonic clock of the node that gave it.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct OpenOrders(BTreeMap<String, (NodeName, u64)>);
+use std::collections::BTreeSet;
+
+/// The open orders of one node.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct OpenOrders(OrdersByIntent);
 
 impl OpenOrders {
     /// Reads those that a member has told of.
     pub(crate) fn of(facts: &Facts, node: &NodeName) -> Self {
-        let text = facts
-            .status_of(node)
-            .and_then(|status| status.attributes.get(OPEN_ORDERS));
-        text.and_then(|text| serde_json::from_str(text).ok())
-            .unwrap_or_default()
+        Self(facts.statuses().published(node).open_orders())
     }
 
     pub(crate) fn open(&mut self, intent: &str, target: &NodeName, until_ms: u64) {
@@ -36,12 +36,10 @@ impl OpenOrders {
         self.0.values().map(|(target, _)| target)
     }
 
-    /// The value of the attribute, without the orders that are over.
-    pub(crate) fn into_attribute(mut self, now_ms: u64) -> Option<String> {
+    /// The attribute, without the orders that are over.
+    pub(crate) fn into_attribute(mut self, now_ms: u64) -> Attribute {
         self.0.retain(|_, (_, until_ms)| now_ms < *until_ms);
-        serde_json::to_string(&self)
-            .ok()
-            .filter(|_| !self.0.is_empty())
+        Attribute::OpenOrders(self.0)
     }
 }
 
@@ -71,9 +69,9 @@ mod tests {
         let mut orders = OpenOrders::default();
         orders.open("one", &"a".into(), 100);
         orders.set_end("another", 500);
-        assert_eq!(orders.clone().into_attribute(100), None);
+        assert_eq!(orders.clone().into_attribute(100).encode().1, None);
         orders.set_end("one", 200);
-        let told: OpenOrders = serde_json::from_str(&orders.into_attribute(100).unwrap()).unwrap();
-        assert_eq!(Vec::from_iter(told.targets()), [&NodeName::from("a")]);
+        let told = orders.into_attribute(100).encode().1;
+        assert_eq!(told.as_deref(), Some(r#"{"one":["a",200]}"#));
     }
 }

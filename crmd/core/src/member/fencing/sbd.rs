@@ -4,7 +4,6 @@
 //! its success is held back until the message wait of the disks has passed.
 
 use crate::{
-    attributes::SBD,
     broken::{self, Breakage},
     command::FenceOrder,
     entry::{Entry, SbdDaemon},
@@ -153,11 +152,7 @@ impl Facts {
 
     fn published_sbd(&self, node: &NodeName) -> Option<(u64, Option<SbdDaemon>)> {
         let status = self.status_of(node)?;
-        let daemon = status
-            .attributes
-            .get(SBD)
-            .and_then(|json| serde_json::from_str(json).ok());
-        Some((status.stamp.life.number, daemon))
+        Some((status.stamp.life.number, status.published().sbd()))
     }
 
     /// The entry for what an admitted node publishes, unless the log says so already.

@@ -5,7 +5,6 @@
 //! cluster option, because a node that is cut off cannot know what the options are by now.
 
 use crate::{
-    attributes::WATCHDOG,
     broken::{self, Breakage},
     command::{Command, Severity},
     ids::{Life, NodeName},
@@ -53,7 +52,7 @@ impl Watchdog {
 
     /// Whether the others are told to rely on this watchdog.
     pub(crate) fn is_promised(&self, facts: &Facts) -> bool {
-        self.runs || facts.own.status().attributes.contains_key(WATCHDOG)
+        self.runs || facts.own.status().published().has_watchdog()
     }
 
     /// Feeds it if that is due, unless the host is to be reset.
@@ -116,7 +115,7 @@ impl Facts {
     /// admission, and would feed its watchdog although the others rely on it again.
     pub(crate) fn may_yet_drop_promise(&self, node: &NodeName, life: &Life) -> bool {
         let status = self.status_of(node);
-        status.is_some_and(|status| status.attributes.contains_key(WATCHDOG))
+        status.is_some_and(|status| status.published().has_watchdog())
             && self.is_released_from_promise(node, life)
     }
 

@@ -4,6 +4,7 @@
 //! what it was derived from, and is used only while that has not changed.
 
 use crate::{
+    attributes::DoubtList,
     history,
     ids::{Index, NodeName, Stamp},
     invariant::{Checked, ensure},
@@ -22,7 +23,7 @@ struct Count {
     starts: u64,
     stamp: Option<Stamp>,
     applied: Index,
-    doubts: String,
+    doubts: DoubtList<'static>,
 }
 
 impl PossibleStarts {
@@ -41,7 +42,8 @@ impl PossibleStarts {
     pub(crate) fn renewed(&self, facts: &Facts) -> Option<Self> {
         let lost = facts.unfenced();
         // A doubt about anything makes the count depend on the histories of all nodes.
-        if lost.iter().all(|n| self.kept(facts, n).is_some()) || facts.doubts_anything() {
+        if lost.iter().all(|n| self.kept(facts, n).is_some()) || facts.told_doubts().has_anything()
+        {
             return None;
         }
         let counts = lost.into_iter().map(|node| {
@@ -49,7 +51,7 @@ impl PossibleStarts {
                 starts: self.on(facts, &node),
                 stamp: facts.status_of(&node).map(|s| s.stamp.clone()),
                 applied: facts.state.applied,
-                doubts: facts.told_doubts().to_owned(),
+                doubts: facts.told_doubts().into_owned(),
             };
             (node, count)
         });

@@ -6,7 +6,7 @@
 //! configuration the member had when it was cut off.
 
 use crate::{
-    attributes::{TAKEN_FOR_STOPPED, WITHOUT_QUORUM},
+    attributes::WithoutQuorum,
     broken::{self, Breakage},
     command::RunId,
     ids::NodeName,
@@ -20,9 +20,6 @@ use scheduler::{
 };
 use std::collections::BTreeSet;
 
-/// Published if some resources would keep running. Otherwise the published value is the time that the stops may take,
-/// in milliseconds.
-pub(crate) const RUNS_ON: &str = "runs-on";
 /// Delay while fencing is enabled: the answer is needed only if fencing is disabled later, so several changes can be
 /// combined.
 const LAZY_MS: u64 = 5_000;
@@ -128,7 +125,7 @@ impl NoQuorumForecast {
         } else {
             0
         };
-        let has_said = facts.own.status().attributes.contains_key(WITHOUT_QUORUM);
+        let has_said = facts.own.status().published().without_quorum().is_some();
 
         let due_ms = facts.ms() + wait_ms;
         let earlier = self.due_ms.unwrap_or(due_ms);
@@ -176,12 +173,6 @@ impl Facts {
             && !self.keeps_votes()
     }
 
-    /// Whether this node has published that it would keep its resources running.
-    pub(crate) fn has_said_that_it_runs_on(&self) -> bool {
-        let said = self.own.status().attributes.get(WITHOUT_QUORUM);
-        said.is_some_and(|said| said == RUNS_ON)
-    }
-
     /// How long each configured resource may take to stop here.
     pub(crate) fn stop_limits_ms(&self, decision: &Decision) -> Vec<(String, u64)> {
         let actions = decision.graph.synapses.iter().flat_map(|s| &s.actions);
@@ -192,7 +183,7 @@ impl Facts {
     }
 
     /// What this node publishes, given what the scheduler would decide without a quorum.
-    pub(crate) fn promise_without_quorum(&self, decision: &Decision) -> String {
+    pub(crate) fn promise_without_quorum(&self, decision: &Decision) -> WithoutQuorum {
         let policy = self.options.no_quorum;
         // With fencing, the wait for the stops on other nodes has no limit that could be told in advance.
         let waits = self.may_await_stops();
@@ -201,13 +192,15 @@ impl Facts {
             || self.runs_on_as_last()
             || leaves_running(policy, decision, self.me(), &self.running());
         if runs_on {
-            RUNS_ON.to_owned()
+            WithoutQuorum::RunsOn
         } else {
             let graph = &decision.graph;
             let stops_ms = graph.longest(|action| stop_ms(action, self.me()));
             let unseen_ms = self.executor.unseen_ms(&self.own);
             let wait_ms = u64::from(waits) * self.settings.stop_budget_ms;
-            (wait_ms + stops_ms + unseen_ms + self.executor.longest_ms()).to_string()
+            WithoutQuorum::StopsWithinMs(
+                wait_ms + stops_ms + unseen_ms + self.executor.longest_ms(),
+            )
         }
     }
 
@@ -230,16 +223,15 @@ impl Facts {
     }
 
     fn fate(&self, node: &NodeName) -> Fate {
-        let known = self.status_of(node);
-        let said = known.and_then(|k| k.attributes.get(WITHOUT_QUORUM));
         match self.options.no_quorum {
             NoQuorum::Ignore => return Fate::NotWaitedFor,
             NoQuorum::Freeze => return Fate::RunsOn,
             _ => {}
         }
-        // Whatever is not a time promises nothing.
-        let Ok(stops_ms) = said.map_or(Ok(0), |said| said.parse()) else {
-            return Fate::RunsOn;
+        let stops_ms = match self.statuses().published(node).without_quorum() {
+            None => 0,
+            Some(WithoutQuorum::StopsWithinMs(ms)) => ms,
+            Some(WithoutQuorum::RunsOn) => return Fate::RunsOn,
         };
         let heard_ms = self.membership.peer(node).map_or(0, |p| p.heard_ms);
         let s = &self.settings;
@@ -288,8 +280,10 @@ impl Facts {
     /// hosts, so the other members show what it has concluded. A node that coordinates never relies on this.
     fn is_told_to_be_stopped(&self, node: &NodeName) -> bool {
         let coordinator = self.coordinator().filter(|name| *name != self.me());
-        let told = coordinator.and_then(|n| self.status_of(n)?.attributes.get(TAKEN_FOR_STOPPED));
-        told.is_some_and(|names| names.split(' ').any(|name| name == &**node))
+        let mut told = coordinator
+            .into_iter()
+            .flat_map(|n| self.statuses().published(n).taken_for_stopped());
+        told.any(|name| name == &**node)
     }
 
     /// Whether nothing has to wait for a lost node any more: it must have stopped by now, or its known resources are

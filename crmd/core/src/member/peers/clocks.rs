@@ -5,7 +5,7 @@
 //! its own clock. While no clock is set and all agree, nothing is changed. No order is ever taken from these times.
 
 use crate::{
-    attributes::CLOCK,
+    attributes::Attribute,
     entry::Entry,
     history,
     ids::{Life, NodeName, Now},
@@ -106,7 +106,7 @@ impl Clocks {
     /// Publishes this node's clock. If the status was written by another one, its times move in the same change; the
     /// clock may also have been set while no daemon ran.
     pub(crate) fn tell(&self, own: &mut Own, out: &mut Outbox) {
-        let told_s = told_zero_s(own.status());
+        let told_s = own.status().published().clock();
         let by_s = told_s.map(|told_s| self.zero_s.saturating_sub(told_s));
         if by_s.is_some_and(|by_s| by_s.saturating_abs() < STEP_S) {
             return;
@@ -121,8 +121,7 @@ impl Clocks {
                 own.set_attribute(&name, Some(value), out);
             }
         }
-        let zero_s = Some(self.zero_s.to_string());
-        own.set_attribute(CLOCK, zero_s, out);
+        own.set(Attribute::Clock(self.zero_s), out);
     }
 
     /// Notes what must be added to a new time in the replicated state.
@@ -161,7 +160,10 @@ impl Facts {
         let known = self.others.get(node).zip(self.clocks.booted_ms.get(node));
         let known = known.filter(|(status, (life, _))| status.stamp.life == *life);
         let ahead_s = known.and_then(|(status, (_, booted_ms))| {
-            let zeros_s = self.clocks.zero_s.checked_sub(told_zero_s(status)?)?;
+            let zeros_s = self
+                .clocks
+                .zero_s
+                .checked_sub(status.published().clock()?)?;
             zeros_s.checked_add(booted_ms / 1_000)
         });
         ahead_s
@@ -277,10 +279,6 @@ fn all_dated(state: &Replicated) -> std::collections::BTreeSet<Dated> {
 
 fn zero_s(now: Now) -> i64 {
     now.wall_s.saturating_sub_unsigned(now.mono_ms / 1_000)
-}
-
-fn told_zero_s(status: &HeldStatus) -> Option<i64> {
-    status.attributes.get(CLOCK)?.parse().ok()
 }
 
 /// Moves the times from which failures and locks expire.

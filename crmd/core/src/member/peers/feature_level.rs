@@ -4,7 +4,7 @@
 //! journal, and publishes it without knowing what it means.
 
 use crate::{
-    attributes::SUPPORTS,
+    attributes::Attribute,
     ids::NodeName,
     level::Level,
     member::{Facts, Local},
@@ -22,12 +22,7 @@ impl Facts {
         if status.stamp.life != daemon.life || status.stamp.incarnation != daemon.incarnation {
             return None;
         }
-        let said = status
-            .attributes
-            .get(SUPPORTS)
-            .and_then(|v| v.split_once(' '));
-        let said = said.filter(|(_, incarnation)| incarnation.parse() == Ok(daemon.incarnation));
-        let level = said.and_then(|(level, _)| level.parse().ok());
+        let level = status.published().supports(daemon.incarnation);
         Some(level.unwrap_or(Level::ONE.number()))
     }
 }
@@ -36,11 +31,10 @@ impl Local {
     /// Publishes the level that this daemon supports. Programs of level 1 say nothing.
     pub(crate) fn tell_supported_level(&mut self) {
         if self.facts.supports > Level::ONE {
-            let value = format!(
-                "{} {}",
-                self.facts.supports, self.facts.identity.incarnation
-            );
-            self.set_attribute(SUPPORTS, Some(value));
+            self.publish(Attribute::Supports(
+                self.facts.supports,
+                self.facts.identity.incarnation,
+            ));
         }
     }
 }

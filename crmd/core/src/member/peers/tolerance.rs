@@ -3,7 +3,7 @@
 //! What this node grants itself follows from the tolerance; what it waits for in others follows from its bound.
 
 use crate::{
-    attributes::TOLERANCE,
+    attributes::Attribute,
     broken::{self, Breakage},
     member::{Facts, Local},
 };
@@ -53,8 +53,6 @@ impl Local {
 
     /// Tells the coordinator which step of the tolerance this node has applied.
     pub(crate) fn tell_tolerance(&mut self) {
-        let index = Some(self.facts.state.tolerance_index()).filter(|index| *index > 0);
-        let value = index.map(|index| index.to_string());
-        self.set_attribute(TOLERANCE, value);
+        self.publish(Attribute::Tolerance(self.facts.state.tolerance_index()));
     }
 }

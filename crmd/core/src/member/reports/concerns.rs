@@ -6,7 +6,6 @@
 
 use super::alerts::Alerts;
 use crate::{
-    attributes::{COMMITTED, CONCERNS},
     command::{ProposalId, Severity},
     ids::{Index, NodeName},
     member::{Facts, Outbox, fencing::watchdog::Watchdog},
@@ -107,7 +106,7 @@ impl Concerns {
     /// Returns true once when the next look is due.
     pub(crate) fn take_due(&mut self, facts: &Facts) -> bool {
         let ms = facts.ms();
-        let is_shown = facts.own.status().attributes.contains_key(CONCERNS);
+        let is_shown = facts.own.status().published().has_concerns();
         if facts.exiting || ms < self.next_look_ms && !is_shown {
             return false;
         }
@@ -122,7 +121,7 @@ impl Concerns {
         found: Vec<Finding>,
         alerts: &mut Alerts,
         out: &mut Outbox,
-    ) -> Option<String> {
+    ) -> Vec<Concern> {
         let ms = facts.ms();
         self.applied = facts.state.applied;
         let lasts = |what: &String| found.iter().any(|f| f.concern.what == *what);
@@ -150,9 +149,7 @@ impl Concerns {
             }
             shown.extend((lasted_ms >= shown_ms).then_some(concern));
         }
-        serde_json::to_string(&shown)
-            .ok()
-            .filter(|_| !shown.is_empty())
+        shown
     }
 
     /// Returns true once when the members are to be told how far they should be.
@@ -183,13 +180,9 @@ impl Concerns {
                 ),
             )
         } else {
-            let committed = facts
-                .status_of(facts.coordinator()?)?
-                .attributes
-                .get(COMMITTED)?;
-            committed
-                .parse::<Index>()
-                .ok()
+            let published = facts.statuses().published(facts.coordinator()?);
+            published
+                .committed()
                 .filter(|index| *index > facts.state.applied)?;
             (
                 "behind",
@@ -212,16 +205,18 @@ impl Facts {
             .members
             .keys()
             .filter(|node| self.is_present(node));
-        let told = present
-            .filter_map(|node| Some((node, self.status_of(node)?.attributes.get(CONCERNS)?)));
-        let read = |(node, json): (&NodeName, &String)| {
-            serde_json::from_str(json).unwrap_or_else(|error| {
-                let what = format!("{node} reports a problem that cannot be read here ({error})");
-                let next = format!("on {node}: systole status");
-                vec![finding("unreadable", node, 0, what, next).hidden().concern]
-            })
+        let read = |node: &NodeName| {
+            self.statuses()
+                .published(node)
+                .concerns()
+                .unwrap_or_else(|error| {
+                    let what =
+                        format!("{node} reports a problem that cannot be read here ({error})");
+                    let next = format!("on {node}: systole status");
+                    vec![finding("unreadable", node, 0, what, next).hidden().concern]
+                })
         };
-        told.flat_map(read).collect()
+        present.flat_map(read).collect()
     }
 
     pub(crate) fn lack_of_quorum(&self, alone: Option<Alone>) -> Option<Finding> {

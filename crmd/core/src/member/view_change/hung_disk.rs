@@ -3,7 +3,6 @@
 //! The first healthy voter fires without a committed intent. The others then go on as after any loss of that node.
 
 use crate::{
-    attributes::BLOCKED_FENCING,
     ids::{NodeName, RaftId},
     member::{
         Facts,
@@ -74,11 +73,10 @@ impl Facts {
 
     /// What the coordinator wants done to a node, and cannot commit.
     fn blocked_action(&self, node: &NodeName) -> Option<Action> {
-        let said = self
-            .status_of(self.coordinator()?)?
-            .attributes
-            .get(BLOCKED_FENCING)?;
-        let (action, target) = said.split_once(' ')?;
-        (self.has_lease() && *target == **node).then_some(Action::of(action))
+        let (target, action) = self
+            .statuses()
+            .published(self.coordinator()?)
+            .blocked_fencing()?;
+        (self.has_lease() && *target == **node).then_some(action)
     }
 }

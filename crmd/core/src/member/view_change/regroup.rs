@@ -17,7 +17,7 @@ use super::{
     holds::{Hold, Kind, tickets},
 };
 use crate::{
-    attributes::CARRIED,
+    attributes::Attribute,
     broken::{self, Breakage},
     command::Command,
     entry::Grade,
@@ -271,7 +271,7 @@ impl Local {
         self.regroup.positions.expire(&self.facts);
         self.boot_guard_step();
         if self.facts.has_delivered() {
-            self.set_attribute(CARRIED, None);
+            self.publish(Attribute::Carried(None));
         }
         let (facts, parts) = (&self.facts, &mut self.regroup);
         parts.positions.note_service(facts);
@@ -412,7 +412,7 @@ impl Facts {
     fn has_delivered(&self) -> bool {
         let (me, lineage) = (self.me(), &self.state.lineage);
         let awaits = |hold: &Hold| hold.kind == Kind::Awaits && hold.nodes.contains(me);
-        self.own.status().attributes.contains_key(CARRIED)
+        self.own.status().published().carried().is_some()
             && self.has_lease()
             && self.is_admitted()
             && lineage.generation() == generation::of(self.raft.term)

@@ -14,7 +14,7 @@ mod turn;
 pub(crate) use half::Half;
 
 use crate::{
-    attributes::{APPLIED, HALF, NEXT_VOTERS, PATIENCE, PAUSED, PREFERENCE},
+    attributes::Attribute,
     command::Severity,
     entry::Grade,
     ids::{NodeName, RaftId},
@@ -116,21 +116,16 @@ impl Takeover {
     }
 
     /// The attributes from which the other voters learn how this node would act in a takeover.
-    pub(crate) fn attributes(
-        &self,
-        facts: &Facts,
-        half: Option<&Half>,
-    ) -> [(&'static str, Option<String>); 6] {
-        let unless_zero = |number: u64| (number > 0).then(|| number.to_string());
+    pub(crate) fn attributes(&self, facts: &Facts, half: Option<&Half>) -> [Attribute; 6] {
         let (applied, next_voters) = facts.position();
         let has_others = half.is_some_and(|half| !half.with.is_empty());
         [
-            (PREFERENCE, unless_zero(facts.preference())),
-            (PATIENCE, unless_zero(self.extra_patience_ms(facts))),
-            (PAUSED, facts.paused_members()),
-            (APPLIED, applied),
-            (NEXT_VOTERS, next_voters),
-            (HALF, has_others.then(|| "true".to_owned())),
+            Attribute::Preference(facts.preference()),
+            Attribute::ExtraDelayMs(self.extra_patience_ms(facts)),
+            Attribute::Paused(facts.paused_members()),
+            Attribute::Applied(applied),
+            Attribute::NextVoters(next_voters),
+            Attribute::InHalf(has_others),
         ]
     }
 
@@ -323,7 +318,7 @@ impl Facts {
     pub(crate) fn may_run_on(&self) -> bool {
         self.votes_alone() && !self.own_life_ended()
             || self.half().is_some()
-            || self.runs_on_as_last() && self.has_said_that_it_runs_on()
+            || self.runs_on_as_last() && self.own.status().published().says_it_runs_on()
     }
 
     /// Whether this is the last node that can run resources: all others are known to be down, and only a witness or a

@@ -2,7 +2,7 @@
 
 use super::{Event, Teller, calls, problems};
 use crate::{
-    attributes::{CLOCK, COMMITTED, CONCERNS},
+    attributes,
     command::{Command, Severity},
     entry::Entry,
     ids::NodeName,
@@ -186,7 +186,7 @@ impl Alerts {
         }
         for change in changes {
             if let JournalRecord::Attribute { name, value } = change
-                && ![CLOCK, COMMITTED, CONCERNS].contains(&name.as_str())
+                && !attributes::is_routine(name)
             {
                 let event = Event::Attribute {
                     node: node.clone(),

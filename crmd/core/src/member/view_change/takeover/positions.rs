@@ -3,8 +3,8 @@
 
 use super::{Half, Takeover};
 use crate::{
-    attributes::{APPLIED, HALF, NEXT_VOTERS},
-    ids::{NodeName, RaftId, Stamp},
+    attributes::Published,
+    ids::{Index, NodeName, RaftId, Stamp},
     member::Facts,
     message::NodeStatus,
 };
@@ -22,7 +22,7 @@ impl Takeover {
     pub(crate) fn note_position(&mut self, node: &NodeName, status: &NodeStatus) {
         let noted = self.rebooted.get(node);
         if noted.is_none_or(|noted| noted.stamp < status.stamp) {
-            let applied = status.attributes.get(APPLIED).and_then(|a| a.parse().ok());
+            let applied = Published::new(&status.attributes).applied();
             let stamp = status.stamp.clone();
             let rebooted = Rebooted { stamp, applied };
             self.rebooted.insert(node.clone(), rebooted);
@@ -41,7 +41,7 @@ impl Takeover {
             .status_of(node)
             .filter(|known| known.stamp.life == *life)
         {
-            Some(known) => known.attributes.get(APPLIED)?.parse().ok(),
+            Some(known) => known.published().applied(),
             None => {
                 let noted = self.rebooted.get(node);
                 noted.filter(|noted| noted.stamp.life == *life)?.applied
@@ -56,8 +56,7 @@ impl Takeover {
             let beat = facts.membership.peer(node).and_then(|p| p.beat.as_ref());
             beat.zip(facts.status_of(node))
                 .is_some_and(|(beat, known)| {
-                    let agrees =
-                        known.attributes.contains_key(HALF) || self.is_no_further(facts, node);
+                    let agrees = known.published().is_in_half() || self.is_no_further(facts, node);
                     known.stamp >= beat.stamp && agrees
                 })
         })
@@ -66,13 +65,10 @@ impl Takeover {
     /// Whether a node has applied no more than this one, and knows of no other voters. Those count before they are
     /// committed.
     fn is_no_further(&self, facts: &Facts, node: &NodeName) -> bool {
-        let next = facts
-            .status_of(node)
-            .and_then(|k| k.attributes.get(NEXT_VOTERS));
-        let own = facts.raft.in_log.last().map(listed);
+        let published = facts.statuses().published(node);
         let applied = self.applied_by(facts, node);
         applied.is_some_and(|a| a <= facts.state.applied)
-            && (next.is_none() || next == own.as_ref())
+            && !published.has_other_next_voters(facts.raft.in_log.last())
     }
 
     /// Names a member that would stay after an operator's takeover, and keep changes that this node's log overwrites.
@@ -102,13 +98,13 @@ impl Takeover {
 
 impl Facts {
     /// For the other survivors: how far this node has come, and a change of the voters that it has not applied yet.
-    pub(super) fn position(&self) -> (Option<String>, Option<String>) {
+    pub(super) fn position(&self) -> (Option<Index>, Option<BTreeSet<RaftId>>) {
         let is_stranded = self.is_stranded();
-        let applied = is_stranded.then(|| self.state.applied.to_string());
+        let applied = is_stranded.then_some(self.state.applied);
 
         let next = self.raft.in_log.last();
         let next = next.filter(|next| is_stranded && self.raft.voters.last() != Some(next));
-        (applied, next.map(listed))
+        (applied, next.cloned())
     }
 
     /// Whether this node has lost the quorum, but not every other member.
@@ -116,8 +112,4 @@ impl Facts {
         let mut others = self.state.members.keys().filter(|n| *n != self.me());
         self.membership.has_lost_any() && !self.has_lease() && others.any(|n| self.is_present(n))
     }
-}
-
-fn listed(voters: &BTreeSet<RaftId>) -> String {
-    Vec::from_iter(voters.iter().map(RaftId::to_string)).join(" ")
 }

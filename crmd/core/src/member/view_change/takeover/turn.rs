@@ -2,7 +2,6 @@
 
 use super::{ECHO_FORGOTTEN_MS, Half, Takeover};
 use crate::{
-    attributes::{IMPORTANCE, PATIENCE, PAUSED, PREFERENCE},
     entry::{Entry, Worth},
     ids::{NodeName, Stamp},
     member::{
@@ -216,7 +215,8 @@ impl Facts {
             return 0;
         }
         let mut rivals = half.rivals.iter();
-        let is_agreed = rivals.all(|n| self.number_of(n, PREFERENCE) == Some(self.preference()));
+        let is_agreed =
+            rivals.all(|n| self.statuses().published(n).preference() == Some(self.preference()));
         let turns_ms = match (is_agreed, self.is_preferred(half)) {
             (true, true) => return 0,
             (true, false) => self.agreed_turn_ms(half),
@@ -233,16 +233,13 @@ impl Facts {
         turns_ms + self.patience_of_rivals_ms(half) + grace_ms + self.tolerance_lead_ms()
     }
 
-    /// The number in an attribute of a node, or 0 if it has none. `None`: it cannot be read, and the worst is assumed.
-    fn number_of(&self, node: &NodeName, name: &str) -> Option<u64> {
-        let value = self.status_of(node).and_then(|k| k.attributes.get(name));
-        value.map_or(Some(0), |v| v.parse().ok())
-    }
-
     /// How much later than usual the other half has said that it will act.
     fn patience_of_rivals_ms(&self, half: &Half) -> u64 {
         let most_ms = ECHO_MAX_MS + self.settings.failure_timeout_max_ms;
-        let said = half.rivals.iter().map(|n| self.number_of(n, PATIENCE));
+        let said = half
+            .rivals
+            .iter()
+            .map(|n| self.statuses().published(n).extra_delay_ms());
         said.map(|ms| ms.unwrap_or(most_ms)).max().unwrap_or(0)
     }
 
@@ -290,20 +287,22 @@ impl Facts {
         self.state.preferred.as_ref().map_or(0, |p| p.index)
     }
 
-    pub(super) fn paused_members(&self) -> Option<String> {
+    pub(super) fn paused_members(&self) -> Vec<NodeName> {
         // Whoever votes here: a node whose log is behind may still count this one in its half.
         let members = &self.state.members;
         let may_be_paused = self.pause_deadline().is_some() && members.len() > 2;
         let paused = members
             .keys()
             .filter(|n| may_be_paused && self.is_paused(n, Action::Off));
-        let names = Vec::from_iter(paused.map(|n| &**n)).join(" ");
-        Some(names).filter(|names| !names.is_empty())
+        paused.cloned().collect()
     }
 
     /// Whether another voter of this half knows that fencing of any voter is paused.
     pub(super) fn knows_of_pause(&self, half: &Half) -> bool {
-        let mut paused = half.with.iter().flat_map(|n| self.named_by(n, PAUSED));
+        let mut paused = half
+            .with
+            .iter()
+            .flat_map(|n| self.statuses().published(n).paused());
         paused.any(|n| half.rivals.contains(n) || half.with.contains(n) || *n == **self.me())
     }
 
@@ -313,9 +312,9 @@ impl Facts {
         };
         let histories = known.resources.values();
         let services = histories.filter(|h| h.attr("class") != Some("stonith"));
-        let priority = known.attributes.get(IMPORTANCE);
+
         Worth {
-            priority: priority.and_then(|sum| sum.parse().ok()).unwrap_or(0),
+            priority: known.published().importance(),
             resources: services
                 .filter(|h| scheduler::history::is_running(h))
                 .count(),
