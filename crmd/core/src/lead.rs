@@ -135,9 +135,9 @@ impl Lead<'_> {
     /// elect nobody else. So it asks each of them in turn to lead.
     fn abdicate(&mut self) {
         if self.local.facts.ms() >= self.c.abdication_ms(self.local) {
-            let voters = self.local.facts.voter_names();
+            let voters = self.local.facts.quorum().voter_names();
             let (facts, out) = (&self.local.facts, &mut self.local.out);
-            let why = if facts.runs_on_cut_off(facts.me()) {
+            let why = if facts.access().runs_on_cut_off(facts.me()) {
                 "it has been fenced"
             } else {
                 "it leads but hears no majority"
@@ -206,7 +206,7 @@ impl Lead<'_> {
 
     /// The other voters that are fit to lead.
     fn successors(&self) -> BTreeSet<NodeName> {
-        let voters = self.local.facts.voter_names().into_iter();
+        let voters = self.local.facts.quorum().voter_names().into_iter();
         voters
             .filter(|n| {
                 n != self.local.facts.me() && self.is_ready(n) && !self.local.facts.is_leaving(n)

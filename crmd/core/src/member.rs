@@ -252,7 +252,7 @@ impl Local {
                 .state
                 .members
                 .keys()
-                .filter(|n| self.facts.is_lost(n));
+                .filter(|n| self.facts.roster().is_lost(n));
             records.extend(lost.filter_map(|n| self.facts.last_heard_of(n)));
             self.out.push(Command::JournalRewrite(records));
         }
@@ -328,13 +328,17 @@ impl Local {
             ),
             silent_ms: peer.map_or(0, |p| now.mono_ms.saturating_sub(p.silent_since_ms)),
             waits: self.facts.waits(name),
-            known_off: self.facts.known_off(name).is_some(),
-            devices_silent: self.power.are_devices_silent(&self.facts, name),
+            known_off: self.facts.proofs().known_off(name).is_some(),
+            devices_silent: self.power.are_devices_silent(&self.facts.for_power(), name),
             votes: self.facts.raft.may_vote(state.member.raft_id),
             witness: self.facts.is_witness(name),
             watchdog_ms: state.watchdog_ms,
-            fence_loop: self.facts.fence_loop(name),
-            fence_time_ms: self.facts.fence_time_ms(name),
+            fence_loop: self.facts.fence_loops().fence_loop(name),
+            fence_time_ms: self
+                .facts
+                .state
+                .fence_times
+                .latest_ms(&self.facts.devices, name),
             slack_ms: peer.map_or(0, |p| self.facts.membership.slack_ms(p)),
             supports: self.facts.supported_by(name),
             stalls: self.facts.membership.stalls_of(now.mono_ms, name),
@@ -456,11 +460,12 @@ impl Local {
         self.facts.check()?;
         self.takeover.check(&self.facts)?;
         self.regroup.ballot.check(&self.facts)?;
-        self.power.check(&self.facts)?;
+        self.power.check(self.facts.me())?;
         self.isolated.check()?;
         self.requests.check()?;
         self.greetings.check(&self.facts)?;
-        self.watchdog.check(&self.facts)?;
+        self.watchdog
+            .check(self.facts.ms(), self.facts.settings.watchdog_timeout_ms)?;
         self.out.check()
     }
 }

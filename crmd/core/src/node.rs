@@ -219,9 +219,9 @@ impl Node {
             local.probes.deadline(&local.facts),
             local.facts.departures_deadline(),
             local.takeover.deadline(&local.facts, &local.power),
-            local.power.deadline(&local.facts),
+            local.power.deadline(&local.facts.for_power()),
             local.wiring.messages.deadline(),
-            local.facts.pause_deadline(),
+            local.facts.pauses().pause_deadline(),
             local.forecast.deadline(&local.facts),
             local.quarantine.deadline(&local.facts),
             local.showing.deadline(),
@@ -317,7 +317,11 @@ impl Node {
                 self.local.facts.executor.declared(agent, declared)
             }
             Input::AgentDone { exec, outcome } => {
-                let mut outcome = self.local.facts.by_present_clock(outcome);
+                let mut outcome = self
+                    .local
+                    .facts
+                    .clocks
+                    .by_present_clock(self.local.facts.now, outcome);
                 outcome.reason = cib::text::one_line(&outcome.reason);
                 let (facts, out) = (&mut self.local.facts, &mut self.local.out);
                 facts
@@ -325,12 +329,12 @@ impl Node {
                     .agent_done(facts.now, exec, &outcome, &mut facts.own, out);
             }
             Input::FenceDone { intent, outcome } => {
-                match self
-                    .local
-                    .wiring
-                    .messages
-                    .weigh(&self.local.facts, &intent, outcome)
-                {
+                match self.local.wiring.messages.weigh(
+                    self.local.facts.ms(),
+                    &self.local.facts.devices,
+                    &intent,
+                    outcome,
+                ) {
                     Ok(outcome) => self.fence_done(intent, outcome),
                     Err(wait_ms) => self.fence_goes_on(&intent, 2 * wait_ms),
                 }
@@ -419,9 +423,10 @@ impl Node {
                 }
             }
             Message::Down(proof) => self.local.proof_received(from, proof),
-            Message::WhenHeard { node } => {
-                self.local.out.send(from, self.local.facts.when_heard(node))
-            }
+            Message::WhenHeard { node } => self
+                .local
+                .out
+                .send(from, self.local.facts.roster().when_heard(node)),
             Message::LastHeard {
                 node,
                 life_number,
@@ -460,7 +465,7 @@ impl Node {
         self.local.hears_boot(from, &beat, ended);
         self.local
             .stopwatch
-            .time_heartbeat(&self.local.facts, from, &beat);
+            .time_heartbeat(&self.local.facts.roster(), from, &beat);
         let (facts, out) = (&self.local.facts, &mut self.local.out);
         self.local.greetings.check_greeting(facts, from, &beat, out);
         let (stamp, first_echo) = (beat.stamp.clone(), beat.echo_ms.is_none());
@@ -524,7 +529,7 @@ impl Node {
             return;
         }
         let known = self.local.facts.is_known_fencing(entry);
-        let outlives = self.local.facts.kept_until(entry);
+        let outlives = self.local.facts.state.pauses.held_until(entry);
         self.local.date(entry);
         let was_quarantined = self.local.facts.state.quarantined.is_some();
         let configuration = self.local.facts.state.apply(index, entry);
@@ -540,8 +545,10 @@ impl Node {
         self.local.free_fenced_addresses(entry);
         self.local.log_records(entry);
         if !known {
-            self.local.boots.note_reset(&self.local.facts, entry);
             let (facts, out) = (&self.local.facts, &mut self.local.out);
+            self.local
+                .boots
+                .note_reset(&facts.roster(), &facts.fence_history(), entry);
             self.local
                 .alerts
                 .applied(facts, entry, &mut self.local.counters, out);
@@ -557,7 +564,7 @@ impl Node {
                 ..
             } if self.local.facts.leads.is_none()
                 && self.local.facts.raft.has_started()
-                && self.local.facts.fencing_date_s(intent, *deadline_s)
+                && self.local.facts.clocks.fencing_date_s(intent, *deadline_s)
                     > self.local.facts.now.wall_s =>
             {
                 let text = entry::intent_line(target, Action::of(action), origin);
@@ -679,7 +686,10 @@ impl Node {
         let coordinator = Coordinator::new(&self.local);
         self.local.facts.obeyed = Some((term, me.clone()));
         // A generation that has begun without proofs cannot hear those that it has left out, and fences none of them.
-        let (is_unproven, facts) = (self.local.facts.ignores_quorum(), &mut self.local.facts);
+        let (is_unproven, facts) = (
+            self.local.facts.quorum().ignores_quorum(),
+            &mut self.local.facts,
+        );
         let is_given_up = |node: &NodeName| is_unproven && facts.state.lineage.has_left_out(node);
         facts.membership.restart_silence_clocks(ms, is_given_up);
         self.local.wait_for_late_nodes();
@@ -762,9 +772,7 @@ impl Node {
     /// Waits longer for the outcome of a fencing, in whichever role this node has ordered it.
     fn fence_goes_on(&mut self, intent: &str, within_ms: u64) {
         let until_ms = self.local.facts.ms().saturating_add(within_ms);
-        self.local.facts.evidence.goes_on(intent, until_ms);
-        self.local
-            .change_open_orders(|orders| orders.set_end(intent, until_ms));
+        self.local.fencing().goes_on(intent, until_ms);
         if let Some(c) = &mut self.coordinator {
             c.fencing.goes_on(intent, until_ms);
         }
@@ -822,7 +830,7 @@ impl Node {
         while let Some((intent, outcome)) = self.local.wiring.messages.take_due(ms) {
             self.fence_done(intent, outcome);
         }
-        self.local.change_open_orders(|_| {});
+        self.local.fencing().expire_open_orders();
         self.local.regroup_step();
         self.local.watchdog_step();
         self.local.tell_clock();
@@ -855,7 +863,7 @@ impl Node {
             self.local.tell_unseen();
             self.local.departures_step();
             let (facts, out) = (&self.local.facts, &mut self.local.out);
-            self.local.power.step(facts, out);
+            self.local.power.step(&facts.for_power(), out);
             self.local.view_change_step();
             self.local.isolated_step();
             self.local.forecast_no_quorum();
@@ -1014,10 +1022,10 @@ impl Node {
                 .is_some_and(|c| c.is_idle(&self.local)),
             alone: self.local.alone_state(),
             takeover: self.local.takeover.view(&self.local.facts),
-            is_last: self.local.facts.is_last()
+            is_last: self.local.facts.roster().is_last()
                 && !crate::document::has_unfencing(&self.local.facts.state.cib),
-            relies_on_watchdogs: self.local.facts.relies_on_watchdogs(),
-            pauses: self.local.facts.pause_views(),
+            relies_on_watchdogs: self.local.facts.fencing_policy().relies_on_watchdogs,
+            pauses: self.local.facts.pauses().views(&self.local.facts.roster()),
             doubts: self.local.facts.current_doubts(),
             intents: self.local.facts.state.targets(),
             concerns: self.local.facts.known_concerns(),
@@ -1048,7 +1056,7 @@ impl Node {
     /// A number that changes whenever this node's wall clock is set.
     #[must_use]
     pub fn clock_setting(&self) -> i64 {
-        self.local.facts.clock_setting()
+        self.local.facts.clocks.setting()
     }
 
     /// How many seconds this node's wall clock is ahead of the coordinator's; 0 if they agree to a few seconds.

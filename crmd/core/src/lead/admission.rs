@@ -9,7 +9,7 @@ use crate::{
     entry::{Entry, Grade},
     evaluate, history,
     ids::{Life, NodeName, RequestId},
-    member::{Facts, Outbox, view_change::holds::Kind},
+    member::{Facts, Outbox, fencing::watchdog, view_change::holds::Kind},
     request::CibChange,
     state::MemberState,
     status::HeldStatus,
@@ -123,13 +123,14 @@ impl Admissions {
     /// Logs which nodes have begun their time in standby. Returns whether any has begun or ended it.
     pub(super) fn note_loops(&mut self, facts: &Facts, out: &mut Outbox) -> bool {
         let names = facts.state.members.keys();
-        let waiting =
-            names.filter(|name| facts.waits_out_loop(name) || facts.rests_from_unfencing(name));
+        let waiting = names.filter(|name| {
+            facts.fence_loops().waits_out_loop(name) || facts.access().rests_from_unfencing(name)
+        });
         let waiting: BTreeSet<NodeName> = waiting.cloned().collect();
         let before = std::mem::replace(&mut self.looping, waiting.clone());
         for name in waiting
             .difference(&before)
-            .filter(|name| facts.waits_out_loop(name))
+            .filter(|name| facts.fence_loops().waits_out_loop(name))
         {
             let text = format!(
                 "{name} is fenced again and again, so it stays in standby for a while: find the cause with 'systole \
@@ -207,7 +208,12 @@ impl Lead<'_> {
             || !self.is_ready(name)
             || self.local.facts.is_leaving(name)
             || self.c.full_stop.ends_quorum()
-            || self.local.facts.may_yet_drop_promise(name, life)
+            || watchdog::may_yet_drop_promise(
+                &self.local.facts.quorum(),
+                self.local.facts.statuses().published(name),
+                name,
+                life,
+            )
         {
             return;
         }

@@ -50,7 +50,7 @@ impl Coordinator {
 
     /// A node whose resources wait for a proof that is not coming.
     fn not_proven_down(&self, local: &Local, node: &NodeName) -> Option<Finding> {
-        if local.facts.failed_unfencing(node).is_some() {
+        if local.facts.access().failed_unfencing(node).is_some() {
             return None;
         }
 
@@ -104,7 +104,14 @@ impl Coordinator {
     /// A node that will be fenced when a pause, of fencing or of a device, ends soon.
     fn pending(&self, local: &Local, node: &NodeName) -> Option<Finding> {
         let is_to_fence = self.planner.fence_reasons().contains_key(&**node);
-        let harmless = match (is_to_fence, local.facts.is_requested(node)) {
+        let harmless = match (
+            is_to_fence,
+            local
+                .facts
+                .state
+                .pauses
+                .holds_request(&local.facts.roster(), node),
+        ) {
             (false, false) => return None,
             (false, true) => format!("systole fence cancel {node}"),
             (true, _) if local.facts.is_present(node) => clean_up(node),
@@ -113,7 +120,7 @@ impl Coordinator {
         let has_failed = self.backoff.has_failed(node);
         let resting = local.facts.devices.resting(local.facts.now.wall_s);
         let device_s = resting.map(|(_, left_s)| left_s).min();
-        let left_ms = match local.facts.pause_of(node) {
+        let left_ms = match local.facts.pauses().pause_of(node) {
             Some((_, _, end_ms)) => end_ms - local.facts.ms(),
             None => device_s.filter(|_| has_failed)?.saturating_mul(1_000),
         };

@@ -134,7 +134,7 @@ impl Coordinator {
     /// When a leader without a quorum next asks another node to lead.
     pub(super) fn abdication_ms(&self, local: &Local) -> u64 {
         let without_ms = local.facts.quorum_until().unwrap_or(0).max(self.began_ms);
-        let first_ms = if local.facts.runs_on_cut_off(local.facts.me()) {
+        let first_ms = if local.facts.access().runs_on_cut_off(local.facts.me()) {
             0
         } else {
             without_ms + 2 * local.facts.settings.failure_timeout_ms

@@ -164,7 +164,12 @@ impl Lead<'_> {
         self.revoke_expired_tickets(&mut cib);
         self.c.vanished.ban(&mut cib);
         let cib = document::before_the_end_of_what_is_under_way(cib);
-        let is_futile = self.local.facts.is_last() || self.local.facts.all_loop(&standings);
+        let is_futile = self.local.facts.roster().is_last()
+            || self
+                .local
+                .facts
+                .fence_loops()
+                .all_loop(&self.local.facts.roster(), &standings);
         let cib = match is_futile && !document::has_unfencing(&cib) {
             true => document::without_fencing(cib),
             false => cib,

@@ -19,8 +19,8 @@ impl Lead<'_> {
             .members
             .keys()
             .filter(|node| self.is_ready(node));
-        let news =
-            ready.filter_map(|node| Some((node.clone(), self.local.facts.unlogged_sbd(node)?)));
+        let news = ready
+            .filter_map(|node| Some((node.clone(), self.local.facts.sbd().unlogged_sbd(node)?)));
         for (node, entry) in news.collect::<Vec<_>>() {
             if self.once(&node, "sbd") {
                 self.propose(entry);
@@ -35,7 +35,7 @@ impl Lead<'_> {
         let miswiring = self
             .local
             .wiring
-            .unlogged_miswirings(&self.local.facts)
+            .unlogged_miswirings(&self.local.facts.for_wiring())
             .next()
             .cloned();
         if let Some(miswiring) = miswiring
@@ -47,7 +47,10 @@ impl Lead<'_> {
         let time = self
             .local
             .stopwatch
-            .unlogged_fence_time(&self.local.facts)
+            .unlogged_fence_time(
+                &self.local.facts.state.fence_times,
+                &self.local.facts.devices,
+            )
             .cloned();
         if let Some(time) = time.filter(|_| self.rests())
             && self.once(&time.target, "fence time")

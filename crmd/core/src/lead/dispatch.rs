@@ -112,9 +112,19 @@ impl Lead<'_> {
         let is_held = self
             .local
             .facts
+            .pauses()
             .is_paused(target, Fence::of(action.fencing()))
-            && self.local.facts.known_off(&target.into()).is_none();
-        let is_booting = self.local.boots.left_ms(&self.local.facts, &target.into()) > 0;
+            && self
+                .local
+                .facts
+                .proofs()
+                .known_off(&target.into())
+                .is_none();
+        let is_booting = self
+            .local
+            .boots
+            .left_ms(&self.local.facts.proofs(), &target.into())
+            > 0;
         self.c.backoff.allows(ms, target) && !is_held && !is_booting
     }
 

@@ -121,7 +121,7 @@ impl DoubtTracker {
             doubts.is_some_and(|d| d.contains(name)) || facts.may_run_unseen(node, name)
         };
         let mut nodes = facts.state.members.iter().filter(|(node, member)| {
-            let unfenced = !facts.options.fencing && facts.is_lost(node);
+            let unfenced = !facts.options.fencing && facts.roster().is_lost(node);
             Some(&***node) != elsewhere_than
                 && member.is_active()
                 && is_doubted(node)

@@ -12,12 +12,13 @@ use crate::{
     attributes::Attribute,
     broken::{self, Breakage},
     cause::Cause,
-    command::{Command, FenceOrder, Severity},
+    command::{FenceOrder, Severity},
     confirmation::Confirmation,
     entry::{Entry, Grade},
     history,
     ids::NodeName,
     input::{FenceOutcome, ProposeError},
+    member::fencing::Record,
     membership::Reach,
     message::OrderKind,
     request::{Refusal, RefusalKind, Response, refused},
@@ -66,7 +67,7 @@ impl Lead<'_> {
                 let silent_ms = self.local.facts.ms().saturating_sub(peer.spoke_ms);
                 let sign = if peer.refuses() {
                     "its host refuses all connections".to_owned()
-                } else if self.local.facts.was_found_off(node) {
+                } else if self.local.facts.proofs().was_found_off(node) {
                     "it has no power".to_owned()
                 } else if peer.identity.is_none() {
                     "not heard since this node started".to_owned()
@@ -130,6 +131,7 @@ impl Lead<'_> {
         let known = self
             .local
             .facts
+            .proofs()
             .known_off(&order.target)
             .filter(|_| may_be_done);
         if let Some(outcome) = self
@@ -140,17 +142,25 @@ impl Lead<'_> {
             .cloned()
             .or(known)
         {
-            if self.local.facts.was_found_off(&order.target) && order.action() == Action::Reboot {
+            if self.local.facts.proofs().was_found_off(&order.target)
+                && order.action() == Action::Reboot
+            {
                 let (intent, action) = (Purpose::EndOfReboot.id(intent), Action::On.to_string());
-                self.local.out.push(Command::Fence(FenceOrder {
+                let power_on = FenceOrder {
                     intent,
                     action,
                     ..order
-                }));
+                };
+                self.local
+                    .fire_shot(power_on, Record::Intent { deadline_ms });
             }
             return self.fence_done(intent, outcome);
         }
-        let is_paused = self.local.facts.is_paused(&order.target, order.action());
+        let is_paused = self
+            .local
+            .facts
+            .pauses()
+            .is_paused(&order.target, order.action());
         if is_paused && is_decided {
             let text = "fencing was disabled before it started".to_owned();
             let (operations, cx) = &mut self.operations();
@@ -161,7 +171,7 @@ impl Lead<'_> {
                 self.c.planner.end_step(*step, true);
             }
         }
-        if let Some(refused) = self.local.fire_shot(order, deadline_ms, false) {
+        if let Some(refused) = self.local.fire_shot(order, Record::Intent { deadline_ms }) {
             self.fence_done(intent, refused);
         }
     }

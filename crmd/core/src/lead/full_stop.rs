@@ -27,7 +27,7 @@ impl FullStop {
     /// Returns whether [`Self::ends_quorum`] has changed.
     pub(super) fn step(&mut self, facts: &Facts) -> bool {
         let members = &facts.state.members;
-        let keeps_votes = facts.keeps_votes();
+        let keeps_votes = facts.quorum().keeps_votes();
         let ends_quorum = keeps_votes
             && (self.ends_quorum
                 || members
@@ -84,7 +84,7 @@ fn majority_stays(facts: &Facts) -> bool {
         facts.state.name_of(**id).is_some_and(|node| {
             let has_left = facts.state.members.get(node).is_some_and(|m| m.left);
             !facts.is_leaving(node)
-                && (facts.is_present(node) || facts.may_return(node) && !has_left)
+                && (facts.is_present(node) || facts.roster().may_return(node) && !has_left)
         })
     };
     let mut sets = facts.raft.voters.iter();

@@ -163,8 +163,9 @@ impl Coordinator {
 fn may_be_left_out(facts: &Facts) -> bool {
     let members = facts.state.members.iter();
     let idle = members.filter(|(node, m)| !m.is_active() || facts.is_witness(node));
-    facts.may_be_left_out()
-        && (facts.could_go_on(idle.map(|(node, _)| node)) || facts.suspects().next().is_some())
+    facts.quorum().may_be_left_out()
+        && (facts.quorum().could_go_on(idle.map(|(node, _)| node))
+            || facts.quorum().suspects().next().is_some())
 }
 
 /// The role of a resource on a member, if it runs there. A promotion counts only when it has succeeded.

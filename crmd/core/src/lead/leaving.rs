@@ -21,7 +21,7 @@ impl Lead<'_> {
         // While another node cannot be fenced, no decision is ever complete: a member without resources may leave all
         // the same.
         let holds = self.c.backoff.delays_any(now_ms);
-        let is_booting = |node| self.local.boots.left_ms(&self.local.facts, node) > 0;
+        let is_booting = |node| self.local.boots.left_ms(&self.local.facts.proofs(), node) > 0;
         let holds = holds || self.local.facts.state.members.keys().any(is_booting);
         let fencing = self.c.queries.is_settled() && (!self.c.fencing.is_empty() || holds);
         let quiet =
@@ -65,7 +65,7 @@ impl Lead<'_> {
             m.is_active()
                 && !self.local.facts.is_leaving(name)
                 && !self.local.facts.is_witness(name)
-                && !self.local.facts.ignores_quorum()
+                && !self.local.facts.quorum().ignores_quorum()
                 && self.has_finished(name)
         });
         idle.map(|(name, _)| name.clone()).collect()
@@ -110,7 +110,8 @@ impl Lead<'_> {
     }
 
     fn leaver(&mut self, name: &NodeName, quiet: bool) {
-        let alone = self.local.facts.voter_names().len() == 1 && name == self.local.facts.me();
+        let alone =
+            self.local.facts.quorum().voter_names().len() == 1 && name == self.local.facts.me();
         let together = self.c.full_stop.is_on(&self.local.facts);
         let Some(member) = self.local.facts.state.members.get(name) else {
             return;
@@ -136,8 +137,9 @@ impl Lead<'_> {
             }
             return;
         }
-        let must_hand_over =
-            name == self.local.facts.me() && !alone && !(together && self.local.facts.is_last());
+        let must_hand_over = name == self.local.facts.me()
+            && !alone
+            && !(together && self.local.facts.roster().is_last());
         if quiet && !must_hand_over && self.has_finished(name) {
             self.record_leave(name, "is leaving");
         }
@@ -148,7 +150,7 @@ impl Lead<'_> {
     fn needs_silent_voter(&self, leaving: RaftId) -> bool {
         let is_heard = |id: &&RaftId| **id != leaving && voters::is_heard(&self.local.facts, **id);
         let mut sets = self.local.facts.raft.voters.iter();
-        self.local.facts.keeps_votes()
+        self.local.facts.quorum().keeps_votes()
             && sets.any(|set| 2 * set.iter().filter(is_heard).count() <= set.len())
     }
 

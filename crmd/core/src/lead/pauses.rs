@@ -48,11 +48,11 @@ impl HeldFencing {
             .fence_reasons()
             .keys()
             .map(|node| node.as_str().into());
-        let waits = |node: &NodeName| facts.pause_of(node).is_some();
+        let waits = |node: &NodeName| facts.pauses().pause_of(node).is_some();
         let open: BTreeSet<NodeName> = wanted.filter(waits).collect();
         let before = std::mem::replace(&mut self.held_back, open.clone());
         for node in open.difference(&before) {
-            let Some(pause) = facts.tells_of_pause(node) else {
+            let Some(pause) = facts.pauses().tells_of_pause(node) else {
                 continue;
             };
             let text = format!(
@@ -110,11 +110,11 @@ impl Lead<'_> {
 
     /// Enables fencing again before the pause expires, of one node or altogether.
     pub(super) fn resume_fencing(&mut self, origin: Origin, node: Option<&NodeName>, who: &str) {
-        let pauses = self.local.facts.pauses();
+        let pauses = self.local.facts.pauses().all();
         let meant = pauses.filter(|(_, pause, _)| node.is_none() || pause.node.as_ref() == node);
         let meant: Vec<String> = meant.map(|(id, ..)| id.clone()).collect();
         let Some((last, others)) = meant.split_last() else {
-            let text = match node.and_then(|node| self.local.facts.pause_of(node)) {
+            let text = match node.and_then(|node| self.local.facts.pauses().pause_of(node)) {
                 Some(_) => {
                     "fencing is disabled for all nodes: enable it without naming a node".to_owned()
                 }
@@ -135,7 +135,12 @@ impl Lead<'_> {
             return self.reply(&origin, refused(RefusalKind::Fencing, text));
         }
         let holds = |pause: &Pause| pause.held.iter().any(|h| h.target == target);
-        let pause = self.local.facts.pauses().find(|(_, pause, _)| holds(pause));
+        let pause = self
+            .local
+            .facts
+            .pauses()
+            .all()
+            .find(|(_, pause, _)| holds(pause));
         let Some(id) = pause.map(|(id, ..)| id.clone()) else {
             let text = match self.c.held.is_held_back(&target) {
                 true => format!(
@@ -176,7 +181,7 @@ impl Lead<'_> {
             let lasts = |(other, pause, end_ms): &(&String, &Pause, u64)| {
                 !ending.contains(other) && *end_ms > ms && pause.covers(&held.target)
             };
-            let other = self.local.facts.pauses().find(lasts);
+            let other = self.local.facts.pauses().all().find(lasts);
             let other = other.map(|(other, ..)| other.clone());
             if let Some(other) = other.filter(|_| !self.c.held.cancelled.contains(&held.target)) {
                 self.propose_pause(&other, PauseChange::Holds(held), None);
@@ -190,7 +195,9 @@ impl Lead<'_> {
 
     /// Carries out a held request, unless the node has gone down or booted since.
     fn fence_held(&mut self, held: &Held) {
-        if !self.local.facts.is_wanted(held) || self.c.held.cancelled.contains(&held.target) {
+        if !held.is_wanted(&self.local.facts.roster())
+            || self.c.held.cancelled.contains(&held.target)
+        {
             return;
         }
         let timeout_ms = u64::try_from(self.local.facts.options.fencing_timeout_ms).unwrap_or(0);
@@ -218,7 +225,7 @@ impl Lead<'_> {
 
     /// Handles a request that was still held when its pause ended.
     pub(crate) fn take_up(&mut self, held: &Held) {
-        let other = self.local.facts.pause_of(&held.target);
+        let other = self.local.facts.pauses().pause_of(&held.target);
         match other.map(|(id, ..)| id.clone()) {
             Some(id) => self.propose_pause(&id, PauseChange::Holds(held.clone()), None),
             None => self.fence_held(held),
@@ -228,7 +235,7 @@ impl Lead<'_> {
     /// Ends expired pauses, and commits the remaining time of the others.
     pub(super) fn pauses_step(&mut self) {
         let ms = self.local.facts.ms();
-        let pauses = self.local.facts.pauses();
+        let pauses = self.local.facts.pauses().all();
         let pauses: Vec<(String, u64)> =
             pauses.map(|(id, _, end_ms)| (id.clone(), end_ms)).collect();
         for (id, end_ms) in pauses {
@@ -254,13 +261,13 @@ impl Lead<'_> {
         action: Action,
         who: &str,
     ) -> bool {
-        let pause = self.local.facts.pause_of(target);
+        let pause = self.local.facts.pauses().pause_of(target);
         let pause = pause.map(|(id, pause, _)| (id.clone(), pause.refuses));
-        let text = self.local.facts.tells_of_pause(target);
+        let text = self.local.facts.pauses().tells_of_pause(target);
         let (Some((id, refuses)), Some(text)) = (pause, text) else {
             return false;
         };
-        if !self.local.facts.is_paused(target, action) {
+        if !self.local.facts.pauses().is_paused(target, action) {
             return false;
         }
         if refuses {
@@ -271,7 +278,7 @@ impl Lead<'_> {
         self.c.held.cancelled.remove(target);
         let held = Held {
             target: target.clone(),
-            life_number: self.local.facts.life_to_end(target),
+            life_number: self.local.facts.roster().life_to_end(target),
             action: action.to_string(),
             origin: who.to_owned(),
         };

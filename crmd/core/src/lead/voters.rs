@@ -110,7 +110,7 @@ impl Voters {
 
     /// The voters that there should be.
     pub(super) fn wanted(&self, facts: &Facts, power: &Power) -> BTreeSet<RaftId> {
-        if facts.keeps_votes() {
+        if facts.quorum().keeps_votes() {
             return self.every_member(facts);
         }
         let voters = self.whatever_their_rooms(facts, power);
@@ -162,7 +162,7 @@ impl Voters {
             .members
             .iter()
             .filter(|(name, m)| **name == *facts.me() || self.may_vote(facts, name, m.is_active()))
-            .filter(|(name, _)| !facts.is_absent_witness(name))
+            .filter(|(name, _)| !facts.roster().is_absent_witness(name))
             .map(|(_, m)| m.member.raft_id)
             .collect();
         // During an exchange, one voter too many is eligible.
@@ -212,11 +212,12 @@ impl Voters {
         }
         // A watchdog's time counts only with a majority, and it resets a node that has none.
         let mut members = facts.state.members.values();
-        !facts.relies_on_watchdogs()
+        !facts.fencing_policy().relies_on_watchdogs
             && members.all(|m| m.watchdog_ms.is_none())
             && voters.is_disjoint(&facts.state.witnesses)
             && self.lasting_cuts(facts).next().is_none()
-            && (power.can_prove_off(facts, voters)).unwrap_or_else(|| facts.raft.is_settled(voters))
+            && (power.can_prove_off(&facts.roster(), facts.fencing_policy(), voters))
+                .unwrap_or_else(|| facts.raft.is_settled(voters))
     }
 
     /// Unless a half can take over, four voters tolerate no more losses than three, so one waits for a fifth: the newest, or the one with the most
@@ -271,7 +272,8 @@ impl Voters {
     /// they wait only a moment: they survive the next loss better without it.
     fn somebody_boots(&self, facts: &Facts, power: &Power, voters: &BTreeSet<RaftId>) -> bool {
         let settings = &facts.settings;
-        let patience_ms = match power.can_prove_off(facts, voters) {
+        let patience_ms = match power.can_prove_off(&facts.roster(), facts.fencing_policy(), voters)
+        {
             Some(true) => (2 * settings.failure_timeout_ms).min(settings.return_timeout_ms),
             _ => settings.return_timeout_ms,
         };
@@ -286,7 +288,7 @@ impl Voters {
             let last = done.find(|r| r.target == *name && matches!(r.result, Some(Ok(_))));
             let at_s = last
                 .filter(|r| Action::parse(&r.action) != Some(Action::Off))
-                .map(|r| facts.fencing_date_s(&r.intent, r.at_s));
+                .map(|r| facts.clocks.fencing_date_s(&r.intent, r.at_s));
             // A time that is far ahead is from before a clock was set back.
             at_s.is_some_and(|at_s| at_s.abs_diff(now_s) < patience_s)
         })

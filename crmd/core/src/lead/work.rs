@@ -356,7 +356,7 @@ impl Lead<'_> {
             .members
             .get(node)
             .is_some_and(|m| m.is_active());
-        if !self.is_ready(node) && active && !self.local.facts.is_lost(node) {
+        if !self.is_ready(node) && active && !self.local.facts.roster().is_lost(node) {
             // Its daemon is restarting: the request is resent until it is back or the request times out.
             return self.forget_accepted(&origin.request_id);
         }
@@ -421,7 +421,7 @@ impl Lead<'_> {
         for asked in std::mem::take(&mut self.c.work.cleanups) {
             let (resource, node) = (asked.resource.as_deref(), asked.node.as_deref());
             let is_awaited = |n: &NodeName| {
-                node.is_none_or(|node| node == &**n) && self.local.facts.may_return(n)
+                node.is_none_or(|node| node == &**n) && self.local.facts.roster().may_return(n)
             };
             match self
                 .c
@@ -512,7 +512,7 @@ impl Lead<'_> {
             );
             return;
         }
-        let action = match self.local.facts.requested_action(target, action) {
+        let action = match self.local.facts.access().requested_action(target, action) {
             Ok(action) => action,
             Err(text) => return self.reply(&origin, refused(RefusalKind::Other, text)),
         };
@@ -684,10 +684,14 @@ impl Lead<'_> {
     fn is_majority_away(&self, besides: &NodeName) -> bool {
         // A node that has left and was switched off still counts as up until its silence is noticed.
         let members = self.local.facts.state.members.iter();
-        let away =
-            members.filter(|(n, m)| *n != besides && (m.left || !self.local.facts.may_return(n)));
-        self.local.facts.may_be_left_out()
-            && self.local.facts.could_go_on(away.map(|(node, _)| node))
+        let away = members
+            .filter(|(n, m)| *n != besides && (m.left || !self.local.facts.roster().may_return(n)));
+        self.local.facts.quorum().may_be_left_out()
+            && self
+                .local
+                .facts
+                .quorum()
+                .could_go_on(away.map(|(node, _)| node))
     }
 
     /// The other node of a pair, if this one has begun a generation without it. Its own log may say that it ran last (safety.md, 34).
@@ -824,7 +828,7 @@ impl Lead<'_> {
         let mut sets = self.local.facts.raft.in_log.iter();
         let is_here = |id: &&RaftId| {
             let name = self.local.facts.state.name_of(**id);
-            name.is_some_and(|name| name != node && self.local.facts.may_return(name))
+            name.is_some_and(|name| name != node && self.local.facts.roster().may_return(name))
         };
         sets.any(|set| 2 * set.iter().filter(is_here).count() <= set.len())
             .then(|| {
@@ -845,9 +849,10 @@ impl Lead<'_> {
             );
         };
         // A witness runs nothing, so nothing has to prove that a lost one is down.
-        let is_harmless = self.local.facts.is_witness(&node) && self.local.facts.is_lost(&node);
+        let is_harmless =
+            self.local.facts.is_witness(&node) && self.local.facts.roster().is_lost(&node);
         if !is_harmless && (member.is_active() || self.local.facts.is_present(&node)) {
-            let text = match self.local.facts.is_lost(&node) {
+            let text = match self.local.facts.roster().is_lost(&node) {
                 true => format!(
                     "{node} is lost and may still be running: first fence it, or confirm that it is down \
                      (stonith_admin --confirm {node})"

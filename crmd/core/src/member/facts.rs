@@ -1,6 +1,9 @@
 //! What this node knows about the cluster and itself. Every part reads it, and only the node changes it.
 //!
-//! No method of [`Facts`] changes anything. Questions that belong to one topic stand in the file of that topic.
+//! No method of [`Facts`] changes anything. Questions that belong to one topic stand in the file of that topic. Fencing and the
+//! change of view never see the facts as a whole: `views` selects what each of their parts reads.
+
+mod views;
 
 use super::{
     Identity,
@@ -9,7 +12,7 @@ use super::{
         document::{self, Shown, Standing},
         executor::Executor,
         showing::Appearance,
-        status::{Others, Own, Statuses},
+        status::{HeldStatus, Others, Own, Statuses},
     },
     fencing::{devices::Devices, evidence::Evidence, own_access::OwnAccess, pauses::PauseEnds},
     isolation::possible_starts::PossibleStarts,
@@ -17,7 +20,7 @@ use super::{
     peers::{
         clocks::Clocks,
         hearsay::Hearsay,
-        membership::{BeatContent, Membership, Reach},
+        membership::{BeatContent, Membership},
         raft_view::Raft,
     },
     view_change::{
@@ -93,7 +96,7 @@ impl Facts {
         self.own.status().resources.check()?;
         self.evidence.check()?;
         self.split_brain.check(self)?;
-        self.pause_ends.check(self)?;
+        self.pause_ends.check(&self.state.pauses)?;
         self.possible_starts.check(self)?;
         let obeyed = self.obeyed.as_ref().map(|(term, _)| *term);
         let holds = obeyed.max(self.leads) <= Some(self.executor.term());
@@ -155,10 +158,10 @@ impl Facts {
 
     /// Whether this node should call an election: it is the first of the voters that are up, and those are a majority.
     pub(super) fn is_first_voter_up(&self) -> bool {
-        let sets = self.voter_sets();
+        let sets = self.quorum().voter_sets();
         let is_up = |n: &&NodeName| self.membership.is_up(n);
         let majority = |set: &BTreeSet<NodeName>| 2 * set.iter().filter(is_up).count() > set.len();
-        let first = self.voter_names().into_iter().find(|n| is_up(&n));
+        let first = self.quorum().voter_names().into_iter().find(|n| is_up(&n));
         !sets.is_empty() && sets.iter().all(majority) && first.as_deref() == Some(self.me())
     }
 
@@ -168,41 +171,6 @@ impl Facts {
 
     pub(crate) fn me(&self) -> &NodeName {
         &self.identity.node
-    }
-
-    /// The names of all voters.
-    pub(crate) fn voter_names(&self) -> BTreeSet<NodeName> {
-        self.voter_sets().into_iter().flatten().collect()
-    }
-
-    /// The names of the voters, set by set.
-    pub(super) fn voter_sets(&self) -> Vec<BTreeSet<NodeName>> {
-        self.names_of(&self.raft.voters)
-    }
-
-    /// The names of these voters. A voter that the log does not name yet still counts, under a placeholder that never
-    /// answers.
-    pub(super) fn names_of(&self, sets: &[BTreeSet<RaftId>]) -> Vec<BTreeSet<NodeName>> {
-        let name = |id: &RaftId| match self.state.name_of(*id) {
-            Some(name) => name.clone(),
-            None if *id == self.identity.member.raft_id => self.identity.node.clone(),
-            None => format!("#{id}").into(),
-        };
-        let names = |set: &BTreeSet<RaftId>| set.iter().map(name).collect();
-        sets.iter().map(names).collect()
-    }
-
-    /// Whether another member is up that could run something.
-    pub(crate) fn is_anybody_else_there(&self) -> bool {
-        let members = self.state.members.iter();
-        let mut others = members.filter(|(name, m)| *name != self.me() && m.is_active());
-        others.any(|(name, _)| self.membership.is_up(name) && !self.is_witness(name))
-    }
-
-    /// Whether every other member that could run something has ended for certain.
-    pub(crate) fn is_last(&self) -> bool {
-        let mut members = self.state.members.iter();
-        members.all(|(name, m)| name == self.me() || !m.is_active() || self.is_witness(name))
     }
 
     /// Until when this node holds a quorum lease.
@@ -303,7 +271,7 @@ impl Facts {
     }
 
     /// The latest status of a node that has reached this one.
-    pub(crate) fn status_of(&self, node: &str) -> Option<&crate::status::HeldStatus> {
+    pub(crate) fn status_of(&self, node: &str) -> Option<&HeldStatus> {
         self.statuses().of(node)
     }
 
@@ -322,7 +290,10 @@ impl Facts {
         let coordinator = self.obeyed.as_ref().filter(|_| follows);
         let heard = coordinator.into_iter();
         let heard = heard.flat_map(|(_, name)| self.membership.heard_by(name));
-        heard.filter(|n| self.is_lost(n)).cloned().collect()
+        heard
+            .filter(|n| self.roster().is_lost(n))
+            .cloned()
+            .collect()
     }
 
     pub(crate) fn appearance(&self) -> Appearance {
@@ -373,6 +344,37 @@ impl Facts {
         document::assemble(&self.state.cib, &shown, dc, quorate)
     }
 
+    /// The status of an online node as the document shows it: in standby while it waits, if another node can serve, and
+    /// while it lacks its access.
+    fn status_of_online(
+        &self,
+        node: &NodeName,
+        standings: &[(NodeName, Standing)],
+    ) -> Option<Cow<'_, HeldStatus>> {
+        let mut status = Cow::Borrowed(self.status_of(node)?);
+        let (fence_loops, access) = (self.fence_loops(), self.access());
+        let serves = |(other, standing): &(NodeName, Standing)| {
+            *standing == Standing::Online
+                && !self.is_witness(other)
+                && !fence_loops.waits_out_loop(other)
+        };
+        let loops = fence_loops.waits_out_loop(node) && standings.iter().any(serves);
+        let rests = access.rests_from_unfencing(node);
+        let mut set = |name: &str, value: &str| {
+            status
+                .to_mut()
+                .attributes
+                .insert(name.to_owned(), value.to_owned())
+        };
+        if loops || access.is_passed_over(node) || access.awaits_unfencing(node).is_some() {
+            set("standby", "on");
+        }
+        if loops && fence_loops.loops_despite_standby(node) || rests {
+            set(scheduler::PROBES_WAIT, "true");
+        }
+        Some(status)
+    }
+
     /// Every member in the log, with addresses: the shell keeps connections to them and needs them for `ChangeVoters`.
     pub(crate) fn members(&self) -> Vec<Member> {
         self.state
@@ -403,34 +405,21 @@ impl Facts {
             .collect()
     }
 
-    /// The current life and incarnation of a node, as far as known.
     pub(crate) fn identity_of(&self, node: &NodeName) -> Option<PeerIdentity> {
-        if node == self.me() {
-            return Some(PeerIdentity {
-                life: self.identity.life.clone(),
-                incarnation: self.identity.incarnation,
-            });
-        }
-        self.membership.peer(node).and_then(|p| p.identity.clone())
-    }
-
-    /// The last life of a node that fencing should end; a newer one must not be fenced.
-    pub(crate) fn life_to_end(&self, node: &NodeName) -> u64 {
-        let member = self.state.members.get(node).filter(|m| m.is_active());
-        match member.and_then(|m| m.admitted.as_ref()) {
-            Some(life) => life.number,
-            None => self.identity_of(node).map_or(0, |i| i.life.number),
-        }
+        self.roster().identity_of(node)
     }
 
     pub(crate) fn is_present(&self, node: &NodeName) -> bool {
-        node == self.me() || self.membership.is_up(node)
+        self.roster().is_present(node)
     }
 
-    /// Whether a node is up, or only its daemon is briefly away.
-    pub(crate) fn may_return(&self, node: &NodeName) -> bool {
-        let reach = self.membership.peer(node).map(|p| p.reach);
-        self.is_present(node) || matches!(reach, Some(Reach::DaemonDown { .. }))
+    pub(crate) fn is_witness(&self, node: &NodeName) -> bool {
+        self.roster().is_witness(node)
+    }
+
+    /// Whether this node is one of two voters, and fit to take over.
+    pub(crate) fn is_one_of_pair(&self) -> bool {
+        self.half().is_some_and(|half| half.with.is_empty())
     }
 
     /// How the scheduler sees a node.
@@ -448,7 +437,7 @@ impl Facts {
                 false => Standing::Offline,
             };
         }
-        match self.is_lost(node) {
+        match self.roster().is_lost(node) {
             true if self.is_witness(node) => Standing::Offline,
             true if self.options.fencing || self.is_taken_for_stopped(node) => Standing::Unclean,
             true => Standing::Held,

@@ -11,16 +11,17 @@
 use crate::{
     attributes::Attribute,
     entry::Entry,
-    ids::RaftId,
+    ids::{Life, NodeName, RaftId},
     level::Level,
     member::{
         Facts, Local,
+        peers::{raft_view::Raft, roster::Roster},
         view_change::holds::{Holds, section, tickets},
     },
     state::{MemberState, Replicated},
 };
 use cib::{Element, options::cluster::LAST_MAN_STANDING};
-use scheduler::NoQuorum;
+
 use std::collections::BTreeSet;
 
 /// The value of a cluster option. Sets with a rule are skipped, because all members must read the same whatever their clocks show.
@@ -63,22 +64,82 @@ impl Replicated {
     }
 }
 
-impl Facts {
+/// The voters and the rules by which they make a quorum, for reading.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Quorum<'a> {
+    pub(crate) roster: Roster<'a>,
+    pub(crate) log: &'a Replicated,
+    pub(crate) raft: &'a Raft,
+    /// Fencing is disabled, and `no-quorum-policy` is `ignore`.
+    pub(crate) every_side_serves: bool,
+    /// Entries that may have been committed change the configuration to one that does not say so.
+    pub(crate) may_heed_quorum_soon: bool,
+}
+
+impl<'a> Quorum<'a> {
+    /// The names of all voters.
+    pub(crate) fn voter_names(&self) -> BTreeSet<NodeName> {
+        self.voter_sets().into_iter().flatten().collect()
+    }
+
+    /// The names of the voters, set by set.
+    pub(crate) fn voter_sets(&self) -> Vec<BTreeSet<NodeName>> {
+        self.names_of(&self.raft.voters)
+    }
+
+    /// The names of these voters. A voter that the log does not name yet still counts, under a placeholder that never
+    /// answers.
+    pub(crate) fn names_of(&self, sets: &[BTreeSet<RaftId>]) -> Vec<BTreeSet<NodeName>> {
+        let name = |id: &RaftId| match self.roster.name_of(*id) {
+            Some(name) => name.clone(),
+            None if *id == self.roster.identity.member.raft_id => self.roster.identity.node.clone(),
+            None => format!("#{id}").into(),
+        };
+        let names = |set: &BTreeSet<RaftId>| set.iter().map(name).collect();
+        sets.iter().map(names).collect()
+    }
+
+    /// Whether the committed membership has this node as its only voter.
+    pub(crate) fn votes_alone(&self) -> bool {
+        let is_own = |id: &RaftId| match self.roster.name_of(*id) {
+            Some(name) => name == self.roster.me(),
+            None => *id == self.roster.identity.member.raft_id,
+        };
+        let sets = &self.raft.voters;
+        let mut all = sets.iter();
+        !sets.is_empty() && all.all(|set| set.len() == 1 && set.iter().all(is_own))
+    }
+
+    /// Whether enough members are here to commit anything. A change of the voters that was begun before others were lost
+    /// may need those: then even a leader that most members obey can commit nothing.
+    pub(crate) fn can_commit(&self) -> bool {
+        self.raft
+            .in_log
+            .iter()
+            .all(|set| self.roster.is_majority_here(set))
+    }
+
+    /// Whether this node can tell which members are missing. Raft starts only after the old log has been replayed;
+    /// until then, the state is out of date.
+    pub(crate) fn has_listened(&self) -> bool {
+        self.raft.has_started() && self.roster.membership.has_listened(self.roster.ms())
+    }
+
     /// Whether members keep their votes while they are away, so that no half goes on. A newcomer counts once it has run, or at once
     /// if it has taken a member's place.
     pub(crate) fn keeps_votes(&self) -> bool {
         let counts = |m: &&MemberState| {
             m.admitted.is_some()
                 || self.raft.may_vote(m.member.raft_id)
-                || self.state.lineage.is_replacement(&m.member.node)
+                || self.log.lineage.is_replacement(&m.member.node)
         };
-        self.state.plain_majority && self.state.members.values().filter(counts).nth(2).is_some()
+        self.log.plain_majority && self.roster.members.values().filter(counts).nth(2).is_some()
     }
 
     /// Whether a majority of the members is Raft's own quorum. That is not yet so while a member that lost its vote earlier is still away.
     fn is_majority_a_quorum(&self) -> bool {
         let all_vote = |set: &BTreeSet<RaftId>| {
-            let mut members = self.state.members.values();
+            let mut members = self.roster.members.values();
             members.all(|m| m.admitted.is_none() || set.contains(&m.member.raft_id))
         };
         self.keeps_votes() && self.raft.in_log.iter().all(all_vote)
@@ -86,15 +147,57 @@ impl Facts {
 
     /// Whether most members go on by themselves without a voter that Raft would need (safety.md, 33 and 37).
     pub(crate) fn goes_on_without_voters(&self) -> bool {
-        self.state.continues() && !self.is_majority_a_quorum()
+        self.log.continues() && !self.is_majority_a_quorum()
     }
 
     /// Whether other members may have begun a generation while this node was off (safety.md, 34).
     pub(crate) fn may_be_left_out(&self) -> bool {
-        let every_side_serves = !self.options.fencing && self.options.no_quorum == NoQuorum::Ignore;
-        self.state.lineage.may_continue() && (!self.is_majority_a_quorum() || every_side_serves)
+        self.log.lineage.may_continue() && (!self.is_majority_a_quorum() || self.every_side_serves)
     }
 
+    /// Whether the options ask every side to serve, without fencing and whatever its size. A node that has left or was
+    /// fenced knows that the others went on, and may have changed them.
+    pub(crate) fn ignores_quorum(&self) -> bool {
+        self.every_side_serves
+            && !self.may_heed_quorum_soon
+            && self.log.continues()
+            && self
+                .roster
+                .members
+                .get(self.roster.me())
+                .is_some_and(MemberState::is_active)
+    }
+
+    /// Whether these members could take themselves for a majority, together with those whose removal they have missed.
+    pub(crate) fn could_go_on<'n>(
+        &self,
+        nodes: impl Iterator<Item = &'n NodeName> + Clone,
+    ) -> bool {
+        let counted = nodes.filter(|node| self.roster.was_ever_admitted(node));
+        let missed = counted
+            .clone()
+            .map(|node| self.log.lineage.removals_missed_by(node));
+        let removed = missed.max().unwrap_or(0);
+        2 * (counted.count() + removed) > self.roster.members.len() + removed
+    }
+
+    /// The members that this log has left out. Theirs may give them a quorum, so a person may have let them go on. One of two
+    /// members never has such a log.
+    pub(crate) fn suspects(self) -> impl Iterator<Item = &'a NodeName> {
+        let left_out = self.log.lineage.left_out();
+        left_out.filter(move |node| {
+            self.roster.members.len() > 2 && !self.roster.is_witness(node) && !self.ignores_quorum()
+        })
+    }
+
+    /// Whether the log says that a node has left in this life, where that may only mean that the quorum has ended.
+    pub(crate) fn has_left_for_quorum(&self, node: &NodeName, life: &Life) -> bool {
+        let member = self.roster.members.get(node);
+        member.is_some_and(|m| m.left && m.admitted.as_ref() == Some(life)) && self.keeps_votes()
+    }
+}
+
+impl Facts {
     /// Whether one of only two nodes is away. Its copies then miss what the other's primaries write (safety.md, 36). A
     /// newcomer counts once it has run.
     pub(crate) fn is_one_of_two_away(&self) -> bool {

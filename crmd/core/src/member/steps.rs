@@ -1,4 +1,6 @@
-//! Connects the parts of a member that do not fence. A part only reads the facts; what it returns is written here.
+//! Connects the parts of a member. A part only reads the facts; what it returns is written here.
+
+mod fencing;
 
 use crate::{
     attributes::{Attribute, WithoutQuorum},
@@ -6,7 +8,6 @@ use crate::{
     entry::Entry,
     host::HostEvent,
     ids::{Life, NodeName},
-    input::ClientId,
     member::{
         Local,
         reports::{concerns::Finding, copies},
@@ -14,8 +15,6 @@ use crate::{
     },
     membership::Membership,
     message::Beat,
-    pauses::PauseEnds,
-    request::{RefusalKind, Response, refused},
     status::Others,
 };
 use scheduler::Decision;
@@ -99,7 +98,7 @@ impl Local {
 
     /// Handles a member that refuses this node because it was removed from the cluster there.
     pub(crate) fn disowned(&mut self, by: &NodeName) {
-        if self.facts.split_brain.refused_by(by) && self.facts.votes_alone() {
+        if self.facts.split_brain.refused_by(by) && self.facts.quorum().votes_alone() {
             let me = self.facts.me();
             let text = format!(
                 "{by} has removed {me} from its cluster; {me} is now the only voter in its own and starts nothing, \
@@ -137,12 +136,12 @@ impl Local {
     /// Gives absent members their full grace if this node becomes the coordinator while it starts: a host that refused
     /// a probe a moment ago may be about to start its daemons.
     pub(crate) fn wait_for_late_nodes(&mut self) {
-        if self.facts.is_admitted() && !self.startup.was_just_admitted(&self.facts) {
+        if self.facts.roster().is_admitted() && !self.startup.was_just_admitted(&self.facts) {
             return;
         }
         let members = self.facts.state.members.iter();
-        let late =
-            members.filter(|(name, m)| m.is_active() && self.facts.known_off(name).is_none());
+        let late = members
+            .filter(|(name, m)| m.is_active() && self.facts.proofs().known_off(name).is_none());
         for node in late.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
             self.facts.membership.expect_anew(self.facts.ms(), &node);
         }
@@ -284,34 +283,11 @@ impl Local {
         if self.quarantine.may_repair(&self.facts) {
             return;
         }
-        let mut others = self.facts.voter_names();
+        let mut others = self.facts.quorum().voter_names();
         others.retain(|n| self.facts.membership.is_up(n));
         let (facts, out) = (&self.facts, &mut self.out);
         let why = "its copy of the configuration is not trusted";
         self.handed_over.ask(facts, &others, why, out);
-    }
-
-    /// Feeds the watchdog if that is due and allowed. A run of the daemon that has had no lease yet does not touch it: a
-    /// daemon that crashes again and again would keep its host alive.
-    pub(crate) fn watchdog_step(&mut self) {
-        let is_released = self
-            .facts
-            .is_released_from_promise(self.facts.me(), &self.facts.identity.life);
-        if is_released {
-            self.publish(Attribute::WatchdogMs(None));
-        }
-        if self.facts.settings.watchdog_timeout_ms == 0
-            || self.facts.exiting
-            || self.facts.lease_until().is_none()
-        {
-            return;
-        }
-        if self.watchdog.is_promised(&self.facts) && !is_released {
-            self.publish(Attribute::WatchdogMs(Some(
-                self.facts.watchdog_promise_ms(),
-            )));
-        }
-        self.watchdog.feed(&self.facts, &mut self.out);
     }
 
     /// Reports operations that have ended on this node.
@@ -356,9 +332,14 @@ impl Local {
                 .lack_of_progress(&self.facts, self.out.awaited()),
         );
         found.extend(self.facts.troubles_of_host(&self.watchdog));
-        found.extend(self.wiring.concerns(&self.facts));
-        found.extend(self.facts.lack_of_access());
-        found.extend(self.facts.lack_of_sbd());
+        // Any node shows what the log blames while no coordinator can.
+        let leads = self.facts.leads.is_some();
+        let with_logged = leads || !self.facts.has_lease();
+        found.extend(self.wiring.concerns(&self.facts.for_wiring(), with_logged));
+        if leads {
+            found.extend(self.facts.access().lack_of_access());
+            found.extend(self.facts.sbd().lack_of_sbd());
+        }
         found.extend(copies::concerns(
             self.facts.me(),
             &self.facts.own.status().attributes,
@@ -403,43 +384,6 @@ impl Local {
         let (facts, out) = (&mut self.facts, &mut self.out);
         let own = &mut facts.own;
         facts.executor.run_own(facts.now, action, key, own, out);
-    }
-
-    /// Starts to count down a pause that the log has reported.
-    pub(crate) fn time_pause(&mut self, id: &str) {
-        self.facts.pause_ends.set(id, self.facts.pause_end_ms(id));
-    }
-
-    /// Recalculates all ends after the replicated state was replaced.
-    pub(crate) fn time_pauses(&mut self) {
-        self.facts.pause_ends = PauseEnds::default();
-        let all: Vec<String> = self.facts.state.pauses.current.keys().cloned().collect();
-        all.iter().for_each(|id| self.time_pause(id));
-    }
-
-    /// Ends the pause of a node, or all pauses, by this node's clock. The log follows once it leads.
-    pub(crate) fn end_pauses(&mut self, client: ClientId, node: Option<&NodeName>, who: &str) {
-        let ms = self.facts.ms();
-        let meant = self
-            .facts
-            .pauses()
-            .filter(|(_, p, _)| node.is_none() || p.node.as_ref() == node);
-        let meant: Vec<String> = meant.map(|(id, ..)| id.clone()).collect();
-        let response = match meant.is_empty() {
-            true => refused(
-                RefusalKind::NotFound,
-                "that pause does not exist: enable fencing without naming a node",
-            ),
-            false => {
-                let text = format!("fencing is enabled again, without a quorum: {who}");
-                self.out.log(Severity::Warning, text);
-                Response::Done
-            }
-        };
-        for id in meant {
-            self.facts.pause_ends.set(&id, Some(ms));
-        }
-        self.out.reply(client, response);
     }
 
     /// Follows the wall clock if it was set since the last input. Returns whether it was.

@@ -23,7 +23,7 @@ use crate::{
     input::DeviceSays,
     member::{
         Local,
-        fencing::own_orders::Why,
+        fencing::{Record, own_orders::Why},
         view_change::takeover::{Half, names},
     },
     message::{Message, Proof},
@@ -98,16 +98,15 @@ impl Local {
             self.publish(attribute);
         }
         if half.is_none() && self.takeover.stand_down(&self.facts) {
-            self.orders.forget_failures();
-            self.facts.evidence.forget_failures();
+            self.fencing().forget_failures();
         }
         let group = self.regroup.group_to_fence_for(&self.facts);
         if group.is_none() {
             for node in self.regroup.stand_down(&self.facts) {
                 let order = self
                     .orders
-                    .order(&self.facts, &node, Action::On, Why::Absent);
-                self.fire_alone(order);
+                    .order(&self.facts.sender(), &node, Action::On, Why::Absent);
+                self.fire_shot(order, Record::OpenOrder);
             }
         }
         let hung = self.hung_disk.due(&self.facts);
@@ -157,12 +156,12 @@ impl Local {
                 "{THE_CLUSTER}: {node} is lost and there is no quorum"
             )),
         };
-        let order = self.orders.order(&self.facts, node, action, why);
+        let order = self.orders.order(&self.facts.sender(), node, action, why);
         self.out.log(
             Severity::Warning,
             entry::intent_line(node, action, &order.origin),
         );
-        self.fire_alone(order);
+        self.fire_shot(order, Record::OpenOrder);
     }
 
     /// Asks Raft to go on. Only the newest log among those here gets their votes. A new generation begins where the others may have
@@ -186,6 +185,7 @@ impl Local {
         self.out.log(Severity::Warning, text);
         let is_word = |node| {
             facts
+                .proofs()
                 .proof(node)
                 .is_some_and(|proof| proof.grade == Grade::Human)
         };
@@ -196,8 +196,8 @@ impl Local {
                 Command::FoundGeneration(facts.founding(generation, &[me.clone()].into(), true))
             } else {
                 Command::TakeOver(command::Takeover {
-                    with: facts.raft_ids_of(&half.with),
-                    down: facts.raft_ids_of(&half.rivals),
+                    with: facts.roster().raft_ids_of(&half.with),
+                    down: facts.roster().raft_ids_of(&half.rivals),
                     facts: Vec::new(),
                     by_person: false,
                 })
@@ -205,7 +205,7 @@ impl Local {
         );
         for rival in &half.rivals {
             // The next coordinator need not wait to see whether it is still heard.
-            let life_number = self.facts.life_to_end(rival);
+            let life_number = self.facts.roster().life_to_end(rival);
             self.facts.membership.end_life(rival, life_number);
         }
     }
@@ -218,7 +218,7 @@ impl Local {
         }
         let mut entries = Vec::new();
         for (node, raft_id) in &gone {
-            let life_number = self.facts.life_to_end(node);
+            let life_number = self.facts.roster().life_to_end(node);
             let text = format!(
                 "{who} ordered {} to lead alone: {node} (life {life_number}) is declared down, NOT verified, and \
                  removed from the cluster",
@@ -235,7 +235,8 @@ impl Local {
                 at_s: self.facts.now.wall_s,
             });
             entries.push(Entry::MemberRemoved { node: node.clone() });
-            let is_unbroken = self.facts.is_admitted() && self.facts.cannot_be_left_running();
+            let is_unbroken =
+                self.facts.roster().is_admitted() && self.facts.cannot_be_left_running();
             let may_be_ahead = !is_unbroken && !self.facts.is_witness(node);
             self.given_up.insert(node.clone(), may_be_ahead);
         }
@@ -260,21 +261,22 @@ impl Local {
             .unwrap_or_default();
         let is_rival = rivals.contains(node) && !self.facts.has_lease();
         let is_unproven =
-            self.facts.has_listened() && self.facts.down_by_word_only().contains(&node);
+            self.facts.quorum().has_listened() && self.facts.down_by_word_only().contains(&node);
         let is_outsider = self.regroup.awaits_word(&self.facts, node)
             || self.facts.replaced_partner() == Some(node);
-        if is_outsider || is_unproven || is_rival && !self.facts.is_proven_down(node) {
-            let life_number = self.facts.life_to_end(node);
+        if is_outsider || is_unproven || is_rival && !self.facts.proofs().is_proven_down(node) {
+            let life_number = self.facts.roster().life_to_end(node);
             let text = format!(
                 "{who} declared {node} (life {life_number}) to be down: accepted, NOT verified"
             );
             self.out.log(Severity::Error, text);
             self.note_down(node, Grade::Human, who);
         }
-        if let Some(proof) = self.facts.proof(node).filter(|_| is_unproven) {
+        if let Some(proof) = self.facts.proofs().proof(node).filter(|_| is_unproven) {
             // Another voter may be the one that leads.
             for voter in self
                 .facts
+                .quorum()
                 .voter_names()
                 .iter()
                 .filter(|voter| *voter != self.facts.me())
@@ -286,7 +288,7 @@ impl Local {
             || is_rival
                 && rivals
                     .iter()
-                    .any(|n| n != node && !self.facts.is_proven_down(n))
+                    .any(|n| n != node && !self.facts.proofs().is_proven_down(n))
     }
 
     /// Handles the proof of another voter.
@@ -297,7 +299,7 @@ impl Local {
     }
 
     fn ask_about_own_access(&mut self) {
-        if !self.facts.has_access_to_lose() {
+        if !(self.facts.options.fencing && self.facts.access().has_access_to_lose()) {
             return;
         }
         let question = Command::AskPower {
@@ -312,7 +314,8 @@ impl Local {
     }
 
     pub(super) fn own_access_said(&mut self, said: &[DeviceSays]) {
-        let is_at_stake = self.facts.parted_half().is_some() && self.facts.has_access_to_lose();
+        let is_at_stake = self.facts.parted_half().is_some()
+            && (self.facts.options.fencing && self.facts.access().has_access_to_lose());
         let denial = said.iter().find(|says| {
             is_at_stake
                 && !says.is_on
@@ -322,7 +325,7 @@ impl Local {
                     .has_cut_off(&says.device, Grade::VerifiedOff)
                 && !self
                     .wiring
-                    .is_miswired(&self.facts, &says.device, self.facts.me())
+                    .is_miswired(&self.facts.for_wiring(), &says.device, self.facts.me())
         });
         if let Some(DeviceSays { device, .. }) = denial {
             let text = format!(

@@ -37,7 +37,11 @@ impl Node {
                 let records = self.local.facts.state.fencing_to_tell();
                 let wanted = records.filter(|r| target.as_ref().is_none_or(|t| r.target == *t));
                 let dated = wanted.map(|record| FenceRecord {
-                    at_s: self.local.facts.fencing_date_s(&record.intent, record.at_s),
+                    at_s: self
+                        .local
+                        .facts
+                        .clocks
+                        .fencing_date_s(&record.intent, record.at_s),
                     ..record.clone()
                 });
                 let response = Response::FenceHistory(dated.collect());
@@ -104,7 +108,7 @@ impl Node {
                 timeout_ms,
                 origin,
             } if self.local.takes_fence_request(&target) => {
-                let action = match self.local.facts.requested_action(&target, &action) {
+                let action = match self.local.facts.access().requested_action(&target, &action) {
                     Ok(action) => action,
                     Err(text) => {
                         return self

@@ -72,7 +72,7 @@ impl Backoff {
         };
         *count += 1;
         *next_ms = ms + wait_ms;
-        let wait_ms = wait_ms.max(boots.left_ms(facts, target));
+        let wait_ms = wait_ms.max(boots.left_ms(&facts.proofs(), target));
         let text = format!(
             "{target} is not confirmed down after fencing attempt {count}; retrying in {wait_ms} ms"
         );

@@ -244,7 +244,7 @@ impl Operations {
             .map(|(k, v)| (k.clone(), v.clone()))
             .collect();
         for (intent, i) in known {
-            let deadline_s = facts.fencing_date_s(&intent, i.deadline_s);
+            let deadline_s = facts.clocks.fencing_date_s(&intent, i.deadline_s);
             let left_s = (deadline_s - facts.now.wall_s).clamp(0, 3_600);
             // A confirmation that this node already has does not expire.
             let phase = if left_s == 0 && facts.evidence.confirmation_of(&intent).is_none() {
@@ -295,7 +295,7 @@ impl Operations {
             step,
             client,
         } = demand;
-        let life_number = cx.facts.life_to_end(target);
+        let life_number = cx.facts.roster().life_to_end(target);
         let now_s = cx.facts.now.wall_s;
         let me = cx.facts.me().clone();
         let reach = cx.facts.membership.peer(target).map(|p| p.reach);
@@ -322,7 +322,7 @@ impl Operations {
             action,
             timeout_ms,
             origin: origin.to_owned(),
-            was_lost: !cx.facts.may_return(target),
+            was_lost: !cx.facts.roster().may_return(target),
             fired_ms: None,
             may_act_late: false,
             tried: String::new(),
@@ -415,7 +415,7 @@ impl Operations {
             true if cx.facts.devices.any_is(Kind::Access) && cx.facts.is_present(&f.target) => {
                 false
             }
-            true => cx.facts.may_return(&f.target) || cx.facts.may_be_booting(&f.target),
+            true => cx.facts.roster().may_return(&f.target) || cx.facts.may_be_booting(&f.target),
             false => f.was_lost && f.clients.is_empty() && cx.facts.is_present(&f.target),
         };
         if by_cluster && is_back {
@@ -427,7 +427,10 @@ impl Operations {
             }
             return None;
         }
-        if f.target == *cx.facts.me() && f.action.fences() && !cx.facts.is_anybody_else_there() {
+        if f.target == *cx.facts.me()
+            && f.action.fences()
+            && !cx.facts.roster().is_anybody_else_there()
+        {
             self.ended(cx, intent, Err(LAST_NODE.to_owned()), String::new(), None);
             return None;
         }
@@ -538,7 +541,7 @@ impl Operations {
         let peers = &cx.facts.membership;
         let (heard_ms, word_ms) = match target == *cx.facts.me() {
             true => (ms, ms),
-            false => (peers.spoke_ms(&target), cx.facts.word_ms(&target)),
+            false => (peers.spoke_ms(&target), cx.facts.roster().word_ms(&target)),
         };
         let heard_ms = heard_ms.max(word_ms);
         let patience_ms = cx.facts.settings.acknowledged_silence_ms;
@@ -559,7 +562,7 @@ impl Operations {
             _ => ms,
         };
         let is_heard_elsewhere =
-            grade.frees_resources() && cx.facts.is_heard_elsewhere(&target, life_number);
+            grade.frees_resources() && cx.facts.roster().is_heard_elsewhere(&target, life_number);
         let silent_at_ms = match is_heard_elsewhere {
             true => silent_at_ms.max(ms + two_beats_ms / 8),
             false => silent_at_ms,

@@ -136,7 +136,7 @@ impl Local {
                 .state
                 .members
                 .keys()
-                .any(|n| self.facts.is_lost(n));
+                .any(|n| self.facts.roster().is_lost(n));
         if is_certain
             && self
                 .free_addresses

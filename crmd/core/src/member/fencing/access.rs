@@ -1,12 +1,12 @@
 //! Nodes that a device has cut off from their storage or their network, and has left running (safety.md, 39).
 
-use super::devices::Devices;
+use super::{devices::Devices, evidence::Proofs, history::FenceHistory};
 use crate::{
     entry::FenceRecord,
     ids::NodeName,
     member::{
-        Facts,
-        cycle::document,
+        cycle::{document, status::Statuses},
+        peers::roster::Roster,
         reports::concerns::{CERTAIN_MS, Finding, finding},
     },
 };
@@ -48,29 +48,41 @@ impl CutOff {
     }
 }
 
-impl Facts {
+/// What shows whether a node has its access.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Access<'a> {
+    pub(crate) roster: Roster<'a>,
+    pub(crate) devices: &'a Devices,
+    pub(crate) statuses: Statuses<'a>,
+    pub(crate) history: FenceHistory<'a>,
+    pub(crate) cut_off: &'a CutOff,
+    /// A device has said that this node has lost its access, which the log may not show.
+    pub(crate) is_own_lost: bool,
+}
+
+impl<'a> Access<'a> {
     /// A configured device that has cut a node off.
-    fn cut_off_by(&self, node: &NodeName) -> Option<&str> {
-        let mut all = self.state.cut_off.0.iter();
+    fn cut_off_by(&self, node: &NodeName) -> Option<&'a str> {
+        let mut all = self.cut_off.0.iter();
         let (_, device) =
             all.find(|(cut, device)| cut == node && self.devices.kind_of(device) == Kind::Access)?;
         Some(device)
     }
 
     /// The device from which only a person gets a node's access back. The node stays in standby until then.
-    pub(super) fn awaits_unfencing(&self, node: &NodeName) -> Option<&str> {
+    pub(crate) fn awaits_unfencing(&self, node: &NodeName) -> Option<&'a str> {
         self.cut_off_by(node)
             .filter(|_| !self.devices.provide_unfencing())
     }
 
     /// Whether these devices may rightly report a running node as off.
-    pub(super) fn may_lack_access(&self, node: &NodeName, devices: &str) -> bool {
-        let is_being_fenced = self
-            .state
-            .intents
-            .values()
-            .any(|intent| intent.target == *node)
-            || self.is_shot_at(node);
+    pub(crate) fn may_lack_access(
+        &self,
+        proofs: &Proofs<'_>,
+        node: &NodeName,
+        devices: &str,
+    ) -> bool {
+        let is_being_fenced = self.history.is_open_against(node) || proofs.is_shot_at(node);
         self.devices.among(devices, Kind::Access).next().is_some()
             && (is_being_fenced
                 || self.cut_off_by(node).is_some()
@@ -79,16 +91,18 @@ impl Facts {
 
     /// Whether the life that was cut off is still heard.
     pub(crate) fn runs_on_cut_off(&self, node: &NodeName) -> bool {
-        if node == self.me() && self.own_access.is_lost() {
+        if node == self.roster.me() && self.is_own_lost {
             return true;
         }
-        let ended = self.state.members.get(node).map_or(0, |m| m.ended);
+        let ended = self.roster.members.get(node).map_or(0, |m| m.ended);
         self.cut_off_by(node).is_some()
             && self
+                .roster
                 .identity_of(node)
                 .is_some_and(|i| i.life.number <= ended)
-            && (node == self.me()
-                || self.ms() < self.word_ms(node) + self.settings.acknowledged_silence_ms)
+            && (node == self.roster.me()
+                || self.roster.ms()
+                    < self.roster.word_ms(node) + self.roster.settings.acknowledged_silence_ms)
     }
 
     /// Reads the action that a person has asked for.
@@ -108,7 +122,7 @@ impl Facts {
 
     /// The nodes that wait for a person to reboot them, or to give them their access.
     pub(crate) fn lack_of_access(&self) -> impl Iterator<Item = Finding> {
-        let members = self.state.members.iter().filter(|_| self.leads.is_some());
+        let members = self.roster.members.iter();
         let found = members.filter_map(|(node, member)| match member.is_active() {
             true => self.needs_unfencing(node),
             false => self.needs_reboot(node).filter(|_| !member.left),
@@ -143,17 +157,18 @@ impl Facts {
     }
 
     /// The last attempt to give an idle node its access, with the reason, if it has failed.
-    pub(crate) fn failed_unfencing(&self, node: &NodeName) -> Option<(&FenceRecord, &str)> {
-        if !self.is_yet_to_be_unfenced(node) || !self.is_present(node) {
+    pub(crate) fn failed_unfencing(&self, node: &NodeName) -> Option<(&'a FenceRecord, &'a str)> {
+        if !self.is_yet_to_be_unfenced(node) || !self.roster.is_present(node) {
             return None;
         }
         let last = self
-            .state
-            .fencing_to_tell()
+            .history
+            .unacknowledged()
             .find(|r| r.target == *node && r.result.is_some())?;
         let reason = last.result.as_ref()?.as_ref().err()?;
         let is_busy = self
-            .status_of(node)?
+            .statuses
+            .of(node)?
             .resources
             .values()
             .any(|h| h.attr("class") != Some("stonith") && scheduler::history::is_running(h));
@@ -161,9 +176,9 @@ impl Facts {
     }
 
     /// Whether a node is left in standby until it is unfenced. Otherwise each attempt would stop the resources that prefer it.
-    pub(super) fn is_passed_over(&self, node: &NodeName) -> bool {
-        let serves = |other| self.is_present(other) && !self.is_yet_to_be_unfenced(other);
-        self.failed_unfencing(node).is_some() && self.state.members.keys().any(serves)
+    pub(crate) fn is_passed_over(&self, node: &NodeName) -> bool {
+        let serves = |other| self.roster.is_present(other) && !self.is_yet_to_be_unfenced(other);
+        self.failed_unfencing(node).is_some() && self.roster.members.keys().any(serves)
     }
 
     /// Whether such a node is not even probed for now. Its probes wait for its unfencing, and every start waits for the probes.
@@ -171,30 +186,30 @@ impl Facts {
         self.is_passed_over(node)
             && self
                 .failed_unfencing(node)
-                .is_some_and(|(record, _)| self.fencing_age_s(record) < UNFENCE_AGAIN_S)
+                .is_some_and(|(record, _)| self.history.age_s(record) < UNFENCE_AGAIN_S)
             && !self.is_owed_another_unfencing(node)
     }
 
     /// An attempt fails if the node's daemons restart meanwhile, as they do to copy a log. So a single failure does not count then.
     fn is_owed_another_unfencing(&self, node: &NodeName) -> bool {
-        let attempts = self.state.fencing_to_tell().filter(|r| r.target == *node);
+        let attempts = self.history.unacknowledged().filter(|r| r.target == *node);
         let before_last = attempts.filter_map(|r| r.result.as_ref()).nth(1);
         before_last.is_none_or(Result::is_ok)
             && self
-                .status_of(node)
+                .statuses
+                .of(node)
                 .is_some_and(|status| status.stamp.incarnation > 1)
     }
 
     fn is_yet_to_be_unfenced(&self, node: &NodeName) -> bool {
-        self.devices.provide_unfencing() && !self.statuses().published(node).is_unfenced()
+        self.devices.provide_unfencing() && !self.statuses.published(node).is_unfenced()
     }
 
-    /// Whether a device could take this node's access away.
+    /// Whether a device could take this node's access away, if fencing is enabled.
     pub(crate) fn has_access_to_lose(&self) -> bool {
-        self.options.fencing
-            && self.devices.any_is(Kind::Access)
-            && self.cut_off_by(self.me()).is_none()
-            && !self.is_yet_to_be_unfenced(self.me())
+        self.devices.any_is(Kind::Access)
+            && self.cut_off_by(self.roster.me()).is_none()
+            && !self.is_yet_to_be_unfenced(self.roster.me())
     }
 }
 

@@ -3,10 +3,11 @@
 //!
 //! Every member takes note, because any of them may be the coordinator before the boot is over.
 
+use super::{evidence::Proofs, history::FenceHistory};
 use crate::{
     entry::{Entry, Grade},
     ids::{NodeName, RaftId},
-    member::Facts,
+    member::peers::roster::Roster,
 };
 use std::collections::BTreeMap;
 
@@ -34,7 +35,12 @@ impl Boots {
     }
 
     /// Takes note of an entry that has been applied, if it says that a device accepted a reset.
-    pub(crate) fn note_reset(&mut self, facts: &Facts, entry: &Entry) {
+    pub(crate) fn note_reset(
+        &mut self,
+        roster: &Roster<'_>,
+        history: &FenceHistory<'_>,
+        entry: &Entry,
+    ) {
         let Entry::FenceResult {
             intent,
             target,
@@ -46,34 +52,34 @@ impl Boots {
         else {
             return;
         };
-        let mut records = facts.state.fencing.iter();
-        let is_reset = records.any(|r| r.intent == *intent && r.action().fences());
-        let Some(member) = facts.state.members.get(target).filter(|_| is_reset) else {
+        let is_reset = history.fences(intent);
+        let Some(member) = roster.members.get(target).filter(|_| is_reset) else {
             return;
         };
         let ends = (member.member.raft_id, *life_number);
         let before = self.0.get(target).filter(|boot| boot.ends == ends);
         let wait_ms = before.map_or(BOOT_MS, |boot| BOOT_MAX_MS.min(2 * boot.wait_ms));
         // A daemon that has restarted reads of resets that are long past.
-        let age_s = (facts.now.wall_s).saturating_sub(facts.fencing_date_s(intent, *at_s));
+        let age_s = history.elapsed_s(intent, *at_s);
         let age_ms = u64::try_from(age_s).unwrap_or(0).saturating_mul(1_000);
         let boot = Boot {
             ends,
             wait_ms,
-            until_ms: facts.ms() + wait_ms.saturating_sub(age_ms),
+            until_ms: roster.ms() + wait_ms.saturating_sub(age_ms),
         };
         self.0.insert(target.clone(), boot);
     }
 
     /// How much longer a node may take to come back from a reset; 0 if it is not waited for.
-    pub(crate) fn left_ms(&self, facts: &Facts, node: &NodeName) -> u64 {
-        let (Some(boot), Some(member)) = (self.0.get(node), facts.state.members.get(node)) else {
+    pub(crate) fn left_ms(&self, proofs: &Proofs<'_>, node: &NodeName) -> u64 {
+        let roster = &proofs.roster;
+        let (Some(boot), Some(member)) = (self.0.get(node), roster.members.get(node)) else {
             return 0;
         };
-        let is_open = boot.ends == (member.member.raft_id, facts.life_to_end(node))
-            && facts.known_off(node).is_none();
+        let is_open = boot.ends == (member.member.raft_id, roster.life_to_end(node))
+            && proofs.known_off(node).is_none();
         match is_open {
-            true => boot.until_ms.saturating_sub(facts.ms()),
+            true => boot.until_ms.saturating_sub(roster.ms()),
             false => 0,
         }
     }

@@ -5,15 +5,14 @@
 //! Standby does not help if a probe fails after every boot, and then the stop. So a node that is fenced once more is not probed
 //! while it waits either. If that is so on every node, none could take over, and a failed stop blocks only its resource meanwhile.
 
+use super::history::FenceHistory;
 use crate::{
     cause::Cause,
     entry::FenceRecord,
     ids::NodeName,
-    member::{Facts, cycle::document::Standing},
-    status::HeldStatus,
+    member::{cycle::document::Standing, peers::roster::Roster},
     view::FenceLoop,
 };
-use std::borrow::Cow;
 
 /// From this many fencings within [`WITHIN_S`], it is a loop.
 const TIMES: usize = 3;
@@ -21,18 +20,27 @@ const WITHIN_S: u64 = 3_600;
 /// How often the delay is doubled at most.
 const DOUBLINGS: usize = 4;
 
-impl Facts {
+/// What shows a loop.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct FenceLoops<'a> {
+    pub(crate) history: FenceHistory<'a>,
+    /// The first wait.
+    pub(crate) delay_ms: u64,
+}
+
+impl FenceLoops<'_> {
     /// Whether a node has to wait before it gets resources again.
     pub(crate) fn waits_out_loop(&self, node: &NodeName) -> bool {
         self.fence_loop(node).is_some_and(|l| l.waits_ms > 0)
     }
 
     /// Whether fencing would only keep all nodes rebooting. A lost node always needs it.
-    pub(crate) fn all_loop(&self, standings: &[(NodeName, Standing)]) -> bool {
+    pub(crate) fn all_loop(&self, roster: &Roster<'_>, standings: &[(NodeName, Standing)]) -> bool {
         let mut up = standings
             .iter()
             .filter(|(node, standing)| {
-                !self.is_witness(node) && !matches!(standing, Standing::Offline | Standing::Joining)
+                !roster.is_witness(node)
+                    && !matches!(standing, Standing::Offline | Standing::Joining)
             })
             .peekable();
         up.peek().is_some()
@@ -41,48 +49,21 @@ impl Facts {
             })
     }
 
-    fn loops_despite_standby(&self, node: &NodeName) -> bool {
+    /// Whether a node waits, and was fenced once more although it had waited before.
+    pub(crate) fn loops_despite_standby(&self, node: &NodeName) -> bool {
         self.waits_out_loop(node) && for_failures(&self.recent_fencing(node)) > TIMES
-    }
-
-    /// The status of an online node as the document shows it: in standby while it waits, if another node can serve, and
-    /// while it lacks its access.
-    pub(crate) fn status_of_online(
-        &self,
-        node: &NodeName,
-        standings: &[(NodeName, Standing)],
-    ) -> Option<Cow<'_, HeldStatus>> {
-        let mut status = Cow::Borrowed(self.status_of(node)?);
-        let serves = |(other, standing): &(NodeName, Standing)| {
-            *standing == Standing::Online && !self.is_witness(other) && !self.waits_out_loop(other)
-        };
-        let loops = self.waits_out_loop(node) && standings.iter().any(serves);
-        let rests = self.rests_from_unfencing(node);
-        let mut set = |name: &str, value: &str| {
-            status
-                .to_mut()
-                .attributes
-                .insert(name.to_owned(), value.to_owned())
-        };
-        if loops || self.is_passed_over(node) || self.awaits_unfencing(node).is_some() {
-            set("standby", "on");
-        }
-        if loops && self.loops_despite_standby(node) || rests {
-            set(scheduler::PROBES_WAIT, "true");
-        }
-        Some(status)
     }
 
     /// Whether the cluster keeps fencing a node.
     pub(crate) fn fence_loop(&self, node: &NodeName) -> Option<FenceLoop> {
         let fenced = self.recent_fencing(node);
         let last = fenced.first().filter(|_| fenced.len() >= TIMES)?;
-        let delay_ms = for_failures(&fenced).checked_sub(TIMES).map_or(0, |more| {
-            self.settings.fence_loop_delay_ms << more.min(DOUBLINGS)
-        });
+        let delay_ms = for_failures(&fenced)
+            .checked_sub(TIMES)
+            .map_or(0, |more| self.delay_ms << more.min(DOUBLINGS));
         Some(FenceLoop {
             times: fenced.len(),
-            waits_ms: delay_ms.saturating_sub(self.fencing_age_s(last) * 1_000),
+            waits_ms: delay_ms.saturating_sub(self.history.age_s(last) * 1_000),
         })
     }
 
@@ -93,14 +74,9 @@ impl Facts {
                 && r.action().fences()
                 && r.cause() != Cause::Request
                 && matches!(r.result, Some(Ok(grade)) if grade.frees_resources())
-                && self.fencing_age_s(r) < WITHIN_S
+                && self.history.age_s(r) < WITHIN_S
         };
-        self.state.fencing_to_tell().filter(counts).collect()
-    }
-
-    pub(super) fn fencing_age_s(&self, record: &FenceRecord) -> u64 {
-        let date_s = self.fencing_date_s(&record.intent, record.at_s);
-        self.now.wall_s.abs_diff(date_s)
+        self.history.unacknowledged().filter(counts).collect()
     }
 }
 

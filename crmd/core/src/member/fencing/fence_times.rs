@@ -4,12 +4,12 @@
 //! The node that fires measures it. So does every node that hears the target fall silent, because the coordinator may be
 //! the target. The next coordinator commits it.
 
-use super::power::Power;
+use super::devices::Devices;
 use crate::{
     cause::Cause,
     entry::{Entry, FenceTime, Grade},
     ids::NodeName,
-    member::Facts,
+    member::peers::roster::Roster,
     message::Beat,
 };
 use cib::fencing::Action;
@@ -49,6 +49,16 @@ impl FenceTimes {
         self.latest == self.agreed
     }
 
+    /// How long the present devices have taken to fence a node.
+    pub(crate) fn latest_ms(&self, devices: &Devices, node: &NodeName) -> Option<u64> {
+        if_current(devices, self.latest.get(node))
+    }
+
+    /// How long they had taken at the last preference entry.
+    pub(crate) fn agreed_ms(&self, devices: &Devices, node: &NodeName) -> Option<u64> {
+        if_current(devices, self.agreed.get(node))
+    }
+
     pub(crate) fn slowest_ms(&self) -> u64 {
         self.latest.values().map(|t| t.took_ms).max().unwrap_or(0)
     }
@@ -72,8 +82,14 @@ struct Lap {
 
 impl Stopwatch {
     /// Follows the fencing in the log. Call it after the entry is applied. Returns how long a device has taken, if the
-    /// entry ends a measurement.
-    pub(crate) fn follow_log(&mut self, facts: &Facts, entry: &Entry) -> Option<u64> {
+    /// entry ends a measurement. An entry that is only replayed begins none.
+    pub(crate) fn follow_log(
+        &mut self,
+        roster: &Roster<'_>,
+        devices: &Devices,
+        entry: &Entry,
+        is_replayed: bool,
+    ) -> Option<u64> {
         match entry {
             Entry::FenceIntent {
                 intent,
@@ -82,14 +98,14 @@ impl Stopwatch {
                 action,
                 origin,
                 ..
-            } if Action::of(action).fences() && facts.raft.has_started() => {
+            } if Action::of(action).fences() && !is_replayed => {
                 // The target may be gone before its next heartbeat is due.
-                let beat_ms = facts.settings.heartbeat_interval_ms;
-                let speaks = facts.membership.last_word_ms(target) + 2 * beat_ms > facts.ms()
+                let beat_ms = roster.settings.heartbeat_interval_ms;
+                let speaks = roster.membership.last_word_ms(target) + 2 * beat_ms > roster.ms()
                     && Cause::of(intent, target, origin) != Cause::Loss;
                 let lap = Lap {
                     life_number: *life_number,
-                    began_ms: facts.ms(),
+                    began_ms: roster.ms(),
                     took_ms: self
                         .lap_ms(target, *life_number)
                         .max(speaks.then_some(beat_ms)),
@@ -102,7 +118,7 @@ impl Stopwatch {
                 if let Some(took_ms) = lap.and_then(|l| l.took_ms).filter(|_| has_worked) {
                     let time = FenceTime {
                         target: target.clone(),
-                        setup: facts.devices.setup.clone(),
+                        setup: devices.setup.clone(),
                         took_ms,
                     };
                     keep_longest(&mut self.measured, time);
@@ -122,30 +138,25 @@ impl Stopwatch {
     }
 
     /// A life that is being fenced is still heard: the device has not acted yet.
-    pub(crate) fn time_heartbeat(&mut self, facts: &Facts, from: &NodeName, beat: &Beat) {
-        let next_ms = facts.ms() + facts.settings.heartbeat_interval_ms;
+    pub(crate) fn time_heartbeat(&mut self, roster: &Roster<'_>, from: &NodeName, beat: &Beat) {
+        let next_ms = roster.ms() + roster.settings.heartbeat_interval_ms;
         let lap = self.running.get_mut(from);
         if let Some(lap) = lap.filter(|l| l.life_number == beat.stamp.life.number) {
             lap.took_ms = lap.took_ms.max(Some(next_ms - lap.began_ms));
         }
     }
 
-    /// A device has switched a node off for this node. With a machine that has no power it may be done at once, which says
-    /// nothing about the next time.
+    /// Notes how long a device has taken to switch a running node off for this node.
     pub(crate) fn time_shot(
         &mut self,
-        facts: &Facts,
-        power: &Power,
+        now_ms: u64,
         target: &NodeName,
         life_number: u64,
         took_ms: u64,
     ) {
-        if power.is_reported_off(facts, target) {
-            return;
-        }
         let lap = Lap {
             life_number,
-            began_ms: facts.ms().saturating_sub(took_ms),
+            began_ms: now_ms.saturating_sub(took_ms),
             took_ms: self.lap_ms(target, life_number).max(Some(took_ms)),
         };
         self.running.insert(target.clone(), lap);
@@ -158,30 +169,22 @@ impl Stopwatch {
     }
 
     /// A time that this node has measured, and the log lacks.
-    pub(crate) fn unlogged_fence_time(&self, facts: &Facts) -> Option<&FenceTime> {
+    pub(crate) fn unlogged_fence_time(
+        &self,
+        logged: &FenceTimes,
+        devices: &Devices,
+    ) -> Option<&FenceTime> {
         self.measured.values().find(|time| {
-            let known_ms = facts.fence_time_ms(&time.target);
-            time.setup == facts.devices.setup
+            let known_ms = logged.latest_ms(devices, &time.target);
+            time.setup == devices.setup
                 && known_ms.is_none_or(|ms| ms + NOTICEABLE_MS < time.took_ms)
         })
     }
 }
 
-impl Facts {
-    /// How long the present devices have taken to fence a node.
-    pub(crate) fn fence_time_ms(&self, node: &NodeName) -> Option<u64> {
-        self.if_current(self.state.fence_times.latest.get(node))
-    }
-
-    /// The same as of the last preference entry.
-    pub(crate) fn agreed_fence_time_ms(&self, node: &NodeName) -> Option<u64> {
-        self.if_current(self.state.fence_times.agreed.get(node))
-    }
-
-    fn if_current(&self, time: Option<&FenceTime>) -> Option<u64> {
-        let time = time.filter(|time| time.setup == self.devices.setup);
-        time.map(|time| time.took_ms)
-    }
+fn if_current(devices: &Devices, time: Option<&FenceTime>) -> Option<u64> {
+    let time = time.filter(|time| time.setup == devices.setup);
+    time.map(|time| time.took_ms)
 }
 
 /// Keeps the longest time of a node's present devices.

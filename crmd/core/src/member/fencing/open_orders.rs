@@ -4,9 +4,9 @@
 //! admitted, as it does for the intents in the log.
 
 use crate::{
-    attributes::{Attribute, OrdersByIntent},
+    attributes::{Attribute, OrdersByIntent, Published},
     ids::NodeName,
-    member::Facts,
+    member::{cycle::status::Statuses, peers::roster::Roster},
 };
 
 use std::collections::BTreeSet;
@@ -17,8 +17,8 @@ pub(crate) struct OpenOrders(OrdersByIntent);
 
 impl OpenOrders {
     /// Reads those that a member has told of.
-    pub(crate) fn of(facts: &Facts, node: &NodeName) -> Self {
-        Self(facts.statuses().published(node).open_orders())
+    pub(crate) fn of(published: Published<'_>) -> Self {
+        Self(published.open_orders())
     }
 
     pub(crate) fn open(&mut self, intent: &str, target: &NodeName, until_ms: u64) {
@@ -43,21 +43,11 @@ impl OpenOrders {
     }
 }
 
-impl Facts {
-    /// The targets of the open orders of this node and of those that it hears.
-    pub(crate) fn under_order(&self) -> BTreeSet<NodeName> {
-        let members = self
-            .state
-            .members
-            .keys()
-            .filter(|node| self.may_return(node));
-        let orders = Vec::from_iter(members.map(|node| OpenOrders::of(self, node)));
-        orders
-            .iter()
-            .flat_map(OpenOrders::targets)
-            .cloned()
-            .collect()
-    }
+/// The targets of the open orders of this node and of those that it hears.
+pub(crate) fn under_order(roster: &Roster<'_>, statuses: Statuses<'_>) -> BTreeSet<NodeName> {
+    let heard = roster.members.keys().filter(|node| roster.may_return(node));
+    let orders = heard.flat_map(|node| statuses.published(node).open_orders().into_values());
+    orders.map(|(target, _)| target).collect()
 }
 
 #[cfg(test)]

@@ -1,11 +1,12 @@
 //! The fencing orders that this node gives without a committed intent, who waits for them, and the pause after a failure.
 
+use super::pauses::ActivePauses;
 use crate::{
     cause::THE_CLUSTER,
     command::{FenceOrder, Severity},
-    ids::NodeName,
+    ids::{NodeName, Term},
     input::{ClientId, FenceOutcome},
-    member::{Facts, Outbox},
+    member::{Outbox, peers::roster::Roster},
     request::{RefusalKind, Response, refused},
 };
 use cib::fencing::{Action, Purpose};
@@ -29,6 +30,16 @@ pub(crate) struct OwnOrders {
     failures: u32,
     /// Callers that wait for fencing they requested, by intent.
     asked: BTreeMap<String, ClientId>,
+}
+
+/// The node that gives an order.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Sender<'a> {
+    pub(crate) roster: Roster<'a>,
+    /// The latest term that it obeys.
+    pub(crate) term: Term,
+    /// The time that the options give an order.
+    pub(crate) timeout_ms: u64,
 }
 
 /// Why an order is given.
@@ -76,13 +87,13 @@ impl OwnOrders {
     /// Returns a new order.
     pub(crate) fn order(
         &mut self,
-        facts: &Facts,
+        sender: &Sender<'_>,
         target: &NodeName,
         action: Action,
         why: Why,
     ) -> FenceOrder {
         self.count += 1;
-        let me = &facts.identity;
+        let me = sender.roster.identity;
         let unique = |kind| {
             format!(
                 "{}-{}-{}-{kind}-{}",
@@ -102,34 +113,35 @@ impl OwnOrders {
             intent,
             target: target.clone(),
             // A voter that has booted votes in its new life, although without a quorum the log still names the old one.
-            life_number: facts.last_life(target),
+            life_number: sender.roster.last_life(target),
             action: action.to_string(),
-            timeout_ms: facts.fencing_timeout_ms(),
+            timeout_ms: sender.timeout_ms,
             delay_ms: 0,
             at_once: true,
-            term: facts.executor.term(),
+            term: sender.term,
             origin,
         }
     }
 
     /// The order for an operator's request without a quorum, unless it is refused. The request suffices whatever the
-    /// options say; only a fencing pause is respected.
+    /// options say; only a fencing pause is respected. One node of a pair can end that pause without a quorum.
     pub(crate) fn order_for(
         &mut self,
-        facts: &Facts,
-
+        sender: &Sender<'_>,
+        pauses: ActivePauses<'_>,
+        is_pair: bool,
         client: ClientId,
         wish: FenceRequest,
         out: &mut Outbox,
     ) -> Option<FenceOrder> {
-        if wish.target == *facts.me() && wish.action.fences() {
+        if wish.target == *sender.roster.me() && wish.action.fences() {
             let response = refused(RefusalKind::Fencing, LAST_NODE);
             out.reply(client, response);
             return None;
         }
-        let pause = facts.tells_of_pause(&wish.target);
-        if let Some(pause) = pause.filter(|_| facts.is_paused(&wish.target, wish.action)) {
-            let earlier = match facts.is_paused_pair() {
+        let pause = pauses.tells_of_pause(&wish.target);
+        if let Some(pause) = pause.filter(|_| pauses.is_paused(&wish.target, wish.action)) {
+            let earlier = match is_pair {
                 true => "to end that now, run: systole fence enable",
                 false => "it cannot be enabled earlier without a quorum",
             };
@@ -144,7 +156,7 @@ impl OwnOrders {
         }
         let order = FenceOrder {
             timeout_ms: wish.timeout_ms,
-            ..self.order(facts, &wish.target, wish.action, Why::Other(wish.origin))
+            ..self.order(sender, &wish.target, wish.action, Why::Other(wish.origin))
         };
         let text = format!(
             "fencing {} ({}) without a quorum, requested by {}",

@@ -6,9 +6,9 @@
 use crate::{
     broken::{self, Breakage},
     entry::Entry,
-    ids::NodeName,
+    ids::{NodeName, Term},
     invariant::{Checked, ensure},
-    member::Facts,
+    member::peers::roster::Roster,
     pause::{Held, Pause, PauseChange, PauseEvent, PauseEventKind},
     view::PauseView,
 };
@@ -60,6 +60,26 @@ impl Pauses {
         }
     }
 
+    /// The fencing requests held by a pause, if the entry ends that pause.
+    pub(crate) fn held_until(&self, entry: &Entry) -> Vec<Held> {
+        let Entry::FencingPause {
+            pause,
+            change: PauseChange::Ends { .. },
+        } = entry
+        else {
+            return Vec::new();
+        };
+        self.current
+            .get(pause)
+            .map_or_else(Vec::new, |pause| pause.held.clone())
+    }
+
+    /// Whether a pause holds a request against a node.
+    pub(crate) fn holds_request(&self, roster: &Roster<'_>, node: &NodeName) -> bool {
+        let mut held = self.current.values().flat_map(|p| &p.held);
+        held.any(|h| h.target == *node && h.is_wanted(roster))
+    }
+
     fn begin(&mut self, id: &str, mut pause: Pause) {
         let mut before = self.current.iter();
         let before = before.find(|(_, p)| p.node == pause.node);
@@ -99,8 +119,8 @@ pub(crate) struct PauseEnds(BTreeMap<String, u64>);
 
 impl PauseEnds {
     /// What always holds.
-    pub(crate) fn check(&self, facts: &Facts) -> Checked {
-        let mut pauses = facts.state.pauses.current.keys();
+    pub(crate) fn check(&self, logged: &Pauses) -> Checked {
+        let mut pauses = logged.current.keys();
         let holds = pauses.all(|id| self.0.contains_key(id));
         ensure(holds, "every pause in the log is being counted down")
     }
@@ -114,60 +134,51 @@ impl PauseEnds {
     }
 }
 
-impl Facts {
-    /// When a pause ends that the log has just reported.
-    pub(crate) fn pause_end_ms(&self, id: &str) -> Option<u64> {
-        let (ms, term) = (self.ms(), self.raft.term);
-        let wall_s = self.now.wall_s.saturating_sub(self.ahead_of_cluster_s());
-        let pause = self.state.pauses.current.get(id)?;
+impl Held {
+    /// Whether the request still applies: its node has neither gone down nor booted since.
+    pub(crate) fn is_wanted(&self, roster: &Roster<'_>) -> bool {
+        let member = roster.members.get(&self.target);
+        member.is_some_and(|m| m.is_active())
+            && roster.life_to_end(&self.target) == self.life_number
+    }
+}
+
+/// The pauses at one moment, for reading.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ActivePauses<'a> {
+    pub(crate) now_ms: u64,
+    pub(crate) logged: &'a Pauses,
+    pub(crate) ends: &'a PauseEnds,
+}
+
+impl<'a> ActivePauses<'a> {
+    /// When a pause ends that the log has just reported. `wall_s` is the time by the coordinator's clock.
+    pub(crate) fn end_ms(&self, id: &str, term: Term, wall_s: i64) -> Option<u64> {
+        let ms = self.now_ms;
+        let pause = self.logged.current.get(id)?;
         let committed_end_ms = ms + pause.remaining.left_ms(term, wall_s);
         // Wall clocks differ between machines. They must not shorten what this node has been counting down.
-        let counted_ms = self.pause_ends.0.get(id).copied().unwrap_or(0);
+        let counted_ms = self.ends.0.get(id).copied().unwrap_or(0);
         Some(counted_ms.clamp(committed_end_ms, ms + pause.remaining.ms))
     }
 
-    /// The fencing requests held by a pause, if the entry ends that pause.
-    pub(crate) fn kept_until(&self, entry: &Entry) -> Vec<Held> {
-        let Entry::FencingPause {
-            pause,
-            change: PauseChange::Ends { .. },
-        } = entry
-        else {
-            return Vec::new();
-        };
-        let pause = self.state.pauses.current.get(pause);
-        pause.map_or_else(Vec::new, |pause| pause.held.clone())
-    }
-
     /// All pauses, with the time at which each ends.
-    pub(crate) fn pauses(&self) -> impl Iterator<Item = (&String, &Pause, u64)> {
-        let all = self.state.pauses.current.iter();
-        all.map(|(id, pause)| (id, pause, self.pause_ends.0.get(id).copied().unwrap_or(0)))
+    pub(crate) fn all(self) -> impl Iterator<Item = (&'a String, &'a Pause, u64)> {
+        let all = self.logged.current.iter();
+        all.map(move |(id, pause)| (id, pause, self.ends.0.get(id).copied().unwrap_or(0)))
     }
 
     /// The longest-lasting pause that covers a node, and when it ends.
-    pub(crate) fn pause_of(&self, node: &str) -> Option<(&String, &Pause, u64)> {
-        let covering = self.pauses().filter(|(_, pause, _)| pause.covers(node));
-        let lasting = covering.filter(|(_, _, end_ms)| *end_ms > self.ms());
+    pub(crate) fn pause_of(&self, node: &str) -> Option<(&'a String, &'a Pause, u64)> {
+        let covering = self.all().filter(|(_, pause, _)| pause.covers(node));
+        let lasting = covering.filter(|(_, _, end_ms)| *end_ms > self.now_ms);
         lasting.max_by_key(|(_, _, end_ms)| *end_ms)
-    }
-
-    /// Whether a held request still applies: its node has neither gone down nor booted since.
-    pub(crate) fn is_wanted(&self, held: &Held) -> bool {
-        let member = self.state.members.get(&held.target);
-        member.is_some_and(|m| m.is_active()) && self.life_to_end(&held.target) == held.life_number
-    }
-
-    /// Whether a pause holds a request against a node.
-    pub(crate) fn is_requested(&self, node: &NodeName) -> bool {
-        let mut held = self.state.pauses.current.values().flat_map(|p| &p.held);
-        held.any(|h| h.target == *node && self.is_wanted(h))
     }
 
     /// Explains why a node is not fenced now, for people who request it.
     pub(crate) fn tells_of_pause(&self, node: &str) -> Option<String> {
         let (_, pause, end_ms) = self.pause_of(node)?;
-        let left_s = (end_ms - self.ms()).div_ceil(1_000);
+        let left_s = (end_ms - self.now_ms).div_ceil(1_000);
         Some(format!(
             "fencing of {node} is disabled for another {left_s} s ({}, {})",
             pause.reason, pause.origin
@@ -184,21 +195,21 @@ impl Facts {
 
     /// Whether this fencing action on a node is disabled now. Switching a node on is always allowed.
     pub(crate) fn is_paused(&self, node: &str, action: Action) -> bool {
-        action.fences() && self.fencing_returns_ms(node) > self.ms()
+        action.fences() && self.fencing_returns_ms(node) > self.now_ms
     }
 
     /// When the next pause ends.
     pub(crate) fn pause_deadline(&self) -> Option<u64> {
-        let ends = self.pause_ends.0.values().copied();
-        ends.filter(|end_ms| *end_ms > self.ms()).min()
+        let ends = self.ends.0.values().copied();
+        ends.filter(|end_ms| *end_ms > self.now_ms).min()
     }
 
     /// The pauses in effect, for people.
-    pub(crate) fn pause_views(&self) -> Vec<PauseView> {
-        let lasting = self.pauses().filter(|(_, _, end_ms)| *end_ms > self.ms());
+    pub(crate) fn views(&self, roster: &Roster<'_>) -> Vec<PauseView> {
+        let lasting = self.all().filter(|(_, _, end_ms)| *end_ms > self.now_ms);
         let views = lasting.map(|(_, pause, end_ms)| PauseView {
             node: pause.node.clone(),
-            left_ms: end_ms - self.ms(),
+            left_ms: end_ms - self.now_ms,
             since_s: pause.since_s,
             reason: pause.reason.clone(),
             origin: pause.origin.clone(),
@@ -206,15 +217,10 @@ impl Facts {
             held: pause
                 .held
                 .iter()
-                .filter(|h| self.is_wanted(h))
+                .filter(|h| h.is_wanted(roster))
                 .map(|h| h.target.clone())
                 .collect(),
         });
         views.collect()
-    }
-
-    /// Whether this is one of two voters, and a pause is in effect.
-    pub(super) fn is_paused_pair(&self) -> bool {
-        self.half().is_some_and(|half| half.with.is_empty()) && self.pause_deadline().is_some()
     }
 }

@@ -5,14 +5,14 @@
 //! if it reported the node "on" in its current life while the node was heard, and has not been reconfigured since.
 //! The "off" of a delegated device never counts. Its answers only show that it can be reached.
 
-use super::wiring::Wiring;
+use super::{evidence::Proofs, pauses::ActivePauses, policy::Policy, sbd::Sbd};
 use crate::{
     broken::{self, Breakage},
     command::{Command, Severity},
     ids::{NodeName, RaftId},
     input::DeviceSays,
     invariant::{Checked, ensure},
-    member::{Facts, Outbox},
+    member::{Outbox, peers::roster::Roster},
     membership::{HEARD_BEATS, Peer, Reach},
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -31,6 +31,24 @@ const FIRST_MS: u64 = 2_000;
 /// Number of consecutive unanswered questions about a node that is heard after which earlier "on" reports are
 /// discarded: its devices were replaced, or no longer report its power.
 const GONE_AFTER: u32 = 3;
+
+/// What decides whose devices are asked, and what their answers are worth.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Observed<'a> {
+    pub(crate) proofs: Proofs<'a>,
+    pub(crate) sbd: Sbd<'a>,
+    pub(crate) pauses: ActivePauses<'a>,
+    pub(crate) policy: Policy,
+    pub(crate) scope: Scope<'a>,
+}
+
+/// The nodes that this one might have to replace.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Scope<'a> {
+    Nobody,
+    Coordinator(&'a NodeName),
+    Everybody,
+}
 
 /// What fence devices have reported about other nodes.
 #[derive(Clone, Debug, Default)]
@@ -74,26 +92,27 @@ struct Watched {
 
 impl Watched {
     /// The time for the next question. It grows, because the only device that is left may be a slow one.
-    fn timeout_ms(&self, facts: &Facts) -> u64 {
-        let usual_ms = facts.settings.power_timeout_ms;
+    fn timeout_ms(&self, seen: &Observed<'_>) -> u64 {
+        let usual_ms = seen.roster().settings.power_timeout_ms;
         (usual_ms * (1 + self.timeouts))
-            .min(facts.fencing_timeout_ms())
+            .min(seen.policy.timeout_ms)
             .max(usual_ms)
     }
 
     /// Whether its devices are known to answer questions about its power. A delegated one does not count: its status may fail
     /// although it would take an order, for example because the guest has moved.
-    fn is_reported(&self, facts: &Facts) -> bool {
+    fn is_reported(&self, seen: &Observed<'_>) -> bool {
         let mut devices = self.on.iter();
-        devices.any(|(device, _)| !facts.devices.is_delegated(device)) || self.was_on_before_pause
+        devices.any(|(device, _)| !seen.proofs.devices.is_delegated(device))
+            || self.was_on_before_pause
     }
 
     /// Forgets every report: during a fencing pause someone may be working on the devices, and their outlets may differ
     /// afterwards.
-    fn pause(&mut self, facts: &Facts) {
+    fn pause(&mut self, seen: &Observed<'_>) {
         *self = Self {
             life_number: self.life_number,
-            was_on_before_pause: self.is_reported(facts),
+            was_on_before_pause: self.is_reported(seen),
             ..Self::default()
         };
     }
@@ -125,7 +144,7 @@ struct Question {
 }
 
 /// A report that a silent node is off, by a device that is known to watch it.
-pub(super) struct OffReport {
+pub(crate) struct OffReport {
     pub(crate) device: String,
     /// When a device first said so.
     first_ms: u64,
@@ -135,13 +154,13 @@ pub(super) struct OffReport {
 
 impl Power {
     /// What always holds.
-    pub(crate) fn check(&self, facts: &Facts) -> Checked {
+    pub(crate) fn check(&self, me: &NodeName) -> Checked {
         let holds = self.nodes.values().all(|w| w.on.is_empty() || w.was_tried);
         ensure(
             holds,
             "only reports about a heard node make a device credible",
         )?;
-        let holds = !self.nodes.contains_key(facts.me());
+        let holds = !self.nodes.contains_key(me);
         ensure(holds, "a node does not ask about its own power")
     }
 
@@ -162,22 +181,21 @@ impl Power {
         }
     }
 
-    /// Asks about the nodes that this node might have to replace: the coordinator asks about all, other voters about
-    /// the coordinator, and about all if they may find themselves in a half.
-    pub(crate) fn step(&mut self, facts: &Facts, out: &mut Outbox) {
-        if !facts.may_shoot() || facts.settings.power_check_ms == 0 {
+    /// Asks about the nodes that this node might have to replace.
+    pub(crate) fn step(&mut self, seen: &Observed<'_>, out: &mut Outbox) {
+        if !seen.policy.may_fence_alone || seen.roster().settings.power_check_ms == 0 {
             return;
         }
-        let ms = facts.ms();
+        let ms = seen.roster().ms();
         let nodes = self.nodes.iter_mut();
-        let paused = nodes.filter(|(node, _)| facts.fencing_returns_ms(node) > ms);
-        paused.for_each(|(_, watched)| watched.pause(facts));
+        let paused = nodes.filter(|(node, _)| seen.pauses.fencing_returns_ms(node) > ms);
+        paused.for_each(|(_, watched)| watched.pause(seen));
 
-        for node in facts.watched() {
-            let Some(in_doubt) = facts.is_doubtful(&node) else {
+        for node in seen.watched() {
+            let Some(in_doubt) = seen.is_doubtful(&node) else {
                 continue;
             };
-            let life_number = facts.life_to_end(&node);
+            let life_number = seen.roster().life_to_end(&node);
             let watched = self.nodes.entry(node.clone()).or_default();
             if watched.life_number != life_number {
                 *watched = Watched {
@@ -204,20 +222,25 @@ impl Power {
             out.push(Command::AskPower {
                 target: node,
                 in_doubt,
-                timeout_ms: watched.timeout_ms(facts),
+                timeout_ms: watched.timeout_ms(seen),
             });
         }
     }
 
     /// Whether fence devices can prove each of these nodes off; `None`: that is not known yet. This node's own devices
     /// are assumed to be like the others'.
-    pub(crate) fn can_prove_off(&self, facts: &Facts, voters: &BTreeSet<RaftId>) -> Option<bool> {
-        if !facts.options.fencing || facts.settings.power_check_ms == 0 {
+    pub(crate) fn can_prove_off(
+        &self,
+        roster: &Roster<'_>,
+        policy: Policy,
+        voters: &BTreeSet<RaftId>,
+    ) -> Option<bool> {
+        if !policy.is_enabled || roster.settings.power_check_ms == 0 {
             return Some(false);
         }
-        let names = voters.iter().filter_map(|id| facts.state.name_of(*id));
+        let names = voters.iter().filter_map(|id| roster.name_of(*id));
         let mut is_known = true;
-        for node in names.filter(|n| *n != facts.me()) {
+        for node in names.filter(|n| *n != roster.me()) {
             match self.nodes.get(node).filter(|w| w.was_tried) {
                 Some(watched) if watched.on.is_empty() => return Some(false),
                 Some(_) => {}
@@ -228,16 +251,16 @@ impl Power {
     }
 
     /// When the next question is due.
-    pub(crate) fn deadline(&self, facts: &Facts) -> Option<u64> {
-        if !facts.may_shoot() || facts.settings.power_check_ms == 0 {
+    pub(crate) fn deadline(&self, seen: &Observed<'_>) -> Option<u64> {
+        if !seen.policy.may_fence_alone || seen.roster().settings.power_check_ms == 0 {
             return None;
         }
         let due = |node: &NodeName| {
             let watched = self.nodes.get(node);
             let next_ms = watched.map_or(0, |w| w.next_ms);
-            match facts.is_doubtful(node)? {
+            match seen.is_doubtful(node)? {
                 false => {
-                    let doubt_ms = facts.doubt_ms(facts.membership.peer(node)?);
+                    let doubt_ms = seen.doubt_ms(seen.roster().membership.peer(node)?);
                     let is_open = watched.is_some_and(|w| w.open.is_some());
                     let next_ms = if is_open { u64::MAX } else { next_ms };
                     Some(next_ms.min(doubt_ms))
@@ -245,44 +268,44 @@ impl Power {
                 true => watched.is_some_and(|w| w.open.is_none()).then_some(next_ms),
             }
         };
-        let times = facts.watched().into_iter().filter_map(|n| due(&n));
-        times.filter(|at| *at > facts.ms()).min()
+        let times = seen.watched().into_iter().filter_map(|n| due(&n));
+        times.filter(|at| *at > seen.roster().ms()).min()
     }
 
     /// What is known about a node in its present life, if its devices are known to answer. SBD is never asked, and works while all
     /// others are silent.
-    fn reported(&self, facts: &Facts, node: &NodeName) -> Option<&Watched> {
+    fn reported(&self, seen: &Observed<'_>, node: &NodeName) -> Option<&Watched> {
         let watched = self
             .nodes
             .get(node)
-            .filter(|_| !facts.obeys_a_message(node));
-        watched.filter(|w| w.is_reported(facts) && w.life_number == facts.life_to_end(node))
+            .filter(|_| !seen.sbd.obeys_a_message(node));
+        watched.filter(|w| w.is_reported(seen) && w.life_number == seen.roster().life_to_end(node))
     }
 
     /// When the devices of a silent node may be used; `None`: they do not answer. Devices that answered before but are
     /// silent too may come back at the same moment as the node, for example when a switch restarts, and fencing would
     /// then hit a healthy node.
-    pub(crate) fn readiness(&self, facts: &Facts, node: &NodeName) -> Option<Readiness> {
-        let Some(watched) = self.reported(facts, node) else {
+    pub(crate) fn readiness(&self, seen: &Observed<'_>, node: &NodeName) -> Option<Readiness> {
+        let Some(watched) = self.reported(seen, node) else {
             return Some(Readiness::default());
         };
         let since_ms = watched.answer_since_ms.filter(|_| watched.unanswered == 0);
         since_ms.is_some().then_some(Readiness {
             since_ms,
             was_deaf: watched.was_deaf,
-            longest_ms: watched.timeout_ms(facts) + AGAIN_MAX_MS + SETTLED_MS,
+            longest_ms: watched.timeout_ms(seen) + AGAIN_MAX_MS + SETTLED_MS,
         })
     }
 
     /// Whether the devices of a silent node used to answer but left the last question unanswered.
-    pub(crate) fn is_device_deaf(&self, facts: &Facts, node: &NodeName) -> bool {
-        let watched = self.reported(facts, node);
+    pub(crate) fn is_device_deaf(&self, seen: &Observed<'_>, node: &NodeName) -> bool {
+        let watched = self.reported(seen, node);
         watched.is_some_and(|w| w.was_deaf && w.answer_since_ms.is_none())
     }
 
     /// Returns true once in each silence, when the devices have left two questions in a row unanswered.
-    pub(super) fn has_just_given_up(&mut self, facts: &Facts, node: &NodeName) -> bool {
-        let is_deaf = self.is_device_deaf(facts, node);
+    pub(crate) fn has_just_given_up(&mut self, seen: &Observed<'_>, node: &NodeName) -> bool {
+        let is_deaf = self.is_device_deaf(seen, node);
         let watched = self
             .nodes
             .get_mut(node)
@@ -291,34 +314,36 @@ impl Power {
     }
 
     /// Whether people should be told that the devices of a node have stopped answering.
-    pub(crate) fn are_devices_silent(&self, facts: &Facts, node: &NodeName) -> bool {
+    pub(crate) fn are_devices_silent(&self, seen: &Observed<'_>, node: &NodeName) -> bool {
         let watched = self.nodes.get(node);
-        facts.may_shoot()
+        seen.policy.may_fence_alone
             && watched.is_some_and(|w| w.was_ever_on && w.unanswered >= 2)
-            && !facts.devices.are_never_asked()
+            && !seen.proofs.devices.are_never_asked()
     }
 
     /// Whether a device has reported a node "off" since it was last heard.
-    pub(crate) fn is_reported_off(&self, facts: &Facts, node: &NodeName) -> bool {
+    pub(crate) fn is_reported_off(&self, roster: &Roster<'_>, node: &NodeName) -> bool {
         let off_ms = self.nodes.get(node).and_then(|w| w.last_off_ms);
-        off_ms.is_some_and(|off_ms| off_ms > facts.membership.last_word_ms(node))
+        off_ms.is_some_and(|off_ms| off_ms > roster.membership.last_word_ms(node))
     }
 
     /// Handles the devices' answers, or the lack of them. Returns a credible report that the node is off.
-    pub(super) fn take_answers(
+    pub(crate) fn take_answers(
         &mut self,
-        facts: &Facts,
-        wiring: &Wiring,
+        seen: &Observed<'_>,
         node: &NodeName,
         said: &[DeviceSays],
+        is_miswired: impl Fn(&str) -> bool,
     ) -> Option<OffReport> {
-        let (ms, life_number) = (facts.ms(), facts.life_to_end(node));
-        let is_heard = facts.is_doubtful(node) == Some(false);
-        let check_ms = facts.settings.power_check_ms;
-        let spoke_ms = facts.membership.last_word_ms(node).max(facts.woke_ms);
-        let miswired = said
-            .iter()
-            .filter(|s| wiring.is_miswired(facts, &s.device, node));
+        let (ms, life_number) = (seen.roster().ms(), seen.roster().life_to_end(node));
+        let is_heard = seen.is_doubtful(node) == Some(false);
+        let check_ms = seen.roster().settings.power_check_ms;
+        let spoke_ms = seen
+            .roster()
+            .membership
+            .last_word_ms(node)
+            .max(seen.roster().woke_ms);
+        let miswired = said.iter().filter(|s| is_miswired(&s.device));
         let miswired: Vec<&DeviceSays> = miswired.collect();
 
         let watched = self.nodes.get_mut(node)?;
@@ -343,7 +368,7 @@ impl Power {
         }
         watched.was_deaf |= question.in_doubt && said.is_empty();
         let has_timed_out =
-            said.is_empty() && ms >= question.asked_ms + watched.timeout_ms(facts) * 9 / 10;
+            said.is_empty() && ms >= question.asked_ms + watched.timeout_ms(seen) * 9 / 10;
         watched.timeouts += u64::from(question.in_doubt && has_timed_out);
         watched.answer_since_ms = match watched.unanswered {
             0 => watched.answer_since_ms.or(Some(ms)),
@@ -351,13 +376,13 @@ impl Power {
             _ => None,
         };
         if is_heard {
-            self.heard_node_is(facts, node, said);
+            self.heard_node_is(seen, node, said);
             return None;
         }
         let knows = |s: &&DeviceSays| {
             watched.on.contains(&(s.device.clone(), s.config_hash))
                 && !miswired.contains(s)
-                && !facts.devices.is_delegated(&s.device)
+                && !seen.proofs.devices.is_delegated(&s.device)
                 || broken::is(Breakage::AnyOffIsProof)
         };
         let off = said.iter().filter(|s| !s.is_on).find(knows)?;
@@ -374,16 +399,16 @@ impl Power {
     }
 
     /// Whether a report proves that the node is down. If it does not yet, the devices are asked again.
-    pub(super) fn confirm_off(
+    pub(crate) fn confirm_off(
         &mut self,
-        facts: &Facts,
+        roster: &Roster<'_>,
         node: &NodeName,
         off: &OffReport,
         is_heard_elsewhere: bool,
         out: &mut Outbox,
     ) -> bool {
-        let (ms, confirm_ms) = (facts.ms(), facts.settings.power_confirm_ms);
-        let fresh_ms = (HEARD_BEATS + 1) * facts.settings.heartbeat_interval_ms;
+        let (ms, confirm_ms) = (roster.ms(), roster.settings.power_confirm_ms);
+        let fresh_ms = (HEARD_BEATS + 1) * roster.settings.heartbeat_interval_ms;
         let Some(watched) = self.nodes.get_mut(node) else {
             return false;
         };
@@ -408,7 +433,7 @@ impl Power {
     }
 
     /// Checks the reports about a node that is heard: they show whether the devices watch the right machine.
-    fn heard_node_is(&mut self, facts: &Facts, node: &NodeName, said: &[DeviceSays]) {
+    fn heard_node_is(&mut self, seen: &Observed<'_>, node: &NodeName, said: &[DeviceSays]) {
         let Some(watched) = self.nodes.get_mut(node) else {
             return;
         };
@@ -424,7 +449,7 @@ impl Power {
             // A device that has been removed will never answer again.
             watched
                 .on
-                .retain(|(level, _)| facts.devices.are_configured(level));
+                .retain(|(level, _)| seen.proofs.devices.are_configured(level));
         }
         for says in said {
             let device = (says.device.clone(), says.config_hash);
@@ -437,29 +462,36 @@ impl Power {
     }
 }
 
-impl Facts {
+impl<'a> Observed<'a> {
+    fn roster(&self) -> &Roster<'a> {
+        &self.proofs.roster
+    }
+
     fn watched(&self) -> Vec<NodeName> {
-        let me = self.me();
-        let votes = self.raft.may_vote(self.identity.member.raft_id);
-        let coordinator = self.obeyed.as_ref().map(|(_, name)| name);
-        let members = self.state.members.iter();
-        let members =
-            members.filter(|(name, m)| *name != me && m.is_active() && !self.is_witness(name));
-        let members = members.filter(|(name, _)| {
-            // A node that has just handed over the lead does not obey anyone yet.
-            let may_lead = coordinator.is_none_or(|c| c == *name || c == me);
-            self.leads.is_some() || votes && (may_lead || self.raft.is_even())
+        let roster = self.roster();
+        let is_in_scope = |name: &NodeName| match self.scope {
+            Scope::Nobody => false,
+            Scope::Coordinator(coordinator) => coordinator == name,
+            Scope::Everybody => true,
+        };
+        let members = roster.members.iter().filter(|(name, m)| {
+            *name != roster.me() && m.is_active() && !roster.is_witness(name) && is_in_scope(name)
         });
-        let members = members.filter(|(name, _)| self.fencing_returns_ms(name) <= self.ms());
+        let members =
+            members.filter(|(name, _)| self.pauses.fencing_returns_ms(name) <= roster.ms());
         members.map(|(name, _)| name.clone()).collect()
     }
 
     /// Whether a node is silent; `None`: there is no point in asking.
-    pub(super) fn is_doubtful(&self, node: &NodeName) -> Option<bool> {
-        let peer = self.membership.peer(node)?;
+    pub(crate) fn is_doubtful(&self, node: &NodeName) -> Option<bool> {
+        let peer = self.roster().membership.peer(node)?;
         match peer.reach {
-            Reach::Up => Some(self.ms() >= self.doubt_ms(peer)),
-            Reach::Lost { .. } if self.known_off(node).is_some() || self.is_shot_at(node) => None,
+            Reach::Up => Some(self.roster().ms() >= self.doubt_ms(peer)),
+            Reach::Lost { .. }
+                if self.proofs.known_off(node).is_some() || self.proofs.is_shot_at(node) =>
+            {
+                None
+            }
             Reach::Lost { .. } => Some(true),
             Reach::Unknown | Reach::DaemonDown { .. } => None,
         }
@@ -467,7 +499,9 @@ impl Facts {
 
     /// When the first doubt about a peer comes: as soon as one heartbeat is missing, unless they have been late.
     fn doubt_ms(&self, peer: &Peer) -> u64 {
-        let missing_ms = self.settings.heartbeat_interval_ms * 11 / 8;
-        peer.spoke_ms.max(self.woke_ms) + missing_ms + self.membership.slack_ms(peer) / 4
+        let missing_ms = self.roster().settings.heartbeat_interval_ms * 11 / 8;
+        peer.spoke_ms.max(self.roster().woke_ms)
+            + missing_ms
+            + self.roster().membership.slack_ms(peer) / 4
     }
 }

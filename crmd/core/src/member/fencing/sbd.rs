@@ -3,6 +3,7 @@
 //! Writing the message proves nothing. So such a device is used only against a node that is known to run the daemon that obeys it, and
 //! its success is held back until the message wait of the disks has passed.
 
+use super::devices::Devices;
 use crate::{
     broken::{self, Breakage},
     command::FenceOrder,
@@ -10,7 +11,8 @@ use crate::{
     ids::NodeName,
     input::FenceOutcome,
     member::{
-        Facts,
+        cycle::status::Statuses,
+        peers::roster::Roster,
         reports::concerns::{Finding, finding},
     },
     view::WIRING,
@@ -62,28 +64,28 @@ struct Sent {
 
 impl Messages {
     /// Notes an order. Returns the devices that it must leave out, each with the reason.
-    pub(crate) fn send(&mut self, facts: &Facts, order: &FenceOrder) -> Vec<(String, String)> {
+    pub(crate) fn send(&mut self, sbd: &Sbd<'_>, order: &FenceOrder) -> Vec<(String, String)> {
         // A node that has left stops sbd, which does not matter only as long as it runs nothing.
-        let member = facts.state.members.get(&order.target);
+        let member = sbd.roster.members.get(&order.target);
         let is_stopped =
             member.is_some_and(|m| m.left && (order.is_requested() || !m.detached.is_empty()));
-        let daemon = facts
+        let daemon = sbd
             .sbd_of(&order.target, order.life_number)
             .filter(|_| !is_stopped);
         if let Some(daemon) = &daemon {
             let resets = order.action() == Action::Reboot
-                && facts
+                && sbd
                     .devices
                     .of_kind(Kind::Message)
                     .all(|(_, p)| reboot_resets(p));
             let sent = Sent {
                 wait_ms: daemon.message_wait_ms,
-                reset_ms: resets.then(|| facts.ms()),
+                reset_ms: resets.then(|| sbd.roster.ms()),
                 held: None,
             };
             self.0.insert(order.intent.clone(), sent);
         }
-        facts.unheeded(&order.target, daemon.as_ref())
+        sbd.unheeded(&order.target, daemon.as_ref())
     }
 
     /// Takes the outcome of an order.
@@ -92,22 +94,21 @@ impl Messages {
     /// It is kept for this many milliseconds, after which [`Self::take_due`] returns it.
     pub(crate) fn weigh(
         &mut self,
-        facts: &Facts,
+        now_ms: u64,
+        devices: &Devices,
         intent: &str,
         outcome: FenceOutcome,
     ) -> Result<FenceOutcome, u64> {
-        let is_message = matches!(&outcome, FenceOutcome::Confirmed { device, .. } if facts.devices.among(device, Kind::Message).next().is_some());
+        let is_message = matches!(&outcome, FenceOutcome::Confirmed { device, .. } if devices.among(device, Kind::Message).next().is_some());
         let Some(mut sent) = self.0.remove(intent).filter(|_| is_message) else {
             return Ok(outcome);
         };
-        let has_waited = sent
-            .reset_ms
-            .is_some_and(|ms| ms + sent.wait_ms <= facts.ms());
+        let has_waited = sent.reset_ms.is_some_and(|ms| ms + sent.wait_ms <= now_ms);
         if has_waited {
             return Ok(outcome);
         }
         let wait_ms = sent.wait_ms;
-        sent.held = Some((facts.ms() + wait_ms, outcome));
+        sent.held = Some((now_ms + wait_ms, outcome));
         self.0.insert(intent.to_owned(), sent);
         Err(wait_ms)
     }
@@ -133,13 +134,19 @@ impl Messages {
     }
 }
 
-impl Facts {
+/// What shows which members would obey a message.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Sbd<'a> {
+    pub(crate) roster: Roster<'a>,
+    pub(crate) devices: &'a Devices,
+    pub(crate) statuses: Statuses<'a>,
+    pub(crate) logged: &'a SbdDaemons,
+}
+
+impl Sbd<'_> {
     /// The daemon of a node in this life or a later one, if its status or the log tells of it, and neither denies it.
     fn sbd_of(&self, node: &NodeName, life_number: u64) -> Option<SbdDaemon> {
-        let said = [
-            self.published_sbd(node),
-            self.state.sbd.0.get(node).cloned(),
-        ];
+        let said = [self.published_sbd(node), self.logged.0.get(node).cloned()];
         let current = said
             .into_iter()
             .flatten()
@@ -151,18 +158,18 @@ impl Facts {
     }
 
     fn published_sbd(&self, node: &NodeName) -> Option<(u64, Option<SbdDaemon>)> {
-        let status = self.status_of(node)?;
+        let status = self.statuses.of(node)?;
         Some((status.stamp.life.number, status.published().sbd()))
     }
 
     /// The entry for what an admitted node publishes, unless the log says so already.
     pub(crate) fn unlogged_sbd(&self, node: &NodeName) -> Option<Entry> {
         let is_admitted = self
-            .state
+            .roster
             .members
             .get(node)?
-            .is_active_in(&self.status_of(node)?.stamp.life);
-        let is_news = |said: &_| is_admitted && self.state.sbd.0.get(node) != Some(said);
+            .is_active_in(&self.statuses.of(node)?.stamp.life);
+        let is_news = |said: &_| is_admitted && self.logged.0.get(node) != Some(said);
         let (life_number, daemon) = self.published_sbd(node).filter(is_news)?;
         Some(Entry::Sbd {
             node: node.clone(),
@@ -202,7 +209,7 @@ impl Facts {
         let mut disks: BTreeSet<String> = disks.map(str::to_owned).collect();
         if disks.is_empty() {
             // The message then goes to the disks that the settings of this node's sbd name.
-            let own = self.sbd_of(self.me(), self.identity.life.number);
+            let own = self.sbd_of(self.roster.me(), self.roster.identity.life.number);
             disks = own.map(|own| own.disks).unwrap_or_default();
         }
         if !disks.is_empty() && disks != daemon.disks {
@@ -225,7 +232,7 @@ impl Facts {
     /// Whether a message would fence a node.
     pub(super) fn obeys_a_message(&self, node: &NodeName) -> bool {
         self.devices.of_kind(Kind::Message).any(|(id, parameters)| {
-            let daemon = self.sbd_of(node, self.life_to_end(node));
+            let daemon = self.sbd_of(node, self.roster.life_to_end(node));
             self.devices.may_serve(id, node)
                 && self
                     .why_unheeded(parameters, node, daemon.as_ref())
@@ -235,16 +242,16 @@ impl Facts {
 
     /// The members that a message would not fence.
     pub(crate) fn lack_of_sbd(&self) -> Vec<Finding> {
-        if self.leads.is_none() || !self.devices.any_is(Kind::Message) {
+        if !self.devices.any_is(Kind::Message) {
             return Vec::new();
         }
         let members = self
-            .state
+            .roster
             .members
             .iter()
-            .filter(|(node, m)| m.is_active() && !self.is_witness(node));
+            .filter(|(node, m)| m.is_active() && !self.roster.is_witness(node));
         let found = members.flat_map(|(node, _)| {
-            let daemon = self.sbd_of(node, self.life_to_end(node));
+            let daemon = self.sbd_of(node, self.roster.life_to_end(node));
             let unheeded = self.unheeded(node, daemon.as_ref()).into_iter();
             unheeded
                 .filter(|(id, _)| self.devices.may_serve(id, node))

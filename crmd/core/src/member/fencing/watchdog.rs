@@ -5,11 +5,14 @@
 //! cluster option, because a node that is cut off cannot know what the options are by now.
 
 use crate::{
+    attributes::Published,
     broken::{self, Breakage},
     command::{Command, Severity},
     ids::{Life, NodeName},
     invariant::{Checked, ensure},
-    member::{Facts, Outbox},
+    member::{Outbox, peers::roster::Roster, quorum::Quorum},
+    settings::Settings,
+    status::HeldStatus,
 };
 
 /// The watchdog is fed this often within its time-out, along with a heartbeat.
@@ -20,6 +23,23 @@ const DRIFT: u64 = 10;
 const FEEDING_MS: u64 = 250;
 /// Time from the watchdog's alarm until nothing runs.
 const MARGIN_MS: u64 = 250;
+
+/// What decides whether the watchdog is fed.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Observed<'a> {
+    pub(crate) roster: Roster<'a>,
+    /// This node's own attributes.
+    pub(crate) published: Published<'a>,
+    /// The others take this life for ended.
+    pub(crate) is_declared_down: bool,
+    /// The cluster has decided to fence this life, and relies on watchdogs.
+    pub(crate) is_being_fenced: bool,
+    /// The end of the lease and of the grace after it.
+    pub(crate) fed_until_ms: u64,
+    /// The others may start what runs here merely because time passes. They need a majority for that, which they do not have
+    /// without the only voter, or without one of two.
+    pub(crate) may_be_taken_for_reset: bool,
+}
 
 /// The state of this host's watchdog.
 #[derive(Clone, Debug, Default)]
@@ -35,8 +55,8 @@ pub(crate) struct Watchdog {
 
 impl Watchdog {
     /// What always holds.
-    pub(crate) fn check(&self, facts: &Facts) -> Checked {
-        let holds = self.next_ms <= facts.ms() + facts.settings.watchdog_timeout_ms / FEEDINGS;
+    pub(crate) fn check(&self, now_ms: u64, timeout_ms: u64) -> Checked {
+        let holds = self.next_ms <= now_ms + timeout_ms / FEEDINGS;
         ensure(holds, "the next feeding is due well within the time-out")
     }
 
@@ -51,23 +71,31 @@ impl Watchdog {
     }
 
     /// Whether the others are told to rely on this watchdog.
-    pub(crate) fn is_promised(&self, facts: &Facts) -> bool {
-        self.runs || facts.own.status().published().has_watchdog()
+    pub(crate) fn is_promised(&self, own: Published<'_>) -> bool {
+        self.runs || own.has_watchdog()
     }
 
-    /// Feeds it if that is due, unless the host is to be reset.
-    pub(crate) fn feed(&mut self, facts: &Facts, out: &mut Outbox) {
-        let (timeout_ms, is_promised) =
-            (facts.settings.watchdog_timeout_ms, self.is_promised(facts));
-        if facts.ms() < self.next_ms {
+    /// Feeds it if that is due, unless the host is to be reset. `may_run_here` says whether any resource may be running.
+    pub(crate) fn feed(
+        &mut self,
+        seen: &Observed<'_>,
+        may_run_here: impl FnOnce() -> bool,
+        out: &mut Outbox,
+    ) {
+        let roster = &seen.roster;
+        let (timeout_ms, is_promised) = (
+            roster.settings.watchdog_timeout_ms,
+            self.is_promised(seen.published),
+        );
+        if roster.ms() < self.next_ms {
             return;
         }
-        let reason = facts.reason_to_starve();
-        self.tell_of_starving(facts, reason, out);
+        let reason = seen.reason_to_starve(may_run_here);
+        self.tell_of_starving(roster, reason, out);
         if reason.is_none() {
-            self.next_ms = facts.ms() + timeout_ms / FEEDINGS;
+            self.next_ms = roster.ms() + timeout_ms / FEEDINGS;
             self.was_fed = true;
-            let until_ms = facts.ms() + FEEDING_MS;
+            let until_ms = roster.ms() + FEEDING_MS;
             out.push(Command::FeedWatchdog {
                 until_ms,
                 is_promised,
@@ -75,9 +103,9 @@ impl Watchdog {
         }
     }
 
-    fn tell_of_starving(&mut self, facts: &Facts, reason: Option<&str>, out: &mut Outbox) {
+    fn tell_of_starving(&mut self, roster: &Roster<'_>, reason: Option<&str>, out: &mut Outbox) {
         let starved = std::mem::replace(&mut self.starves, reason.is_some());
-        let (me, timeout_ms) = (facts.me(), facts.settings.watchdog_timeout_ms);
+        let (me, timeout_ms) = (roster.me(), roster.settings.watchdog_timeout_ms);
         match reason {
             Some(reason) if !starved => {
                 let text = format!(
@@ -92,75 +120,51 @@ impl Watchdog {
 
     /// Stops the watchdog because this node leaves. A node that was declared down lets it reset the host instead: only a
     /// new life brings it back (safety.md, 24).
-    pub(crate) fn stop(&mut self, facts: &Facts, out: &mut Outbox) {
-        if facts.settings.watchdog_timeout_ms > 0 && !facts.own_life_ended() {
+    pub(crate) fn stop(&mut self, settings: &Settings, is_declared_down: bool, out: &mut Outbox) {
+        if settings.watchdog_timeout_ms > 0 && !is_declared_down {
             out.push(Command::StopWatchdog);
         }
     }
 }
 
-impl Facts {
-    /// Whether a node with a watchdog counts as reset after a while.
-    pub(crate) fn relies_on_watchdogs(&self) -> bool {
-        self.options.fencing && self.options.watchdog_timeout_ms != 0
-    }
-
-    /// Whether a node promises nothing, because the log has what it keeps running without a quorum. Nobody starts that elsewhere.
-    pub(crate) fn is_released_from_promise(&self, node: &NodeName, life: &Life) -> bool {
-        let runs_on = |left: crate::status::HeldStatus| left.resources.running().next().is_some();
-        self.has_left_for_quorum(node, life) && self.state.left_running(node).is_some_and(runs_on)
-    }
-
-    /// Whether such a node still publishes its promise. It must not be admitted then: it may read of its release, but not of the
-    /// admission, and would feed its watchdog although the others rely on it again.
-    pub(crate) fn may_yet_drop_promise(&self, node: &NodeName, life: &Life) -> bool {
-        let status = self.status_of(node);
-        status.is_some_and(|status| status.published().has_watchdog())
-            && self.is_released_from_promise(node, life)
-    }
-
-    /// How long after this node was last heard it runs nothing any more, without the stall tolerance.
-    pub(crate) fn watchdog_promise_ms(&self) -> u64 {
-        let s = &self.settings;
-        let reset_ms = s.watchdog_timeout_ms + s.watchdog_timeout_ms / DRIFT;
-        s.lease_ms + s.watchdog_grace_ms + FEEDING_MS + reset_ms + MARGIN_MS
-    }
-
-    fn reason_to_starve(&self) -> Option<&'static str> {
-        let promised_ms = self
-            .state
-            .members
-            .get(self.me())
-            .and_then(|m| m.watchdog_ms);
-        if self.own_life_ended() {
+impl Observed<'_> {
+    fn reason_to_starve(&self, may_run_here: impl FnOnce() -> bool) -> Option<&'static str> {
+        let roster = &self.roster;
+        let promised_ms = roster.members.get(roster.me()).and_then(|m| m.watchdog_ms);
+        let is_overdue = self.may_be_taken_for_reset && roster.ms() >= self.fed_until_ms;
+        if self.is_declared_down {
             Some("it was declared down")
-        } else if self.is_to_reset() {
+        } else if self.is_being_fenced && roster.is_anybody_else_there() {
             Some("it is being fenced")
-        } else if promised_ms.is_some_and(|ms| ms < self.watchdog_promise_ms()) {
+        } else if promised_ms.is_some_and(|ms| ms < promise_ms(roster.settings)) {
             Some("the cluster does not know its longer time-outs yet")
-        } else if self.may_be_taken_for_reset() && !broken::is(Breakage::FedWithoutALease) {
+        } else if is_overdue && may_run_here() && !broken::is(Breakage::FedWithoutALease) {
             Some("it has no quorum, and resources may be running")
         } else {
             None
         }
     }
+}
 
-    /// Whether the cluster has decided to fence this life, and relies on watchdogs.
-    fn is_to_reset(&self) -> bool {
-        let intent = self.state.intent_against(self.me());
-        self.relies_on_watchdogs()
-            && intent.is_some_and(|(_, i)| i.life_number >= self.identity.life.number)
-            && self.is_anybody_else_there()
-    }
+/// How long after this node was last heard it runs nothing any more, without the stall tolerance.
+pub(crate) fn promise_ms(s: &Settings) -> u64 {
+    let reset_ms = s.watchdog_timeout_ms + s.watchdog_timeout_ms / DRIFT;
+    s.lease_ms + s.watchdog_grace_ms + FEEDING_MS + reset_ms + MARGIN_MS
+}
 
-    /// Whether others may start what runs here merely because time passes. They need a majority for that, which they do
-    /// not have without the only voter, or without one of two.
-    fn may_be_taken_for_reset(&self) -> bool {
-        let fed_until_ms = self.lease_until().unwrap_or(0) + self.watchdog_grace_ms();
-        self.ms() >= fed_until_ms
-            && self.may_run_here()
-            && !self.votes_alone()
-            && !self.is_released_from_promise(self.me(), &self.identity.life)
-            && !self.half().is_some_and(|half| half.with.is_empty())
-    }
+/// Whether a node promises nothing, because the log has what it keeps running without a quorum. Nobody starts that elsewhere.
+pub(crate) fn is_released_from_promise(quorum: &Quorum<'_>, node: &NodeName, life: &Life) -> bool {
+    let runs_on = |left: HeldStatus| left.resources.running().next().is_some();
+    quorum.has_left_for_quorum(node, life) && quorum.log.left_running(node).is_some_and(runs_on)
+}
+
+/// Whether a node that is released from its promise still publishes it. The node must not be admitted then: it may read of its
+/// release, but not of the admission, and would feed its watchdog although the others rely on it again.
+pub(crate) fn may_yet_drop_promise(
+    quorum: &Quorum<'_>,
+    published: Published<'_>,
+    node: &NodeName,
+    life: &Life,
+) -> bool {
+    published.has_watchdog() && is_released_from_promise(quorum, node, life)
 }

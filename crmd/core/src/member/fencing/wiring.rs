@@ -5,7 +5,10 @@
 //! believed about it, until its parameters change or a person acknowledges the node's fencing history. The node that has
 //! found it out acts on it at once, with or without a quorum; the log tells all later coordinators.
 
-use super::{devices::ids_in, sbd::Messages};
+use super::{
+    devices::{Devices, ids_in},
+    sbd::{Messages, Sbd},
+};
 use crate::{
     broken::{self, Breakage},
     command::{Command, FenceOrder, Severity},
@@ -13,7 +16,8 @@ use crate::{
     ids::NodeName,
     input::DeviceSays,
     member::{
-        Facts, Outbox,
+        Outbox,
+        peers::roster::Roster,
         reports::concerns::{Finding, finding},
     },
     view::WIRING,
@@ -55,6 +59,15 @@ impl Blamed {
     }
 }
 
+/// What a device is judged by.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Observed<'a> {
+    pub(crate) roster: Roster<'a>,
+    pub(crate) devices: &'a Devices,
+    /// The devices that the log blames.
+    pub(crate) logged: &'a Blamed,
+}
+
 /// A device's report that it has ended a life.
 #[derive(Debug)]
 pub(crate) struct Claim {
@@ -84,19 +97,21 @@ struct Suspect {
 }
 
 impl Suspect {
-    fn is_current(&self, facts: &Facts, node: &NodeName) -> bool {
-        self.life_number == facts.life_to_end(node) && self.setup == facts.devices.setup
+    fn is_current(&self, seen: &Observed<'_>, node: &NodeName) -> bool {
+        self.life_number == seen.roster.life_to_end(node) && self.setup == seen.devices.setup
     }
 
     /// Whether this node has itself heard that life, so long after the report that the heartbeat cannot have been under way.
     /// What others say may be older than it seems after a suspension.
-    fn is_refuted(&self, facts: &Facts, node: &NodeName) -> bool {
-        self.is_current(facts, node)
-            && facts
+    fn is_refuted(&self, seen: &Observed<'_>, node: &NodeName) -> bool {
+        self.is_current(seen, node)
+            && seen
+                .roster
                 .identity_of(node)
                 .is_some_and(|i| i.life.number == self.life_number)
-            && facts.membership.heartbeat_ms(node)
-                > self.since_ms.max(facts.woke_ms) + facts.settings.acknowledged_silence_ms
+            && seen.roster.membership.heartbeat_ms(node)
+                > self.since_ms.max(seen.roster.woke_ms)
+                    + seen.roster.settings.acknowledged_silence_ms
     }
 }
 
@@ -107,74 +122,78 @@ impl Wiring {
     }
 
     /// Blames the devices that should have ended a life which goes on.
-    pub(super) fn blame(&mut self, facts: &Facts, claim: &Claim) {
+    pub(crate) fn blame(&mut self, seen: &Observed<'_>, claim: &Claim) {
         // A device that only accepts commands may yet act.
         let in_life = Some(claim.life_number).filter(|_| claim.grade != Grade::VerifiedOff);
         for device in ids_in(&claim.devices)
-            .filter(|id| !matches!(facts.devices.kind_of(id), Kind::Access | Kind::Heuristic))
+            .filter(|id| !matches!(seen.devices.kind_of(id), Kind::Access | Kind::Heuristic))
         {
             self.blamed
-                .add(&facts.miswiring(&claim.target, device, in_life));
+                .add(&seen.miswiring(&claim.target, device, in_life));
         }
     }
 
     /// Checks what devices say about a node. One that has called it off while it was heard is not used until it says "on", and is blamed
-    /// if it repeats that.
-    pub(super) fn check_reports(
+    /// if it repeats that. `is_heard`: no heartbeat of the node is missing. `may_lack_access`: these devices may rightly say "off".
+    pub(crate) fn check_reports(
         &mut self,
-        facts: &Facts,
+        seen: &Observed<'_>,
         node: &NodeName,
         said: &[DeviceSays],
+        is_heard: bool,
+        may_lack_access: impl Fn(&str) -> bool,
         out: &mut Outbox,
     ) {
         self.suspects
-            .retain(|(node, _), suspect| suspect.is_current(facts, node));
+            .retain(|(node, _), suspect| suspect.is_current(seen, node));
         for DeviceSays { device, is_on, .. } in said {
             let key = (node.clone(), device.clone());
             if *is_on
-                || facts.devices.is_delegated(device)
-                || facts.may_lack_access(node, device)
-                || self.is_miswired(facts, device, node)
+                || seen.devices.is_delegated(device)
+                || may_lack_access(device)
+                || self.is_miswired(seen, device, node)
             {
                 self.suspects.remove(&key);
             } else if self
                 .suspects
                 .get(&key)
-                .is_some_and(|suspect| suspect.is_refuted(facts, node))
+                .is_some_and(|suspect| suspect.is_refuted(seen, node))
             {
                 let text = format!(
                     "{device} reports {node} as off, but {node} is up: check which outlet the device controls; it may switch off another machine"
                 );
                 out.log(Severity::Error, text);
                 self.suspects.remove(&key);
-                ids_in(device).for_each(|id| self.blamed.add(&facts.miswiring(node, id, None)));
-            } else if facts.is_doubtful(node) == Some(false)
-                && facts.membership.heartbeat_ms(node) > facts.woke_ms
-            {
-                let (life_number, setup) = (facts.life_to_end(node), facts.devices.setup.clone());
+                ids_in(device).for_each(|id| self.blamed.add(&seen.miswiring(node, id, None)));
+            } else if is_heard && seen.roster.membership.heartbeat_ms(node) > seen.roster.woke_ms {
+                let (life_number, setup) =
+                    (seen.roster.life_to_end(node), seen.devices.setup.clone());
                 self.suspects.entry(key).or_insert(Suspect {
                     life_number,
                     setup,
-                    since_ms: facts.ms(),
+                    since_ms: seen.roster.ms(),
                 });
             }
         }
     }
 
     /// What this node has found out, and the log does not say.
-    pub(crate) fn unlogged_miswirings(&self, facts: &Facts) -> impl Iterator<Item = &Miswiring> {
+    pub(crate) fn unlogged_miswirings<'a>(
+        &'a self,
+        seen: &'a Observed<'_>,
+    ) -> impl Iterator<Item = &'a Miswiring> {
         let own = self.blamed.0.iter();
-        own.filter(|m| facts.holds(m) && !facts.state.blamed.0.contains(m))
+        own.filter(|m| seen.holds(m) && !seen.logged.0.contains(m))
     }
 
-    fn miswirings<'a>(&'a self, facts: &'a Facts) -> impl Iterator<Item = &'a Miswiring> {
-        let logged = facts.state.blamed.0.iter().filter(|m| facts.holds(m));
-        logged.chain(self.unlogged_miswirings(facts))
+    fn miswirings<'a>(&'a self, seen: &'a Observed<'_>) -> impl Iterator<Item = &'a Miswiring> {
+        let logged = seen.logged.0.iter().filter(|m| seen.holds(m));
+        logged.chain(self.unlogged_miswirings(seen))
     }
 
     /// Whether a device, or one of those of a level, is blamed for this node.
-    pub(crate) fn is_miswired(&self, facts: &Facts, devices: &str, node: &NodeName) -> bool {
-        let mut all = self.miswirings(facts);
+    pub(crate) fn is_miswired(&self, seen: &Observed<'_>, devices: &str, node: &NodeName) -> bool {
+        let mut all = self.miswirings(seen);
         all.any(|m| m.target == *node && ids_in(devices).any(|id| id == m.device))
     }
 
@@ -184,27 +203,28 @@ impl Wiring {
     /// There is no other device; no order was given.
     pub(crate) fn order_fencing(
         &mut self,
-        facts: &Facts,
+        seen: &Observed<'_>,
+        sbd: &Sbd<'_>,
         order: FenceOrder,
         out: &mut Outbox,
     ) -> Result<(), String> {
         let mut left_out = BTreeMap::new();
         let target = &order.target;
         if order.action().fences() {
-            let unheeded = self.messages.send(facts, &order).into_iter();
+            let unheeded = self.messages.send(sbd, &order).into_iter();
             left_out.extend(unheeded.map(|(id, why)| (id, format!("is not used, because {why}"))));
             let why = format!(
                 "is not fired again: it has reported {target} as off while {target} kept running; {}",
                 remedy(target)
             );
             left_out.extend(
-                self.barred(facts, target)
+                self.barred(seen, target)
                     .map(|id| (id.to_owned(), why.clone())),
             );
         }
         if left_out.is_empty() {
             out.push(Command::Fence(order));
-        } else if facts.devices.ids().any(|id| !left_out.contains_key(id)) {
+        } else if seen.devices.ids().any(|id| !left_out.contains_key(id)) {
             out.push(Command::FenceWithout {
                 order,
                 devices: left_out.into_keys().collect(),
@@ -220,26 +240,26 @@ impl Wiring {
 
     fn barred<'a>(
         &'a self,
-        facts: &'a Facts,
+        seen: &'a Observed<'_>,
         target: &'a NodeName,
     ) -> impl Iterator<Item = &'a str> {
         let blamed = self
-            .miswirings(facts)
-            .filter(|m| m.target == *target && facts.bars(m));
+            .miswirings(seen)
+            .filter(|m| m.target == *target && seen.bars(m));
         let suspects = self
             .suspects
             .iter()
-            .filter(|((node, _), suspect)| *node == *target && suspect.is_refuted(facts, node));
+            .filter(|((node, _), suspect)| *node == *target && suspect.is_refuted(seen, node));
         blamed
             .map(|m| m.device.as_str())
             .chain(suspects.flat_map(|((_, level), _)| ids_in(level)))
     }
 
-    /// The devices that are blamed.
-    pub(crate) fn concerns(&self, facts: &Facts) -> Vec<Finding> {
-        let known: Vec<&Miswiring> = match facts.leads.is_some() || !facts.has_lease() {
-            true => self.miswirings(facts).collect(),
-            false => self.unlogged_miswirings(facts).collect(),
+    /// The devices that this node blames, and those that the log blames if `with_logged`.
+    pub(crate) fn concerns(&self, seen: &Observed<'_>, with_logged: bool) -> Vec<Finding> {
+        let known: Vec<&Miswiring> = match with_logged {
+            true => self.miswirings(seen).collect(),
+            false => self.unlogged_miswirings(seen).collect(),
         };
         let blamed = known.into_iter().map(|Miswiring { target, device, .. }| {
             let what = format!(
@@ -252,7 +272,7 @@ impl Wiring {
     }
 }
 
-impl Facts {
+impl Observed<'_> {
     fn miswiring(&self, target: &NodeName, device: &str, in_life: Option<u64>) -> Miswiring {
         Miswiring {
             target: target.clone(),
@@ -262,8 +282,9 @@ impl Facts {
         }
     }
 
+    /// Whether the blame still applies to the present device and life.
     fn holds(&self, miswiring: &Miswiring) -> bool {
-        let is_current = |life| life >= self.life_to_end(&miswiring.target);
+        let is_current = |life| life >= self.roster.life_to_end(&miswiring.target);
         self.devices.setup_of(&miswiring.device) == miswiring.setup
             && miswiring.in_life.is_none_or(is_current)
             && !broken::is(Breakage::MiswiredIsFiredAgain)
@@ -272,11 +293,14 @@ impl Facts {
     /// Whether the device must not be fired now. One that only accepts commands may have been late, or have lost one: it is
     /// trusted again once the node is silent.
     fn bars(&self, miswiring: &Miswiring) -> bool {
-        let (node, silence_ms) = (&miswiring.target, self.settings.acknowledged_silence_ms);
+        let (node, silence_ms) = (
+            &miswiring.target,
+            self.roster.settings.acknowledged_silence_ms,
+        );
         miswiring.in_life.is_none_or(|life_number| {
-            node == self.me()
-                || self.ms() < self.word_ms(node) + silence_ms
-                || self.is_heard_elsewhere(node, life_number)
+            node == self.roster.me()
+                || self.roster.ms() < self.roster.word_ms(node) + silence_ms
+                || self.roster.is_heard_elsewhere(node, life_number)
         })
     }
 }

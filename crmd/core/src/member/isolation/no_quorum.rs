@@ -315,7 +315,7 @@ impl Facts {
         let arrives = unseen.filter(|by| by.operation == "stop");
         let found = arrives.map(|by| history::found(&by, self.me(), self.now.wall_s));
         document::tell_of(&mut cib, self.me(), found.collect());
-        match self.runs_on_cut_off(self.me()) {
+        match self.access().runs_on_cut_off(self.me()) {
             true => access::past_failed_stops(cib),
             false => cib,
         }

@@ -11,7 +11,6 @@ use crate::{
     command::RunId,
     ids::NodeName,
     member::Facts,
-    membership::Reach,
     view::Waits,
 };
 use scheduler::{
@@ -51,8 +50,8 @@ struct Premises {
 impl Premises {
     fn of(facts: &Facts) -> Self {
         Self {
-            is_admitted: facts.is_admitted(),
-            is_cut_off: facts.runs_on_cut_off(facts.me()),
+            is_admitted: facts.roster().is_admitted(),
+            is_cut_off: facts.access().runs_on_cut_off(facts.me()),
             is_even: facts.raft.is_even(),
             keeps_running: facts.may_be_in_half() || facts.runs_on_as_last(),
             may_await_stops: facts.may_await_stops(),
@@ -119,7 +118,7 @@ impl NoQuorumForecast {
     /// Returns whether what this node has published must be withdrawn until then.
     pub(crate) fn outdated(&mut self, facts: &Facts) -> bool {
         // With two halves, a change may affect which one is preferred; the last node must keep its resources running.
-        let is_urgent = facts.raft.is_even() || facts.is_last();
+        let is_urgent = facts.raft.is_even() || facts.roster().is_last();
         let wait_ms = if facts.options.fencing && !is_urgent {
             LAZY_MS
         } else {
@@ -170,7 +169,7 @@ impl Facts {
         self.options.fencing
             && self.raft.is_even()
             && self.raft.is_more_than_pair()
-            && !self.keeps_votes()
+            && !self.quorum().keeps_votes()
     }
 
     /// How long each configured resource may take to stop here.
@@ -244,7 +243,7 @@ impl Facts {
 
     /// How long the resources of a lost node still have to wait before they start elsewhere.
     pub(crate) fn waits(&self, node: &NodeName) -> Option<Waits> {
-        if self.options.fencing || !self.is_lost(node) || self.is_taken_for_stopped(node) {
+        if self.options.fencing || !self.roster().is_lost(node) || self.is_taken_for_stopped(node) {
             return None;
         }
         match self.fate(node) {
@@ -289,18 +288,11 @@ impl Facts {
     /// Whether nothing has to wait for a lost node any more: it must have stopped by now, or its known resources are
     /// left to it.
     pub(crate) fn is_written_off(&self, node: &NodeName) -> bool {
-        if self.options.fencing || !self.is_lost(node) {
+        if self.options.fencing || !self.roster().is_lost(node) {
             return false;
         }
         let late = |fate| !matches!(fate, Fate::StopsBy(at_ms) if at_ms > self.ms());
         self.is_taken_for_stopped(node) || self.status_of(node).is_some() && late(self.fate(node))
-    }
-
-    /// Whether a node that may be running resources is lost.
-    pub(crate) fn is_lost(&self, node: &NodeName) -> bool {
-        let reach = self.membership.peer(node).map(|p| p.reach);
-        matches!(reach, Some(Reach::Lost { .. }))
-            && self.state.members.get(node).is_some_and(|m| m.is_active())
     }
 
     pub(crate) fn unfenced(&self) -> Vec<NodeName> {
@@ -308,7 +300,10 @@ impl Facts {
             return Vec::new();
         }
         let members = self.state.members.keys();
-        members.filter(|n| self.is_lost(n)).cloned().collect()
+        members
+            .filter(|n| self.roster().is_lost(n))
+            .cloned()
+            .collect()
     }
 
     /// When the next step for a lost node is due.

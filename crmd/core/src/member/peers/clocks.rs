@@ -142,19 +142,35 @@ impl Clocks {
         self.quorate_since_ms = is_quorate.then_some(since_ms);
         self.has_caught_up |= leads || now_ms >= since_ms + CAUGHT_UP_MS;
     }
-}
 
-impl Facts {
     /// Corrects the time at which an operation began if the clock was set while it ran.
-    pub(crate) fn by_present_clock(&self, mut outcome: AgentOutcome) -> AgentOutcome {
-        let began_ms = self.ms().saturating_sub(outcome.exec_ms + FRESH_MS);
-        if self.clocks.stepped_ms.is_some_and(|ms| ms >= began_ms) {
+    pub(crate) fn by_present_clock(&self, now: Now, mut outcome: AgentOutcome) -> AgentOutcome {
+        let began_ms = now.mono_ms.saturating_sub(outcome.exec_ms + FRESH_MS);
+        if self.stepped_ms.is_some_and(|ms| ms >= began_ms) {
             let took_s = outcome.exec_ms / 1_000;
-            outcome.started_wall_s = self.now.wall_s.saturating_sub_unsigned(took_s);
+            outcome.started_wall_s = now.wall_s.saturating_sub_unsigned(took_s);
         }
         outcome
     }
 
+    /// A time in the replicated state by this node's clock.
+    pub(crate) fn date_s(&self, dated: &Dated, logged_s: i64) -> i64 {
+        let correction_s = self.corrections_s.get(dated);
+        logged_s.saturating_add(correction_s.copied().unwrap_or(0))
+    }
+
+    /// The deadline or the end of a fencing by this node's clock.
+    pub(crate) fn fencing_date_s(&self, intent: &str, logged_s: i64) -> i64 {
+        self.date_s(&Dated::Fencing(intent.to_owned()), logged_s)
+    }
+
+    /// A number that changes whenever this node's wall clock is set.
+    pub(crate) fn setting(&self) -> i64 {
+        self.zero_s
+    }
+}
+
+impl Facts {
     /// How far this node's clock is ahead of another's; 0 if they agree, or if that is not known.
     pub(crate) fn ahead_of_s(&self, node: &str) -> i64 {
         let known = self.others.get(node).zip(self.clocks.booted_ms.get(node));
@@ -184,7 +200,7 @@ impl Facts {
         mut status: Cow<'s, HeldStatus>,
     ) -> Cow<'s, HeldStatus> {
         let by_s = match self.state.members.get(node).is_some_and(|m| m.left) {
-            true => self.date_s(&Dated::Left(node.clone()), 0),
+            true => self.clocks.date_s(&Dated::Left(node.clone()), 0),
             false => self.ahead_of_s(node),
         };
         if by_s != 0 {
@@ -193,21 +209,13 @@ impl Facts {
         status
     }
 
-    /// A time in the replicated state by this node's clock.
-    pub(crate) fn date_s(&self, dated: &Dated, logged_s: i64) -> i64 {
-        let correction_s = self.clocks.corrections_s.get(dated);
-        logged_s.saturating_add(correction_s.copied().unwrap_or(0))
-    }
-
-    /// The deadline or the end of a fencing by this node's clock.
-    pub(crate) fn fencing_date_s(&self, intent: &str, logged_s: i64) -> i64 {
-        self.date_s(&Dated::Fencing(intent.to_owned()), logged_s)
-    }
-
     /// When a join token ends, by this node's clock.
     pub(crate) fn token_end_s(&self, digest: &str) -> Option<i64> {
         let token = self.state.tokens.get(digest)?;
-        Some(self.date_s(&Dated::Token(digest.to_owned()), token.expires_s))
+        Some(
+            self.clocks
+                .date_s(&Dated::Token(digest.to_owned()), token.expires_s),
+        )
     }
 
     /// The tokens that have expired although the time in the log is still to come.
@@ -258,11 +266,6 @@ impl Facts {
         let at_s = logged_s.saturating_add(self.ahead_of_cluster_s());
         let this_run = self.clocks.began_s..=self.now.wall_s.saturating_add(SKEW_S);
         self.clocks.has_caught_up || this_run.contains(&at_s)
-    }
-
-    /// A number that changes whenever this node's wall clock is set.
-    pub(crate) fn clock_setting(&self) -> i64 {
-        self.clocks.zero_s
     }
 }
 

@@ -3,10 +3,10 @@
 //! A heartbeat names whom its sender has heard within the last three intervals, and not in which life. So the sender is
 //! also asked: its answer spares a failover the wait for those intervals, and tells a new life from the old one.
 
+use super::roster::Roster;
 use crate::{
     broken::{self, Breakage},
     ids::NodeName,
-    member::Facts,
     membership::HEARD_BEATS,
     message::Message,
 };
@@ -93,7 +93,7 @@ impl Hearsay {
     }
 }
 
-impl Facts {
+impl Roster<'_> {
     /// When a node is last known to have been up, by what this node or another has heard.
     pub(crate) fn word_ms(&self, node: &NodeName) -> u64 {
         let said_ms = self.hearsay.nodes.get(node).map_or(0, |s| s.word_ms);

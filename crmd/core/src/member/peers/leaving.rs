@@ -3,7 +3,7 @@
 use crate::{
     command::Command,
     history,
-    ids::{Life, NodeName},
+    ids::NodeName,
     input::ClientId,
     member::{Facts, Local, Outbox},
     message::Message,
@@ -67,7 +67,10 @@ impl LeaveRequests {
         };
         let unheard = !facts.has_lease() && facts.ms() >= self.left_alone_ms + wait_ms;
         !facts.may_run_here() && (unheard || facts.own_life_ended())
-            || unheard && facts.has_left_for_quorum(facts.me(), &facts.identity.life)
+            || unheard
+                && facts
+                    .quorum()
+                    .has_left_for_quorum(facts.me(), &facts.identity.life)
     }
 }
 
@@ -85,15 +88,9 @@ impl Facts {
         !earlier
     }
 
-    /// Whether the log says that a node has left in this life, where that may only mean that the quorum has ended.
-    pub(crate) fn has_left_for_quorum(&self, node: &NodeName, life: &Life) -> bool {
-        let member = self.state.members.get(node);
-        member.is_some_and(|m| m.left && m.admitted.as_ref() == Some(life)) && self.keeps_votes()
-    }
-
     /// Whether the daemon of a node that has left in the log runs, and is admitted as soon as a majority is there.
     pub(crate) fn awaits_quorum(&self, node: &NodeName) -> bool {
-        self.keeps_votes() && self.is_present(node) && !self.is_leaving(node)
+        self.quorum().keeps_votes() && self.is_present(node) && !self.is_leaving(node)
     }
 
     /// Whether any member is waiting to leave. It may be waiting for this node to hand over the leadership first.
@@ -146,7 +143,11 @@ impl Local {
         for name in transient {
             self.set_attribute(&name, None);
         }
-        self.watchdog.stop(&self.facts, &mut self.out);
+        self.watchdog.stop(
+            &self.facts.settings,
+            self.facts.own_life_ended(),
+            &mut self.out,
+        );
         let reason = format!("{} has left the cluster", self.facts.me());
         self.out.push(Command::Exit { reason });
     }

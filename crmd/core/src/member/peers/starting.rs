@@ -22,7 +22,9 @@ impl Startup {
     /// How long a node that was never heard may stay silent. Without a quorum an admitted node is never more patient
     /// than usual, because the other half counts on that.
     pub(crate) fn patience_ms(&self, facts: &Facts) -> u64 {
-        match !facts.is_admitted() || self.was_just_admitted(facts) && facts.may_coordinate() {
+        match !facts.roster().is_admitted()
+            || self.was_just_admitted(facts) && facts.may_coordinate()
+        {
             true => facts.grace_ms(),
             false => facts.membership.failure_timeout_ms(),
         }
@@ -46,12 +48,7 @@ impl Facts {
     pub(crate) fn may_be_booting(&self, node: &NodeName) -> bool {
         let peer = self.membership.peer(node);
         peer.is_some_and(|p| p.identity.is_none() && p.reach == Reach::Unknown)
-            && self.known_off(node).is_none()
-    }
-
-    pub(crate) fn is_admitted(&self) -> bool {
-        let me = self.state.members.get(self.me());
-        me.is_some_and(|m| m.is_active_in(&self.identity.life))
+            && self.proofs().known_off(node).is_none()
     }
 
     /// How long a starting cluster waits for a member that it has not heard.
@@ -68,7 +65,7 @@ impl Facts {
     pub(crate) fn boots_until_ms(&self, node: &NodeName, is_lost_elsewhere: bool) -> u64 {
         let since_ms = match self.identity_of(node) {
             None => Some(self.woke_ms).filter(|_| !is_lost_elsewhere),
-            Some(_) => self.reset_after_return_ms(node),
+            Some(_) => self.proofs().reset_after_return_ms(node),
         };
         since_ms.map_or(0, |ms| ms + self.deadtime_ms().unwrap_or(BOOTS_MS))
     }

@@ -14,7 +14,7 @@ const ANSWERING_MS: u64 = 3_000;
 impl Facts {
     /// The tolerance, if the others expect this node to use it: before its admission its log may be months old.
     fn granted_ms(&self, follows: bool) -> u64 {
-        match follows && self.is_admitted() && !broken::is(Breakage::StallEndsTheQuorum) {
+        match follows && self.roster().is_admitted() && !broken::is(Breakage::StallEndsTheQuorum) {
             true => self.state.tolerance().ms,
             false => 0,
         }

@@ -2,13 +2,14 @@
 //! the tools that list nodes do not see them. A silent witness is not fenced. With `last-man-standing=true`, it loses
 //! its vote after a while.
 
-use crate::{ids::NodeName, member::Facts, membership::Reach};
+use super::roster::Roster;
+use crate::{ids::NodeName, membership::Reach};
 
-impl Facts {
+impl Roster<'_> {
     /// Whether this member is a witness.
     pub(crate) fn is_witness(&self, node: &NodeName) -> bool {
-        let mut witnesses = self.state.witnesses.iter();
-        witnesses.any(|id| self.state.name_of(*id) == Some(node))
+        let mut witnesses = self.witnesses.iter();
+        witnesses.any(|id| self.name_of(*id) == Some(node))
     }
 
     /// Whether a witness has been away for so long that its vote does harm: if one of the two nodes were lost as well,

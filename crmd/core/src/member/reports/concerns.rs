@@ -232,12 +232,12 @@ impl Facts {
         if self.has_lease() && alone.is_none() {
             return None;
         }
-        let mut missing = self.voter_names();
+        let mut missing = self.quorum().voter_names();
         if missing.is_empty() {
             // It has only just joined, or is still reading its log.
             return None;
         }
-        missing.retain(|node| !self.may_return(node) && !self.membership.may_answer(node));
+        missing.retain(|node| !self.roster().may_return(node) && !self.membership.may_answer(node));
         let first = missing.first().unwrap_or(me);
         let names = Vec::from_iter(missing.iter().map(|node| &**node)).join(" and ");
         let confirm = format!(
@@ -256,7 +256,7 @@ impl Facts {
                     format!("on {me}: systole cluster leave, then join again"),
                 )
             }
-            Some(Alone::FencesIn(_)) if self.pause_deadline().is_some() => {
+            Some(Alone::FencesIn(_)) if self.pauses().pause_deadline().is_some() => {
                 let what = format!(
                     "{me} has no quorum without {names}, and fencing is out of service: nothing starts"
                 );
@@ -302,9 +302,9 @@ impl Facts {
     /// Without a quorum: the nodes that this half will fence when a pause ends.
     pub(crate) fn pending_in_half(&self, alone: Option<Alone>) -> Vec<Finding> {
         let is_waiting =
-            self.pause_deadline().is_some() && matches!(alone, Some(Alone::FencesIn(_)));
+            self.pauses().pause_deadline().is_some() && matches!(alone, Some(Alone::FencesIn(_)));
         let half = self.half().filter(|_| is_waiting);
-        let ends_ms = self.pauses().map(|(_, _, end_ms)| end_ms).max();
+        let ends_ms = self.pauses().all().map(|(_, _, end_ms)| end_ms).max();
         let left_ms = ends_ms.unwrap_or(0).saturating_sub(self.ms());
         let rivals = half.into_iter().flat_map(|half| half.rivals);
         let advice = "bring it back, or confirm that it is off";

@@ -17,7 +17,7 @@ impl Facts {
         };
         let text =
             format!("cannot store the change: {me}: {trouble}, and no other node can take over");
-        (!self.voter_names().iter().any(better)).then_some(text)
+        (!self.quorum().voter_names().iter().any(better)).then_some(text)
     }
 
     /// Whether a node's disk accepts no writes, according to its last heartbeat.

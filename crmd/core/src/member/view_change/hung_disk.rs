@@ -22,11 +22,11 @@ impl HungDisk {
         let before = self.0.take();
         let node = facts
             .blocking_voter()
-            .filter(|node| !facts.is_paused(node, Action::Off))?;
+            .filter(|node| !facts.pauses().is_paused(node, Action::Off))?;
         let (action, wait_ms) = match facts.blocked_action(node) {
             Some(action) => (action, AGAIN_MS),
             // Without that disk nobody can be elected, so no failure of a resource would be noticed.
-            None if !facts.has_lease() && facts.may_shoot() => (
+            None if !facts.has_lease() && facts.fencing_policy().may_fence_alone => (
                 Action::of(facts.options.fencing_action),
                 facts.membership.failure_timeout_ms() + facts.answer_timeout_ms(),
             ),
@@ -36,7 +36,8 @@ impl HungDisk {
             .filter(|(same, _)| same == node)
             .map_or(facts.ms(), |(_, ms)| ms);
         self.0 = Some((node.clone(), since_ms));
-        let is_due = (since_ms + wait_ms).max(facts.next_shot_ms(node, BOOT_MS)) <= facts.ms();
+        let is_due =
+            (since_ms + wait_ms).max(facts.proofs().next_shot_ms(node, BOOT_MS)) <= facts.ms();
         is_due.then(|| (node.clone(), action))
     }
 }
@@ -66,9 +67,12 @@ impl Facts {
             .iter()
             .all(|set| 2 * set.intersection(&ids).count() >= set.len());
         let (first, _) = healthy.find(|(node, _)| !self.is_witness(node))?;
-        let is_own = first == self.me() && self.is_admitted() && self.is_fit();
-        (is_blocked && (is_half || self.has_lease()) && is_own && self.goes_on_without_voters())
-            .then_some(sick)
+        let is_own = first == self.me() && self.roster().is_admitted() && self.is_fit();
+        (is_blocked
+            && (is_half || self.has_lease())
+            && is_own
+            && self.quorum().goes_on_without_voters())
+        .then_some(sick)
     }
 
     /// What the coordinator wants done to a node, and cannot commit.

@@ -29,12 +29,12 @@ pub(crate) struct Pending {
 
 /// What the configuration at the end of the log says.
 #[derive(Clone, Debug)]
-pub(super) struct Change {
+pub(crate) struct Change {
     spares: BTreeMap<NodeName, Spared>,
     /// It lets a node without a quorum fence, and with the devices that are in force.
-    pub(super) allows_shots: bool,
+    pub(crate) allows_shots: bool,
     /// It does not ask every side to serve.
-    pub(super) heeds_quorum: bool,
+    pub(crate) heeds_quorum: bool,
 }
 
 impl Pending {
@@ -97,7 +97,7 @@ impl Facts {
             .filter(|pending| self.has_pending_entries() && pending.log_end == self.raft.log_end)
     }
 
-    pub(super) fn pending_change(&self) -> Option<&Change> {
+    pub(crate) fn pending_change(&self) -> Option<&Change> {
         self.pending()?.change.as_ref()
     }
 

@@ -23,9 +23,13 @@ use crate::{
     entry::Grade,
     evaluate,
     generation::{self, Group, Position, Service, Spared},
-    ids::{NodeName, RaftId},
+    ids::NodeName,
     input::DeviceSays,
-    member::{Facts, Local, Outbox, fencing::open_orders::OpenOrders, reports::concerns::Finding},
+    member::{
+        Facts, Local, Outbox,
+        fencing::open_orders::{self, OpenOrders},
+        reports::concerns::Finding,
+    },
     message::{Message, Proof},
     request::Request,
     state::MemberState,
@@ -35,7 +39,6 @@ use ballot::Ballot;
 use cib::fencing::Action;
 use positions::Positions;
 use reconcile::Reconciler;
-use scheduler::NoQuorum;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The parts.
@@ -106,9 +109,9 @@ impl Regroup {
             let outsider = Outsider {
                 spared: spared.get(&node).copied(),
                 word: who
-                    .map(|who| facts.proof_by_report(&node, Grade::Human, who))
+                    .map(|who| facts.proofs().proof_by_report(&node, Grade::Human, who))
                     .or_else(|| facts.proof_by_successor(&node)),
-                last_shot: facts.last_shot(&node),
+                last_shot: facts.proofs().last_shot(&node),
                 boots_until_ms: facts.boots_until_ms(
                     &node,
                     self.positions
@@ -122,7 +125,7 @@ impl Regroup {
         let need = self.round.prove(facts.ms(), group, &outsiders);
         for (target, is_last) in need.questions {
             let timeout_ms = if is_last {
-                facts.fencing_timeout_ms()
+                facts.fencing_policy().timeout_ms
             } else {
                 facts.settings.power_timeout_ms
             };
@@ -160,7 +163,7 @@ impl Regroup {
         }
         self.round = Round::default();
         let is_over = |node: &&NodeName| {
-            OpenOrders::of(facts, facts.me())
+            OpenOrders::of(facts.own.status().published())
                 .targets()
                 .all(|target| target != *node)
         };
@@ -172,13 +175,15 @@ impl Regroup {
     /// Returns whether this node waits for a person's word that a node is off, and then notes that no coordinator hears it.
     pub(super) fn awaits_word(&mut self, facts: &Facts, node: &NodeName) -> bool {
         let present = self.positions.present(facts);
-        let waits = self.ballot.ready_since_ms().is_some() && facts.is_most_members(&present)
+        let waits = self.ballot.ready_since_ms().is_some()
+            && facts.roster().is_most_members(&present)
             || facts.is_held_back() && facts.raft.leader.is_some();
         let is_unheard = facts.doubts_own_log()
-            && facts.has_listened()
+            && facts.quorum().has_listened()
             && !facts.is_present(node)
             && facts.state.members.contains_key(node);
-        let is_awaited = (waits && facts.is_gone(node) || is_unheard) && !present.contains(node);
+        let is_awaited =
+            (waits && facts.roster().is_gone(node) || is_unheard) && !present.contains(node);
         self.untold.extend(is_awaited.then(|| node.clone()));
         is_awaited
     }
@@ -204,6 +209,7 @@ impl Regroup {
         let sets = &facts.raft.in_log;
         let votes = |node: &NodeName| {
             facts
+                .roster()
                 .raft_id_of(node)
                 .is_some_and(|id| sets.iter().any(|set| set.contains(&id)))
         };
@@ -213,18 +219,19 @@ impl Regroup {
             .filter(|(_, p)| p.log_end >= facts.raft.log_end);
         let has_candidate = votes(facts.me()) || as_long.any(|(node, _)| votes(node));
         sets.iter()
-            .all(|set| has_candidate && facts.is_majority_of(set, present))
+            .all(|set| has_candidate && facts.roster().is_majority_of(set, present))
     }
 
     /// This node's own position.
     fn position(&self, facts: &Facts) -> Position {
         let present = self.positions.present(facts);
         let members = facts.state.members.keys();
-        let words =
-            members.filter_map(|node| Some((node.clone(), facts.word_about(node)?.0.to_owned())));
-        let was_lost = |node: &&NodeName| facts.is_lost(node) && facts.identity_of(node).is_some();
+        let words = members
+            .filter_map(|node| Some((node.clone(), facts.proofs().word_about(node)?.0.to_owned())));
+        let was_lost =
+            |node: &&NodeName| facts.roster().is_lost(node) && facts.identity_of(node).is_some();
         Position {
-            run: facts.run(),
+            run: facts.roster().run(),
             sent_ms: facts.ms(),
             term: facts.raft.term,
             log_end: facts.raft.log_end,
@@ -239,14 +246,14 @@ impl Regroup {
                 .is_none()
                 .then(|| facts.service()),
             coordinates: facts.leads.is_some(),
-            is_unbooted: facts.is_unbooted(),
-            is_admitted: facts.is_admitted(),
+            is_unbooted: facts.roster().is_unbooted(),
+            is_admitted: facts.roster().is_admitted(),
             can_elect: self.can_elect(facts, &present),
             ready_since_ms: self.ballot.ready_since_ms(),
             confirmed: words.collect(),
             proposal: self.ballot.own_proposal().cloned(),
             spares: Some(facts.spared()),
-            under_order: facts.under_order(),
+            under_order: open_orders::under_order(&facts.roster(), facts.statuses()),
             raft_id: Some(facts.identity.member.raft_id),
             digest: Some(facts.state.digest.clone()),
             has_diverged: facts.split_brain.distrusts_log(),
@@ -337,7 +344,10 @@ impl Local {
             None => Power::Unknown,
         };
         self.regroup.round.power_said(ms, node, power);
-        let is_blamed = |says: &DeviceSays| self.wiring.is_miswired(facts, &says.device, node);
+        let is_blamed = |says: &DeviceSays| {
+            self.wiring
+                .is_miswired(&facts.for_wiring(), &says.device, node)
+        };
         let is_off = power == Power::Off && !said.iter().any(is_blamed);
         let device = said.first().filter(|_| is_off).map(|says| &*says.device);
         self.facts.boot_guard.power_said(ms, node, device);
@@ -347,7 +357,7 @@ impl Local {
     /// recorded them. A request names no life, so each lapses soon, like any request that finds no quorum.
     fn pass_on_words(&mut self) {
         let facts = &self.facts;
-        if self.regroup.untold.is_empty() || facts.is_stuck() || !facts.is_admitted() {
+        if self.regroup.untold.is_empty() || facts.is_stuck() || !facts.roster().is_admitted() {
             return;
         }
         for target in std::mem::take(&mut self.regroup.untold) {
@@ -356,7 +366,8 @@ impl Local {
                 .members
                 .get(&target)
                 .is_some_and(MemberState::is_active);
-            let Some((who, at_ms)) = facts.word_about(&target).filter(|_| is_active) else {
+            let Some((who, at_ms)) = facts.proofs().word_about(&target).filter(|_| is_active)
+            else {
                 continue;
             };
             let (origin, deadline_ms) = (who.to_owned(), at_ms + facts.settings.answer_timeout_ms);
@@ -392,29 +403,13 @@ impl Local {
 }
 
 impl Facts {
-    /// Whether the options ask every side to serve, without fencing and whatever its size. A node that has left or was
-    /// fenced knows that the others went on, and may have changed them.
-    pub(crate) fn ignores_quorum(&self) -> bool {
-        !self.options.fencing
-            && self.options.no_quorum == NoQuorum::Ignore
-            && !self
-                .pending_change()
-                .is_some_and(|change| change.heeds_quorum)
-            && self.state.continues()
-            && self
-                .state
-                .members
-                .get(self.me())
-                .is_some_and(MemberState::is_active)
-    }
-
     /// Whether this node has brought something along from another generation that no hold waits for any more.
     fn has_delivered(&self) -> bool {
         let (me, lineage) = (self.me(), &self.state.lineage);
         let awaits = |hold: &Hold| hold.kind == Kind::Awaits && hold.nodes.contains(me);
         self.own.status().published().carried().is_some()
             && self.has_lease()
-            && self.is_admitted()
+            && self.roster().is_admitted()
             && lineage.generation() == generation::of(self.raft.term)
             && !lineage.has_left_out(me)
             && lineage.ahead().is_empty()
@@ -431,54 +426,9 @@ impl Facts {
         }
     }
 
-    fn was_ever_admitted(&self, node: &NodeName) -> bool {
-        self.state
-            .members
-            .get(node)
-            .is_some_and(|m| m.admitted.is_some())
-    }
-
-    fn run(&self) -> generation::Run {
-        (self.identity.life.number, self.identity.incarnation)
-    }
-
-    fn is_unbooted(&self) -> bool {
-        let me = self.state.members.get(self.me());
-        me.is_some_and(|m| m.admitted.as_ref() == Some(&self.identity.life))
-    }
-
-    /// Whether these are more than half of the members. One that was never admitted counts only for the total.
-    pub(crate) fn is_most_members<'a>(
-        &self,
-        nodes: impl IntoIterator<Item = &'a NodeName>,
-    ) -> bool {
-        2 * nodes
-            .into_iter()
-            .filter(|node| self.was_ever_admitted(node))
-            .count()
-            > self.state.members.len()
-    }
-
-    /// Whether these members could take themselves for a majority, together with those whose removal they have missed.
-    pub(crate) fn could_go_on<'a>(
-        &self,
-        nodes: impl Iterator<Item = &'a NodeName> + Clone,
-    ) -> bool {
-        let counted = nodes.filter(|node| self.was_ever_admitted(node));
-        let missed = counted
-            .clone()
-            .map(|node| self.state.lineage.removals_missed_by(node));
-        let removed = missed.max().unwrap_or(0);
-        2 * (counted.count() + removed) > self.state.members.len() + removed
-    }
-
-    fn is_majority_of(&self, voters: &BTreeSet<RaftId>, nodes: &BTreeSet<NodeName>) -> bool {
-        2 * self.raft_ids_of(nodes).intersection(voters).count() > voters.len()
-    }
-
     /// Whether these members must be proven off. Witnesses run nothing, but could give another absent node a quorum.
     fn needs_proofs(&self, absent: &BTreeSet<NodeName>) -> bool {
-        !self.ignores_quorum()
+        !self.quorum().ignores_quorum()
             && absent
                 .iter()
                 .any(|node| !self.is_witness(node) && !self.is_reported_off(node))

@@ -35,8 +35,11 @@ pub(crate) struct Successors {
 impl Facts {
     /// The machine that asks for a member's place, unless that member is still heard.
     fn successor_of(&self, node: &NodeName) -> Option<&Successor> {
-        let (successor, at_ms) = self.successors.asked.get(&self.raft_id_of(node)?)?;
-        let heard_ms = self.word_ms(node).max(self.woke_ms);
+        let (successor, at_ms) = self
+            .successors
+            .asked
+            .get(&self.roster().raft_id_of(node)?)?;
+        let heard_ms = self.roster().word_ms(node).max(self.woke_ms);
         let is_silent = heard_ms + self.settings.failure_timeout_ms <= *at_ms;
         (is_silent && self.ms() < at_ms + FRESH_MS && node != self.me()).then_some(successor)
     }
@@ -45,7 +48,7 @@ impl Facts {
     pub(crate) fn proof_by_successor(&self, node: &NodeName) -> Option<Proof> {
         self.successor_of(node)?
             .is_rebooted_hardware
-            .then(|| self.proof_by_report(node, Grade::NewLife, ""))
+            .then(|| self.proofs().proof_by_report(node, Grade::NewLife, ""))
     }
 
     /// The other node of a pair, if it has a successor, and this node may go on once it is proven down. This node's log may be too old
@@ -55,7 +58,7 @@ impl Facts {
         let other = members.keys().find(|node| *node != self.me())?;
         let is_pair = self.successor_of(other)?.listed_nodes == 2 && members.len() == 2;
         let needs_it = self.is_stuck() && (!self.raft.has_only_voter(own) || self.doubts_own_log());
-        let is_able = self.has_listened()
+        let is_able = self.quorum().has_listened()
             && self.is_fit()
             && !self.is_witness(self.me())
             && self.state.level() >= Level::THREE;
@@ -80,11 +83,14 @@ impl Facts {
         let other = self
             .replaced_partner()
             .filter(|_| self.successors.again_ms <= self.ms())?;
-        if let Some((who, _)) = self.word_about(other) {
-            return Some(self.proof_by_report(other, Grade::Human, who));
+        if let Some((who, _)) = self.proofs().word_about(other) {
+            return Some(self.proofs().proof_by_report(other, Grade::Human, who));
         }
         if let Some(device) = self.reported_off_by(other) {
-            return Some(self.proof_by_report(other, Grade::VerifiedOff, device));
+            return Some(
+                self.proofs()
+                    .proof_by_report(other, Grade::VerifiedOff, device),
+            );
         }
         // A node that has missed a removal may have left the services to the removed member.
         self.proof_by_successor(other)
@@ -133,7 +139,7 @@ impl Local {
     /// Notes a successor's request. Returns why it cannot join yet.
     pub(crate) fn successor_asks(&mut self, successor: Successor) -> Option<String> {
         let node = successor.node.clone();
-        let (id, ms) = (self.facts.raft_id_of(&node)?, self.facts.ms());
+        let (id, ms) = (self.facts.roster().raft_id_of(&node)?, self.facts.ms());
         let asked = &mut self.facts.successors.asked;
         asked.retain(|_, (_, at_ms)| ms < *at_ms + FRESH_MS);
         asked.insert(id, (successor, ms));
@@ -158,9 +164,9 @@ impl Local {
         );
         self.out.log(Severity::Warning, text);
         let generation = self.facts.generation_after(self.facts.raft.term, &me);
-        let mut founding = self
-            .facts
-            .founding(generation, &[me].into(), self.facts.is_admitted());
+        let mut founding =
+            self.facts
+                .founding(generation, &[me].into(), self.facts.roster().is_admitted());
         founding.facts.extend(self.facts.entries_of(proof, "off"));
         self.out.push(Command::FoundGeneration(founding));
     }

@@ -40,7 +40,7 @@ impl Unmanaged {
     }
 
     /// Whether a cluster with these options fences anybody on its own.
-    pub(super) fn lets_fence(self, options: &Options) -> bool {
+    pub(crate) fn lets_fence(self, options: &Options) -> bool {
         options.fencing && !options.maintenance && self != Self::All
     }
 
@@ -127,21 +127,14 @@ pub(super) fn spared_by(
 }
 
 impl Facts {
-    /// Whether this node may fence without a quorum.
-    pub(crate) fn may_shoot(&self) -> bool {
-        self.unmanaged.lets_fence(&self.options)
-            && self
-                .pending_change()
-                .is_none_or(|change| change.allows_shots)
-    }
-
     /// The members that this node's log spares if they are not known to be lost, each with the reason. One with unmanaged
     /// resources may have left in order, and a coordinator would not fence it then.
     pub(crate) fn spared(&self) -> BTreeMap<NodeName, Spared> {
         let reason = |node: &NodeName| {
             let reasons = [
                 self.is_witness(node).then_some(Spared::Witness),
-                self.is_paused(node, Action::Off)
+                self.pauses()
+                    .is_paused(node, Action::Off)
                     .then_some(Spared::FencingIsDisabled),
                 spared_by(&self.state.cib, &self.options, self.unmanaged, node),
                 self.pending()

@@ -101,8 +101,9 @@ impl Facts {
         let own = self.identity.member.raft_id;
         // A disk that was restored has an earlier part of the same history.
         let may_be_behind = self.doubts_own_log() && beat.term > self.raft.log_end.0;
-        let votes_alone =
-            self.votes_alone() && in_log.iter().all(|set| set.iter().eq([&own])) && !may_be_behind;
+        let votes_alone = self.quorum().votes_alone()
+            && in_log.iter().all(|set| set.iter().eq([&own]))
+            && !may_be_behind;
         let is_other = beat.stamp.life.number <= ended_life || votes_alone;
         if !leads || !is_other || self.gives_way() {
             return None;
@@ -132,7 +133,7 @@ impl Facts {
 
     /// The same, for a node that would form a cluster alone.
     pub(crate) fn is_disowned(&self) -> bool {
-        self.is_refused() && self.votes_alone()
+        self.is_refused() && self.quorum().votes_alone()
     }
 
     /// Whether this node is the only voter but another node may be leading a cluster of its own: that node refuses this
@@ -140,7 +141,9 @@ impl Facts {
     /// other node is down. The last also holds for a half. Any voter that has booted may also have been left out of a generation.
     pub(crate) fn another_may_lead(&self) -> bool {
         let has_others = self.state.members.len() > 1;
-        has_others && self.votes_alone() && (self.is_refused() || !self.has_listened())
+        has_others
+            && self.quorum().votes_alone()
+            && (self.is_refused() || !self.quorum().has_listened())
             || !self.down_by_word_only().is_empty()
             || self.is_held_back()
     }
@@ -157,13 +160,16 @@ impl Facts {
             let lives = admitted.zip(self.identity_of(node));
             lives.is_some_and(|(admitted, now)| *admitted != now.life)
         };
-        let voters = self.voter_names();
+        let voters = self.quorum().voter_names();
         if !voters.contains(self.me()) || !voters.iter().all(has_booted) {
             return Vec::new();
         }
         let is_unproven = |(name, m): &(&NodeName, &MemberState)| {
             let is_absent = !voters.contains(*name) && !m.is_active() && !m.left;
-            is_absent && m.ended_by_word && !self.is_present(name) && self.known_off(name).is_none()
+            is_absent
+                && m.ended_by_word
+                && !self.is_present(name)
+                && self.proofs().known_off(name).is_none()
         };
         let unproven: Vec<_> = members.iter().filter(is_unproven).map(|(n, _)| n).collect();
         match unproven.len() >= voters.len() {

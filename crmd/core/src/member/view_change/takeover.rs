@@ -23,7 +23,6 @@ use crate::{
         Facts, Outbox,
         fencing::{evidence::Phase, own_orders::AGAIN_MS, power::Power},
     },
-    membership::Reach,
     message::{Message, Proof},
     view::{Alone, TakeoverView},
 };
@@ -97,7 +96,11 @@ impl Takeover {
             return;
         }
         self.share_ms = facts.ms() + AGAIN_MS;
-        let proofs: Vec<Proof> = half.rivals.iter().filter_map(|n| facts.proof(n)).collect();
+        let proofs: Vec<Proof> = half
+            .rivals
+            .iter()
+            .filter_map(|n| facts.proofs().proof(n))
+            .collect();
         for voter in &half.with {
             for proof in &proofs {
                 out.send(voter, Message::Down(proof.clone()));
@@ -132,7 +135,7 @@ impl Takeover {
     /// Stops counting, because this node is in no half that has lost the other. Returns whether the takeover is over.
     pub(super) fn stand_down(&mut self, facts: &Facts) -> bool {
         // A node is not back merely because the timing of its silence was restarted.
-        let is_back = |half: Half| half.rivals.iter().any(|n| facts.may_return(n));
+        let is_back = |half: Half| half.rivals.iter().any(|n| facts.roster().may_return(n));
         let is_over = facts.has_lease() || facts.half().is_some_and(is_back);
         if is_over {
             (self.since_ms, self.next_ms) = (None, None);
@@ -151,7 +154,7 @@ impl Takeover {
         }
         if self.since_ms.is_none() {
             self.since_ms = Some(ms);
-            if !facts.has_proven_all(half) && !facts.ignores_quorum() {
+            if !facts.has_proven_all(half) && !facts.quorum().ignores_quorum() {
                 self.tell_of_takeover(facts, half, out);
             }
         }
@@ -173,7 +176,11 @@ impl Takeover {
         );
         self.share_proofs(facts, half, out);
         // What the log says may be old news to a node that is catching up.
-        let is_current = is_agreed || half.rivals.iter().all(|n| facts.known_off(n).is_some());
+        let is_current = is_agreed
+            || half
+                .rivals
+                .iter()
+                .all(|n| facts.proofs().known_off(n).is_some());
         if !is_current || !facts.has_proven_all(half) {
             return false;
         }
@@ -194,7 +201,7 @@ impl Takeover {
             );
         }
         let awaited = facts.awaited().join(", ");
-        if !awaited.is_empty() || !facts.has_listened() {
+        if !awaited.is_empty() || !facts.quorum().has_listened() {
             return Some(format!(
                 "this daemon has just started and is still looking for members ({awaited}): try again in a few seconds"
             ));
@@ -217,10 +224,15 @@ impl Takeover {
         let left_s = ends_ms.saturating_sub(facts.ms()).div_ceil(1_000);
         let me = facts.me().clone();
         let side = half.with.iter().chain([&me]);
-        let first = side.min_by_key(|n| facts.raft_id_of(n)).unwrap_or(&me);
+        let first = side
+            .min_by_key(|n| facts.roster().raft_id_of(n))
+            .unwrap_or(&me);
         for rival in &half.rivals {
             let unplugged_ms = self.unplugged_ms(facts, half);
-            let next = match (facts.may_shoot(), facts.turn_ms(half) + unplugged_ms) {
+            let next = match (
+                facts.fencing_policy().may_fence_alone,
+                facts.turn_ms(half) + unplugged_ms,
+            ) {
                 (true, _) if left_s > 0 => format!(
                     "fencing is disabled for another {left_s} s, so {me} keeps its resources running but starts \
                      nothing; to continue now, make sure that {rival} is off, then run: stonith_admin --confirm {rival}"
@@ -268,13 +280,13 @@ impl Takeover {
         }
         match facts.half() {
             Some(half) => {
-                let is_parted = half.rivals.iter().all(|n| facts.is_gone(n));
+                let is_parted = half.rivals.iter().all(|n| facts.roster().is_gone(n));
                 is_parted.then(|| self.prospect(facts, power, &half))
             }
             None => {
-                let voters = facts.voter_names();
+                let voters = facts.quorum().voter_names();
                 let mut others = voters.iter().filter(|n| *n != facts.me());
-                let is_alone = !voters.is_empty() && others.all(|n| facts.is_gone(n));
+                let is_alone = !voters.is_empty() && others.all(|n| facts.roster().is_gone(n));
                 is_alone.then_some(Alone::ForOthers)
             }
         }
@@ -289,11 +301,17 @@ impl Takeover {
     }
 
     fn prospect(&self, facts: &Facts, power: &Power, half: &Half) -> Alone {
-        let open = || half.rivals.iter().filter(|n| !facts.is_proven_down(n));
+        let open = || {
+            half.rivals
+                .iter()
+                .filter(|n| !facts.proofs().is_proven_down(n))
+        };
         let is_stuck = |node: &NodeName| {
-            let phase = facts.shot_at(node).map(|s| &s.phase);
+            let phase = facts.proofs().shot_at(node).map(|s| &s.phase);
             let was_in_vain = matches!(phase, Some(Phase::Failed { .. } | Phase::Down { .. }));
-            was_in_vain || power.is_device_deaf(facts, node) || !facts.may_shoot()
+            was_in_vain
+                || power.is_device_deaf(&facts.for_power(), node)
+                || !facts.fencing_policy().may_fence_alone
         };
         let due_ms = open()
             .filter_map(|n| self.shot_due_ms(facts, power, half, n))
@@ -316,7 +334,7 @@ impl Facts {
     /// without first proving it down. It belongs to a half, is the only voter and about to lead, or the only node left
     /// that can run resources.
     pub(crate) fn may_run_on(&self) -> bool {
-        self.votes_alone() && !self.own_life_ended()
+        self.quorum().votes_alone() && !self.own_life_ended()
             || self.half().is_some()
             || self.runs_on_as_last() && self.own.status().published().says_it_runs_on()
     }
@@ -332,23 +350,8 @@ impl Facts {
             && stays
             && !self.own_life_ended()
             && self.options.fencing
-            && self.is_last()
-            && !self.keeps_votes()
-    }
-
-    /// Whether the committed membership has this node as its only voter.
-    pub(crate) fn votes_alone(&self) -> bool {
-        let is_own = |id: &RaftId| match self.state.name_of(*id) {
-            Some(name) => name == self.me(),
-            None => *id == self.identity.member.raft_id,
-        };
-        let sets = &self.raft.voters;
-        let mut all = sets.iter();
-        !sets.is_empty() && all.all(|set| set.len() == 1 && set.iter().all(is_own))
-    }
-
-    pub(crate) fn fencing_timeout_ms(&self) -> u64 {
-        u64::try_from(self.options.fencing_timeout_ms).unwrap_or(0)
+            && self.roster().is_last()
+            && !self.quorum().keeps_votes()
     }
 
     /// Whether this node's half lacks nothing but a daemon that is restarting. The other half counts on meanwhile.
@@ -358,26 +361,14 @@ impl Facts {
     }
 
     fn has_proven_all(&self, half: &Half) -> bool {
-        half.rivals.iter().all(|n| self.is_proven_down(n))
-    }
-
-    /// Whether this node has looked for a member, in whatever state, and found it missing.
-    pub(crate) fn is_gone(&self, node: &NodeName) -> bool {
-        let peer = self.membership.peer(node);
-        peer.is_some_and(|p| matches!(p.reach, Reach::Lost { .. }))
+        half.rivals.iter().all(|n| self.proofs().is_proven_down(n))
     }
 
     /// Members that may be up or down: this node cannot tell yet.
     fn awaited(&self) -> Vec<&str> {
         let members = self.state.members.keys();
-        let open = members.filter(|n| !self.may_return(n) && !self.is_gone(n));
+        let open = members.filter(|n| !self.roster().may_return(n) && !self.roster().is_gone(n));
         open.map(|n| &**n).collect()
-    }
-
-    /// Whether this node can tell which members are missing. Raft starts only after the old log has been replayed;
-    /// until then, the state is out of date.
-    pub(crate) fn has_listened(&self) -> bool {
-        self.raft.has_started() && self.membership.has_listened(self.ms())
     }
 
     /// Whether this node has no quorum, or one that can commit nothing.
@@ -388,28 +379,14 @@ impl Facts {
     /// The members that an operator's takeover removes. A node that keeps its diverged log shares it with nobody.
     pub(crate) fn missing(&self) -> impl Iterator<Item = (NodeName, RaftId)> {
         let others = self.state.members.iter().filter(|(n, _)| *n != self.me());
-        let gone = others.filter(|(n, _)| self.split_brain.distrusts_log() || !self.may_return(n));
+        let gone = others
+            .filter(|(n, _)| self.split_brain.distrusts_log() || !self.roster().may_return(n));
         gone.map(|(node, m)| (node.clone(), m.member.raft_id))
     }
 
     /// Whether this node leads with a quorum, but can commit nothing.
     pub(crate) fn leads_in_vain(&self) -> bool {
-        self.leads.is_some() && self.has_lease() && !self.can_commit()
-    }
-
-    /// Whether enough members are here to commit anything. A change of the voters that was begun before others were lost
-    /// may need those: then even a leader that most members obey can commit nothing.
-    fn can_commit(&self) -> bool {
-        self.raft
-            .in_log
-            .iter()
-            .all(|set| self.is_majority_here(set))
-    }
-
-    /// Whether more than half of these voters are up, or only their daemons are briefly away.
-    fn is_majority_here(&self, voters: &BTreeSet<RaftId>) -> bool {
-        let names = voters.iter().filter_map(|id| self.state.name_of(*id));
-        2 * names.filter(|node| self.may_return(node)).count() > voters.len()
+        self.leads.is_some() && self.has_lease() && !self.quorum().can_commit()
     }
 }
 

@@ -26,8 +26,8 @@ pub(super) struct Wait {
 impl Operations {
     /// How long after it was last heard a node runs nothing any more, if the cluster may rely on its watchdog.
     fn watchdog_wait_ms(&self, facts: &Facts, node: &NodeName) -> Option<u64> {
-        let option_ms =
-            Some(facts.options.watchdog_timeout_ms).filter(|_| facts.relies_on_watchdogs())?;
+        let option_ms = Some(facts.options.watchdog_timeout_ms)
+            .filter(|_| facts.fencing_policy().relies_on_watchdogs)?;
         let member = facts.state.members.get(node);
         let promised_ms = member.filter(|m| m.is_active())?.watchdog_ms?;
         Some(match broken::is(Breakage::WatchdogIsNotAwaited) {

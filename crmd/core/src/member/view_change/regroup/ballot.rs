@@ -90,7 +90,7 @@ impl Ballot {
             founder_id,
             ..
         } = &vote.proposal;
-        founder_id.or_else(|| facts.raft_id_of(founder))
+        founder_id.or_else(|| facts.roster().raft_id_of(founder))
     }
 
     /// Whether a member is ignored. One that boots during the vote must not count on this node, which is about to leave
@@ -128,7 +128,7 @@ impl Ballot {
             present.contains(node)
                 || facts.is_given_up(node)
                 || facts.is_deaf(node, positions)
-                || facts.doubts_own_log() && facts.word_about(node).is_some()
+                || facts.doubts_own_log() && facts.proofs().word_about(node).is_some()
         }) {
             let same =
                 before.filter(|(with, since_ms)| *with == present && *since_ms >= facts.woke_ms);
@@ -166,8 +166,9 @@ impl Ballot {
         let is_confirmed = absent.iter().all(|node| {
             positions.confirmed_by(facts, node).is_some() || facts.is_reported_off(node)
         });
-        let is_enough = facts.goes_on_without_voters() && facts.is_most_members(present)
-            || facts.ignores_quorum()
+        let is_enough = facts.quorum().goes_on_without_voters()
+            && facts.roster().is_most_members(present)
+            || facts.quorum().ignores_quorum()
             || founder.can_elect && is_unsure && is_confirmed;
         let has_settled =
             present.len() == 1 || since_ms + facts.settings.failure_timeout_ms <= facts.ms();
@@ -254,7 +255,7 @@ impl Ballot {
     fn is_meant(&self, facts: &Facts, proposal: &Proposal) -> bool {
         let own = self
             .ready_since_ms()
-            .map(|since_ms| (facts.run(), since_ms));
+            .map(|since_ms| (facts.roster().run(), since_ms));
         own.is_some() && proposal.group.get(facts.me()) == own.as_ref()
     }
 
@@ -295,8 +296,10 @@ impl Facts {
         // After a vote that has failed, the other half may only be in another generation.
         let takes_over =
             half.is_some_and(|half| half.rivals.iter().all(|node| positions.of(node).is_none()));
-        (self.goes_on_without_voters() || self.ignores_quorum() || self.is_held_back())
-            && self.has_listened()
+        (self.quorum().goes_on_without_voters()
+            || self.quorum().ignores_quorum()
+            || self.is_held_back())
+            && self.quorum().has_listened()
             && self.is_fit()
             && !takes_over
     }
@@ -317,7 +320,7 @@ impl Facts {
 
     /// Whether a member is no longer waited for. One that this daemon has never heard may just be slower to boot.
     fn is_given_up(&self, node: &NodeName) -> bool {
-        self.is_gone(node)
+        self.roster().is_gone(node)
             && (self.identity_of(node).is_some() || self.woke_ms + self.grace_ms() <= self.ms())
     }
 
@@ -328,7 +331,7 @@ impl Facts {
         mut others: impl Iterator<Item = (&'a NodeName, &'a Position)>,
     ) -> bool {
         if broken::omits(Omission::UptimeVouches) {
-            return self.is_admitted() || others.any(|(_, position)| position.is_admitted);
+            return self.roster().is_admitted() || others.any(|(_, position)| position.is_admitted);
         }
         let is_admitted = |(node, position): (&NodeName, &Position)| {
             let member = self.state.members.get(node).filter(|m| m.is_active());
@@ -337,7 +340,7 @@ impl Facts {
                 && life.is_some_and(|life| life.number == position.run.0)
                 && !self.is_witness(node)
         };
-        let is_own = self.is_admitted() && !self.is_witness(self.me());
+        let is_own = self.roster().is_admitted() && !self.is_witness(self.me());
         (is_own || others.any(is_admitted)) && self.cannot_be_left_running()
     }
 
@@ -346,7 +349,7 @@ impl Facts {
     pub(crate) fn cannot_be_left_running(&self) -> bool {
         self.options.fencing && !self.devices.any_is(Kind::Access)
             || self.state.members.len() <= 2
-            || self.ignores_quorum()
+            || self.quorum().ignores_quorum()
     }
 
     /// The next generation that only this founder would choose, so that two sides never share one.
@@ -378,10 +381,10 @@ impl Facts {
             .partition(|m| present.contains(&m.node));
         let mut absent: BTreeSet<NodeName> = absent.into_iter().map(|m| m.node).collect();
         let mut voters = self.raft.in_log.iter();
-        let had_quorum = voters.any(|set| self.is_majority_of(set, &absent))
-            || self.could_go_on(absent.iter())
-            || self.suspects().next().is_some();
-        absent.extend(self.suspects().cloned());
+        let had_quorum = voters.any(|set| self.roster().is_majority_of(set, &absent))
+            || self.quorum().could_go_on(absent.iter())
+            || self.quorum().suspects().next().is_some();
+        absent.extend(self.quorum().suspects().cloned());
         let first = Continuation {
             generation,
             absent,
@@ -401,7 +404,7 @@ impl Facts {
     pub(crate) fn entries_of(&self, proof: &Proof, action: &str) -> Vec<Entry> {
         let is_device = !matches!(proof.grade, Grade::Human | Grade::NewLife);
         // The machine is off now. This log may know of a later life than the node that has found that out.
-        let life_number = proof.life_number.max(self.last_life(&proof.node));
+        let life_number = proof.life_number.max(self.roster().last_life(&proof.node));
         let intent = is_device.then(|| Entry::FenceIntent {
             intent: proof.intent.clone(),
             target: proof.node.clone(),
@@ -425,7 +428,7 @@ impl Facts {
     fn founding_line(&self, proposal: &Proposal) -> String {
         let (absent, generation) = (names(&self.outside(&proposal.group)), proposal.generation);
         let begins = format!("{} begins generation {generation}", self.me());
-        match (absent.is_empty(), self.ignores_quorum()) {
+        match (absent.is_empty(), self.quorum().ignores_quorum()) {
             (true, _) => format!("{begins} with all members"),
             (false, false) => format!(
                 "{begins} without {absent}; changes that were made only there will be set aside"

@@ -79,7 +79,7 @@ impl BootGuard {
                 && !positions.awaits_foreigner()
                 && reconcile::prevailing(facts, positions, None).is_none()
                 && reconcile::longer(facts, positions, false).is_none()
-                && (hears_all() || facts.has_listened())
+                && (hears_all() || facts.quorum().has_listened())
     }
 
     /// The other node of a pair, if its devices are to be asked whether it is off. It is never fenced to find that out.
@@ -105,7 +105,7 @@ impl BootGuard {
         }
         let has_founded = self.voted_for == Some(generation::of(facts.raft.log_end.0));
         if has_founded
-            || facts.is_unbooted()
+            || facts.roster().is_unbooted()
             || facts.has_lease()
             || facts.hears_serving_coordinator()
         {
@@ -120,7 +120,7 @@ impl BootGuard {
         }
         let unknown = unknown(facts, positions);
         let are_too_few = !facts.may_have_gone_on(&unknown, positions);
-        are_too_few && facts.has_listened()
+        are_too_few && facts.quorum().has_listened()
             || positions
                 .all()
                 .any(|(_, p)| vouches(facts, p) && p.is_unbooted)
@@ -133,12 +133,14 @@ impl BootGuard {
         }
         let (me, unknown) = (facts.me(), unknown(facts, positions));
         // A majority needs no person.
-        if facts.is_most_members(&positions.present(facts)) && facts.goes_on_without_voters() {
+        if facts.roster().is_most_members(&positions.present(facts))
+            && facts.quorum().goes_on_without_voters()
+        {
             return None;
         }
         let is_overdue = facts.doubts_own_log() && facts.woke_ms + facts.grace_ms() <= facts.ms();
         let node = unknown.iter().find(|node| {
-            (facts.is_gone(node) || is_overdue && positions.of(node).is_none())
+            (facts.roster().is_gone(node) || is_overdue && positions.of(node).is_none())
                 && !facts.has_empty_log(node)
                 && positions.confirmed_by(facts, node).is_none()
         })?;
@@ -156,7 +158,7 @@ impl BootGuard {
 /// Whether a member was in this node's generation after this daemon had started.
 fn vouches(facts: &Facts, position: &Position) -> bool {
     !is_foreign(facts.raft.term, position.term)
-        && position.hears.get(facts.me()) == Some(&facts.run())
+        && position.hears.get(facts.me()) == Some(&facts.roster().run())
 }
 
 /// The members that may be in a later generation.
@@ -177,7 +179,7 @@ impl Facts {
     pub(crate) fn is_held_back(&self) -> bool {
         self.doubts_own_log()
             || !self.boot_guard.is_lifted
-                && self.may_be_left_out()
+                && self.quorum().may_be_left_out()
                 && !broken::is(Breakage::MinorityServesAfterABoot)
     }
 
@@ -185,10 +187,10 @@ impl Facts {
     pub(crate) fn doubts_own_log(&self) -> bool {
         !self.boot_guard.has_compared
             && self.raft.has_only_voter(self.identity.member.raft_id)
-            && !self.is_unbooted()
+            && !self.roster().is_unbooted()
             && self.state.members.len() > 1
             && self.state.level() >= Level::THREE
-            && !self.ignores_quorum()
+            && !self.quorum().ignores_quorum()
             && !self.split_brain.distrusts_log()
             && !broken::omits(Omission::OwnDiskIsBelieved)
             && !broken::is(Breakage::MinorityServesAfterABoot)
@@ -213,6 +215,7 @@ impl Facts {
 
     fn has_empty_log(&self, node: &NodeName) -> bool {
         let said_ms = self
+            .roster()
             .raft_id_of(node)
             .and_then(|id| self.boot_guard.empty_ms.get(&id));
         said_ms.is_some_and(|ms| self.ms() < ms + OFF_MS)
@@ -222,7 +225,8 @@ impl Facts {
     fn is_among_empty_logs(&self) -> bool {
         let mut others = self.state.members.keys().filter(|node| *node != self.me());
         others.clone().any(|node| self.has_empty_log(node))
-            && others.all(|node| self.has_empty_log(node) || self.word_about(node).is_some())
+            && others
+                .all(|node| self.has_empty_log(node) || self.proofs().word_about(node).is_some())
     }
 
     /// Whether the other node of a pair has just been reported as off, while this one waits for it after a boot.
@@ -245,19 +249,13 @@ impl Facts {
         let is_pair = members.len() == 2
             && self.state.lineage.removals_missed_by(other) == 0
             && self.boot_guard.greeted_by <= self.state.last_raft_id;
-        let waits =
-            || self.doubts_own_log() || !self.is_admitted() && self.replaced_partner().is_some();
-        let is_missing = is_pair && waits() && self.is_gone(other);
-        (is_missing && self.options.fencing && !self.is_paused(other, Action::Off)).then_some(other)
-    }
-
-    /// The members that this log has left out. Theirs may give them a quorum, so a person may have let them go on. One of two
-    /// members never has such a log.
-    pub(crate) fn suspects(&self) -> impl Iterator<Item = &NodeName> {
-        let left_out = self.state.lineage.left_out();
-        left_out.filter(|node| {
-            self.state.members.len() > 2 && !self.is_witness(node) && !self.ignores_quorum()
-        })
+        let waits = || {
+            self.doubts_own_log()
+                || !self.roster().is_admitted() && self.replaced_partner().is_some()
+        };
+        let is_missing = is_pair && waits() && self.roster().is_gone(other);
+        (is_missing && self.options.fencing && !self.pauses().is_paused(other, Action::Off))
+            .then_some(other)
     }
 
     /// Whether there may have been a later generation while the nodes that are here were off: of these members, or of suspects.
@@ -270,8 +268,8 @@ impl Facts {
         let are_all_new = positions
             .all()
             .all(|(_, position)| position.spares.is_some());
-        self.could_go_on(absent.iter()) && !self.ignores_quorum()
-            || are_all_new && self.suspects().next().is_some()
+        self.quorum().could_go_on(absent.iter()) && !self.quorum().ignores_quorum()
+            || are_all_new && self.quorum().suspects().next().is_some()
     }
 
     fn hears_serving_coordinator(&self) -> bool {

@@ -100,7 +100,7 @@ impl Positions {
     /// Whether no leader has brought this node up to date for so long that it turns to the members that its log lacks.
     pub(super) fn seeks_unknown(&self, facts: &Facts) -> bool {
         let lasts = |since_ms| since_ms + LASTING_MS <= facts.ms();
-        self.stuck_since_ms.is_some_and(lasts) && facts.was_ever_admitted(facts.me())
+        self.stuck_since_ms.is_some_and(lasts) && facts.roster().was_ever_admitted(facts.me())
     }
 
     /// The positions of those members.
@@ -125,7 +125,7 @@ impl Positions {
         let mut elsewhere = self
             .all()
             .filter_map(|(_, position)| position.confirmed.get(node));
-        let here = facts.word_about(node).map(|(who, _)| who);
+        let here = facts.proofs().word_about(node).map(|(who, _)| who);
         here.or_else(|| elsewhere.next().map(String::as_str))
     }
 
@@ -133,7 +133,7 @@ impl Positions {
     pub(super) fn receivers(&self, facts: &Facts) -> BTreeSet<NodeName> {
         let lasts =
             |since_ms| facts.is_held_back() || since_ms + facts.settings.lease_ms <= facts.ms();
-        let asks = (facts.may_be_left_out() || facts.doubts_own_log())
+        let asks = (facts.quorum().may_be_left_out() || facts.doubts_own_log())
             && self.stuck_since_ms.is_some_and(lasts);
         let peers = facts.membership.peers().map(|(node, _)| node);
         let asked = peers.filter(|node| asks && facts.is_present(node));

@@ -118,7 +118,8 @@ pub(super) fn prevailing<'a>(
 ) -> Option<(&'a NodeName, &'a Position)> {
     let rank = |p: &Position| (p.service, generation::of(p.log_end.0));
     // The other side may have booted alone with an old configuration, and this node is about to serve as well.
-    let is_starting = facts.ignores_quorum() && facts.votes_alone() && facts.is_fit();
+    let is_starting =
+        facts.quorum().ignores_quorum() && facts.quorum().votes_alone() && facts.is_fit();
     let own = (
         service.or_else(|| is_starting.then(|| facts.service())),
         generation::of(facts.raft.log_end.0),

@@ -1,5 +1,6 @@
 //! Whether this node belongs to half of the voters, and which voters are on the other side (safety.md, 15).
 
+use crate::message::Proof;
 use crate::{
     broken::{self, Breakage},
     command::is_half,
@@ -21,7 +22,7 @@ pub(crate) struct Half {
 impl Facts {
     /// This node's half. One of two voters always has one. Of four or six, the losses decide who is in it.
     pub(crate) fn half(&self) -> Option<Half> {
-        if self.keeps_votes() {
+        if self.quorum().keeps_votes() {
             return None;
         }
         let mut sets = self.raft.voters.iter().chain(&self.raft.in_log);
@@ -36,8 +37,13 @@ impl Facts {
         if self.raft.voters.is_empty() || !are_pairs && !may_be_parted || !self.may_take_over() {
             return None;
         }
-        let mut others = self.voter_names();
-        others.extend(self.names_of(&self.raft.in_log).into_iter().flatten());
+        let mut others = self.quorum().voter_names();
+        others.extend(
+            self.quorum()
+                .names_of(&self.raft.in_log)
+                .into_iter()
+                .flatten(),
+        );
         others.remove(self.me());
         if others.is_empty() || !self.speak_for_all(&others) {
             return None;
@@ -45,9 +51,14 @@ impl Facts {
         // While one voter of a pair is exchanged, there may be two others. They are a majority.
         let is_active = |n: &&NodeName| self.state.members.get(*n).is_some_and(|m| m.is_active());
         let is_pair = are_pairs && others.iter().filter(is_active).count() <= 1;
-        let (rivals, with) = others.into_iter().partition(|n| is_pair || self.is_gone(n));
+        let (rivals, with) = others
+            .into_iter()
+            .partition(|n| is_pair || self.roster().is_gone(n));
         let half = Half { with, rivals };
-        let (own, with) = (self.identity.member.raft_id, self.raft_ids_of(&half.with));
+        let (own, with) = (
+            self.identity.member.raft_id,
+            self.roster().raft_ids_of(&half.with),
+        );
         let holds = sets.clone().all(|set| is_half(own, &with, set))
             && (is_pair
                 || !half.with.is_empty()
@@ -58,7 +69,7 @@ impl Facts {
 
     /// The same once all the others are lost, if Raft cannot elect a leader without them.
     pub(crate) fn parted_half(&self) -> Option<Half> {
-        if !self.membership.has_lost_any() || !self.has_listened() {
+        if !self.membership.has_lost_any() || !self.quorum().has_listened() {
             return None;
         }
         let half = self.half()?;
@@ -66,7 +77,7 @@ impl Facts {
         let elects = !half.with.is_empty()
             && !in_log.is_empty()
             && in_log.iter().all(|set| self.is_majority(&half, set));
-        let is_parted = half.rivals.iter().all(|n| self.is_gone(n))
+        let is_parted = half.rivals.iter().all(|n| self.roster().is_gone(n))
             && half.with.iter().all(|n| self.is_present(n));
         (is_parted && !elects).then_some(half)
     }
@@ -116,26 +127,35 @@ impl Facts {
         };
         let mut voters = half.with.iter().chain(&half.rivals);
         !voters.any(|n| self.is_witness(n))
-            && half.with.iter().all(|n| self.may_return(n) && belongs(n))
+            && half
+                .with
+                .iter()
+                .all(|n| self.roster().may_return(n) && belongs(n))
     }
 
     fn is_majority(&self, half: &Half, voters: &BTreeSet<RaftId>) -> bool {
-        let mut side = self.raft_ids_of(&half.with);
+        let mut side = self.roster().raft_ids_of(&half.with);
         side.insert(self.identity.member.raft_id);
         2 * side.intersection(voters).count() > voters.len()
     }
 
     /// This node's place in its half, from 0 and by Raft id. The first one fences.
     pub(super) fn rank_in(&self, half: &Half) -> u64 {
-        let before = self.raft_ids_of(&half.with);
+        let before = self.roster().raft_ids_of(&half.with);
         before.range(..self.identity.member.raft_id).count() as u64
     }
+}
 
-    pub(crate) fn raft_ids_of(&self, nodes: &BTreeSet<NodeName>) -> BTreeSet<RaftId> {
-        nodes.iter().filter_map(|n| self.raft_id_of(n)).collect()
-    }
-
-    pub(crate) fn raft_id_of(&self, node: &NodeName) -> Option<RaftId> {
-        self.state.members.get(node).map(|m| m.member.raft_id)
+impl Facts {
+    /// Whether the proof of another voter of this half counts: not if this node has heard a later life of that node.
+    pub(crate) fn accepts_proof(&self, from: &NodeName, proof: &Proof) -> bool {
+        let node = &proof.node;
+        let is_meant = |half: Half| half.with.contains(from) && half.rivals.contains(node);
+        let heard = self.identity_of(node).map_or(0, |i| i.life.number);
+        let is_current = proof.life_number >= heard.max(self.roster().life_to_end(node));
+        let is_wanted = self.half().is_some_and(is_meant) && !self.proofs().is_proven_down(node)
+            || self.down_by_word_only().contains(&node)
+                && self.quorum().voter_names().contains(from);
+        is_current && is_wanted
     }
 }

@@ -74,7 +74,7 @@ impl Takeover {
     /// Names a member that would stay after an operator's takeover, and keep changes that this node's log overwrites.
     pub(super) fn who_may_know_more(&self, facts: &Facts) -> Option<String> {
         let others = facts.state.members.keys().filter(|n| *n != facts.me());
-        let mut staying = others.filter(|n| facts.may_return(n));
+        let mut staying = others.filter(|n| facts.roster().may_return(n));
         let is_ahead = |n: &&NodeName| self.applied_by(facts, n) > Some(facts.state.applied);
         let ahead = staying.clone().filter(is_ahead);
         let Some(newest) = ahead.max_by_key(|n| (self.applied_by(facts, n), !facts.is_witness(n)))

@@ -14,7 +14,12 @@ impl Facts {
         let is_set = self.options.priority_fencing_delay_ms > 0
             || settings.takeover_delay_ms != Settings::default().takeover_delay_ms;
         let mut pair = half.rivals.iter().chain([self.me()]);
-        let is_measured = pair.all(|node| self.agreed_fence_time_ms(node).is_some());
+        let is_measured = pair.all(|node| {
+            self.state
+                .fence_times
+                .agreed_ms(&self.devices, node)
+                .is_some()
+        });
         match &self.state.preferred {
             Some(preferred) if is_measured && !is_set && half.with.is_empty() => {
                 // The preferred node fires only when its device has answered, which may be after the loss.

@@ -61,17 +61,18 @@ impl Takeover {
         half: &Half,
         rival: &NodeName,
     ) -> Option<u64> {
-        if !facts.may_shoot() || facts.is_over_in_log(rival) {
+        if !facts.fencing_policy().may_fence_alone || facts.proofs().is_over_in_log(rival) {
             return None;
         }
-        let shot = facts.shot_at(rival);
+        let shot = facts.proofs().shot_at(rival);
         let turn_ms = facts.turn_ms(half);
         let paused_ms = facts.fencing_of_halves_returns_ms(half);
         let due_ms = match shot.map(|s| &s.phase) {
             Some(Phase::Fired { deadline_ms }) => paused_ms.max(*deadline_ms) + turn_ms,
             Some(Phase::Failed { again_ms }) => paused_ms.max(*again_ms) + turn_ms,
             Some(Phase::Down { at_ms, .. })
-                if !facts.spoke_since(rival, *at_ms) && !facts.was_only_cycled(rival) =>
+                if !facts.roster().spoke_since(rival, *at_ms)
+                    && !facts.proofs().was_only_cycled(rival) =>
             {
                 return None;
             }
@@ -79,11 +80,11 @@ impl Takeover {
                 paused_ms.max(self.since_ms?) + turn_ms.max(self.echo_ms(facts, rival))
             }
         };
-        let due_ms = due_ms.max(facts.verdict_ms(rival));
+        let due_ms = due_ms.max(facts.proofs().verdict_ms(rival));
         if facts.refuses(rival) {
             return Some(due_ms);
         }
-        let devices = power.readiness(facts, rival)?;
+        let devices = power.readiness(&facts.for_power(), rival)?;
         let began_ms = paused_ms.max(self.since_ms?);
         let one_turn_ms = facts.one_turn_ms();
         if turn_ms > 0 && devices.was_deaf {
@@ -137,7 +138,7 @@ impl Takeover {
         let all = &self.weighing.worth;
         let best = all
             .iter()
-            .max_by_key(|(n, worth)| (**worth, Reverse(facts.raft_id_of(n))));
+            .max_by_key(|(n, worth)| (**worth, Reverse(facts.roster().raft_id_of(n))));
         let node = best?.0.clone();
         // Of two voters, it only matters which one runs more.
         let worth = Some(all)
@@ -162,7 +163,7 @@ impl Takeover {
     /// Called for every input, but recalculates only when a voter's status has changed, because there may be thousands
     /// of resources.
     fn weigh_voters(&mut self, facts: &Facts) {
-        let voters = facts.voter_names();
+        let voters = facts.quorum().voter_names();
         let stamp = |n: &NodeName| (n.clone(), facts.status_of(n).map(|k| k.stamp.clone()));
         let stamps: Vec<_> = voters.iter().map(stamp).collect();
         if stamps != self.weighing.stamps {
@@ -186,13 +187,13 @@ impl Facts {
     /// fenced would fence the one that serves.
     pub(super) fn fencing_of_halves_returns_ms(&self, half: &Half) -> u64 {
         let voters = half.rivals.iter().chain(&half.with).chain([self.me()]);
-        let ends = voters.map(|n| self.fencing_returns_ms(n));
+        let ends = voters.map(|n| self.pauses().fencing_returns_ms(n));
         ends.max().unwrap_or(0)
     }
 
     /// Whether the other half has had its turn, and the devices have yet to say whether it has taken this node's access away.
     pub(crate) fn may_have_lost_race(&self, half: &Half, due_ms: u64) -> bool {
-        self.has_access_to_lose()
+        (self.options.fencing && self.access().has_access_to_lose())
             && self.turn_ms(half) > 0
             && !self.own_access.is_checked_since(due_ms)
     }
@@ -204,8 +205,9 @@ impl Facts {
 
     /// Whether the other side is no longer a half, and so fences nobody.
     fn is_out(&self, half: &Half) -> bool {
-        let is_out =
-            |n: &NodeName| self.refuses(n) || half.rivals.len() > 1 && self.is_proven_down(n);
+        let is_out = |n: &NodeName| {
+            self.refuses(n) || half.rivals.len() > 1 && self.proofs().is_proven_down(n)
+        };
         half.rivals.iter().any(is_out)
     }
 
@@ -277,9 +279,9 @@ impl Facts {
 
     /// Whether the voter with the lowest Raft id is in this half.
     fn has_first_voter(&self, half: &Half) -> bool {
-        let mut ours = self.raft_ids_of(&half.with);
+        let mut ours = self.roster().raft_ids_of(&half.with);
         ours.insert(self.identity.member.raft_id);
-        ours.first() < self.raft_ids_of(&half.rivals).first()
+        ours.first() < self.roster().raft_ids_of(&half.rivals).first()
     }
 
     /// Index of the latest preference entry that this node knows.
@@ -290,10 +292,10 @@ impl Facts {
     pub(super) fn paused_members(&self) -> Vec<NodeName> {
         // Whoever votes here: a node whose log is behind may still count this one in its half.
         let members = &self.state.members;
-        let may_be_paused = self.pause_deadline().is_some() && members.len() > 2;
+        let may_be_paused = self.pauses().pause_deadline().is_some() && members.len() > 2;
         let paused = members
             .keys()
-            .filter(|n| may_be_paused && self.is_paused(n, Action::Off));
+            .filter(|n| may_be_paused && self.pauses().is_paused(n, Action::Off));
         paused.cloned().collect()
     }
 

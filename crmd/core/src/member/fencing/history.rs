@@ -1,0 +1,52 @@
+//! The fencing operations in the log, dated by this node's clock (safety.md, 28).
+
+use crate::{entry::FenceRecord, ids::NodeName, member::peers::clocks::Clocks, state::Replicated};
+
+/// Those operations, for reading.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct FenceHistory<'a> {
+    log: &'a Replicated,
+    clocks: &'a Clocks,
+    wall_s: i64,
+}
+
+impl<'a> FenceHistory<'a> {
+    pub(crate) fn new(log: &'a Replicated, clocks: &'a Clocks, wall_s: i64) -> Self {
+        Self {
+            log,
+            clocks,
+            wall_s,
+        }
+    }
+
+    /// The records that no operator has acknowledged, newest first.
+    pub(super) fn unacknowledged(&self) -> impl Iterator<Item = &'a FenceRecord> + use<'a> {
+        self.log.fencing_to_tell()
+    }
+
+    /// Whether an operation against a node has begun and has no result yet.
+    pub(super) fn is_open_against(&self, node: &NodeName) -> bool {
+        self.log
+            .intents
+            .values()
+            .any(|intent| intent.target == *node)
+    }
+
+    /// Whether an intent was to fence its target, and not to switch it on.
+    pub(super) fn fences(&self, intent: &str) -> bool {
+        let mut records = self.log.fencing.iter();
+        records.any(|r| r.intent == *intent && r.action().fences())
+    }
+
+    /// How long ago a time that the log gives for an intent was. It is negative if that time is still to come.
+    pub(super) fn elapsed_s(&self, intent: &str, logged_s: i64) -> i64 {
+        self.wall_s
+            .saturating_sub(self.clocks.fencing_date_s(intent, logged_s))
+    }
+
+    /// How far the time of a record is from now, in either direction.
+    pub(super) fn age_s(&self, record: &FenceRecord) -> u64 {
+        let date_s = self.clocks.fencing_date_s(&record.intent, record.at_s);
+        self.wall_s.abs_diff(date_s)
+    }
+}

@@ -1,0 +1,337 @@
+//! Connects the parts of `member/fencing` with each other, and with the rest of the node.
+
+use crate::{
+    attributes::Attribute,
+    command::{FenceOrder, Severity},
+    entry::{Entry, Grade},
+    ids::NodeName,
+    input::{ClientId, DeviceSays, FenceOutcome},
+    level::Level,
+    member::{
+        Local,
+        fencing::{Engine, Record, open_orders, own_orders::FenceRequest, watchdog},
+        peers::roster::Roster,
+    },
+    membership::Event,
+    message::{Beat, Message, Proof},
+    pauses::PauseEnds,
+    request::{RefusalKind, Response, refused},
+};
+
+impl Local {
+    pub(crate) fn fencing(&mut self) -> Engine<'_> {
+        let facts = &mut self.facts;
+        Engine {
+            roster: Roster {
+                identity: &facts.identity,
+                settings: &facts.settings,
+                now_ms: facts.now.mono_ms,
+                woke_ms: facts.woke_ms,
+                members: &facts.state.members,
+                witnesses: &facts.state.witnesses,
+                membership: &facts.membership,
+                hearsay: &facts.hearsay,
+            },
+            devices: &facts.devices,
+            blamed: &facts.state.blamed,
+            sbd: &facts.state.sbd,
+            others: &facts.others,
+            own: &mut facts.own,
+            evidence: &mut facts.evidence,
+            wiring: &mut self.wiring,
+            orders: &mut self.orders,
+            out: &mut self.out,
+        }
+    }
+
+    /// Whether this node itself carries out a request to fence a node, because no coordinator can.
+    pub(crate) fn takes_fence_request(&self, target: &NodeName) -> bool {
+        self.fences_alone() && self.facts.state.members.contains_key(target)
+            || self.facts.blocking_voter() == Some(target) && self.facts.whom_to_ask().is_none()
+    }
+
+    /// Whether this node or one that it hears has an open order against a node.
+    pub(crate) fn is_under_order(&self, node: &NodeName) -> bool {
+        open_orders::under_order(&self.facts.roster(), self.facts.statuses()).contains(node)
+            || self.regroup.tells_of_order(node)
+    }
+
+    /// Fences a node, or switches it on, on an operator's request without a quorum.
+    pub(crate) fn fence_for(&mut self, client: ClientId, wish: FenceRequest) {
+        let (sender, pauses) = (self.facts.sender(), self.facts.pauses());
+        let (is_pair, out) = (self.facts.is_one_of_pair(), &mut self.out);
+        if let Some(order) = self
+            .orders
+            .order_for(&sender, pauses, is_pair, client, wish, out)
+        {
+            self.fire_shot(order, Record::OpenOrder);
+        }
+    }
+
+    /// Gives an order. Returns its outcome if it has failed at once, because no device may be used.
+    pub(crate) fn fire_shot(&mut self, order: FenceOrder, record: Record) -> Option<FenceOutcome> {
+        let intent = order.intent.clone();
+        let outcome = self.fencing().fire(order, record).err()?;
+        self.shot_done(&intent, &outcome);
+        Some(outcome)
+    }
+
+    /// Handles the outcome of an order. Returns whether it is settled: no coordinator waits for it.
+    pub(crate) fn shot_done(&mut self, intent: &str, outcome: &FenceOutcome) -> bool {
+        let is_parted = self.facts.parted_half().is_some();
+        let finished = self.fencing().finish(intent, outcome, is_parted);
+        let Some(attempt) = finished.attempt else {
+            return finished.is_settled;
+        };
+        let (roster, target) = (self.facts.roster(), &attempt.target);
+        match outcome {
+            FenceOutcome::Confirmed { grade, .. } => {
+                let took_ms = roster.ms().saturating_sub(attempt.fired_ms);
+                self.takeover
+                    .note_success(&self.facts, target, *grade, took_ms);
+                // With a machine that has no power a device may be done at once, which says nothing about the next time.
+                if *grade == Grade::VerifiedOff && !self.power.is_reported_off(&roster, target) {
+                    self.stopwatch
+                        .time_shot(roster.ms(), target, attempt.life_number, took_ms);
+                }
+            }
+            FenceOutcome::Failed { reason } | FenceOutcome::Unreachable { reason } => {
+                if attempt.alone {
+                    self.alerts
+                        .failure_alone(&self.facts, target, reason, &mut self.out);
+                }
+            }
+        }
+        finished.is_settled
+    }
+
+    /// Notes that a device or an operator reported a node down without this node fencing it.
+    pub(crate) fn note_down(&mut self, node: &NodeName, grade: Grade, says: &str) {
+        let proof = Proof {
+            node: node.clone(),
+            life_number: self.facts.roster().life_to_end(node),
+            intent: String::new(),
+            grade,
+            device: says.to_owned(),
+            by: self.facts.me().clone(),
+        };
+        self.facts.evidence.accept(self.facts.ms(), proof);
+        self.takeover.share_soon();
+    }
+
+    /// Handles what the devices say about a node's power. Returns an event if they prove that the node is lost.
+    pub(crate) fn power_said(&mut self, node: &NodeName, said: &[DeviceSays]) -> Option<Event> {
+        if node == self.facts.me() {
+            self.own_access_said(said);
+            return None;
+        }
+        self.outsider_power_said(node, said);
+        let (facts, out) = (&self.facts, &mut self.out);
+        let (seen, wired) = (facts.for_power(), facts.for_wiring());
+        let is_heard = seen.is_doubtful(node) == Some(false);
+        let may_lack_access =
+            |level: &str| facts.access().may_lack_access(&seen.proofs, node, level);
+        self.wiring
+            .check_reports(&wired, node, said, is_heard, may_lack_access, out);
+        let is_miswired = |level: &str| self.wiring.is_miswired(&wired, level, node);
+        let off = self.power.take_answers(&seen, node, said, is_miswired);
+        // A half does not fire at devices that are silent, so no failed attempt would tell of them.
+        if facts
+            .parted_half()
+            .is_some_and(|half| half.rivals.contains(node))
+            && self.power.has_just_given_up(&seen, node)
+        {
+            self.alerts
+                .failure_alone(facts, node, "its fence devices do not answer", out);
+        }
+        let off = off?;
+        let is_heard = self.is_undoubted_elsewhere(node, self.facts.roster().life_to_end(node));
+        if !self
+            .power
+            .confirm_off(&self.facts.roster(), node, &off, is_heard, &mut self.out)
+        {
+            return None;
+        }
+        self.note_down(node, Grade::VerifiedOff, &off.device);
+        self.facts.membership.found_off(node)
+    }
+
+    /// Blames the devices whose targets are up long after their reports.
+    pub(crate) fn wiring_step(&mut self) {
+        for claim in self.facts.proofs().open_claims() {
+            let target = &claim.target;
+            let heard = self.facts.identity_of(target);
+            if heard.is_some_and(|i| i.life.number > claim.life_number) {
+                continue;
+            }
+            let member = self.facts.state.members.get(target);
+            if member.is_some_and(|m| m.ended < claim.life_number) {
+                self.follow_hearsay(target, claim.life_number, claim.at_ms);
+            }
+            let word_ms = match target == self.facts.me() {
+                true => self.facts.ms(),
+                false => self.facts.roster().word_ms(target),
+            };
+            // What this node reads after a suspension may have been sent long before.
+            if word_ms
+                > claim.at_ms.max(self.facts.woke_ms) + self.facts.settings.acknowledged_silence_ms
+            {
+                self.facts.evidence.close_claim(target);
+                self.wiring.blame(&self.facts.for_wiring(), &claim);
+            }
+        }
+    }
+
+    /// Notes a heartbeat of a life that the log declares over. The membership ignores it.
+    pub(crate) fn hears_ended_life(&mut self, from: &NodeName, beat: &Beat, ended: u64) {
+        let is_known = || {
+            self.facts
+                .identity_of(from)
+                .is_some_and(|i| i.life == beat.stamp.life)
+        };
+        if beat.stamp.life.number <= ended && is_known() {
+            self.facts.hearsay.note_word(from, self.facts.now.mono_ms);
+        }
+    }
+
+    /// Whether another member hears this life of a node and has not missed a single heartbeat of it. Asks those members again.
+    fn is_undoubted_elsewhere(&mut self, node: &NodeName, life_number: u64) -> bool {
+        let missing_ms = self.facts.settings.heartbeat_interval_ms * 5 / 4;
+        let hearers = self.facts.roster().hearers(node, life_number, missing_ms);
+        self.ask_hearers(node, &hearers);
+        // One that fell silent together with the node may have lost its power, too.
+        let since_ms =
+            self.facts.membership.last_word_ms(node) + self.facts.settings.heartbeat_interval_ms;
+        hearers
+            .iter()
+            .any(|n| self.facts.membership.last_word_ms(n) > since_ms)
+    }
+
+    /// Follows what the others say of a node that was reported off at `since_ms`. After a silence they may be hearing its
+    /// next life, so only what has gone on since then shows that this life was up.
+    fn follow_hearsay(&mut self, node: &NodeName, life_number: u64, since_ms: u64) {
+        let (ms, fresh_ms) = (self.facts.ms(), self.facts.roster().fresh_ms());
+        let hearers = self.facts.roster().hearers(node, life_number, fresh_ms);
+        self.ask_hearers(node, &hearers);
+        let told = hearers
+            .iter()
+            .map(|n| self.facts.membership.last_word_ms(n));
+        let Some(told_ms) = told.max() else {
+            return;
+        };
+        self.facts
+            .hearsay
+            .note_listed(ms, node, since_ms, told_ms, fresh_ms);
+    }
+
+    fn ask_hearers(&mut self, node: &NodeName, hearers: &[NodeName]) {
+        if hearers.is_empty() || self.facts.state.level() < Level::TWO {
+            return;
+        }
+        let (ms, pause_ms) = (
+            self.facts.ms(),
+            self.facts.settings.heartbeat_interval_ms / 2,
+        );
+        if self.facts.hearsay.take_question(ms, node, pause_ms) {
+            for member in hearers {
+                self.out
+                    .send(member, Message::WhenHeard { node: node.clone() });
+            }
+        }
+    }
+
+    /// Measures the fencing in the log. Call it after the entry is applied.
+    pub(crate) fn time_fencing(&mut self, entry: &Entry) {
+        let (roster, devices) = (self.facts.roster(), &self.facts.devices);
+        let is_replayed = !self.facts.raft.has_started();
+        if let Some(took_ms) = self
+            .stopwatch
+            .follow_log(&roster, devices, entry, is_replayed)
+        {
+            self.takeover.note_slow_device(took_ms);
+        }
+    }
+
+    /// Whether this node must handle fencing requests itself: it is alone without a quorum, so nobody could commit
+    /// them.
+    pub(crate) fn fences_alone(&self) -> bool {
+        !self.facts.has_lease() && self.alone_state().is_some()
+    }
+
+    /// Whether an operator may end pauses here without the log: this is one of two nodes, and the pause keeps it from
+    /// fencing the other and so from having a quorum.
+    pub(crate) fn ends_pauses_alone(&self) -> bool {
+        self.facts.is_one_of_pair()
+            && self.facts.pauses().pause_deadline().is_some()
+            && self.fences_alone()
+    }
+
+    /// Feeds the watchdog if that is due and allowed. A run of the daemon that has had no lease yet does not touch it: a
+    /// daemon that crashes again and again would keep its host alive.
+    pub(crate) fn watchdog_step(&mut self) {
+        let (me, life) = (self.facts.me(), &self.facts.identity.life);
+        let is_released = watchdog::is_released_from_promise(&self.facts.quorum(), me, life);
+        if is_released {
+            self.publish(Attribute::WatchdogMs(None));
+        }
+        if self.facts.settings.watchdog_timeout_ms == 0
+            || self.facts.exiting
+            || self.facts.lease_until().is_none()
+        {
+            return;
+        }
+        if self
+            .watchdog
+            .is_promised(self.facts.own.status().published())
+            && !is_released
+        {
+            self.publish(Attribute::WatchdogMs(Some(watchdog::promise_ms(
+                &self.facts.settings,
+            ))));
+        }
+        let may_run_here = || self.facts.may_run_here();
+        self.watchdog
+            .feed(&self.facts.for_watchdog(), may_run_here, &mut self.out);
+    }
+
+    /// Starts to count down a pause that the log has reported.
+    pub(crate) fn time_pause(&mut self, id: &str) {
+        let facts = &mut self.facts;
+        let wall_s = facts.now.wall_s.saturating_sub(facts.ahead_of_cluster_s());
+        let end_ms = facts.pauses().end_ms(id, facts.raft.term, wall_s);
+        facts.pause_ends.set(id, end_ms);
+    }
+
+    /// Recalculates all ends after the replicated state was replaced.
+    pub(crate) fn time_pauses(&mut self) {
+        self.facts.pause_ends = PauseEnds::default();
+        let all: Vec<String> = self.facts.state.pauses.current.keys().cloned().collect();
+        all.iter().for_each(|id| self.time_pause(id));
+    }
+
+    /// Ends the pause of a node, or all pauses, by this node's clock. The log follows once it leads.
+    pub(crate) fn end_pauses(&mut self, client: ClientId, node: Option<&NodeName>, who: &str) {
+        let ms = self.facts.ms();
+        let meant = self
+            .facts
+            .pauses()
+            .all()
+            .filter(|(_, p, _)| node.is_none() || p.node.as_ref() == node);
+        let meant: Vec<String> = meant.map(|(id, ..)| id.clone()).collect();
+        let response = match meant.is_empty() {
+            true => refused(
+                RefusalKind::NotFound,
+                "that pause does not exist: enable fencing without naming a node",
+            ),
+            false => {
+                let text = format!("fencing is enabled again, without a quorum: {who}");
+                self.out.log(Severity::Warning, text);
+                Response::Done
+            }
+        };
+        for id in meant {
+            self.facts.pause_ends.set(&id, Some(ms));
+        }
+        self.out.reply(client, response);
+    }
+}
