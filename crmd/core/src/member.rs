@@ -187,7 +187,7 @@ impl Local {
             return StatusUpdate::Nothing;
         }
         if self.facts.is_too_new(node, &status.stamp) {
-            self.takeover.note_position(node, status);
+            self.takeover.positions.note_position(node, status);
             return StatusUpdate::Nothing;
         }
         self.note_forgotten_promotions(node, status);
@@ -228,7 +228,7 @@ impl Local {
         let members = members.map(|(name, m)| (name, m.member.raft_id));
         for gone in self.facts.membership.set_peers(ms, members) {
             self.facts.others.forget(&gone);
-            self.takeover.forget(&gone);
+            self.takeover.positions.forget(&gone);
             self.facts.evidence.forget(&gone);
             self.power.forget(&gone);
             self.facts.hearsay.forget(&gone);
@@ -458,8 +458,8 @@ impl Local {
     /// Checks the invariants of every part.
     pub(crate) fn check(&self) -> Checked {
         self.facts.check()?;
-        self.takeover.check(&self.facts)?;
-        self.regroup.ballot.check(&self.facts)?;
+        self.takeover.check(self.facts.ms())?;
+        self.regroup.ballot.check(&self.facts.roster())?;
         self.power.check(self.facts.me())?;
         self.isolated.check()?;
         self.requests.check()?;

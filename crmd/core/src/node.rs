@@ -16,7 +16,10 @@ use crate::{
     journal::JournalRecord,
     lead::{Coordinator, Lead},
     level::Level,
-    member::{Identity, Local, view_change::pending::Pending},
+    member::{
+        Identity, Local,
+        view_change::{pending::Pending, takeover::is_stranded},
+    },
     membership::{Event, Reach},
     message::{Beat, Message, OrderKind},
     metrics::Figures,
@@ -218,7 +221,7 @@ impl Node {
             local.isolated.deadline(&local.facts, &local.takeover),
             local.probes.deadline(&local.facts),
             local.facts.departures_deadline(),
-            local.takeover.deadline(&local.facts, &local.power),
+            local.takeover_deadline(),
             local.power.deadline(&local.facts.for_power()),
             local.wiring.messages.deadline(),
             local.facts.pauses().pause_deadline(),
@@ -495,10 +498,8 @@ impl Node {
         }
         if self.local.facts.others.is_behind(from, &stamp)
             && (!self.local.facts.is_too_new(from, &stamp)
-                || self
-                    .local
-                    .takeover
-                    .lacks_position(&self.local.facts, from, &stamp))
+                || is_stranded(&self.local.facts.roster(), self.local.facts.has_lease())
+                    && self.local.takeover.positions.lacks_position(from, &stamp))
         {
             self.local.pull_status(from);
         }
@@ -946,7 +947,10 @@ impl Node {
     /// The only member whose vote request may reach Raft from another generation. Ask after every input.
     #[must_use]
     pub fn supported_founder(&self) -> Option<RaftId> {
-        self.local.regroup.ballot.founder(&self.local.facts)
+        self.local
+            .regroup
+            .ballot
+            .founder(&self.local.facts.roster())
     }
 
     /// Whether Raft may stand for election on its own. Ask after every input.
@@ -964,7 +968,14 @@ impl Node {
 
     /// Takes the entries that [`Node::wanted_entries`] has named, without applying them.
     pub fn read_ahead(&mut self, now: Now, entries: &[Entry]) {
-        self.local.facts.pending = Pending::read(&self.local.facts, entries);
+        let facts = &mut self.local.facts;
+        facts.pending = Pending::read(
+            &facts.state,
+            &facts.devices,
+            facts.raft.log_end,
+            facts.now,
+            entries,
+        );
         self.handle(now, Input::Tick);
     }
 
@@ -1021,7 +1032,7 @@ impl Node {
                 .as_ref()
                 .is_some_and(|c| c.is_idle(&self.local)),
             alone: self.local.alone_state(),
-            takeover: self.local.takeover.view(&self.local.facts),
+            takeover: self.local.takeover_view(),
             is_last: self.local.facts.roster().is_last()
                 && !crate::document::has_unfencing(&self.local.facts.state.cib),
             relies_on_watchdogs: self.local.facts.fencing_policy().relies_on_watchdogs,

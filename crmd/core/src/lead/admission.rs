@@ -153,7 +153,12 @@ impl Lead<'_> {
     pub(super) fn lives(&mut self) {
         let names: Vec<NodeName> = self.local.facts.state.members.keys().cloned().collect();
         for name in names {
-            if self.local.facts.proof_by_successor(&name).is_some()
+            if self
+                .local
+                .facts
+                .successors
+                .proof(&self.local.facts.proofs(), &name)
+                .is_some()
                 && self.local.facts.state.may_run_on(&name)
                 && let Some(old) = self
                     .local

@@ -192,7 +192,11 @@ impl Lead<'_> {
 
     /// Evaluates waiting changes, unless an entry is in flight.
     pub(super) fn pump_changes(&mut self) {
-        if !self.c.work.changes.may_go_on() || self.local.regroup.needs_still_log(&self.local.facts)
+        if !self.c.work.changes.may_go_on()
+            || self
+                .local
+                .regroup
+                .needs_still_log(&self.local.facts.for_regroup())
         {
             return;
         }

@@ -9,7 +9,11 @@ impl Lead<'_> {
         if !self.rests() {
             return;
         }
-        if let Some(entry) = self.local.takeover.new_preference(&self.local.facts)
+        if let Some(entry) = self
+            .local
+            .takeover
+            .weighing
+            .new_preference(&self.local.facts.quorum(), self.local.facts.statuses())
             && self.once("", "preference")
         {
             self.propose(entry);

@@ -24,8 +24,13 @@ use super::{
         raft_view::Raft,
     },
     view_change::{
-        holds::Holds, pending::Pending, regroup::BootGuard, reinstalled::Successors,
-        spared::Unmanaged, split_brain::SplitBrain,
+        holds::Holds,
+        pending::Pending,
+        regroup::BootGuard,
+        reinstalled::Successors,
+        spared::Unmanaged,
+        split_brain::{self, SplitBrain},
+        takeover::Half,
     },
 };
 use crate::{
@@ -95,7 +100,7 @@ impl Facts {
         self.executor.check()?;
         self.own.status().resources.check()?;
         self.evidence.check()?;
-        self.split_brain.check(self)?;
+        self.split_brain.check(self.state.quarantined.is_some())?;
         self.pause_ends.check(&self.state.pauses)?;
         self.possible_starts.check(self)?;
         let obeyed = self.obeyed.as_ref().map(|(term, _)| *term);
@@ -206,7 +211,7 @@ impl Facts {
         let ended = member.is_some_and(|m| {
             m.member.raft_id == self.identity.member.raft_id && self.identity.life.number <= m.ended
         });
-        ended || self.gives_way() || self.own_access.is_lost()
+        ended || self.split_brain.gives_way() || self.own_access.is_lost()
     }
 
     /// Whether this node, as the coordinator, has a quorum.
@@ -215,6 +220,63 @@ impl Facts {
             && !self.own_life_ended()
             && !self.another_may_lead()
             && self.quorum_until().is_some_and(|end| self.ms() < end)
+    }
+
+    /// Whether this node's log works, and the node stays in the cluster.
+    pub(crate) fn is_fit(&self) -> bool {
+        let me = self.me();
+        let works = !self.is_untrusted() && self.storage_trouble.is_none();
+        let stays = !self.exiting
+            && !self.is_leaving(me)
+            && !self.own_life_ended()
+            && !self.split_brain.is_refused(&self.roster());
+        works && stays
+    }
+
+    /// Whether this node has no quorum, or one that can commit nothing.
+    pub(crate) fn is_stuck(&self) -> bool {
+        !self.has_lease() || self.leads_in_vain()
+    }
+
+    /// Whether this node leads with a quorum, but can commit nothing.
+    pub(crate) fn leads_in_vain(&self) -> bool {
+        self.leads.is_some() && self.has_lease() && !self.quorum().can_commit()
+    }
+
+    /// Whether this node is the only voter but another node may be leading a cluster of its own: that node refuses this
+    /// one, this daemon has just started so that none can have refused it yet, or only an operator's word says that the
+    /// other node is down. The last also holds for a half. Any voter that has booted may also have been left out of a generation.
+    pub(crate) fn another_may_lead(&self) -> bool {
+        let has_others = self.state.members.len() > 1;
+        has_others
+            && self.quorum().votes_alone()
+            && (self.split_brain.is_refused(&self.roster()) || !self.quorum().has_listened())
+            || !self.down_by_word_only().is_empty()
+            || self
+                .boot_guard
+                .is_held_back(&self.quorum(), self.split_brain.distrusts_log())
+    }
+
+    /// The other half, if only a person's word says that it is down, and every voter has booted since.
+    pub(crate) fn down_by_word_only(&self) -> Vec<&NodeName> {
+        split_brain::down_by_word_only(&self.quorum(), &self.proofs())
+    }
+
+    /// Whether this node has booted as the only voter, and has not compared its log with another since.
+    pub(crate) fn doubts_own_log(&self) -> bool {
+        self.boot_guard
+            .doubts_own_log(&self.quorum(), self.split_brain.distrusts_log())
+    }
+
+    /// This node's half, if it may take over with one.
+    pub(crate) fn half(&self) -> Option<Half> {
+        Half::find(&self.quorum(), self.options.fencing, self.is_fit())
+    }
+
+    /// This node's half, if it has lost the other.
+    pub(crate) fn parted_half(&self) -> Option<Half> {
+        let half = self.membership.has_lost_any().then(|| self.half())?;
+        half.filter(|half| half.is_parted(&self.quorum()))
     }
 
     /// The node that this node regards as coordinator.

@@ -1,6 +1,7 @@
 //! Connects the parts of a member. A part only reads the facts; what it returns is written here.
 
 mod fencing;
+mod view_change;
 
 use crate::{
     attributes::{Attribute, WithoutQuorum},
@@ -11,7 +12,7 @@ use crate::{
     member::{
         Local,
         reports::{concerns::Finding, copies},
-        view_change::split_brain::Rival,
+        view_change::split_brain::{self, OwnClaim, Rival},
     },
     membership::Membership,
     message::Beat,
@@ -40,10 +41,21 @@ impl Local {
     /// Acts on the signs of a rival cluster in a heartbeat.
     pub(crate) fn hears_leader(&mut self, from: &NodeName, beat: &Beat, ended_life: u64) {
         self.facts.split_brain.accepted_by(from);
-        let is_replaced = self.greetings.is_replaced(&self.facts, from);
-        match self
-            .facts
-            .rival(from, beat, if is_replaced { 0 } else { ended_life })
+        if !split_brain::claims_lead(from, beat) {
+            return;
+        }
+        let facts = &self.facts;
+        let own = OwnClaim {
+            term: facts.executor.term(),
+            may_coordinate: facts.may_coordinate(),
+            doubts_own_log: facts.doubts_own_log(),
+            down_by_word_only: facts.down_by_word_only(),
+        };
+        let is_replaced = self.greetings.is_replaced(facts, from);
+        let ended_life = if is_replaced { 0 } else { ended_life };
+        match facts
+            .split_brain
+            .rival(&facts.quorum(), &own, from, beat, ended_life)
         {
             Some(Rival::Prevails(why)) => self.give_way(&why),
             Some(Rival::Yields) => {
@@ -306,10 +318,9 @@ impl Local {
             self.publish(Attribute::Committed(self.facts.state.applied));
         }
         let (mut found, alone) = (of_cluster(self), self.alone_state());
-        let (successor, obstacle) = (
-            self.facts.waiting_successor(),
-            self.regroup.obstacle(&self.facts),
-        );
+        let seen = self.facts.for_regroup();
+        let successor = self.facts.successors.concern(&seen.quorum, seen.state);
+        let obstacle = self.regroup.obstacle(&seen, &self.facts.boot_guard);
         if successor.is_none() && obstacle.is_none() {
             found.extend(self.facts.lack_of_quorum(alone));
         }
@@ -318,7 +329,7 @@ impl Local {
             2 => successor.or(obstacle),
             _ => obstacle.or(successor),
         });
-        found.extend(self.regroup.reconciler.concerns(&self.facts));
+        found.extend(self.regroup.reconciler.concerns(self.facts.me()));
         let coordinator = self
             .facts
             .coordinator()

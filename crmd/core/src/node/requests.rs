@@ -147,9 +147,7 @@ impl Node {
                         return self.local.out.reply(client, response);
                     }
                     Request::TakeOver { origin } => {
-                        if let Some(text) =
-                            self.local.takeover.obstacle_to_takeover(&self.local.facts)
-                        {
+                        if let Some(text) = self.local.obstacle_to_takeover() {
                             let response = refused(RefusalKind::Other, text);
                             return self.local.out.reply(client, response);
                         }

@@ -1,21 +1,31 @@
 //! The narrow views of the facts that fencing and the change of view are given. This file only selects; the parts decide.
 
 use super::Facts;
+use crate::ids::NodeName;
 use crate::member::{
     fencing::{
         access::Access,
         evidence::Proofs,
         fence_loop::FenceLoops,
         history::FenceHistory,
+        open_orders,
         own_orders::Sender,
         pauses::ActivePauses,
         policy::Policy,
-        power::{self, Scope},
+        power::{self, Power, Scope},
         sbd::Sbd,
         watchdog, wiring,
     },
     peers::roster::Roster,
     quorum::Quorum,
+    view_change::{
+        founding, hung_disk,
+        own_state::OwnState,
+        pending::{self, Pending},
+        regroup::{self, Means, Restraints},
+        spared,
+        takeover::{Half, Race, RivalDevices},
+    },
 };
 use cib::fencing::Action;
 use scheduler::NoQuorum;
@@ -41,9 +51,16 @@ impl Facts {
             raft: &self.raft,
             every_side_serves: !self.options.fencing && self.options.no_quorum == NoQuorum::Ignore,
             may_heed_quorum_soon: self
-                .pending_change()
+                .pending()
+                .and_then(Pending::change)
                 .is_some_and(|change| change.heeds_quorum),
         }
+    }
+
+    /// What the end of the log would change, if that has been read and is not applied yet.
+    fn pending(&self) -> Option<&Pending> {
+        pending::indexes(&self.raft, self.state.applied, self.leads.is_some())?;
+        Some(&self.pending).filter(|pending| pending.is_current(&self.raft))
     }
 }
 
@@ -55,7 +72,8 @@ impl Facts {
             is_enabled: options.fencing,
             may_fence_alone: self.unmanaged.lets_fence(options)
                 && self
-                    .pending_change()
+                    .pending()
+                    .and_then(Pending::change)
                     .is_none_or(|change| change.allows_shots),
             relies_on_watchdogs: options.fencing && options.watchdog_timeout_ms != 0,
             action: Action::of(options.fencing_action),
@@ -99,6 +117,11 @@ impl Facts {
             cut_off: &self.state.cut_off,
             is_own_lost: self.own_access.is_lost(),
         }
+    }
+
+    /// Whether a device could take this node's access away.
+    pub(crate) fn has_access_to_lose(&self) -> bool {
+        self.options.fencing && self.access().has_access_to_lose()
     }
 
     pub(crate) fn sbd(&self) -> Sbd<'_> {
@@ -160,6 +183,113 @@ impl Facts {
             may_be_taken_for_reset: !quorum.votes_alone()
                 && !watchdog::is_released_from_promise(&quorum, self.me(), life)
                 && !self.is_one_of_pair(),
+        }
+    }
+}
+
+// For the change of view.
+impl Facts {
+    pub(crate) fn own_state(&self) -> OwnState {
+        let distrusts_log = self.split_brain.distrusts_log();
+        OwnState {
+            has_lease: self.has_lease(),
+            is_stuck: self.is_stuck(),
+            leads: self.leads.is_some(),
+            is_fit: self.is_fit(),
+            is_leaving: self.is_leaving(self.me()),
+            has_storage_trouble: self.storage_trouble.is_some(),
+            is_held_back: self.boot_guard.is_held_back(&self.quorum(), distrusts_log),
+            doubts_own_log: self.doubts_own_log(),
+            distrusts_log,
+        }
+    }
+
+    pub(crate) fn race(&self, half: Half, power: &Power) -> Race<'_> {
+        let (roster, seen) = (self.roster(), self.for_power());
+        let devices = half.rivals.iter().map(|node| {
+            let devices = RivalDevices {
+                readiness: power.readiness(&seen, node),
+                are_deaf: power.is_device_deaf(&seen, node),
+            };
+            (node.clone(), devices)
+        });
+        Race {
+            roster,
+            quorum: self.quorum(),
+            statuses: self.statuses(),
+            proofs: seen.proofs,
+            pauses: seen.pauses,
+            policy: seen.policy,
+            priority_delay_ms: self.options.priority_fencing_delay_ms,
+            devices: devices.collect(),
+            was_unplugged: self
+                .carriers
+                .was_unplugged_since(half.last_heard_ms(&roster)),
+            has_access_to_lose: self.has_access_to_lose(),
+            own_access: &self.own_access,
+            half,
+        }
+    }
+
+    pub(crate) fn for_regroup(&self) -> regroup::Observed<'_> {
+        let (quorum, state, has_fencing) = (self.quorum(), self.own_state(), self.options.fencing);
+        let may_believe_devices =
+            |node: &NodeName| has_fencing && !self.pauses().is_paused(node, Action::Off);
+        let missing_partner =
+            self.boot_guard
+                .missing_partner(&quorum, state, &self.successors, may_believe_devices);
+        regroup::Observed {
+            roster: quorum.roster,
+            quorum,
+            state,
+            coordinator: self.coordinator(),
+            confirmed: self.proofs().confirmations(),
+            missing_partner,
+            reported_off: self.boot_guard.reported_off(self.ms(), missing_partner),
+            cannot_be_left_running: founding::cannot_be_left_running(
+                &quorum,
+                has_fencing,
+                &self.devices,
+            ),
+            grace_ms: self.grace_ms(),
+            answer_timeout_ms: self.answer_timeout_ms(),
+            wall_s: self.now.wall_s,
+        }
+    }
+
+    pub(crate) fn restraints(&self) -> Restraints {
+        let configured = |node: &NodeName| {
+            spared::spared_by(&self.state.cib, &self.options, self.unmanaged, node)
+        };
+        Restraints {
+            spares: spared::spared(&self.roster(), self.pauses(), self.pending(), configured),
+            under_order: open_orders::under_order(&self.roster(), self.statuses()),
+        }
+    }
+
+    pub(crate) fn means(&self) -> Means<'_> {
+        Means {
+            proofs: self.proofs(),
+            successors: &self.successors,
+            policy: self.fencing_policy(),
+            boot_ms: self.boot_ms(),
+        }
+    }
+
+    pub(crate) fn for_hung_disk(&self, state: OwnState) -> hung_disk::Observed<'_> {
+        let coordinator = self
+            .coordinator()
+            .map(|node| self.statuses().published(node));
+        hung_disk::Observed {
+            voter: hung_disk::blocking_voter(&self.quorum(), state, |node| {
+                self.storage_fails(node)
+            }),
+            blocked: coordinator.unwrap_or_default().blocked_fencing(),
+            has_lease: state.has_lease,
+            election_ms: self.membership.failure_timeout_ms() + self.answer_timeout_ms(),
+            policy: self.fencing_policy(),
+            pauses: self.pauses(),
+            proofs: self.proofs(),
         }
     }
 }

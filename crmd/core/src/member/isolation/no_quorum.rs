@@ -222,6 +222,32 @@ impl Isolated {
 }
 
 impl Facts {
+    /// Whether this node may keep its resources running without a quorum, because nobody can start them elsewhere
+    /// without first proving it down. It belongs to a half, is the only voter and about to lead, or the only node left
+    /// that can run resources.
+    pub(crate) fn may_run_on(&self) -> bool {
+        self.quorum().votes_alone() && !self.own_life_ended()
+            || self.half().is_some()
+            || self.runs_on_as_last() && self.own.status().published().says_it_runs_on()
+    }
+
+    /// Whether this is the last node that can run resources: all others are known to be down, and only a witness or a
+    /// freshly booted node is missing. With its vote such a node could decide, but it would have to fence this one
+    /// first.
+    pub(crate) fn runs_on_as_last(&self) -> bool {
+        let member = self.state.members.get(self.me());
+        let is_member = member.is_some_and(|m| m.is_active_in(&self.identity.life));
+        let stays = !self.exiting
+            && !self.is_leaving(self.me())
+            && !self.split_brain.is_refused(&self.roster());
+        is_member
+            && stays
+            && !self.own_life_ended()
+            && self.options.fencing
+            && self.roster().is_last()
+            && !self.quorum().keeps_votes()
+    }
+
     /// When a node without a lease starts to act on its own.
     pub(crate) fn isolated_from_ms(&self, takeover: &Takeover) -> u64 {
         if self.own_life_ended() {
@@ -258,7 +284,7 @@ impl Facts {
         let admitted = member.admitted.as_ref()?;
         let is_other = admitted.id != own.id && admitted.number >= own.number;
         let was_mistaken = member.ended_by_word && self.state.lineage.has_left_out(self.me());
-        ((is_other || was_mistaken) && !member.is_active() && !self.gives_way())
+        ((is_other || was_mistaken) && !member.is_active() && !self.split_brain.gives_way())
             .then(|| member.ended.max(admitted.number) + 1)
     }
 

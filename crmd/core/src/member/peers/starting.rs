@@ -60,14 +60,9 @@ impl Facts {
         self.deadtime_ms().map_or(least_ms, |ms| ms.max(least_ms))
     }
 
-    /// Until when a member whose power is on may be booting: one that was never heard, or that came back and was then reset. One
-    /// that another member has heard fall silent is not merely slower to boot than this node.
-    pub(crate) fn boots_until_ms(&self, node: &NodeName, is_lost_elsewhere: bool) -> u64 {
-        let since_ms = match self.identity_of(node) {
-            None => Some(self.woke_ms).filter(|_| !is_lost_elsewhere),
-            Some(_) => self.proofs().reset_after_return_ms(node),
-        };
-        since_ms.map_or(0, |ms| ms + self.deadtime_ms().unwrap_or(BOOTS_MS))
+    /// How long a machine that has power may take to boot.
+    pub(crate) fn boot_ms(&self) -> u64 {
+        self.deadtime_ms().unwrap_or(BOOTS_MS)
     }
 
     /// The option `dc-deadtime`, unless it has its default: writing that out changes nothing.

@@ -47,7 +47,7 @@ impl Local {
     /// Whether this node itself carries out a request to fence a node, because no coordinator can.
     pub(crate) fn takes_fence_request(&self, target: &NodeName) -> bool {
         self.fences_alone() && self.facts.state.members.contains_key(target)
-            || self.facts.blocking_voter() == Some(target) && self.facts.whom_to_ask().is_none()
+            || self.blocking_voter() == Some(target) && self.facts.whom_to_ask().is_none()
     }
 
     /// Whether this node or one that it hears has an open order against a node.
@@ -88,7 +88,7 @@ impl Local {
             FenceOutcome::Confirmed { grade, .. } => {
                 let took_ms = roster.ms().saturating_sub(attempt.fired_ms);
                 self.takeover
-                    .note_success(&self.facts, target, *grade, took_ms);
+                    .note_success(roster.ms(), target, *grade, took_ms);
                 // With a machine that has no power a device may be done at once, which says nothing about the next time.
                 if *grade == Grade::VerifiedOff && !self.power.is_reported_off(&roster, target) {
                     self.stopwatch
@@ -116,7 +116,7 @@ impl Local {
             by: self.facts.me().clone(),
         };
         self.facts.evidence.accept(self.facts.ms(), proof);
-        self.takeover.share_soon();
+        self.takeover.relay.hurry();
     }
 
     /// Handles what the devices say about a node's power. Returns an event if they prove that the node is lost.
@@ -248,7 +248,7 @@ impl Local {
             .stopwatch
             .follow_log(&roster, devices, entry, is_replayed)
         {
-            self.takeover.note_slow_device(took_ms);
+            self.takeover.weighing.note_fence_time(took_ms);
         }
     }
 

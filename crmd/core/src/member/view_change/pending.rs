@@ -9,9 +9,10 @@ use crate::{
     entry::Entry,
     evaluate,
     generation::Spared,
-    ids::{Index, NodeName, Term},
-    member::{Facts, Local, fencing::devices::Devices},
+    ids::{Index, NodeName, Now, Term},
+    member::{fencing::devices::Devices, peers::raft_view::Raft},
     pause::{Pause, PauseChange},
+    state::Replicated,
 };
 use cib::Element;
 use scheduler::{NoQuorum, Options};
@@ -38,29 +39,46 @@ pub(crate) struct Change {
 }
 
 impl Pending {
-    pub(crate) fn read(facts: &Facts, entries: &[Entry]) -> Self {
+    /// Reads the entries between the last applied one and `log_end`. `devices` are those in force.
+    pub(crate) fn read(
+        log: &Replicated,
+        devices: &Devices,
+        log_end: (Term, Index),
+        now: Now,
+        entries: &[Entry],
+    ) -> Self {
         let (mut cib, mut pauses) = (None, Vec::new());
         for entry in entries {
             match entry {
                 Entry::Cib { patch, .. } => {
-                    let before = cib.as_ref().unwrap_or(&facts.state.cib);
+                    let before = cib.as_ref().unwrap_or(&log.cib);
                     cib = evaluate::patched(before, patch).ok().or(cib);
                 }
                 Entry::FencingPause {
                     change: PauseChange::Begins(pause),
                     ..
                 } => {
-                    let left_ms = pause.remaining.left_ms(0, facts.now.wall_s);
-                    pauses.push((pause.clone(), facts.ms() + left_ms));
+                    let left_ms = pause.remaining.left_ms(0, now.wall_s);
+                    pauses.push((pause.clone(), now.mono_ms + left_ms));
                 }
                 _ => {}
             }
         }
         Self {
-            log_end: facts.raft.log_end,
-            change: cib.map(|cib| Change::to(facts, &cib)),
+            log_end,
+            change: cib.map(|cib| Change::to(log, devices, now.wall_s, &cib)),
             pauses,
         }
+    }
+
+    /// Whether these are the entries at the present end of the log.
+    pub(crate) fn is_current(&self, raft: &Raft) -> bool {
+        self.log_end == raft.log_end
+    }
+
+    /// The configuration after them, if they change it.
+    pub(crate) fn change(&self) -> Option<&Change> {
+        self.change.as_ref()
     }
 
     /// Why these entries spare a member.
@@ -74,10 +92,10 @@ impl Pending {
 }
 
 impl Change {
-    fn to(facts: &Facts, cib: &Element) -> Self {
-        let (options, unmanaged) = (Options::of(cib, facts.now.wall_s), Unmanaged::of(cib));
-        let has_other_devices = Devices::of(cib).setup != facts.devices.setup;
-        let spares = facts.state.members.keys().filter_map(|node| {
+    fn to(log: &Replicated, devices: &Devices, wall_s: i64, cib: &Element) -> Self {
+        let (options, unmanaged) = (Options::of(cib, wall_s), Unmanaged::of(cib));
+        let has_other_devices = Devices::of(cib).setup != devices.setup;
+        let spares = log.members.keys().filter_map(|node| {
             let by_devices = has_other_devices.then_some(Spared::DevicesChange);
             let reason = by_devices.or_else(|| spared_by(cib, &options, unmanaged, node))?;
             Some((node.clone(), reason))
@@ -90,31 +108,9 @@ impl Change {
     }
 }
 
-impl Facts {
-    /// What the end of the log would change, if that has been read and is not applied yet.
-    pub(super) fn pending(&self) -> Option<&Pending> {
-        Some(&self.pending)
-            .filter(|pending| self.has_pending_entries() && pending.log_end == self.raft.log_end)
-    }
-
-    pub(crate) fn pending_change(&self) -> Option<&Change> {
-        self.pending()?.change.as_ref()
-    }
-
-    /// A coordinator has acknowledged nothing that it has not applied.
-    fn has_pending_entries(&self) -> bool {
-        self.raft.log_end.1 > self.state.applied
-            && self.leads.is_none()
-            && !broken::omits(Omission::PendingIsIgnored)
-    }
-}
-
-impl Local {
-    /// The entries that must be read before this node goes on without a quorum.
-    pub(crate) fn unread_entries(&self) -> Option<RangeInclusive<Index>> {
-        let is_needed = self.facts.has_pending_entries()
-            && self.facts.pending().is_none()
-            && (self.regroup.is_gathered() || self.facts.parted_half().is_some());
-        is_needed.then(|| self.facts.state.applied + 1..=self.facts.raft.log_end.1)
-    }
+/// The indexes of the entries that are not known to be committed, if there are any. A coordinator has none, because it has
+/// acknowledged nothing that it has not applied.
+pub(crate) fn indexes(raft: &Raft, applied: Index, leads: bool) -> Option<RangeInclusive<Index>> {
+    let are_any = raft.log_end.1 > applied && !leads && !broken::omits(Omission::PendingIsIgnored);
+    are_any.then(|| applied + 1..=raft.log_end.1)
 }

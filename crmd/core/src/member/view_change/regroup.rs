@@ -1,10 +1,9 @@
 //! A group of members that goes on in a new generation, and how generations come together again (safety.md, 33 to 35).
 //!
-//! This file connects the parts. `positions` holds what the others have said, `ballot` finds a group and votes with it, and `absent`
-//! proves the rest off. `boot_guard` keeps a node that may have been left out from serving, and `reconcile` decides who gives way.
-//! All are stepped with every heartbeat of this node, so they report no deadlines.
+//! This file connects the parts. `positions` holds what the others have said, and `ballot` finds a group and votes with it, once
+//! `last_man_standing::outsiders` has proven the rest off. `boot_guard` keeps a node that may have been left out from serving, and
+//! `reconcile` decides who gives way. All are stepped with every heartbeat of this node, so they report no deadlines.
 
-mod absent;
 mod ballot;
 mod boot_guard;
 mod positions;
@@ -14,32 +13,76 @@ pub(crate) use boot_guard::BootGuard;
 
 use super::{
     Progress,
-    holds::{Hold, Kind, tickets},
+    last_man_standing::outsiders::{Outsider, Power, Round, boots_until_ms},
+    own_state::OwnState,
+    reinstalled::Successors,
+    takeover::Half,
 };
 use crate::{
-    attributes::Attribute,
+    attributes::Published,
     broken::{self, Breakage},
     command::Command,
     entry::Grade,
-    evaluate,
-    generation::{self, Group, Position, Service, Spared},
-    ids::NodeName,
+    generation::{Group, Position, Spared},
+    ids::{NodeName, Term},
     input::DeviceSays,
     member::{
-        Facts, Local, Outbox,
-        fencing::open_orders::{self, OpenOrders},
+        Outbox,
+        fencing::{devices::Devices, evidence::Proofs, open_orders::OpenOrders, policy::Policy},
+        peers::roster::Roster,
+        quorum::Quorum,
         reports::concerns::Finding,
     },
     message::{Message, Proof},
-    request::Request,
-    state::MemberState,
 };
-use absent::{Outsider, Power, Round};
 use ballot::Ballot;
 use cib::fencing::Action;
 use positions::Positions;
 use reconcile::Reconciler;
 use std::collections::{BTreeMap, BTreeSet};
+
+/// The nodes that a person has lately declared down on this node, each with that person.
+pub(crate) type Confirmed<'a> = BTreeMap<&'a NodeName, &'a str>;
+
+/// What decides with whom this node may go on.
+#[derive(Clone, Debug)]
+pub(crate) struct Observed<'a> {
+    pub(crate) roster: Roster<'a>,
+    pub(crate) quorum: Quorum<'a>,
+    pub(crate) state: OwnState,
+    pub(crate) coordinator: Option<&'a NodeName>,
+    pub(crate) confirmed: Confirmed<'a>,
+    /// The result of [`BootGuard::missing_partner`].
+    pub(crate) missing_partner: Option<&'a NodeName>,
+    /// The result of [`BootGuard::reported_off`].
+    pub(crate) reported_off: Option<(&'a NodeName, &'a str)>,
+    /// The result of [`super::founding::cannot_be_left_running`].
+    pub(crate) cannot_be_left_running: bool,
+    /// How long a starting cluster waits for a member that it has not heard.
+    pub(crate) grace_ms: u64,
+    /// How long a member that is not lost may leave a query unanswered.
+    pub(crate) answer_timeout_ms: u64,
+    pub(crate) wall_s: i64,
+}
+
+/// Whom this node tells the others to leave alone. That is worked out only while it exchanges positions.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Restraints {
+    /// The members that must not be fenced.
+    pub(crate) spares: BTreeMap<NodeName, Spared>,
+    /// The members that must not be admitted, because a fencing order may still hit them.
+    pub(crate) under_order: BTreeSet<NodeName>,
+}
+
+/// What can prove a member outside the group off.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Means<'a> {
+    pub(crate) proofs: Proofs<'a>,
+    pub(crate) successors: &'a Successors,
+    pub(crate) policy: Policy,
+    /// How long a machine that has power may take to boot.
+    pub(crate) boot_ms: u64,
+}
 
 /// The parts.
 #[derive(Clone, Debug, Default)]
@@ -55,19 +98,109 @@ pub(crate) struct Regroup {
 }
 
 impl Regroup {
+    /// Forgets the positions that are out of date.
+    pub(crate) fn expire(&mut self, roster: &Roster<'_>) {
+        self.positions.expire(roster);
+    }
+
+    /// Exchanges positions, votes, and gives way if another generation prevails. Returns the generation that this node votes for.
+    ///
+    /// `half` is that of this node, if it has lost the other and can fence it. `unknown` are the members that have greeted this node
+    /// although its log lacks them.
+    pub(crate) fn step(
+        &mut self,
+        seen: &Observed<'_>,
+        half: Option<&Half>,
+        unknown: impl Iterator<Item = NodeName>,
+        restraints: impl FnOnce() -> Restraints,
+        out: &mut Outbox,
+    ) -> Option<u64> {
+        let (roster, quorum, state) = (&seen.roster, &seen.quorum, seen.state);
+        self.positions
+            .note_service(roster.ms(), state.is_stuck, seen.coordinator);
+        self.ballot.prepare(seen, &self.positions, half);
+        let mut receivers = self.positions.receivers(quorum, state);
+        receivers.extend(seen.newcomers_to_ask().cloned());
+        if self.positions.seeks_unknown(roster) {
+            receivers.extend(unknown);
+        }
+        if receivers.is_empty() && !self.is_gathered() {
+            return None;
+        }
+        self.ballot.vote(seen, &self.positions, out);
+        let (voted_for, restraints) = (self.ballot.generation(), restraints());
+        if voted_for.is_none() {
+            let (own, is_in_group) = (self.position(seen, &restraints), self.is_gathered());
+            self.reconciler
+                .step(quorum, state, &self.positions, &own, out);
+            self.reconciler
+                .catch_up(quorum, state, &self.positions, is_in_group, out);
+        }
+        let own = self.position(seen, &restraints);
+        self.positions.tell(roster, own, receivers, out);
+        voted_for
+    }
+
+    /// Takes note of a message. Returns whether the rest of the node may see it, and whether it refutes a person's word that its
+    /// sender is off. Any message does that, also one from another generation.
+    pub(crate) fn admits(
+        &mut self,
+        roster: &Roster<'_>,
+        term: Term,
+        from: &NodeName,
+        message: &Message,
+    ) -> (bool, bool) {
+        let is_admitted = !self.ballot.shuts_out(term, from)
+            && self.positions.admits(roster, term, from, message);
+        (is_admitted, self.untold.remove(from) || !is_admitted)
+    }
+
+    /// Takes the answers of a node's devices. Returns whether they say that the machine is off.
+    pub(crate) fn power_said(
+        &mut self,
+        now_ms: u64,
+        devices: &Devices,
+        node: &NodeName,
+        said: &[DeviceSays],
+    ) -> bool {
+        let power = Power::of(devices, said);
+        self.round.power_said(now_ms, node, power);
+        power == Power::Off
+    }
+
+    /// Whether this node has just found that its log is as good as those of the others.
+    pub(crate) fn confirms_log(&self, seen: &Observed<'_>, guard: &BootGuard) -> bool {
+        guard.is_log_confirmed(seen, &self.positions)
+    }
+
+    /// Whether this node has just found that nobody has gone on without it.
+    pub(crate) fn lifts_guard(&self, seen: &Observed<'_>, guard: &BootGuard) -> bool {
+        guard.may_lift(seen, &self.positions)
+    }
+
+    /// Whether a confirmation was answered here and has not been passed to a coordinator.
+    pub(crate) fn has_untold_words(&self) -> bool {
+        !self.untold.is_empty()
+    }
+
+    /// Returns the nodes that those confirmations are about, and forgets them.
+    pub(crate) fn take_untold_words(&mut self) -> BTreeSet<NodeName> {
+        std::mem::take(&mut self.untold)
+    }
+
     /// Why this node waits although it or its group could lead.
-    pub(crate) fn obstacle(&self, facts: &Facts) -> Option<Finding> {
+    pub(crate) fn obstacle(&self, seen: &Observed<'_>, guard: &BootGuard) -> Option<Finding> {
         self.round
             .concern()
-            .or_else(|| facts.boot_guard.concern(facts, &self.positions))
+            .or_else(|| guard.concern(seen, &self.positions))
     }
 
     /// Whether changes have to wait, because all members are here and about to begin a generation. Each entry would make them
     /// gather anew.
-    pub(crate) fn needs_still_log(&self, facts: &Facts) -> bool {
-        facts.is_held_back()
+    pub(crate) fn needs_still_log(&self, seen: &Observed<'_>) -> bool {
+        seen.state.is_held_back
             && self.ballot.ready_since_ms().is_some()
-            && self.positions.present(facts).len() == facts.state.members.len()
+            && self.positions.present(&seen.roster).len() == seen.roster.members.len()
     }
 
     /// Whether a member has lately told its position.
@@ -76,7 +209,7 @@ impl Regroup {
     }
 
     /// Whether this node is ready to go on with those that it hears.
-    pub(super) fn is_gathered(&self) -> bool {
+    pub(crate) fn is_gathered(&self) -> bool {
         self.ballot.ready_since_ms().is_some()
     }
 
@@ -88,16 +221,29 @@ impl Regroup {
     }
 
     /// Returns the group, if it needs a new generation and this node is the one that proves the others off.
-    pub(super) fn group_to_fence_for(&self, facts: &Facts) -> Option<Group> {
-        self.ballot.ready_since_ms().filter(|_| !facts.exiting)?;
+    pub(crate) fn group_to_fence_for(
+        &self,
+        seen: &Observed<'_>,
+        restraints: &Restraints,
+    ) -> Option<Group> {
         self.ballot
-            .group_to_fence_for(facts, &self.positions, &self.position(facts))
+            .group_to_fence_for(seen, &self.positions, &self.position(seen, restraints))
     }
 
     /// Takes the next steps to prove the members outside a group off.
-    pub(crate) fn prove(&mut self, facts: &Facts, group: &Group, out: &mut Outbox) -> Progress {
-        let (absent, spared) = (facts.outside(group), self.spared(&self.position(facts)));
-        if !facts.needs_proofs(&absent) {
+    pub(crate) fn prove(
+        &mut self,
+        seen: &Observed<'_>,
+        restraints: &Restraints,
+        means: &Means<'_>,
+        group: &Group,
+        out: &mut Outbox,
+    ) -> Progress {
+        let (absent, spared) = (
+            outside(&seen.roster, group),
+            self.spared(&self.position(seen, restraints)),
+        );
+        if !seen.needs_proofs(&absent) {
             return Progress {
                 proofs: Some(Vec::new()),
                 ..Progress::default()
@@ -105,14 +251,19 @@ impl Regroup {
         }
         let outsiders = absent.into_iter().map(|node| {
             let nobody = broken::is(Breakage::AbsentAreNotFenced).then_some("nobody");
-            let who = self.positions.confirmed_by(facts, &node).or(nobody);
+            let who = self
+                .positions
+                .confirmed_by(&seen.confirmed, &node)
+                .or(nobody);
             let outsider = Outsider {
                 spared: spared.get(&node).copied(),
                 word: who
-                    .map(|who| facts.proofs().proof_by_report(&node, Grade::Human, who))
-                    .or_else(|| facts.proof_by_successor(&node)),
-                last_shot: facts.proofs().last_shot(&node),
-                boots_until_ms: facts.boots_until_ms(
+                    .map(|who| means.proofs.proof_by_report(&node, Grade::Human, who))
+                    .or_else(|| means.successors.proof(&means.proofs, &node)),
+                last_shot: means.proofs.last_shot(&node),
+                boots_until_ms: boots_until_ms(
+                    &means.proofs,
+                    means.boot_ms,
                     &node,
                     self.positions
                         .all()
@@ -122,12 +273,12 @@ impl Regroup {
             (node, outsider)
         });
         let outsiders: BTreeMap<NodeName, Outsider> = outsiders.collect();
-        let need = self.round.prove(facts.ms(), group, &outsiders);
+        let need = self.round.prove(seen.roster.ms(), group, &outsiders);
         for (target, is_last) in need.questions {
             let timeout_ms = if is_last {
-                facts.fencing_policy().timeout_ms
+                means.policy.timeout_ms
             } else {
-                facts.settings.power_timeout_ms
+                seen.roster.settings.power_timeout_ms
             };
             out.push(Command::AskPower {
                 target,
@@ -135,8 +286,8 @@ impl Regroup {
                 timeout_ms,
             });
         }
-        let action = facts.action_outside(group);
-        if action != Action::of(facts.options.fencing_action) {
+        let action = action_outside(&seen.roster, means.policy.action, group);
+        if action != means.policy.action {
             self.left_off.extend(need.shots.iter().cloned());
         }
         // Somebody may be working on a machine that was confirmed.
@@ -148,42 +299,48 @@ impl Regroup {
         }
     }
 
-    /// Asks the group to vote.
-    pub(crate) fn propose(&mut self, facts: &Facts, group: Group, proofs: Vec<Proof>) {
-        let (own, action) = (self.position(facts), facts.action_outside(&group));
+    /// Asks the group to vote. `usual` is the fencing action that the options name.
+    pub(crate) fn propose(
+        &mut self,
+        seen: &Observed<'_>,
+        restraints: &Restraints,
+        usual: Action,
+        group: Group,
+        proofs: Vec<Proof>,
+    ) {
+        let (own, action) = (
+            self.position(seen, restraints),
+            action_outside(&seen.roster, usual, &group),
+        );
         self.ballot
-            .propose(facts, &self.positions, &own, group, action.word(), proofs);
+            .propose(seen, &self.positions, &own, group, action.word(), proofs);
     }
 
     /// Stops proving anybody off, unless the group is voting. Returns the nodes that were only to be rebooted, and can be switched
     /// on now.
-    pub(super) fn stand_down(&mut self, facts: &Facts) -> Vec<NodeName> {
+    pub(crate) fn stand_down(&mut self, own: Published<'_>) -> Vec<NodeName> {
         if self.ballot.is_voting() {
             return Vec::new();
         }
         self.round = Round::default();
-        let is_over = |node: &&NodeName| {
-            OpenOrders::of(facts.own.status().published())
-                .targets()
-                .all(|target| target != *node)
-        };
+        let is_over =
+            |node: &&NodeName| OpenOrders::of(own).targets().all(|target| target != *node);
         let over = Vec::from_iter(self.left_off.iter().filter(is_over).cloned());
         self.left_off.retain(|node| !over.contains(node));
         over
     }
 
     /// Returns whether this node waits for a person's word that a node is off, and then notes that no coordinator hears it.
-    pub(super) fn awaits_word(&mut self, facts: &Facts, node: &NodeName) -> bool {
-        let present = self.positions.present(facts);
-        let waits = self.ballot.ready_since_ms().is_some()
-            && facts.roster().is_most_members(&present)
-            || facts.is_held_back() && facts.raft.leader.is_some();
-        let is_unheard = facts.doubts_own_log()
-            && facts.quorum().has_listened()
-            && !facts.is_present(node)
-            && facts.state.members.contains_key(node);
+    pub(crate) fn awaits_word(&mut self, seen: &Observed<'_>, node: &NodeName) -> bool {
+        let present = self.positions.present(&seen.roster);
+        let waits = self.ballot.ready_since_ms().is_some() && seen.roster.is_most_members(&present)
+            || seen.state.is_held_back && seen.quorum.raft.leader.is_some();
+        let is_unheard = seen.state.doubts_own_log
+            && seen.quorum.has_listened()
+            && !seen.roster.is_present(node)
+            && seen.roster.members.contains_key(node);
         let is_awaited =
-            (waits && facts.roster().is_gone(node) || is_unheard) && !present.contains(node);
+            (waits && seen.roster.is_gone(node) || is_unheard) && !present.contains(node);
         self.untold.extend(is_awaited.then(|| node.clone()));
         is_awaited
     }
@@ -205,36 +362,35 @@ impl Regroup {
 
     /// Whether those that are here can elect a leader that has this node's log. If the voters have been restored, only a member
     /// without a vote may have it.
-    fn can_elect(&self, facts: &Facts, present: &BTreeSet<NodeName>) -> bool {
-        let sets = &facts.raft.in_log;
+    fn can_elect(&self, seen: &Observed<'_>, present: &BTreeSet<NodeName>) -> bool {
+        let sets = &seen.quorum.raft.in_log;
         let votes = |node: &NodeName| {
-            facts
-                .roster()
+            seen.roster
                 .raft_id_of(node)
                 .is_some_and(|id| sets.iter().any(|set| set.contains(&id)))
         };
         let mut as_long = self
             .positions
             .all()
-            .filter(|(_, p)| p.log_end >= facts.raft.log_end);
-        let has_candidate = votes(facts.me()) || as_long.any(|(node, _)| votes(node));
+            .filter(|(_, p)| p.log_end >= seen.quorum.raft.log_end);
+        let has_candidate = votes(seen.roster.me()) || as_long.any(|(node, _)| votes(node));
         sets.iter()
-            .all(|set| has_candidate && facts.roster().is_majority_of(set, present))
+            .all(|set| has_candidate && seen.roster.is_majority_of(set, present))
     }
 
     /// This node's own position.
-    fn position(&self, facts: &Facts) -> Position {
-        let present = self.positions.present(facts);
-        let members = facts.state.members.keys();
+    fn position(&self, seen: &Observed<'_>, restraints: &Restraints) -> Position {
+        let present = self.positions.present(&seen.roster);
+        let members = seen.roster.members.keys();
         let words = members
-            .filter_map(|node| Some((node.clone(), facts.proofs().word_about(node)?.0.to_owned())));
+            .filter_map(|node| Some((node.clone(), (*seen.confirmed.get(node)?).to_owned())));
         let was_lost =
-            |node: &&NodeName| facts.roster().is_lost(node) && facts.identity_of(node).is_some();
+            |node: &&NodeName| seen.roster.is_lost(node) && seen.roster.identity_of(node).is_some();
         Position {
-            run: facts.roster().run(),
-            sent_ms: facts.ms(),
-            term: facts.raft.term,
-            log_end: facts.raft.log_end,
+            run: seen.roster.run(),
+            sent_ms: seen.roster.ms(),
+            term: seen.quorum.raft.term,
+            log_end: seen.quorum.raft.log_end,
             hears: self
                 .positions
                 .all()
@@ -244,21 +400,21 @@ impl Regroup {
                 .positions
                 .stuck_since_ms()
                 .is_none()
-                .then(|| facts.service()),
-            coordinates: facts.leads.is_some(),
-            is_unbooted: facts.roster().is_unbooted(),
-            is_admitted: facts.roster().is_admitted(),
-            can_elect: self.can_elect(facts, &present),
+                .then(|| reconcile::service(&seen.quorum)),
+            coordinates: seen.state.leads,
+            is_unbooted: seen.roster.is_unbooted(),
+            is_admitted: seen.roster.is_admitted(),
+            can_elect: self.can_elect(seen, &present),
             ready_since_ms: self.ballot.ready_since_ms(),
             confirmed: words.collect(),
             proposal: self.ballot.own_proposal().cloned(),
-            spares: Some(facts.spared()),
-            under_order: open_orders::under_order(&facts.roster(), facts.statuses()),
-            raft_id: Some(facts.identity.member.raft_id),
-            digest: Some(facts.state.digest.clone()),
-            has_diverged: facts.split_brain.distrusts_log(),
-            has_lost: facts
-                .state
+            spares: Some(restraints.spares.clone()),
+            under_order: restraints.under_order.clone(),
+            raft_id: Some(seen.roster.identity.member.raft_id),
+            digest: Some(seen.quorum.log.digest.clone()),
+            has_diverged: seen.state.distrusts_log,
+            has_lost: seen
+                .roster
                 .members
                 .keys()
                 .filter(was_lost)
@@ -268,186 +424,33 @@ impl Regroup {
     }
 }
 
-impl Local {
-    /// Exchanges positions, votes, and gives way if another generation prevails.
-    pub(crate) fn regroup_step(&mut self) {
-        if !self.facts.raft.has_started() || self.facts.exiting {
-            return;
-        }
-        self.pass_on_words();
-        self.regroup.positions.expire(&self.facts);
-        self.boot_guard_step();
-        if self.facts.has_delivered() {
-            self.publish(Attribute::Carried(None));
-        }
-        let (facts, parts) = (&self.facts, &mut self.regroup);
-        parts.positions.note_service(facts);
-        parts.ballot.prepare(facts, &parts.positions);
-        let mut receivers = parts.positions.receivers(facts);
-        receivers.extend(facts.newcomers_to_ask().cloned());
-        if parts.positions.seeks_unknown(facts) {
-            receivers.extend(
-                self.greetings
-                    .unknown_members(facts)
-                    .map(|m| m.node.clone()),
-            );
-        }
-        if receivers.is_empty() && parts.ballot.ready_since_ms().is_none() {
-            return;
-        }
-        let (facts, out, parts) = (&self.facts, &mut self.out, &mut self.regroup);
-        parts.ballot.vote(facts, &parts.positions, out);
-        let voted_for = parts.ballot.generation();
-        if voted_for.is_none() {
-            let own = parts.position(facts);
-            parts.reconciler.step(facts, &parts.positions, &own, out);
-            let is_in_group = parts.is_gathered();
-            parts
-                .reconciler
-                .catch_up(facts, &parts.positions, is_in_group, out);
-        }
-        let own = parts.position(facts);
-        parts.positions.tell(facts, own, receivers, out);
-        if let Some(generation) = voted_for {
-            self.facts.boot_guard.note_vote(generation);
-        }
-    }
-
-    fn boot_guard_step(&mut self) {
-        let (facts, positions) = (&mut self.facts, &self.regroup.positions);
-        if facts.boot_guard.is_log_confirmed(facts, positions) {
-            facts.boot_guard.note_comparison();
-        }
-        if facts.boot_guard.may_lift(facts, positions) {
-            facts.boot_guard.lift();
-        }
-        if let Some(target) = facts.boot_guard.due_question(facts) {
-            facts.boot_guard.note_question(facts.now.mono_ms);
-            self.out.push(Command::AskPower {
-                target,
-                in_doubt: true,
-                timeout_ms: facts.settings.power_timeout_ms,
-            });
-        }
-    }
-
-    /// Takes the answers of a node's devices.
-    pub(crate) fn outsider_power_said(&mut self, node: &NodeName, said: &[DeviceSays]) {
-        let (facts, ms) = (&self.facts, self.facts.ms());
-        let guards =
-            |says: &DeviceSays| facts.devices.has_cut_off(&says.device, Grade::VerifiedOff);
-        let power = match said.iter().max_by_key(|says| (says.is_on, !guards(says))) {
-            Some(says) if guards(says) => Power::Access(says.is_on),
-            Some(says) if says.is_on => Power::On,
-            Some(says) if facts.devices.is_delegated(&says.device) => Power::OffOrMoved,
-            Some(_) => Power::Off,
-            None => Power::Unknown,
-        };
-        self.regroup.round.power_said(ms, node, power);
-        let is_blamed = |says: &DeviceSays| {
-            self.wiring
-                .is_miswired(&facts.for_wiring(), &says.device, node)
-        };
-        let is_off = power == Power::Off && !said.iter().any(is_blamed);
-        let device = said.first().filter(|_| is_off).map(|says| &*says.device);
-        self.facts.boot_guard.power_said(ms, node, device);
-    }
-
-    /// Hands the confirmations to the coordinator if the quorum has returned without a new generation, which would have
-    /// recorded them. A request names no life, so each lapses soon, like any request that finds no quorum.
-    fn pass_on_words(&mut self) {
-        let facts = &self.facts;
-        if self.regroup.untold.is_empty() || facts.is_stuck() || !facts.roster().is_admitted() {
-            return;
-        }
-        for target in std::mem::take(&mut self.regroup.untold) {
-            let is_active = facts
-                .state
-                .members
-                .get(&target)
-                .is_some_and(MemberState::is_active);
-            let Some((who, at_ms)) = facts.proofs().word_about(&target).filter(|_| is_active)
-            else {
-                continue;
-            };
-            let (origin, deadline_ms) = (who.to_owned(), at_ms + facts.settings.answer_timeout_ms);
-            if facts.ms() < deadline_ms {
-                let request = Request::ConfirmDown { target, origin };
-                self.requests.open_until(facts, request, deadline_ms);
-            }
-        }
-    }
-
-    /// Takes note of a message. Returns whether the rest of the node may see it. Any message refutes a person's word that its
-    /// sender is off, also one from another generation.
-    pub(crate) fn admits(&mut self, from: &NodeName, message: &Message) -> bool {
-        if let Message::Position(position) = message {
-            if position.term == 0 && position.raft_id.is_some() {
-                let ms = self.facts.ms();
-                self.facts.boot_guard.note_empty_log(ms, position.raft_id);
-                return false;
-            }
-            if self.facts.state.members.is_empty() {
-                let own = Message::Position(Box::new(self.facts.position_without_log()));
-                self.out.send(from, own);
-            }
-        }
-        let (facts, parts) = (&self.facts, &mut self.regroup);
-        let is_admitted =
-            !parts.ballot.shuts_out(facts, from) && parts.positions.admits(facts, from, message);
-        if parts.untold.remove(from) || !is_admitted {
-            self.facts.evidence.forget_word(from);
-        }
-        is_admitted
-    }
-}
-
-impl Facts {
-    /// Whether this node has brought something along from another generation that no hold waits for any more.
-    fn has_delivered(&self) -> bool {
-        let (me, lineage) = (self.me(), &self.state.lineage);
-        let awaits = |hold: &Hold| hold.kind == Kind::Awaits && hold.nodes.contains(me);
-        self.own.status().published().carried().is_some()
-            && self.has_lease()
-            && self.roster().is_admitted()
-            && lineage.generation() == generation::of(self.raft.term)
-            && !lineage.has_left_out(me)
-            && lineage.ahead().is_empty()
-            && !self.holds.all.iter().any(awaits)
-            && !tickets::all(&self.state.cib).any(|ticket| tickets::awaited(ticket).contains(me))
-    }
-
-    /// How this node's side ranks when it serves.
-    fn service(&self) -> Service {
-        let members = &self.state.members;
-        Service {
-            is_majority: 2 * members.keys().filter(|n| self.is_present(n)).count() > members.len(),
-            version: evaluate::version(&self.state.cib),
-        }
+impl Observed<'_> {
+    fn is_reported_off(&self, node: &NodeName) -> bool {
+        self.reported_off.is_some_and(|(off, _)| off == node)
     }
 
     /// Whether these members must be proven off. Witnesses run nothing, but could give another absent node a quorum.
     fn needs_proofs(&self, absent: &BTreeSet<NodeName>) -> bool {
-        !self.quorum().ignores_quorum()
+        !self.quorum.ignores_quorum()
             && absent
                 .iter()
-                .any(|node| !self.is_witness(node) && !self.is_reported_off(node))
+                .any(|node| !self.roster.is_witness(node) && !self.is_reported_off(node))
     }
+}
 
-    /// What the devices of the members outside a group are told to do. Several are left off until the group has voted.
-    fn action_outside(&self, group: &Group) -> Action {
-        match self.outside(group).len() {
-            0 | 1 => Action::of(self.options.fencing_action),
-            _ => Action::Off,
-        }
+/// What the devices of the members outside a group are told to do. Several are left off until the group has voted.
+fn action_outside(roster: &Roster<'_>, usual: Action, group: &Group) -> Action {
+    match outside(roster, group).len() {
+        0 | 1 => usual,
+        _ => Action::Off,
     }
+}
 
-    /// The members that are not in a group.
-    fn outside(&self, group: &generation::Group) -> BTreeSet<NodeName> {
-        let members = self.state.members.keys();
-        members
-            .filter(|node| !group.contains_key(*node))
-            .cloned()
-            .collect()
-    }
+/// The members that are not in a group.
+fn outside(roster: &Roster<'_>, group: &Group) -> BTreeSet<NodeName> {
+    let members = roster.members.keys();
+    members
+        .filter(|node| !group.contains_key(*node))
+        .cloned()
+        .collect()
 }

@@ -1,10 +1,13 @@
 //! Whom the cluster does not fence on its own, on whichever ground it goes on (safety.md, 33).
 
-use super::holds::{resolved, section};
+use super::{
+    holds::{resolved, section},
+    pending::Pending,
+};
 use crate::{
     generation::Spared,
     ids::NodeName,
-    member::{Facts, log::evaluate},
+    member::{fencing::pauses::ActivePauses, log::evaluate, peers::roster::Roster},
 };
 use cib::{
     Element,
@@ -109,7 +112,7 @@ impl Spared {
 }
 
 /// Why a configuration spares a node that runs resources.
-pub(super) fn spared_by(
+pub(crate) fn spared_by(
     cib: &Element,
     options: &Options,
     unmanaged: Unmanaged,
@@ -126,31 +129,34 @@ pub(super) fn spared_by(
     (unmanaged == Unmanaged::Some || is_maintained).then_some(Spared::Unmanaged)
 }
 
-impl Facts {
-    /// The members that this node's log spares if they are not known to be lost, each with the reason. One with unmanaged
-    /// resources may have left in order, and a coordinator would not fence it then.
-    pub(crate) fn spared(&self) -> BTreeMap<NodeName, Spared> {
-        let reason = |node: &NodeName| {
-            let reasons = [
-                self.is_witness(node).then_some(Spared::Witness),
-                self.pauses()
-                    .is_paused(node, Action::Off)
-                    .then_some(Spared::FencingIsDisabled),
-                spared_by(&self.state.cib, &self.options, self.unmanaged, node),
-                self.pending()
-                    .and_then(|pending| pending.spares(self.ms(), node)),
-            ];
-            // Only unmanaged resources allow a node to be fenced that is off already, so any other reason comes first.
-            reasons
-                .into_iter()
-                .flatten()
-                .min_by_key(|reason| *reason == Spared::Unmanaged)
-        };
-        let members = self.state.members.keys();
-        members
-            .filter_map(|node| Some((node.clone(), reason(node)?)))
-            .collect()
-    }
+/// The members that this node's log spares if they are not known to be lost, each with the reason. One with unmanaged
+/// resources may have left in order, and a coordinator would not fence it then. `configured` is [`spared_by`] for the configuration
+/// in force.
+pub(crate) fn spared(
+    roster: &Roster<'_>,
+    pauses: ActivePauses<'_>,
+    pending: Option<&Pending>,
+    configured: impl Fn(&NodeName) -> Option<Spared>,
+) -> BTreeMap<NodeName, Spared> {
+    let reason = |node: &NodeName| {
+        let reasons = [
+            roster.is_witness(node).then_some(Spared::Witness),
+            pauses
+                .is_paused(node, Action::Off)
+                .then_some(Spared::FencingIsDisabled),
+            configured(node),
+            pending.and_then(|pending| pending.spares(roster.ms(), node)),
+        ];
+        // Only unmanaged resources allow a node to be fenced that is off already, so any other reason comes first.
+        reasons
+            .into_iter()
+            .flatten()
+            .min_by_key(|reason| *reason == Spared::Unmanaged)
+    };
+    let members = roster.members.keys();
+    members
+        .filter_map(|node| Some((node.clone(), reason(node)?)))
+        .collect()
 }
 
 #[cfg(test)]

@@ -7,9 +7,9 @@
 
 use crate::{
     command::{Command, Severity},
-    ids::NodeName,
+    ids::{NodeName, Term},
     invariant::{Checked, ensure},
-    member::{Facts, Outbox},
+    member::{Outbox, fencing::evidence::Proofs, peers::roster::Roster, quorum::Quorum},
     message::Beat,
     state::MemberState,
 };
@@ -35,15 +35,78 @@ pub(crate) enum Rival {
     Yields,
 }
 
+/// What this node can hold against another one that claims to lead.
+#[derive(Debug, Default)]
+pub(crate) struct OwnClaim<'a> {
+    /// The latest term that it obeys.
+    pub(crate) term: Term,
+    /// It is the coordinator, and has a quorum.
+    pub(crate) may_coordinate: bool,
+    pub(crate) doubts_own_log: bool,
+    /// The result of [`down_by_word_only`].
+    pub(crate) down_by_word_only: Vec<&'a NodeName>,
+}
+
 impl SplitBrain {
     /// What always holds.
-    pub(crate) fn check(&self, facts: &Facts) -> Checked {
-        let holds = !self.distrusts_log || facts.state.quarantined.is_some();
+    pub(crate) fn check(&self, is_quarantined: bool) -> Checked {
+        let holds = !self.distrusts_log || is_quarantined;
         ensure(holds, "a node that distrusts its log is quarantined")
     }
 
     pub(crate) fn distrusts_log(&self) -> bool {
         self.distrusts_log
+    }
+
+    /// Whether this node is giving way to another cluster.
+    pub(crate) fn gives_way(&self) -> bool {
+        self.gives_way
+    }
+
+    /// Whether a known member has a cluster that excludes this node.
+    pub(crate) fn is_refused(&self, roster: &Roster<'_>) -> bool {
+        let by = self.disowned_by.as_ref();
+        by.is_some_and(|by| roster.members.contains_key(by))
+    }
+
+    /// Checks a heartbeat for signs of a rival cluster: within one cluster, no node leads in a life that has ended, nor
+    /// while another node is the only voter.
+    pub(crate) fn rival(
+        &self,
+        quorum: &Quorum<'_>,
+        own: &OwnClaim<'_>,
+        from: &NodeName,
+        beat: &Beat,
+        ended_life: u64,
+    ) -> Option<Rival> {
+        let leads = claims_lead(from, beat);
+        if leads && own.down_by_word_only.contains(&from) {
+            // This node has started nothing since it booted, and the other one is serving.
+            return Some(Rival::Prevails(format!(
+                "{from} was declared down, but it is alive and leads the cluster"
+            )));
+        }
+        let in_log = &quorum.raft.in_log;
+        let own_id = quorum.roster.identity.member.raft_id;
+        // A disk that was restored has an earlier part of the same history.
+        let may_be_behind = own.doubts_own_log && beat.term > quorum.raft.log_end.0;
+        let votes_alone = quorum.votes_alone()
+            && in_log.iter().all(|set| set.iter().eq([&own_id]))
+            && !may_be_behind;
+        let is_other = beat.stamp.life.number <= ended_life || votes_alone;
+        if !leads || !is_other || self.gives_way {
+            return None;
+        }
+        let me = quorum.roster.me();
+        // A late heartbeat of a former leader has an older term.
+        if beat.term > own.term {
+            let text = format!(
+                "{from} was declared down but is up: it leads a separate cluster, in a later term than {me}, and the \
+                 resources running here may also be running there"
+            );
+            return Some(Rival::Prevails(text));
+        }
+        own.may_coordinate.then_some(Rival::Yields)
     }
 
     /// Logs once that another cluster has to give way.
@@ -86,95 +149,35 @@ impl SplitBrain {
     }
 }
 
-impl Facts {
-    /// Checks a heartbeat for signs of a rival cluster: within one cluster, no node leads in a life that has ended, nor
-    /// while another node is the only voter.
-    pub(crate) fn rival(&self, from: &NodeName, beat: &Beat, ended_life: u64) -> Option<Rival> {
-        let leads = beat.coordinator.as_ref() == Some(from) && beat.lease_ms > 0;
-        if leads && self.down_by_word_only().contains(&from) {
-            // This node has started nothing since it booted, and the other one is serving.
-            return Some(Rival::Prevails(format!(
-                "{from} was declared down, but it is alive and leads the cluster"
-            )));
-        }
-        let in_log = &self.raft.in_log;
-        let own = self.identity.member.raft_id;
-        // A disk that was restored has an earlier part of the same history.
-        let may_be_behind = self.doubts_own_log() && beat.term > self.raft.log_end.0;
-        let votes_alone = self.quorum().votes_alone()
-            && in_log.iter().all(|set| set.iter().eq([&own]))
-            && !may_be_behind;
-        let is_other = beat.stamp.life.number <= ended_life || votes_alone;
-        if !leads || !is_other || self.gives_way() {
-            return None;
-        }
-        let me = self.me();
-        // A late heartbeat of a former leader has an older term.
-        if beat.term > self.executor.term() {
-            let text = format!(
-                "{from} was declared down but is up: it leads a separate cluster, in a later term than {me}, and the \
-                 resources running here may also be running there"
-            );
-            return Some(Rival::Prevails(text));
-        }
-        self.may_coordinate().then_some(Rival::Yields)
-    }
+/// Whether a heartbeat says that its sender coordinates with a quorum.
+pub(crate) fn claims_lead(from: &NodeName, beat: &Beat) -> bool {
+    beat.coordinator.as_ref() == Some(from) && beat.lease_ms > 0
+}
 
-    /// Whether this node is giving way to another cluster.
-    pub(crate) fn gives_way(&self) -> bool {
-        self.split_brain.gives_way
+/// The other half, if only an operator's word says that it is down, and every voter has booted since. If the operator
+/// was wrong, that half may have fenced this one and may be leading.
+pub(crate) fn down_by_word_only<'a>(quorum: &Quorum<'a>, proofs: &Proofs<'_>) -> Vec<&'a NodeName> {
+    let roster = &quorum.roster;
+    let members = roster.members;
+    if !members.values().any(|m| m.ended_by_word) {
+        return Vec::new();
     }
-
-    /// Whether a known member has a cluster that excludes this node.
-    pub(crate) fn is_refused(&self) -> bool {
-        let by = self.split_brain.disowned_by.as_ref();
-        by.is_some_and(|by| self.state.members.contains_key(by))
+    let has_booted = |node: &NodeName| {
+        let admitted = members.get(node).and_then(|m| m.admitted.as_ref());
+        let lives = admitted.zip(roster.identity_of(node));
+        lives.is_some_and(|(admitted, now)| *admitted != now.life)
+    };
+    let voters = quorum.voter_names();
+    if !voters.contains(roster.me()) || !voters.iter().all(has_booted) {
+        return Vec::new();
     }
-
-    /// The same, for a node that would form a cluster alone.
-    pub(crate) fn is_disowned(&self) -> bool {
-        self.is_refused() && self.quorum().votes_alone()
-    }
-
-    /// Whether this node is the only voter but another node may be leading a cluster of its own: that node refuses this
-    /// one, this daemon has just started so that none can have refused it yet, or only an operator's word says that the
-    /// other node is down. The last also holds for a half. Any voter that has booted may also have been left out of a generation.
-    pub(crate) fn another_may_lead(&self) -> bool {
-        let has_others = self.state.members.len() > 1;
-        has_others
-            && self.quorum().votes_alone()
-            && (self.is_refused() || !self.quorum().has_listened())
-            || !self.down_by_word_only().is_empty()
-            || self.is_held_back()
-    }
-
-    /// The other half, if only an operator's word says that it is down, and every voter has booted since. If the operator
-    /// was wrong, that half may have fenced this one and may be leading.
-    pub(crate) fn down_by_word_only(&self) -> Vec<&NodeName> {
-        let members = &self.state.members;
-        if !members.values().any(|m| m.ended_by_word) {
-            return Vec::new();
-        }
-        let has_booted = |node: &NodeName| {
-            let admitted = members.get(node).and_then(|m| m.admitted.as_ref());
-            let lives = admitted.zip(self.identity_of(node));
-            lives.is_some_and(|(admitted, now)| *admitted != now.life)
-        };
-        let voters = self.quorum().voter_names();
-        if !voters.contains(self.me()) || !voters.iter().all(has_booted) {
-            return Vec::new();
-        }
-        let is_unproven = |(name, m): &(&NodeName, &MemberState)| {
-            let is_absent = !voters.contains(*name) && !m.is_active() && !m.left;
-            is_absent
-                && m.ended_by_word
-                && !self.is_present(name)
-                && self.proofs().known_off(name).is_none()
-        };
-        let unproven: Vec<_> = members.iter().filter(is_unproven).map(|(n, _)| n).collect();
-        match unproven.len() >= voters.len() {
-            true => unproven,
-            false => Vec::new(),
-        }
+    let is_unproven = |(name, m): &(&NodeName, &MemberState)| {
+        let is_absent = !voters.contains(*name) && !m.is_active() && !m.left;
+        is_absent && m.ended_by_word && !roster.is_present(name) && proofs.known_off(name).is_none()
+    };
+    let unproven: Vec<_> = members.iter().filter(is_unproven).map(|(n, _)| n).collect();
+    match unproven.len() >= voters.len() {
+        true => unproven,
+        false => Vec::new(),
     }
 }

@@ -8,27 +8,39 @@
 
 mod half;
 mod positions;
-mod short_turn;
+mod preference;
+mod race;
 mod turn;
 
 pub(crate) use half::Half;
+pub(crate) use positions::{LogPositions, is_stranded};
+pub(crate) use race::{Race, RivalDevices};
 
+use super::{
+    Progress,
+    founding::{founding, generation_after},
+    last_man_standing::larger_half::{self, ProofRelay},
+    own_state::OwnState,
+};
 use crate::{
     attributes::Attribute,
-    command::Severity,
+    command::{self, Command, Severity},
     entry::Grade,
-    ids::{NodeName, RaftId},
+    ids::NodeName,
     invariant::{Checked, ensure},
     member::{
-        Facts, Outbox,
-        fencing::{evidence::Phase, own_orders::AGAIN_MS, power::Power},
+        Outbox,
+        fencing::{
+            evidence::{Phase, Proofs},
+            own_orders::AGAIN_MS,
+            pauses::ActivePauses,
+        },
+        quorum::Quorum,
     },
-    message::{Message, Proof},
-    view::{Alone, TakeoverView},
+    view::Alone,
 };
-use positions::Rebooted;
+use preference::Weighing;
 use std::collections::{BTreeMap, BTreeSet};
-use turn::Weighing;
 
 /// After this time, a command that a device only accepted is no longer expected to take effect.
 const ECHO_FORGOTTEN_MS: u64 = 600_000;
@@ -40,22 +52,19 @@ pub(crate) struct Takeover {
     since_ms: Option<u64>,
     /// When this node last belonged to a half with other voters. Once that ends, a coordinator needs a moment to reach it.
     in_half_ms: u64,
-    /// The longest that a device has taken from the command to its confirmation, in milliseconds.
-    slowest_ms: u64,
     /// When to ask Raft (again) for the takeover; `None`: the other half is not proven down.
     next_ms: Option<u64>,
-    /// When to tell the other voters of this half (again) what is proven.
-    share_ms: u64,
     /// Attempts for which a device only accepted the command: how many in a row, and when the last one was.
     echoes: BTreeMap<NodeName, (u32, u64)>,
-    weighing: Weighing,
-    rebooted: BTreeMap<NodeName, Rebooted>,
+    pub(crate) relay: ProofRelay,
+    pub(crate) weighing: Weighing,
+    pub(crate) positions: LogPositions,
 }
 
 impl Takeover {
     /// What always holds.
-    pub(crate) fn check(&self, facts: &Facts) -> Checked {
-        let holds = self.since_ms.max(Some(self.in_half_ms)) <= Some(facts.ms());
+    pub(crate) fn check(&self, now_ms: u64) -> Checked {
+        let holds = self.since_ms.max(Some(self.in_half_ms)) <= Some(now_ms);
         ensure(holds, "a takeover counts from a time that has passed")?;
         let holds = self.echoes.values().all(|(times, _)| *times > 0);
         ensure(holds, "only an accepted command delays the next one")
@@ -66,22 +75,16 @@ impl Takeover {
         self.in_half_ms
     }
 
-    /// Notes how long a device has taken to fence a node.
-    pub(crate) fn note_slow_device(&mut self, took_ms: u64) {
-        self.slowest_ms = self.slowest_ms.max(took_ms);
-    }
-
     /// Notes that a device has reported success.
     pub(crate) fn note_success(
         &mut self,
-        facts: &Facts,
+        at_ms: u64,
         target: &NodeName,
         grade: Grade,
         took_ms: u64,
     ) {
-        let at_ms = facts.ms();
-        self.share_soon();
-        self.note_slow_device(took_ms);
+        self.relay.hurry();
+        self.weighing.note_fence_time(took_ms);
         if !grade.frees_leadership() {
             let (times, last_ms) = self.echoes.entry(target.clone()).or_default();
             let goes_on = at_ms < *last_ms + ECHO_FORGOTTEN_MS;
@@ -90,56 +93,46 @@ impl Takeover {
         }
     }
 
-    /// Tells the other voters of this half which nodes are known to be down: one of them may have the longer log.
-    fn share_proofs(&mut self, facts: &Facts, half: &Half, out: &mut Outbox) {
-        if half.with.is_empty() || facts.ms() < self.share_ms {
-            return;
-        }
-        self.share_ms = facts.ms() + AGAIN_MS;
-        let proofs: Vec<Proof> = half
-            .rivals
-            .iter()
-            .filter_map(|n| facts.proofs().proof(n))
-            .collect();
-        for voter in &half.with {
-            for proof in &proofs {
-                out.send(voter, Message::Down(proof.clone()));
-            }
-        }
-    }
-
-    /// Notes that there is a new proof, which the other voters of this half get at once.
-    pub(crate) fn share_soon(&mut self) {
-        self.share_ms = 0;
-    }
-
-    /// Forgets a node that is no longer a member, or was replaced by another machine.
-    pub(crate) fn forget(&mut self, node: &NodeName) {
-        self.rebooted.remove(node);
-    }
-
     /// The attributes from which the other voters learn how this node would act in a takeover.
-    pub(crate) fn attributes(&self, facts: &Facts, half: Option<&Half>) -> [Attribute; 6] {
-        let (applied, next_voters) = facts.position();
-        let has_others = half.is_some_and(|half| !half.with.is_empty());
+    pub(crate) fn attributes(
+        &self,
+        quorum: &Quorum<'_>,
+        pauses: ActivePauses<'_>,
+        has_lease: bool,
+        parted: Option<&Half>,
+    ) -> [Attribute; 6] {
+        let (raft, is_stranded) = (quorum.raft, is_stranded(&quorum.roster, has_lease));
+        let next_voters = raft.in_log.last();
+        let next_voters =
+            next_voters.filter(|next| is_stranded && raft.voters.last() != Some(next));
         [
-            Attribute::Preference(facts.preference()),
-            Attribute::ExtraDelayMs(self.extra_patience_ms(facts)),
-            Attribute::Paused(facts.paused_members()),
-            Attribute::Applied(applied),
-            Attribute::NextVoters(next_voters),
-            Attribute::InHalf(has_others),
+            Attribute::Preference(race::preference(quorum.log)),
+            Attribute::ExtraDelayMs(self.extra_delay_ms(quorum)),
+            Attribute::Paused(larger_half::paused_members(&quorum.roster, pauses)),
+            Attribute::Applied(is_stranded.then_some(quorum.log.applied)),
+            Attribute::NextVoters(next_voters.cloned()),
+            Attribute::InHalf(parted.is_some_and(|half| !half.with.is_empty())),
         ]
     }
 
     /// Stops counting, because this node is in no half that has lost the other. Returns whether the takeover is over.
-    pub(super) fn stand_down(&mut self, facts: &Facts) -> bool {
+    pub(crate) fn stand_down(
+        &mut self,
+        quorum: &Quorum<'_>,
+        has_lease: bool,
+        half: impl FnOnce() -> Option<Half>,
+    ) -> bool {
+        let roster = &quorum.roster;
+        let half = (!has_lease).then(half).flatten();
         // A node is not back merely because the timing of its silence was restarted.
-        let is_back = |half: Half| half.rivals.iter().any(|n| facts.roster().may_return(n));
-        let is_over = facts.has_lease() || facts.half().is_some_and(is_back);
+        let is_back = |half: &Half| half.rivals.iter().any(|n| roster.may_return(n));
+        let is_over = has_lease || half.as_ref().is_some_and(is_back);
+        // While a daemon of this half restarts, the other half goes on counting.
+        let is_incomplete =
+            half.is_some_and(|half| half.with.iter().any(|n| !roster.is_present(n)));
         if is_over {
             (self.since_ms, self.next_ms) = (None, None);
-        } else if facts.raft.is_more_than_pair() && !facts.awaits_own_half() {
+        } else if quorum.raft.is_more_than_pair() && !is_incomplete {
             // The next half may be another one, and the other side counts from then, too.
             self.since_ms = None;
         }
@@ -147,92 +140,79 @@ impl Takeover {
     }
 
     /// Counts the time since the other half was lost. Returns whether this node fences for its half.
-    pub(super) fn count_down(&mut self, facts: &Facts, half: &Half, out: &mut Outbox) -> bool {
-        let ms = facts.ms();
-        if !half.with.is_empty() {
+    pub(crate) fn count_down(&mut self, race: &Race<'_>, out: &mut Outbox) -> bool {
+        let ms = race.roster.ms();
+        if !race.half.with.is_empty() {
             self.in_half_ms = ms;
         }
         if self.since_ms.is_none() {
             self.since_ms = Some(ms);
-            if !facts.has_proven_all(half) && !facts.quorum().ignores_quorum() {
-                self.tell_of_takeover(facts, half, out);
+            if !race.has_proven_all() && !race.quorum.ignores_quorum() {
+                self.tell_of_takeover(race, out);
             }
         }
 
-        let is_paused = facts.knows_of_pause(half) || facts.fencing_of_halves_returns_ms(half) > ms;
+        let is_paused =
+            larger_half::knows_of_pause(race) || race.fencing_of_halves_returns_ms() > ms;
         if is_paused {
             // Both halves count from the end of the pause, so that only one of them fires first.
             self.since_ms = Some(ms);
         }
-        facts.rank_in(half) == 0 && !is_paused && self.is_agreed_on(facts, half)
+        larger_half::rank(&race.roster, &race.half) == 0 && !is_paused && self.is_agreed(race)
+    }
+
+    /// Decides whom to fence now, and whether to go on. `may_fire` is the result of [`Self::count_down`].
+    pub(crate) fn prove(&mut self, race: &Race<'_>, may_fire: bool, out: &mut Outbox) -> Progress {
+        let is_due = |ms| ms <= race.roster.ms() && !race.may_have_lost_race(ms);
+        let rivals = race.half.rivals.iter();
+        let due =
+            rivals.filter(|rival| may_fire && self.shot_due_ms(race, rival).is_some_and(is_due));
+        Progress {
+            shots: due
+                .map(|rival| (rival.clone(), race.policy.action))
+                .collect(),
+            proofs: self.conclude(race, out).then(Vec::new),
+        }
     }
 
     /// Returns whether the other half is proven down, and it is this node's turn to ask Raft.
-    pub(super) fn conclude(&mut self, facts: &Facts, half: &Half, out: &mut Outbox) -> bool {
-        let (ms, rank, is_agreed) = (
-            facts.ms(),
-            facts.rank_in(half),
-            self.is_agreed_on(facts, half),
-        );
-        self.share_proofs(facts, half, out);
+    fn conclude(&mut self, race: &Race<'_>, out: &mut Outbox) -> bool {
+        let (roster, half) = (&race.roster, &race.half);
+        self.relay.step(&race.proofs, half, out);
         // What the log says may be old news to a node that is catching up.
-        let is_current = is_agreed
+        let is_current = self.is_agreed(race)
             || half
                 .rivals
                 .iter()
-                .all(|n| facts.proofs().known_off(n).is_some());
-        if !is_current || !facts.has_proven_all(half) {
+                .all(|n| race.proofs.known_off(n).is_some());
+        if !is_current || !race.has_proven_all() {
             return false;
         }
         // Only a node with the longest log of its half succeeds. They try in turn.
-        let first_ms = ms + rank * facts.settings.heartbeat_interval_ms;
-        let is_due = *self.next_ms.get_or_insert(first_ms) <= ms;
+        let first_ms =
+            roster.ms() + larger_half::rank(roster, half) * roster.settings.heartbeat_interval_ms;
+        let is_due = *self.next_ms.get_or_insert(first_ms) <= roster.ms();
         if is_due {
-            self.next_ms = Some(ms + AGAIN_MS);
+            self.next_ms = Some(roster.ms() + AGAIN_MS);
         }
         is_due
     }
 
-    /// Why an operator cannot make this node lead alone now.
-    pub(crate) fn obstacle_to_takeover(&self, facts: &Facts) -> Option<String> {
-        if facts.is_witness(facts.me()) {
-            return Some(
-                "this node is a witness and cannot run resources: use another node".into(),
-            );
-        }
-        let awaited = facts.awaited().join(", ");
-        if !awaited.is_empty() || !facts.quorum().has_listened() {
-            return Some(format!(
-                "this daemon has just started and is still looking for members ({awaited}): try again in a few seconds"
-            ));
-        }
-        self.who_may_know_more(facts)
+    fn is_agreed(&self, race: &Race<'_>) -> bool {
+        larger_half::is_agreed(race, &self.positions)
     }
 
-    /// What an operator's takeover would do now. The operator's tool asks before it switches anything off.
-    pub(crate) fn view(&self, facts: &Facts) -> Option<TakeoverView> {
-        facts
-            .is_stuck()
-            .then(|| match self.obstacle_to_takeover(facts) {
-                Some(reason) => TakeoverView::Refused(reason),
-                None => TakeoverView::Removes(facts.missing().map(|(node, _)| node).collect()),
-            })
-    }
-
-    fn tell_of_takeover(&mut self, facts: &Facts, half: &Half, out: &mut Outbox) {
-        let ends_ms = facts.fencing_of_halves_returns_ms(half);
-        let left_s = ends_ms.saturating_sub(facts.ms()).div_ceil(1_000);
-        let me = facts.me().clone();
-        let side = half.with.iter().chain([&me]);
+    fn tell_of_takeover(&self, race: &Race<'_>, out: &mut Outbox) {
+        let ends_ms = race.fencing_of_halves_returns_ms();
+        let left_s = ends_ms.saturating_sub(race.roster.ms()).div_ceil(1_000);
+        let me = race.roster.me().clone();
+        let side = race.half.with.iter().chain([&me]);
         let first = side
-            .min_by_key(|n| facts.roster().raft_id_of(n))
+            .min_by_key(|n| race.roster.raft_id_of(n))
             .unwrap_or(&me);
-        for rival in &half.rivals {
-            let unplugged_ms = self.unplugged_ms(facts, half);
-            let next = match (
-                facts.fencing_policy().may_fence_alone,
-                facts.turn_ms(half) + unplugged_ms,
-            ) {
+        for rival in &race.half.rivals {
+            let unplugged_ms = self.unplugged_ms(race);
+            let next = match (race.policy.may_fence_alone, race.turn_ms() + unplugged_ms) {
                 (true, _) if left_s > 0 => format!(
                     "fencing is disabled for another {left_s} s, so {me} keeps its resources running but starts \
                      nothing; to continue now, make sure that {rival} is off, then run: stonith_admin --confirm {rival}"
@@ -256,137 +236,91 @@ impl Takeover {
     }
 
     /// When the next step of the takeover is due.
-    pub(crate) fn deadline(&self, facts: &Facts, power: &Power) -> Option<u64> {
+    pub(crate) fn deadline(&self, race: &Race<'_>) -> Option<u64> {
         self.since_ms?;
-        let half = facts.parted_half()?;
-        let shots = half.rivals.iter();
-        let shots = shots.filter_map(|n| self.shot_due_ms(facts, power, &half, n));
-        let times = shots
-            .chain(self.next_ms)
-            .chain([facts.own_access.next_ms()]);
-        times.filter(|at| *at > facts.ms()).min()
+        let shots = race
+            .half
+            .rivals
+            .iter()
+            .filter_map(|n| self.shot_due_ms(race, n));
+        let times = shots.chain(self.next_ms).chain([race.own_access.next_ms()]);
+        times.filter(|at| *at > race.roster.ms()).min()
     }
 
-    /// What will happen to a node that has no quorum and hears no other voter, or only its half; for people.
-    pub(crate) fn outlook(&self, facts: &Facts, power: &Power) -> Option<Alone> {
-        if facts.is_disowned() {
-            return Some(Alone::Disowned);
-        }
-        if !facts.down_by_word_only().is_empty() {
-            return Some(Alone::ForPerson);
-        }
-        if facts.has_lease() {
-            return None;
-        }
-        match facts.half() {
-            Some(half) => {
-                let is_parted = half.rivals.iter().all(|n| facts.roster().is_gone(n));
-                is_parted.then(|| self.prospect(facts, power, &half))
-            }
-            None => {
-                let voters = facts.quorum().voter_names();
-                let mut others = voters.iter().filter(|n| *n != facts.me());
-                let is_alone = !voters.is_empty() && others.all(|n| facts.roster().is_gone(n));
-                is_alone.then_some(Alone::ForOthers)
-            }
+    /// What will happen to this node, for people.
+    pub(crate) fn prospect(&self, race: &Race<'_>) -> Alone {
+        let ms = race.roster.ms();
+        let open = || {
+            race.half
+                .rivals
+                .iter()
+                .filter(|n| !race.proofs.is_proven_down(n))
+        };
+        let is_stuck = |node: &NodeName| {
+            let phase = race.proofs.shot_at(node).map(|s| &s.phase);
+            let was_in_vain = matches!(phase, Some(Phase::Failed { .. } | Phase::Down { .. }));
+            let are_deaf = race
+                .devices
+                .get(node)
+                .is_some_and(|devices| devices.are_deaf);
+            was_in_vain || are_deaf || !race.policy.may_fence_alone
+        };
+        let due_ms = open().filter_map(|n| self.shot_due_ms(race, n)).max();
+        // The node that fences for this half does not report its failures.
+        let is_overdue = |due_ms| {
+            larger_half::rank(&race.roster, &race.half) > 0 && due_ms + race.one_turn_ms() < ms
+        };
+        match open().any(is_stuck) || due_ms.is_some_and(is_overdue) || self.is_held_back(race) {
+            true => Alone::ForPerson,
+            false => Alone::FencesIn(due_ms.unwrap_or(0).saturating_sub(ms)),
         }
     }
 
     /// Whether another voter of this half keeps it from fencing, with no end in sight.
-    fn is_held_back(&self, facts: &Facts, half: &Half) -> bool {
-        let ms = facts.ms();
-        let is_long = |since_ms| since_ms + facts.one_turn_ms() < ms;
-        self.since_ms.is_some_and(is_long) && !self.is_agreed_on(facts, half)
-            || facts.knows_of_pause(half) && facts.fencing_of_halves_returns_ms(half) <= ms
-    }
-
-    fn prospect(&self, facts: &Facts, power: &Power, half: &Half) -> Alone {
-        let open = || {
-            half.rivals
-                .iter()
-                .filter(|n| !facts.proofs().is_proven_down(n))
-        };
-        let is_stuck = |node: &NodeName| {
-            let phase = facts.proofs().shot_at(node).map(|s| &s.phase);
-            let was_in_vain = matches!(phase, Some(Phase::Failed { .. } | Phase::Down { .. }));
-            was_in_vain
-                || power.is_device_deaf(&facts.for_power(), node)
-                || !facts.fencing_policy().may_fence_alone
-        };
-        let due_ms = open()
-            .filter_map(|n| self.shot_due_ms(facts, power, half, n))
-            .max();
-        // The node that fences for this half does not report its failures.
-        let is_overdue =
-            |due_ms| facts.rank_in(half) > 0 && due_ms + facts.one_turn_ms() < facts.ms();
-        match open().any(is_stuck)
-            || due_ms.is_some_and(is_overdue)
-            || self.is_held_back(facts, half)
-        {
-            true => Alone::ForPerson,
-            false => Alone::FencesIn(due_ms.unwrap_or(0).saturating_sub(facts.ms())),
-        }
+    fn is_held_back(&self, race: &Race<'_>) -> bool {
+        let ms = race.roster.ms();
+        let is_long = |since_ms| since_ms + race.one_turn_ms() < ms;
+        self.since_ms.is_some_and(is_long) && !self.is_agreed(race)
+            || larger_half::knows_of_pause(race) && race.fencing_of_halves_returns_ms() <= ms
     }
 }
 
-impl Facts {
-    /// Whether this node may keep its resources running without a quorum, because nobody can start them elsewhere
-    /// without first proving it down. It belongs to a half, is the only voter and about to lead, or the only node left
-    /// that can run resources.
-    pub(crate) fn may_run_on(&self) -> bool {
-        self.quorum().votes_alone() && !self.own_life_ended()
-            || self.half().is_some()
-            || self.runs_on_as_last() && self.own.status().published().says_it_runs_on()
-    }
-
-    /// Whether this is the last node that can run resources: all others are known to be down, and only a witness or a
-    /// freshly booted node is missing. With its vote such a node could decide, but it would have to fence this one
-    /// first.
-    pub(crate) fn runs_on_as_last(&self) -> bool {
-        let member = self.state.members.get(self.me());
-        let is_member = member.is_some_and(|m| m.is_active_in(&self.identity.life));
-        let stays = !self.exiting && !self.is_leaving(self.me()) && !self.is_refused();
-        is_member
-            && stays
-            && !self.own_life_ended()
-            && self.options.fencing
-            && self.roster().is_last()
-            && !self.quorum().keeps_votes()
-    }
-
-    /// Whether this node's half lacks nothing but a daemon that is restarting. The other half counts on meanwhile.
-    fn awaits_own_half(&self) -> bool {
-        let is_incomplete = |half: Half| half.with.iter().any(|n| !self.is_present(n));
-        self.half().is_some_and(is_incomplete)
-    }
-
-    fn has_proven_all(&self, half: &Half) -> bool {
-        half.rivals.iter().all(|n| self.proofs().is_proven_down(n))
-    }
-
-    /// Members that may be up or down: this node cannot tell yet.
-    fn awaited(&self) -> Vec<&str> {
-        let members = self.state.members.keys();
-        let open = members.filter(|n| !self.roster().may_return(n) && !self.roster().is_gone(n));
-        open.map(|n| &**n).collect()
-    }
-
-    /// Whether this node has no quorum, or one that can commit nothing.
-    pub(super) fn is_stuck(&self) -> bool {
-        !self.has_lease() || self.leads_in_vain()
-    }
-
-    /// The members that an operator's takeover removes. A node that keeps its diverged log shares it with nobody.
-    pub(crate) fn missing(&self) -> impl Iterator<Item = (NodeName, RaftId)> {
-        let others = self.state.members.iter().filter(|(n, _)| *n != self.me());
-        let gone = others
-            .filter(|(n, _)| self.split_brain.distrusts_log() || !self.roster().may_return(n));
-        gone.map(|(node, m)| (node.clone(), m.member.raft_id))
-    }
-
-    /// Whether this node leads with a quorum, but can commit nothing.
-    pub(crate) fn leads_in_vain(&self) -> bool {
-        self.leads.is_some() && self.has_lease() && !self.quorum().can_commit()
+/// Asks Raft to go on with a half that has proven the other down.
+pub(crate) fn go_on(
+    quorum: &Quorum<'_>,
+    state: OwnState,
+    proofs: &Proofs<'_>,
+    half: &Half,
+    out: &mut Outbox,
+) {
+    let roster = &quorum.roster;
+    let (me, down) = (roster.me(), names(&half.rivals));
+    let text = match half.with.is_empty() {
+        true => format!("{down} is down: {me} now leads alone"),
+        false => format!("{down} are down: {me} continues with {}", names(&half.with)),
+    };
+    out.log(Severity::Warning, text);
+    let is_word = |node| {
+        proofs
+            .proof(node)
+            .is_some_and(|proof| proof.grade == Grade::Human)
+    };
+    if quorum.log.continues() && half.with.is_empty() && half.rivals.iter().any(is_word) {
+        // The person may be wrong, and only generations find together again by themselves.
+        let generation = generation_after(roster, state, quorum.raft.term, me);
+        out.push(Command::FoundGeneration(founding(
+            quorum,
+            generation,
+            &[me.clone()].into(),
+            true,
+        )));
+    } else {
+        out.push(Command::TakeOver(command::Takeover {
+            with: roster.raft_ids_of(&half.with),
+            down: roster.raft_ids_of(&half.rivals),
+            facts: Vec::new(),
+            by_person: false,
+        }));
     }
 }
 

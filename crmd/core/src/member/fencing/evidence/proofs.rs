@@ -13,6 +13,8 @@ use crate::{
     message::Proof,
 };
 
+use std::collections::BTreeMap;
+
 /// How long a person's word says that a machine is off.
 const WORD_MS: u64 = 60_000;
 
@@ -165,6 +167,14 @@ impl<'a> Proofs<'a> {
                 && !self.roster.spoke_since(node, shot.fired_ms)
         })?;
         Some((shot.word()?, shot.fired_ms))
+    }
+
+    /// Every node that a person has lately declared down here, with that person.
+    pub(crate) fn confirmations(&self) -> BTreeMap<&'a NodeName, &'a str> {
+        let nodes = self.evidence.0.keys();
+        nodes
+            .filter_map(|node| Some((node, self.word_about(node)?.0)))
+            .collect()
     }
 
     /// A report that a node is down, as a proof. `who` is the person or the device that has made it.

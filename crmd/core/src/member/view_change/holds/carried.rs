@@ -4,7 +4,7 @@
 //! rest of that configuration is set aside.
 
 use super::{Hold, Holds, Kind, Promotable, section, tickets};
-use crate::evaluate;
+use crate::{evaluate, generation, member::quorum::Quorum};
 use cib::{
     Element,
     notes::{OF_HANA, mentions},
@@ -97,6 +97,18 @@ impl Note {
         parent.push(new?);
         Some(())
     }
+}
+
+/// Whether no hold waits any more for what this node has brought along. Ask only while it has a lease.
+pub(crate) fn is_delivered(quorum: &Quorum<'_>, holds: &Holds) -> bool {
+    let (me, lineage) = (quorum.roster.me(), &quorum.log.lineage);
+    let awaits = |hold: &Hold| hold.kind == Kind::Awaits && hold.nodes.contains(me);
+    quorum.roster.is_admitted()
+        && lineage.generation() == generation::of(quorum.raft.term)
+        && !lineage.has_left_out(me)
+        && lineage.ahead().is_empty()
+        && !holds.all.iter().any(awaits)
+        && !tickets::all(&quorum.log.cib).any(|ticket| tickets::awaited(ticket).contains(me))
 }
 
 /// The notes about a resource: attributes that are named after it, and the constraints that keep old copies from being promoted.

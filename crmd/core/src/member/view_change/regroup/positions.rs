@@ -1,9 +1,13 @@
 //! The exchange of positions: what the others have lately said, who is in another generation, and whom this node tells its own.
 
+use super::Confirmed;
 use crate::{
     generation::{Position, is_foreign},
-    ids::NodeName,
-    member::{Facts, Outbox, reports::concerns::LASTING_MS},
+    ids::{NodeName, Term},
+    member::{
+        Outbox, peers::roster::Roster, quorum::Quorum, reports::concerns::LASTING_MS,
+        view_change::own_state::OwnState,
+    },
     message::Message,
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -29,11 +33,17 @@ pub(super) struct Positions {
 
 impl Positions {
     /// Takes note of a message. Returns whether it is from this node's generation.
-    pub(super) fn admits(&mut self, facts: &Facts, from: &NodeName, message: &Message) -> bool {
+    pub(super) fn admits(
+        &mut self,
+        roster: &Roster<'_>,
+        own_term: Term,
+        from: &NodeName,
+        message: &Message,
+    ) -> bool {
         let term = match message {
-            Message::Position(position) if !facts.state.members.contains_key(from) => {
+            Message::Position(position) if !roster.members.contains_key(from) => {
                 self.of_unknown
-                    .insert(from.clone(), ((**position).clone(), facts.ms()));
+                    .insert(from.clone(), ((**position).clone(), roster.ms()));
                 return false;
             }
             Message::Position(position) => {
@@ -45,15 +55,15 @@ impl Positions {
                     return false;
                 }
                 self.heard
-                    .insert(from.clone(), ((**position).clone(), facts.ms()));
+                    .insert(from.clone(), ((**position).clone(), roster.ms()));
                 position.term
             }
             Message::Beat(beat) => beat.term,
             Message::Ask { term, .. } | Message::Order { term, .. } => *term,
             _ => 0,
         };
-        if is_foreign(facts.raft.term, term) {
-            self.foreign_ms.insert(from.clone(), facts.ms());
+        if is_foreign(own_term, term) {
+            self.foreign_ms.insert(from.clone(), roster.ms());
         } else if term > 0 {
             self.foreign_ms.remove(from);
         }
@@ -61,23 +71,28 @@ impl Positions {
     }
 
     /// Forgets what is out of date.
-    pub(super) fn expire(&mut self, facts: &Facts) {
-        let fresh_ms = FRESH_BEATS * facts.settings.heartbeat_interval_ms;
+    pub(super) fn expire(&mut self, roster: &Roster<'_>) {
+        let fresh_ms = FRESH_BEATS * roster.settings.heartbeat_interval_ms;
         let counts = |node: &NodeName, at_ms: u64| {
-            facts.ms() < at_ms + fresh_ms && facts.state.members.contains_key(node)
+            roster.ms() < at_ms + fresh_ms && roster.members.contains_key(node)
         };
         self.heard.retain(|node, (_, at_ms)| counts(node, *at_ms));
         self.of_unknown.retain(|node, (_, at_ms)| {
-            facts.ms() < *at_ms + fresh_ms && !facts.state.members.contains_key(node)
+            roster.ms() < *at_ms + fresh_ms && !roster.members.contains_key(node)
         });
         self.foreign_ms.retain(|node, at_ms| counts(node, *at_ms));
     }
 
     /// Notes whether this node is part of a cluster that works. Only a coordinator knows whether its quorum can commit.
-    pub(super) fn note_service(&mut self, facts: &Facts) {
-        let coordinator = facts.coordinator().and_then(|node| self.of(node));
-        if facts.is_stuck() || coordinator.is_some_and(|c| c.service.is_none() && !c.can_elect) {
-            self.stuck_since_ms.get_or_insert(facts.ms());
+    pub(super) fn note_service(
+        &mut self,
+        now_ms: u64,
+        is_stuck: bool,
+        coordinator: Option<&NodeName>,
+    ) {
+        let coordinator = coordinator.and_then(|node| self.of(node));
+        if is_stuck || coordinator.is_some_and(|c| c.service.is_none() && !c.can_elect) {
+            self.stuck_since_ms.get_or_insert(now_ms);
         } else {
             self.stuck_since_ms = None;
         }
@@ -98,9 +113,9 @@ impl Positions {
     }
 
     /// Whether no leader has brought this node up to date for so long that it turns to the members that its log lacks.
-    pub(super) fn seeks_unknown(&self, facts: &Facts) -> bool {
-        let lasts = |since_ms| since_ms + LASTING_MS <= facts.ms();
-        self.stuck_since_ms.is_some_and(lasts) && facts.roster().was_ever_admitted(facts.me())
+    pub(super) fn seeks_unknown(&self, roster: &Roster<'_>) -> bool {
+        let lasts = |since_ms| since_ms + LASTING_MS <= roster.ms();
+        self.stuck_since_ms.is_some_and(lasts) && roster.was_ever_admitted(roster.me())
     }
 
     /// The positions of those members.
@@ -111,8 +126,8 @@ impl Positions {
     }
 
     /// This node and those whose positions it has.
-    pub(super) fn present(&self, facts: &Facts) -> BTreeSet<NodeName> {
-        self.heard.keys().chain([facts.me()]).cloned().collect()
+    pub(super) fn present(&self, roster: &Roster<'_>) -> BTreeSet<NodeName> {
+        self.heard.keys().chain([roster.me()]).cloned().collect()
     }
 
     /// Whether a member of another generation is heard that has not told its position yet.
@@ -121,22 +136,27 @@ impl Positions {
     }
 
     /// The person who has lately declared a node down, here or on a node that is heard.
-    pub(super) fn confirmed_by<'a>(&'a self, facts: &'a Facts, node: &NodeName) -> Option<&'a str> {
+    pub(super) fn confirmed_by<'a>(
+        &'a self,
+        here: &Confirmed<'a>,
+        node: &NodeName,
+    ) -> Option<&'a str> {
         let mut elsewhere = self
             .all()
             .filter_map(|(_, position)| position.confirmed.get(node));
-        let here = facts.proofs().word_about(node).map(|(who, _)| who);
+        let here = here.get(node).copied();
         here.or_else(|| elsewhere.next().map(String::as_str))
     }
 
     /// The members that need this node's position. An ordinary election is over before anybody does.
-    pub(super) fn receivers(&self, facts: &Facts) -> BTreeSet<NodeName> {
+    pub(super) fn receivers(&self, quorum: &Quorum<'_>, state: OwnState) -> BTreeSet<NodeName> {
+        let roster = &quorum.roster;
         let lasts =
-            |since_ms| facts.is_held_back() || since_ms + facts.settings.lease_ms <= facts.ms();
-        let asks = (facts.quorum().may_be_left_out() || facts.doubts_own_log())
+            |since_ms| state.is_held_back || since_ms + roster.settings.lease_ms <= roster.ms();
+        let asks = (quorum.may_be_left_out() || state.doubts_own_log)
             && self.stuck_since_ms.is_some_and(lasts);
-        let peers = facts.membership.peers().map(|(node, _)| node);
-        let asked = peers.filter(|node| asks && facts.is_present(node));
+        let peers = roster.membership.peers().map(|(node, _)| node);
+        let asked = peers.filter(|node| asks && roster.is_present(node));
         let asking = self
             .all()
             .filter(|(_, p)| p.service.is_none())
@@ -151,12 +171,12 @@ impl Positions {
     /// Sends this node's position if that is due. A changed one goes out sooner.
     pub(super) fn tell(
         &mut self,
-        facts: &Facts,
+        roster: &Roster<'_>,
         own: Position,
         to: BTreeSet<NodeName>,
         out: &mut Outbox,
     ) {
-        let (sent_ms, beat_ms) = (self.told.sent_ms, facts.settings.heartbeat_interval_ms);
+        let (sent_ms, beat_ms) = (self.told.sent_ms, roster.settings.heartbeat_interval_ms);
         let is_same = self.told
             == Position {
                 sent_ms,
@@ -167,7 +187,7 @@ impl Positions {
         } else {
             beat_ms / 2
         };
-        if facts.ms() < sent_ms + pause_ms {
+        if roster.ms() < sent_ms + pause_ms {
             return;
         }
         for node in &to {

@@ -8,8 +8,12 @@ use crate::{
     entry::Grade,
     generation::{ABSENT, Group, Spared},
     ids::NodeName,
+    input::DeviceSays,
     member::{
-        fencing::evidence::{LastShot, Verdict},
+        fencing::{
+            devices::Devices,
+            evidence::{LastShot, Proofs, Verdict},
+        },
         reports::concerns::{CERTAIN_MS, Finding, finding},
     },
     message::Proof,
@@ -21,19 +25,19 @@ const ASK_AGAIN_MS: u64 = 3_000;
 
 /// What is known about a member outside the group.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Outsider {
+pub(crate) struct Outsider {
     /// Why the newest log of the group spares it.
-    pub(super) spared: Option<Spared>,
+    pub(crate) spared: Option<Spared>,
     /// A person's word that it is off, or that of its successor.
-    pub(super) word: Option<Proof>,
-    pub(super) last_shot: Option<LastShot>,
+    pub(crate) word: Option<Proof>,
+    pub(crate) last_shot: Option<LastShot>,
     /// Until when it may be booting if it has power.
-    pub(super) boots_until_ms: u64,
+    pub(crate) boots_until_ms: u64,
 }
 
 /// What its devices say.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Power {
+pub(crate) enum Power {
     On,
     Off,
     /// A delegated device says "off", which may mean that the machine has moved.
@@ -43,19 +47,33 @@ pub(super) enum Power {
     Unknown,
 }
 
+impl Power {
+    /// Sums up the answers of a node's devices. "On" outweighs "off", and a word on its power outweighs one on its access.
+    pub(crate) fn of(devices: &Devices, said: &[DeviceSays]) -> Self {
+        let guards = |says: &DeviceSays| devices.has_cut_off(&says.device, Grade::VerifiedOff);
+        match said.iter().max_by_key(|says| (says.is_on, !guards(says))) {
+            Some(says) if guards(says) => Self::Access(says.is_on),
+            Some(says) if says.is_on => Self::On,
+            Some(says) if devices.is_delegated(&says.device) => Self::OffOrMoved,
+            Some(_) => Self::Off,
+            None => Self::Unknown,
+        }
+    }
+}
+
 /// What a group needs next.
 #[derive(Debug, Default, PartialEq)]
-pub(super) struct Need {
+pub(crate) struct Need {
     /// The members whose devices are to be asked, and whether that is the last question.
-    pub(super) questions: Vec<(NodeName, bool)>,
-    pub(super) shots: Vec<NodeName>,
+    pub(crate) questions: Vec<(NodeName, bool)>,
+    pub(crate) shots: Vec<NodeName>,
     /// Nothing more is needed: this is a proof for every member.
-    pub(super) proofs: Option<Vec<Proof>>,
+    pub(crate) proofs: Option<Vec<Proof>>,
 }
 
 /// What is known since the group has been as it is.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Round {
+pub(crate) struct Round {
     group: Group,
     nodes: BTreeMap<NodeName, Watch>,
     /// The nodes whose devices have yet to answer the last question; `None`: it has not been asked.
@@ -83,7 +101,7 @@ enum Obstacle {
 
 impl Round {
     /// Takes the next steps. With another group, it begins anew.
-    pub(super) fn prove(
+    pub(crate) fn prove(
         &mut self,
         now_ms: u64,
         group: &Group,
@@ -150,7 +168,7 @@ impl Round {
 
     /// Takes the answer of a node's devices. If it is on again at the last question, everything is proven anew. Silence proves
     /// nothing, so that node is then fenced again.
-    pub(super) fn power_said(&mut self, now_ms: u64, node: &NodeName, power: Power) {
+    pub(crate) fn power_said(&mut self, now_ms: u64, node: &NodeName, power: Power) {
         let Some(watch) = self.nodes.get_mut(node) else {
             return;
         };
@@ -165,7 +183,7 @@ impl Round {
     }
 
     /// The first member that keeps the group waiting.
-    pub(super) fn concern(&self) -> Option<Finding> {
+    pub(crate) fn concern(&self) -> Option<Finding> {
         let mut nodes = self.nodes.iter();
         let (node, obstacle) = nodes.find_map(|(node, watch)| Some((node, watch.obstacle?)))?;
         let why = match obstacle {
@@ -250,6 +268,21 @@ impl Watch {
                 Verdict::Unproven { again_ms } => again_ms <= now_ms,
             })
     }
+}
+
+/// Until when a member whose power is on may be booting: one that was never heard, or that came back and was then reset. One that
+/// another member has heard fall silent is not merely slower to boot than this node.
+pub(crate) fn boots_until_ms(
+    proofs: &Proofs<'_>,
+    boot_ms: u64,
+    node: &NodeName,
+    is_lost_elsewhere: bool,
+) -> u64 {
+    let since_ms = match proofs.roster.identity_of(node) {
+        None => Some(proofs.roster.woke_ms).filter(|_| !is_lost_elsewhere),
+        Some(_) => proofs.reset_after_return_ms(node),
+    };
+    since_ms.map_or(0, |ms| ms + boot_ms)
 }
 
 #[cfg(test)]

@@ -1,0 +1,492 @@
+//! Gives the parts of `member/view_change` what they observe, and carries out what they decide.
+
+use crate::{
+    Successor,
+    attributes::Attribute,
+    command::{Command, Severity},
+    entry::{self, Grade},
+    generation::{Group, Position},
+    ids::{Index, NodeName},
+    input::DeviceSays,
+    member::{
+        Local,
+        fencing::{Record, own_orders::Why},
+        view_change::{
+            self, Ground, Progress, by_order,
+            holds::carried,
+            pending, reinstalled,
+            takeover::{self, Half},
+        },
+    },
+    message::{Message, Proof},
+    request::Request,
+    state::MemberState,
+    view::{Alone, TakeoverView},
+};
+use cib::fencing::Action;
+use std::ops::RangeInclusive;
+
+// Going on.
+impl Local {
+    /// Takes the next steps, if this node has a ground.
+    pub(crate) fn view_change_step(&mut self) {
+        if self.unread_entries().is_some() {
+            return;
+        }
+        let Some(ground) = self.gather() else {
+            return;
+        };
+        let progress = match &ground {
+            Ground::Half(half) => self.prove_half(half),
+            Ground::Group(group) => self.prove_outsiders(group),
+            Ground::HungDisk(node, action) => Progress {
+                shots: vec![(node.clone(), *action)],
+                proofs: None,
+            },
+            Ground::Reinstalled(_) => return self.go_on(ground, Vec::new()),
+        };
+        for (node, action) in progress.shots {
+            let order = self.orders.order(
+                &self.facts.sender(),
+                &node,
+                action,
+                ground.why_fenced(&node),
+            );
+            let text = entry::intent_line(&node, action, &order.origin);
+            self.out.log(Severity::Warning, text);
+            self.fire_shot(order, Record::OpenOrder);
+        }
+        if let Some(proofs) = progress.proofs {
+            self.go_on(ground, proofs);
+        }
+    }
+
+    /// The entries that must be read before this node goes on without a quorum.
+    pub(crate) fn unread_entries(&self) -> Option<RangeInclusive<Index>> {
+        let facts = &self.facts;
+        pending::indexes(&facts.raft, facts.state.applied, facts.leads.is_some()).filter(|_| {
+            !facts.pending.is_current(&facts.raft)
+                && (self.regroup.is_gathered() || facts.parted_half().is_some())
+        })
+    }
+
+    /// Finds out who is here, and lets the grounds that do not hold stand down.
+    fn gather(&mut self) -> Option<Ground> {
+        let half = self.gather_half();
+        let group = self.gather_group();
+        let (facts, seen) = (&self.facts, self.facts.for_regroup());
+        let hung_disk = self.hung_disk.due(&facts.for_hung_disk(seen.state));
+        let reinstalled = facts.successors.proof_of_replaced_partner(
+            &seen.quorum,
+            seen.state,
+            &facts.proofs(),
+            seen.reported_off,
+        );
+        let reinstalled = reinstalled.filter(|_| !self.regroup.ballot.is_voting());
+        Ground::choose(group, reinstalled, half, hung_disk)
+    }
+
+    fn gather_half(&mut self) -> Option<Half> {
+        let facts = &self.facts;
+        let (half, has_lease) = (facts.parted_half(), facts.has_lease());
+        for attribute in
+            self.takeover
+                .attributes(&facts.quorum(), facts.pauses(), has_lease, half.as_ref())
+        {
+            self.publish(attribute);
+        }
+        let facts = &self.facts;
+        if half.is_none()
+            && self
+                .takeover
+                .stand_down(&facts.quorum(), has_lease, || facts.half())
+        {
+            self.fencing().forget_failures();
+        }
+        half
+    }
+
+    fn gather_group(&mut self) -> Option<Group> {
+        let facts = &self.facts;
+        if self.regroup.is_gathered()
+            && !facts.exiting
+            && let Some(group) = self
+                .regroup
+                .group_to_fence_for(&facts.for_regroup(), &facts.restraints())
+        {
+            return Some(group);
+        }
+        for node in self.regroup.stand_down(facts.own.status().published()) {
+            let order = self
+                .orders
+                .order(&self.facts.sender(), &node, Action::On, Why::Absent);
+            self.fire_shot(order, Record::OpenOrder);
+        }
+        None
+    }
+
+    fn prove_half(&mut self, half: &Half) -> Progress {
+        let race = self.facts.race(half.clone(), &self.power);
+        let may_fire = self.takeover.count_down(&race, &mut self.out);
+        self.ask_about_own_access();
+        let race = self.facts.race(half.clone(), &self.power);
+        self.takeover.prove(&race, may_fire, &mut self.out)
+    }
+
+    fn prove_outsiders(&mut self, group: &Group) -> Progress {
+        let facts = &self.facts;
+        let (seen, restraints, means) = (facts.for_regroup(), facts.restraints(), facts.means());
+        self.regroup
+            .prove(&seen, &restraints, &means, group, &mut self.out)
+    }
+
+    /// Asks Raft to go on. Only the newest log among those here gets their votes. A new generation begins where the others may have
+    /// a log that contradicts it, and may come back.
+    fn go_on(&mut self, ground: Ground, proofs: Vec<Proof>) {
+        let (facts, out) = (&mut self.facts, &mut self.out);
+        match ground {
+            Ground::Half(half) => {
+                takeover::go_on(
+                    &facts.quorum(),
+                    facts.own_state(),
+                    &facts.proofs(),
+                    &half,
+                    out,
+                );
+                for rival in &half.rivals {
+                    // The next coordinator need not wait to see whether it is still heard.
+                    let life_number = facts.roster().life_to_end(rival);
+                    facts.membership.end_life(rival, life_number);
+                }
+            }
+            Ground::Group(group) => {
+                let (seen, action) = (facts.for_regroup(), facts.fencing_policy().action);
+                self.regroup
+                    .propose(&seen, &facts.restraints(), action, group, proofs);
+            }
+            Ground::Reinstalled(proof) => {
+                facts.successors.note_attempt(facts.now.mono_ms);
+                reinstalled::go_on(
+                    &facts.quorum(),
+                    facts.own_state(),
+                    facts.now.wall_s,
+                    &proof,
+                    out,
+                );
+            }
+            Ground::HungDisk(..) => {}
+        }
+    }
+
+    /// When the next step of a takeover is due.
+    pub(crate) fn takeover_deadline(&self) -> Option<u64> {
+        let race = self.facts.race(self.facts.parted_half()?, &self.power);
+        self.takeover.deadline(&race)
+    }
+
+    /// A voter without whose failing disk nothing can be committed, if this node is the one to fence it.
+    pub(super) fn blocking_voter(&self) -> Option<&NodeName> {
+        self.facts.for_hung_disk(self.facts.own_state()).voter
+    }
+
+    /// What will happen to this node if it has no quorum and hears no other voter, or only its half.
+    pub(crate) fn alone_state(&self) -> Option<Alone> {
+        let (facts, roster, quorum) = (&self.facts, self.facts.roster(), self.facts.quorum());
+        if facts.split_brain.is_refused(&roster) && quorum.votes_alone() {
+            return Some(Alone::Disowned);
+        }
+        if !facts.down_by_word_only().is_empty() {
+            return Some(Alone::ForPerson);
+        }
+        if facts.has_lease() {
+            return None;
+        }
+        if let Some(half) = facts.half() {
+            let is_parted = half.rivals.iter().all(|n| roster.is_gone(n));
+            return is_parted.then(|| self.takeover.prospect(&facts.race(half, &self.power)));
+        }
+        let voters = quorum.voter_names();
+        let mut others = voters.iter().filter(|n| *n != roster.me());
+        let is_alone = !voters.is_empty() && others.all(|n| roster.is_gone(n));
+        is_alone.then_some(Alone::ForOthers)
+    }
+}
+
+// A person's takeover.
+impl Local {
+    /// Why a person cannot make this node lead alone now.
+    pub(crate) fn obstacle_to_takeover(&self) -> Option<String> {
+        let facts = &self.facts;
+        by_order::obstacle(
+            &facts.quorum(),
+            facts.statuses(),
+            &self.takeover.positions,
+            facts.has_lease(),
+        )
+    }
+
+    /// What a person's takeover would do now. The tool asks before it switches anything off.
+    pub(crate) fn takeover_view(&self) -> Option<TakeoverView> {
+        let facts = &self.facts;
+        facts.is_stuck().then(|| match self.obstacle_to_takeover() {
+            Some(reason) => TakeoverView::Refused(reason),
+            None => {
+                let gone = by_order::missing(&facts.roster(), facts.split_brain.distrusts_log());
+                TakeoverView::Removes(gone.into_iter().map(|(node, _)| node).collect())
+            }
+        })
+    }
+
+    /// Makes this node lead alone on a person's order.
+    pub(crate) fn take_over_for(&mut self, who: &str) {
+        // A node that follows a coordinator cannot tell from its own connections which members are missing.
+        if !self.facts.is_stuck() {
+            return;
+        }
+        let has_diverged = self.facts.split_brain.distrusts_log();
+        let gone = by_order::missing(&self.facts.roster(), has_diverged);
+        if has_diverged {
+            self.facts.state.quarantined = None;
+            self.trust();
+        }
+        let seen = self.facts.for_regroup();
+        by_order::go_on(&seen.roster, seen.wall_s, who, &gone, &mut self.out);
+        let is_unbroken = seen.roster.is_admitted() && seen.cannot_be_left_running;
+        for (node, _) in gone {
+            let may_be_ahead = !is_unbroken && !seen.roster.is_witness(&node);
+            self.given_up.insert(node, may_be_ahead);
+        }
+    }
+}
+
+// Generations.
+impl Local {
+    /// Exchanges positions, votes, and gives way if another generation prevails.
+    pub(crate) fn regroup_step(&mut self) {
+        if !self.facts.raft.has_started() || self.facts.exiting {
+            return;
+        }
+        self.pass_on_words();
+        self.regroup.expire(&self.facts.roster());
+        self.boot_guard_step();
+        let facts = &self.facts;
+        let carries = facts.own.status().published().carried().is_some();
+        if carries && facts.has_lease() && carried::is_delivered(&facts.quorum(), &facts.holds) {
+            self.publish(Attribute::Carried(None));
+        }
+        let facts = &self.facts;
+        let half = facts.parted_half().filter(|_| facts.options.fencing);
+        let unknown = self
+            .greetings
+            .unknown_members(facts)
+            .map(|m| m.node.clone());
+        let (seen, restraints) = (facts.for_regroup(), || facts.restraints());
+        if let Some(generation) =
+            self.regroup
+                .step(&seen, half.as_ref(), unknown, restraints, &mut self.out)
+        {
+            self.facts.boot_guard.note_vote(generation);
+        }
+    }
+
+    /// Each of these steps may change what the next one observes.
+    fn boot_guard_step(&mut self) {
+        let facts = &mut self.facts;
+        if self
+            .regroup
+            .confirms_log(&facts.for_regroup(), &facts.boot_guard)
+        {
+            facts.boot_guard.note_comparison();
+        }
+        if self
+            .regroup
+            .lifts_guard(&facts.for_regroup(), &facts.boot_guard)
+        {
+            facts.boot_guard.lift();
+        }
+        if let Some(target) = facts.boot_guard.due_question(&facts.for_regroup()) {
+            facts.boot_guard.note_question(facts.now.mono_ms);
+            self.out.push(Command::AskPower {
+                target,
+                in_doubt: true,
+                timeout_ms: facts.settings.power_timeout_ms,
+            });
+        }
+    }
+
+    /// Takes the answers of a node's devices.
+    pub(super) fn outsider_power_said(&mut self, node: &NodeName, said: &[DeviceSays]) {
+        let (facts, ms) = (&self.facts, self.facts.ms());
+        let is_blamed = |says: &DeviceSays| {
+            self.wiring
+                .is_miswired(&facts.for_wiring(), &says.device, node)
+        };
+        let is_off =
+            self.regroup.power_said(ms, &facts.devices, node, said) && !said.iter().any(is_blamed);
+        let device = said.first().filter(|_| is_off).map(|says| &*says.device);
+        self.facts.boot_guard.power_said(ms, node, device);
+    }
+
+    /// Hands the confirmations to the coordinator if the quorum has returned without a new generation, which would have
+    /// recorded them. A request names no life, so each lapses soon, like any request that finds no quorum.
+    fn pass_on_words(&mut self) {
+        let (facts, roster) = (&self.facts, self.facts.roster());
+        if !self.regroup.has_untold_words() || facts.is_stuck() || !roster.is_admitted() {
+            return;
+        }
+        for target in self.regroup.take_untold_words() {
+            let is_active = roster
+                .members
+                .get(&target)
+                .is_some_and(MemberState::is_active);
+            let Some((who, at_ms)) = facts.proofs().word_about(&target).filter(|_| is_active)
+            else {
+                continue;
+            };
+            let (origin, deadline_ms) = (who.to_owned(), at_ms + facts.settings.answer_timeout_ms);
+            if facts.ms() < deadline_ms {
+                let request = Request::ConfirmDown { target, origin };
+                self.requests.open_until(facts, request, deadline_ms);
+            }
+        }
+    }
+
+    /// Takes note of a message. Returns whether the rest of the node may see it.
+    pub(crate) fn admits(&mut self, from: &NodeName, message: &Message) -> bool {
+        let facts = &mut self.facts;
+        if let Message::Position(position) = message {
+            // Only a newcomer without a log answers with the term 0.
+            if position.term == 0 && position.raft_id.is_some() {
+                facts
+                    .boot_guard
+                    .note_empty_log(facts.now.mono_ms, position.raft_id);
+                return false;
+            }
+            if facts.state.members.is_empty() {
+                let own = Position {
+                    raft_id: Some(facts.identity.member.raft_id),
+                    ..Position::default()
+                };
+                self.out.send(from, Message::Position(Box::new(own)));
+            }
+        }
+        let (is_admitted, refutes_word) =
+            self.regroup
+                .admits(&facts.roster(), facts.raft.term, from, message);
+        if refutes_word {
+            facts.evidence.forget_word(from);
+        }
+        is_admitted
+    }
+}
+
+// What others tell a node that has no quorum.
+impl Local {
+    /// Notes a successor's request. Returns why it cannot join yet.
+    pub(crate) fn successor_asks(&mut self, successor: Successor) -> Option<String> {
+        let (facts, node) = (&mut self.facts, successor.node.clone());
+        let member = facts.roster().raft_id_of(&node)?;
+        facts
+            .successors
+            .note_request(facts.now.mono_ms, member, successor);
+        reinstalled::obstacle_to_join(&facts.quorum(), facts.is_stuck(), &node)
+    }
+
+    /// Handles the proof of another voter.
+    pub(crate) fn proof_received(&mut self, from: &NodeName, proof: Proof) {
+        let facts = &mut self.facts;
+        if view_change::accepts_proof(
+            &facts.quorum(),
+            &facts.proofs(),
+            facts.half().as_ref(),
+            from,
+            &proof,
+        ) {
+            facts.evidence.accept(facts.now.mono_ms, proof);
+        }
+    }
+
+    /// Takes a person's word that a node is down, if a change of view waits for that, because nobody could commit it. Returns
+    /// whether no coordinator need hear it.
+    pub(crate) fn takes_word(&mut self, node: &NodeName, who: &str) -> bool {
+        let rivals = self
+            .facts
+            .parted_half()
+            .map(|half| half.rivals)
+            .unwrap_or_default();
+        let is_rival = rivals.contains(node) && !self.facts.has_lease();
+        let is_unproven =
+            self.facts.quorum().has_listened() && self.facts.down_by_word_only().contains(&node);
+        let seen = self.facts.for_regroup();
+        let is_outsider = self.regroup.awaits_word(&seen, node)
+            || self
+                .facts
+                .successors
+                .replaced_partner(&seen.quorum, seen.state)
+                == Some(node);
+        if is_outsider || is_unproven || is_rival && !self.facts.proofs().is_proven_down(node) {
+            let life_number = self.facts.roster().life_to_end(node);
+            let text = format!(
+                "{who} declared {node} (life {life_number}) to be down: accepted, NOT verified"
+            );
+            self.out.log(Severity::Error, text);
+            self.note_down(node, Grade::Human, who);
+        }
+        if let Some(proof) = self.facts.proofs().proof(node).filter(|_| is_unproven) {
+            // Another voter may be the one that leads.
+            for voter in self
+                .facts
+                .quorum()
+                .voter_names()
+                .iter()
+                .filter(|voter| *voter != self.facts.me())
+            {
+                self.out.send(voter, Message::Down(proof.clone()));
+            }
+        }
+        is_outsider
+            || is_rival
+                && rivals
+                    .iter()
+                    .any(|n| n != node && !self.facts.proofs().is_proven_down(n))
+    }
+
+    fn ask_about_own_access(&mut self) {
+        if !self.facts.has_access_to_lose() {
+            return;
+        }
+        let question = Command::AskPower {
+            target: self.facts.me().clone(),
+            in_doubt: false,
+            timeout_ms: self.facts.settings.power_timeout_ms,
+        };
+        let ms = self.facts.ms();
+        if let Some(question) = self.facts.own_access.ask(ms, question) {
+            self.out.push(question);
+        }
+    }
+
+    pub(super) fn own_access_said(&mut self, said: &[DeviceSays]) {
+        let is_at_stake = self.facts.parted_half().is_some() && self.facts.has_access_to_lose();
+        let denial = said.iter().find(|says| {
+            is_at_stake
+                && !says.is_on
+                && self
+                    .facts
+                    .devices
+                    .has_cut_off(&says.device, Grade::VerifiedOff)
+                && !self
+                    .wiring
+                    .is_miswired(&self.facts.for_wiring(), &says.device, self.facts.me())
+        });
+        if let Some(DeviceSays { device, .. }) = denial {
+            let text = format!(
+                "{} has been fenced by {device}: stopping all its resources",
+                self.facts.me()
+            );
+            self.out.log(Severity::Error, text);
+        }
+        let ms = self.facts.ms();
+        self.facts.own_access.answered(ms, denial.is_some());
+    }
+}
