@@ -186,7 +186,7 @@ impl Local {
         if has_joined_since {
             return StatusUpdate::Nothing;
         }
-        if self.facts.is_too_new(node, &status.stamp) {
+        if self.facts.roster().is_too_new(node, &status.stamp) {
             self.takeover.positions.note_position(node, status);
             return StatusUpdate::Nothing;
         }
@@ -395,7 +395,8 @@ impl Local {
 
     /// What every member does when another one is lost.
     fn lost(&mut self, node: &NodeName) {
-        if self.facts.raft.leader.as_ref() == Some(node) && self.facts.is_first_voter_up() {
+        if self.facts.raft.leader.as_ref() == Some(node) && self.facts.quorum().is_first_voter_up()
+        {
             let gone = if self.facts.membership.left.contains(node) {
                 "has left"
             } else {

@@ -206,13 +206,13 @@ impl Node {
 
     fn next_deadline(&self) -> Option<u64> {
         let local = &self.local;
-        let patience_ms = local.startup.patience_ms(&local.facts);
+        let first_contact_ms = local.startup.first_contact_ms(&local.facts);
         let deadlines = [
             Some(
                 local
                     .facts
                     .membership
-                    .deadline(local.facts.ms(), patience_ms),
+                    .deadline(local.facts.ms(), first_contact_ms),
             ),
             local.facts.executor.deadline(),
             local.facts.carriers.deadline(local.facts.ms()),
@@ -497,7 +497,7 @@ impl Node {
             }
         }
         if self.local.facts.others.is_behind(from, &stamp)
-            && (!self.local.facts.is_too_new(from, &stamp)
+            && (!self.local.facts.roster().is_too_new(from, &stamp)
                 || is_stranded(&self.local.facts.roster(), self.local.facts.has_lease())
                     && self.local.takeover.positions.lacks_position(from, &stamp))
         {
@@ -822,9 +822,9 @@ impl Node {
     /// Performs everything that can be done now, until nothing more follows from it.
     fn progress(&mut self) {
         let ms = self.local.facts.ms();
-        let patience_ms = self.local.startup.patience_ms(&self.local.facts);
+        let first_contact_ms = self.local.startup.first_contact_ms(&self.local.facts);
         let (facts, out) = (&mut self.local.facts, &mut self.local.out);
-        let events = facts.membership.tick(ms, patience_ms, out);
+        let events = facts.membership.tick(ms, first_contact_ms, out);
         self.member_events(events);
         // Before anything is started under a new lease.
         self.local.keep_own_lease();
@@ -1059,8 +1059,15 @@ impl Node {
     #[must_use]
     pub fn token_ends_s(&self) -> BTreeMap<String, i64> {
         let digests = self.local.facts.state.tokens.keys();
-        let ends = digests
-            .filter_map(|digest| Some((digest.clone(), self.local.facts.token_end_s(digest)?)));
+        let ends = digests.filter_map(|digest| {
+            Some((
+                digest.clone(),
+                self.local
+                    .facts
+                    .clocks
+                    .token_end_s(&self.local.facts.state, digest)?,
+            ))
+        });
         ends.collect()
     }
 

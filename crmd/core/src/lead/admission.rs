@@ -53,7 +53,7 @@ impl Admissions {
         queries: &Queries,
         name: &NodeName,
     ) -> bool {
-        let (ms, patience_ms) = (facts.ms(), facts.settings.promotion_patience_ms);
+        let (ms, limit_ms) = (facts.ms(), facts.settings.promotion_patience_ms);
         if broken::is(Breakage::ReturnBreaksOff) {
             return false;
         }
@@ -64,8 +64,8 @@ impl Admissions {
         }
         let waited_ms = ms - *self.back.entry(name.clone()).or_insert(ms);
         let goes_on = planner.promotes() || planner.is_to_decide();
-        let patience_ms = patience_ms * if goes_on { 3 } else { 1 };
-        if waited_ms >= patience_ms {
+        let limit_ms = limit_ms * if goes_on { 3 } else { 1 };
+        if waited_ms >= limit_ms {
             return false;
         }
         let members = facts.state.members.iter().filter(|(_, m)| m.is_active());

@@ -35,14 +35,14 @@ const REPEATS_WITHIN_S: u64 = 150;
 pub(crate) struct Changes {
     waiting: VecDeque<Change>,
     under_way: Vec<(Option<Origin>, RequestId)>,
-    scribes: Scribes,
+    note_writers: NoteWriters,
 }
 
 /// For each node and origin, when it has last changed nothing but the notes of agents, in seconds since the epoch.
 #[derive(Clone, Debug, Default)]
-struct Scribes(BTreeMap<(NodeName, String), i64>);
+struct NoteWriters(BTreeMap<(NodeName, String), i64>);
 
-impl Scribes {
+impl NoteWriters {
     /// Takes such a change into account, and returns whether an agent has made it. A script that an agent has left running is
     /// known only by repeating itself.
     fn is_agent(&mut self, author: &Author, at_s: i64) -> bool {
@@ -101,12 +101,12 @@ impl Batch {
 
     /// Says who has changed what. The notes of agents are left out: they would push people's changes out of the history, and be
     /// taken for the cause of whatever happens next.
-    fn records(&self, at_s: i64, scribes: &mut Scribes) -> Vec<Record> {
+    fn records(&self, at_s: i64, note_writers: &mut NoteWriters) -> Vec<Record> {
         let after = self.authors.iter().skip(1).map(|next| &next.before);
         let made = self.authors.iter().zip(after.chain([&self.cib]));
         let made = made.filter(|(author, after)| {
             !(cib::notes::are_all_that_differs(&author.before, after)
-                && scribes.is_agent(author, at_s))
+                && note_writers.is_agent(author, at_s))
         });
         let records = made.map(|(author, after)| {
             let mut what = cib::describe::changes(&author.before, after, record::DETAILS);
@@ -275,7 +275,7 @@ impl Lead<'_> {
                 text: unsupported.to_string(),
             });
         }
-        if let Some(text) = self.local.facts.obstacle_to_switch(cib, &new) {
+        if let Some(text) = self.local.facts.quorum().obstacle_to_switch(cib, &new) {
             return Err(Refusal {
                 kind: RefusalKind::Invalid,
                 text,
@@ -309,7 +309,7 @@ impl Lead<'_> {
     fn commit(&mut self, mut batch: Batch) {
         let records = batch.records(
             self.local.facts.now.wall_s,
-            &mut self.c.work.changes.scribes,
+            &mut self.c.work.changes.note_writers,
         );
         let refused = batch.refused.into_iter();
         let refused = refused.map(|(origin, refusal)| (origin, Response::Refused(refusal)));

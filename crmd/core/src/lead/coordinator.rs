@@ -107,9 +107,9 @@ impl Coordinator {
             .chain(self.backoff.deadlines())
             .chain(local.boots.ends_ms());
         let future = |ms: &u64| *ms > now_ms;
-        let patience_ms = local.facts.settings.promotion_patience_ms;
+        let wait_ms = local.facts.settings.promotion_patience_ms;
         let back = self.admissions.waiting().values();
-        let back = back.flat_map(|since_ms| [1, 3].map(|times| since_ms + times * patience_ms));
+        let back = back.flat_map(|since_ms| [1, 3].map(|times| since_ms + times * wait_ms));
         [
             asks,
             owing.min(),

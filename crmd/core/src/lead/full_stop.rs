@@ -13,7 +13,7 @@ use crate::{
 use scheduler::NoQuorum;
 
 /// How long nodes that have left wait for the others. After that they leave one at a time.
-const PATIENCE_MS: u64 = 30_000;
+const WAIT_MS: u64 = 30_000;
 
 /// Whether the cluster is about to stop.
 #[derive(Clone, Debug, Default)]
@@ -68,7 +68,7 @@ impl FullStop {
     /// Whether the voters stay as they are.
     pub(super) fn is_on(&self, facts: &Facts) -> bool {
         self.since_ms
-            .is_some_and(|since_ms| facts.ms() < since_ms + PATIENCE_MS)
+            .is_some_and(|since_ms| facts.ms() < since_ms + WAIT_MS)
     }
 
     /// Whether a node that has left is still needed to commit that the others have.

@@ -109,8 +109,8 @@ impl Coordinator {
     /// Describes the cluster, unless nothing is held or has to be.
     fn cluster_to_hold<'a>(&self, facts: &'a Facts, is_needed: bool) -> Option<Cluster<'a>> {
         let (cib, holds) = (&facts.state.cib, &facts.holds);
-        let is_exposed =
-            !holds.promotables.is_empty() && (facts.is_one_of_two_away() || may_be_left_out(facts));
+        let is_exposed = !holds.promotables.is_empty()
+            && (facts.quorum().is_one_of_two_away() || may_be_left_out(facts));
         let has_replacements =
             facts.state.lineage.has_replacements() && facts.state.level() >= Level::THREE;
         if !is_needed

@@ -135,7 +135,7 @@ impl Orders {
     pub(super) fn take_due(&mut self, facts: &Facts) -> (Vec<u64>, BTreeSet<NodeName>) {
         let ms = facts.ms();
         let again_ms = ms + facts.settings.order_resend_ms;
-        let patience_ms = facts.settings.failure_timeout_ms;
+        let timeout_ms = facts.settings.failure_timeout_ms;
         let mut due = Vec::new();
         let mut deaf = BTreeSet::new();
         for (number, sent) in self
@@ -145,7 +145,7 @@ impl Orders {
         {
             sent.next_ms = again_ms;
             due.push(*number);
-            if sent.since_ms + patience_ms <= ms {
+            if sent.since_ms + timeout_ms <= ms {
                 deaf.insert(sent.node.clone());
             }
         }

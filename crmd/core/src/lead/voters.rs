@@ -272,12 +272,11 @@ impl Voters {
     /// they wait only a moment: they survive the next loss better without it.
     fn somebody_boots(&self, facts: &Facts, power: &Power, voters: &BTreeSet<RaftId>) -> bool {
         let settings = &facts.settings;
-        let patience_ms = match power.can_prove_off(&facts.roster(), facts.fencing_policy(), voters)
-        {
+        let return_ms = match power.can_prove_off(&facts.roster(), facts.fencing_policy(), voters) {
             Some(true) => (2 * settings.failure_timeout_ms).min(settings.return_timeout_ms),
             _ => settings.return_timeout_ms,
         };
-        let patience_s = patience_ms / 1_000;
+        let return_s = return_ms / 1_000;
         let now_s = facts.now.wall_s;
         let state = &facts.state;
         let members = state.members.iter();
@@ -290,7 +289,7 @@ impl Voters {
                 .filter(|r| Action::parse(&r.action) != Some(Action::Off))
                 .map(|r| facts.clocks.fencing_date_s(&r.intent, r.at_s));
             // A time that is far ahead is from before a clock was set back.
-            at_s.is_some_and(|at_s| at_s.abs_diff(now_s) < patience_s)
+            at_s.is_some_and(|at_s| at_s.abs_diff(now_s) < return_s)
         })
     }
 

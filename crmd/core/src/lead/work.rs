@@ -645,7 +645,11 @@ impl Lead<'_> {
 
     /// Ends tokens in the log that have expired although a clock was set back: a daemon that starts later would not know.
     pub(super) fn expire_tokens(&mut self) {
-        for digest in self.local.facts.tokens_that_seem_valid() {
+        let facts = &self.local.facts;
+        for digest in facts
+            .clocks
+            .tokens_that_seem_valid(&facts.state, facts.now.wall_s)
+        {
             if self.once(&digest, "the end of a token") {
                 let at_s = Some(self.local.facts.now.wall_s);
                 self.propose(Entry::TokenEnds { digest, at_s });
@@ -659,7 +663,12 @@ impl Lead<'_> {
         let token = self.local.facts.state.tokens.get(digest);
         let token =
             token.ok_or("the join token was cancelled, or this cluster did not create it")?;
-        let is_valid = self.local.facts.token_end_s(digest) > Some(self.local.facts.now.wall_s);
+        let is_valid = self
+            .local
+            .facts
+            .clocks
+            .token_end_s(&self.local.facts.state, digest)
+            > Some(self.local.facts.now.wall_s);
         match (&token.used_by, &token.gave) {
             (None, _) if is_valid => Ok(None),
             (None, _) => Err("the join token has expired: create a new one"),

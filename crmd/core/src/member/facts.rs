@@ -149,25 +149,10 @@ impl Facts {
         }
     }
 
-    pub(crate) fn is_too_new(&self, node: &NodeName, stamp: &Stamp) -> bool {
-        let member = self.state.members.get(node).filter(|m| m.is_active());
-        let admitted = member.and_then(|m| m.admitted.as_ref());
-        admitted.is_some_and(|life| life.number < stamp.life.number)
-    }
-
     pub(super) fn last_heard_of(&self, node: &NodeName) -> Option<JournalRecord> {
         let status = self.others.get(node)?.to_status();
         let node = node.clone();
         Some(JournalRecord::StatusOf { node, status })
-    }
-
-    /// Whether this node should call an election: it is the first of the voters that are up, and those are a majority.
-    pub(super) fn is_first_voter_up(&self) -> bool {
-        let sets = self.quorum().voter_sets();
-        let is_up = |n: &&NodeName| self.membership.is_up(n);
-        let majority = |set: &BTreeSet<NodeName>| 2 * set.iter().filter(is_up).count() > set.len();
-        let first = self.quorum().voter_names().into_iter().find(|n| is_up(&n));
-        !sets.is_empty() && sets.iter().all(majority) && first.as_deref() == Some(self.me())
     }
 
     pub(crate) fn ms(&self) -> u64 {

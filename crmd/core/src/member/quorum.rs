@@ -14,7 +14,7 @@ use crate::{
     ids::{Life, NodeName, RaftId},
     level::Level,
     member::{
-        Facts, Local,
+        Local,
         peers::{raft_view::Raft, roster::Roster},
         view_change::holds::{Holds, section, tickets},
     },
@@ -195,15 +195,14 @@ impl<'a> Quorum<'a> {
         let member = self.roster.members.get(node);
         member.is_some_and(|m| m.left && m.admitted.as_ref() == Some(life)) && self.keeps_votes()
     }
-}
 
-impl Facts {
     /// Whether one of only two nodes is away. Its copies then miss what the other's primaries write (safety.md, 36). A
     /// newcomer counts once it has run.
     pub(crate) fn is_one_of_two_away(&self) -> bool {
-        let members = self.state.members.iter();
-        let mut nodes = members.filter(|(node, m)| !self.is_witness(node) && m.admitted.is_some());
-        self.state.level() >= Level::THREE
+        let members = self.roster.members.iter();
+        let mut nodes =
+            members.filter(|(node, m)| !self.roster.is_witness(node) && m.admitted.is_some());
+        self.log.level() >= Level::THREE
             && nodes.clone().count() == 2
             && nodes.any(|(_, m)| !m.is_active())
     }
@@ -211,25 +210,34 @@ impl Facts {
     /// Why this configuration is refused, if it sets `last-man-standing` to the other value and the cluster cannot switch now.
     pub(crate) fn obstacle_to_switch(&self, old: &Element, new: &Element) -> Option<String> {
         let wanted = asks_for_majority(new)?;
-        if wanted == self.state.plain_majority || asks_for_majority(old) == Some(wanted) {
+        if wanted == self.log.plain_majority || asks_for_majority(old) == Some(wanted) {
             return None;
         }
-        let (name, members) = (LAST_MAN_STANDING.name, &self.state.members);
-        let mut away = members
-            .iter()
-            .filter(|(node, m)| members.len() > 1 && !(m.is_active() && self.is_present(node)));
+        let (name, members) = (LAST_MAN_STANDING.name, &self.roster.members);
+        let mut away = members.iter().filter(|(node, m)| {
+            members.len() > 1 && !(m.is_active() && self.roster.is_present(node))
+        });
         let why = if let Some((node, _)) = away.next() {
             format!(
                 "{node} is not online, and would not know: start it, or remove it if it is gone for good"
             )
-        } else if self.state.level() < Level::FOUR {
+        } else if self.log.level() < Level::FOUR {
             "a member runs an earlier version: upgrade all members first".to_owned()
-        } else if has_holds(&self.state) {
+        } else if has_holds(&self.log) {
             "a promotion or a ticket is held: wait until systole status shows no hold".to_owned()
         } else {
             return None;
         };
         Some(format!("{name} cannot be changed while {why}"))
+    }
+
+    /// Whether this node should call an election: it is the first of the voters that are up, and those are a majority.
+    pub(crate) fn is_first_voter_up(&self) -> bool {
+        let sets = self.voter_sets();
+        let is_up = |n: &&NodeName| self.roster.membership.is_up(n);
+        let majority = |set: &BTreeSet<NodeName>| 2 * set.iter().filter(is_up).count() > set.len();
+        let first = self.voter_names().into_iter().find(|n| is_up(&n));
+        !sets.is_empty() && sets.iter().all(majority) && first.as_deref() == Some(self.roster.me())
     }
 }
 

@@ -70,7 +70,8 @@ impl Node {
                     token.expires_s = self
                         .local
                         .facts
-                        .token_end_s(&token.digest)
+                        .clocks
+                        .token_end_s(&self.local.facts.state, &token.digest)
                         .unwrap_or(token.expires_s);
                 }
                 let response = Response::Tokens(tokens);

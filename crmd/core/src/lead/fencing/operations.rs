@@ -544,7 +544,7 @@ impl Operations {
             false => (peers.spoke_ms(&target), cx.facts.roster().word_ms(&target)),
         };
         let heard_ms = heard_ms.max(word_ms);
-        let patience_ms = cx.facts.settings.acknowledged_silence_ms;
+        let silence_ms = cx.facts.settings.acknowledged_silence_ms;
         let two_beats_ms = 2 * cx.facts.settings.heartbeat_interval_ms;
         let may_speak = cx.facts.is_present(&target) || peers.is_lost_for_not_answering(&target);
         // A silence that may be a stall confirms nothing.
@@ -553,10 +553,10 @@ impl Operations {
             false => 0,
         };
         let silent_at_ms = match grade {
-            Grade::AcknowledgedTrusted => stalled_ms.max(heard_ms.max(since_ms) + patience_ms),
+            Grade::AcknowledgedTrusted => stalled_ms.max(heard_ms.max(since_ms) + silence_ms),
             // It was not off when the device said so. From then on, one late heartbeat must not count as proof.
             Grade::VerifiedOff if word_ms > since_ms + two_beats_ms => {
-                stalled_ms.max(heard_ms + patience_ms)
+                stalled_ms.max(heard_ms + silence_ms)
             }
             Grade::VerifiedOff if may_speak => heard_ms + two_beats_ms,
             _ => ms,
@@ -576,8 +576,8 @@ impl Operations {
         }
         // A device that only accepts commands acts a little later: until then the target is still heard, and then it
         // falls silent. If it was heard after that, the device did not end it, whatever silenced it later.
-        let spoke_late = word_ms > since_ms + patience_ms;
-        if spoke_late || is_heard_elsewhere && ms > since_ms + 2 * patience_ms {
+        let spoke_late = word_ms > since_ms + silence_ms;
+        if spoke_late || is_heard_elsewhere && ms > since_ms + 2 * silence_ms {
             let text = format!(
                 "{device} reports success, but {target} is still up: check which outlet the device controls"
             );

@@ -168,6 +168,25 @@ impl Clocks {
     pub(crate) fn setting(&self) -> i64 {
         self.zero_s
     }
+
+    /// When a join token ends, by this node's clock.
+    pub(crate) fn token_end_s(&self, log: &Replicated, digest: &str) -> Option<i64> {
+        let token = log.tokens.get(digest)?;
+        Some(self.date_s(&Dated::Token(digest.to_owned()), token.expires_s))
+    }
+
+    /// The tokens that have expired although the time in the log is still to come.
+    pub(crate) fn tokens_that_seem_valid(&self, log: &Replicated, now_s: i64) -> Vec<String> {
+        let corrected = self.corrections_s.iter();
+        let seeming = corrected.filter_map(|(dated, by_s)| {
+            let Dated::Token(digest) = dated else {
+                return None;
+            };
+            let end_s = log.tokens.get(digest)?.expires_s;
+            (end_s > now_s && end_s.saturating_add(*by_s) <= now_s).then(|| digest.clone())
+        });
+        seeming.collect()
+    }
 }
 
 impl Facts {
@@ -207,29 +226,6 @@ impl Facts {
             shift(status.to_mut(), by_s);
         }
         status
-    }
-
-    /// When a join token ends, by this node's clock.
-    pub(crate) fn token_end_s(&self, digest: &str) -> Option<i64> {
-        let token = self.state.tokens.get(digest)?;
-        Some(
-            self.clocks
-                .date_s(&Dated::Token(digest.to_owned()), token.expires_s),
-        )
-    }
-
-    /// The tokens that have expired although the time in the log is still to come.
-    pub(crate) fn tokens_that_seem_valid(&self) -> Vec<String> {
-        let now_s = self.now.wall_s;
-        let corrected = self.clocks.corrections_s.iter();
-        let seeming = corrected.filter_map(|(dated, by_s)| {
-            let Dated::Token(digest) = dated else {
-                return None;
-            };
-            let end_s = self.state.tokens.get(digest)?.expires_s;
-            (end_s > now_s && end_s.saturating_add(*by_s) <= now_s).then(|| digest.clone())
-        });
-        seeming.collect()
     }
 
     /// What an entry dates, and how far this node's clock is ahead of that date. Call it before the entry is applied.

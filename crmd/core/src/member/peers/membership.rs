@@ -625,9 +625,9 @@ impl Membership {
     }
 
     /// When a peer's silence becomes a loss. The slack is zero unless heartbeats have been late recently (safety.md, 3).
-    fn silence_deadline(&self, peer: &Peer, patience_ms: u64) -> u64 {
+    fn silence_deadline(&self, peer: &Peer, first_contact_ms: u64) -> u64 {
         match peer.reach {
-            Reach::Unknown => peer.silent_since_ms + patience_ms,
+            Reach::Unknown => peer.silent_since_ms + first_contact_ms,
             Reach::Up => peer.silent_since_ms + self.timeout_of(peer) + self.slack_ms(peer),
             Reach::DaemonDown { until_ms } => until_ms,
             Reach::Lost { .. } => u64::MAX,
@@ -642,17 +642,17 @@ impl Membership {
         }
     }
 
-    /// Checks for silent peers. `patience_ms`: how long a peer that was never heard may stay silent.
+    /// Checks for silent peers. `first_contact_ms`: how long a peer that was never heard may stay silent.
     pub(crate) fn tick(
         &mut self,
         now_ms: u64,
-        patience_ms: u64,
+        first_contact_ms: u64,
         out: &mut Vec<Command>,
     ) -> Vec<Event> {
         let expired: Vec<NodeName> = self
             .peers
             .iter()
-            .filter(|(_, p)| now_ms >= self.silence_deadline(p, patience_ms))
+            .filter(|(_, p)| now_ms >= self.silence_deadline(p, first_contact_ms))
             .map(|(name, _)| name.clone())
             .collect();
         let mut events = Vec::new();

@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     generation,
-    ids::{NodeName, RaftId},
+    ids::{NodeName, RaftId, Stamp},
     member::Identity,
     message::PeerIdentity,
     settings::Settings,
@@ -72,6 +72,13 @@ impl<'a> Roster<'a> {
         let admitted = self.members.get(node).and_then(|m| m.admitted.as_ref());
         let heard = self.identity_of(node).map(|i| i.life.number);
         admitted.map(|life| life.number).max(heard).unwrap_or(0)
+    }
+
+    /// Whether a status is of a later life than the one in which its node may still be running resources.
+    pub(crate) fn is_too_new(&self, node: &NodeName, stamp: &Stamp) -> bool {
+        let member = self.members.get(node).filter(|m| m.is_active());
+        let admitted = member.and_then(|m| m.admitted.as_ref());
+        admitted.is_some_and(|life| life.number < stamp.life.number)
     }
 
     /// Whether a node is up.

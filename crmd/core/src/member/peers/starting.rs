@@ -19,9 +19,9 @@ pub(crate) struct Startup {
 }
 
 impl Startup {
-    /// How long a node that was never heard may stay silent. Without a quorum an admitted node is never more patient
+    /// How long a node that was never heard may stay silent. Without a quorum an admitted node never waits longer
     /// than usual, because the other half counts on that.
-    pub(crate) fn patience_ms(&self, facts: &Facts) -> u64 {
+    pub(crate) fn first_contact_ms(&self, facts: &Facts) -> u64 {
         match !facts.roster().is_admitted()
             || self.was_just_admitted(facts) && facts.may_coordinate()
         {

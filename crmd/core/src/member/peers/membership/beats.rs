@@ -113,10 +113,10 @@ impl Membership {
     }
 
     /// When something is due next.
-    pub(crate) fn deadline(&self, now_ms: u64, patience_ms: u64) -> u64 {
+    pub(crate) fn deadline(&self, now_ms: u64, first_contact_ms: u64) -> u64 {
         let retry_ms = now_ms + self.settings.heartbeat_interval_ms;
         let silence = self.peers.values().map(|p| {
-            let due_ms = self.silence_deadline(p, patience_ms);
+            let due_ms = self.silence_deadline(p, first_contact_ms);
             if due_ms <= now_ms { retry_ms } else { due_ms }
         });
         silence.min().unwrap_or(u64::MAX).min(self.next_beat_ms)
