@@ -4,36 +4,17 @@
 //! The coordinator is the Raft leader, and acts only while it has a quorum (safety.md, 7). Until every member has
 //! answered, is proven down or has left, it orders nothing but fencing (8).
 
-mod addresses;
-mod admission;
-mod answers;
-mod changes;
-mod concerns;
 mod coordinator;
-mod decide;
-mod devices;
-mod dispatch;
-mod doubts;
-mod expired_constraints;
-mod expired_tickets;
-mod feature_level;
+mod cycle;
 mod fencing;
-mod full_stop;
-mod holds;
-mod leaving;
-mod orders;
-mod pauses;
-mod planner;
-mod preference;
-mod proposals;
-mod queries;
-mod relay;
-mod tolerance;
-mod voters;
-mod work;
+mod isolation;
+mod log;
+mod peers;
+mod reports;
+mod view_change;
 
 pub(crate) use coordinator::Coordinator;
-pub(crate) use work::Origin;
+pub(crate) use log::work::Origin;
 
 use crate::{
     attributes::Attribute,
@@ -45,7 +26,7 @@ use crate::{
     membership::Event,
     message::Message,
 };
-use proposals::Purpose;
+use log::proposals::Purpose;
 use std::collections::BTreeSet;
 
 /// Delay before something that Raft did not commit is proposed again.
@@ -80,18 +61,45 @@ impl Lead<'_> {
         self.ask_due();
     }
 
-    /// Everything the coordinator does regularly.
+    /// Everything the coordinator does regularly. The stages before `decide` come first because they can make the last decision
+    /// out of date, and no action of such a decision may begin.
     pub(crate) fn coordinate(&mut self) {
+        // These two need no quorum: the members' answers are what makes one, and a new cluster has no member yet.
         self.ask_due();
         self.bootstrap();
         if !self.local.facts.may_coordinate() {
             return self.abdicate();
         }
         self.c.fencing.note_quorum(self.local.facts.ms());
+        self.await_answers();
+        self.tend_members();
+        self.tend_log();
+        self.tend_running_work();
+        self.decide();
+        self.dispatch();
+        // These depend on how far the transition has come, and `dispatch` may just have ended it or given new orders.
+        self.report_end_of_transition();
+        self.leavers();
+        let doubts = self.c.doubts.publish(&self.local.facts);
+        self.local.publish(Attribute::Doubts(doubts));
+        let stopped = self.c.unproven.taken_for_stopped().clone();
+        self.local.publish(Attribute::TakenForStopped(stopped));
+        // These wait for a cluster that is at rest, which is known only now. So no failover queues behind their entries.
+        self.commit_lessons();
+        self.prefer();
+        self.answer_waiters();
+    }
+
+    /// Comes first, because only fencing is ordered until every member has answered or is down (safety.md, 8).
+    fn await_answers(&mut self) {
         self.unanswering();
         self.local.ask_lost_hosts();
         self.settle();
+    }
+
+    fn tend_members(&mut self) {
         self.hand_over_if_better();
+        // The voters stay as they are while the whole cluster stops, so that must be known first.
         if self.c.full_stop.step(&self.local.facts) {
             self.note_end_of_quorum();
         }
@@ -103,6 +111,9 @@ impl Lead<'_> {
                 .voters
                 .step(&local.facts, &local.power, asks, &mut local.out);
         }
+    }
+
+    fn tend_log(&mut self) {
         self.raise_level();
         self.record_addresses();
         self.tolerance_step();
@@ -110,7 +121,12 @@ impl Lead<'_> {
         self.holds_step();
         self.watchdogs();
         self.commit_sbd_daemons();
+        // This comes last. Only one change of the configuration is in flight, and a hold must not wait behind those of callers.
         self.pump_changes();
+    }
+
+    /// Repeats what may have been lost, and ends what has run out of time.
+    fn tend_running_work(&mut self) {
         self.pump_cleanups();
         self.resend_orders();
         self.relay();
@@ -118,17 +134,6 @@ impl Lead<'_> {
         self.expire_tokens();
         self.fencing_tick();
         self.overdue();
-        self.decide();
-        self.dispatch();
-        self.report_end_of_transition();
-        self.leavers();
-        let doubts = self.c.doubts.publish(&self.local.facts);
-        self.local.publish(Attribute::Doubts(doubts));
-        let stopped = self.c.unproven.taken_for_stopped().clone();
-        self.local.publish(Attribute::TakenForStopped(stopped));
-        self.commit_lessons();
-        self.prefer();
-        self.answer_waiters();
     }
 
     /// If this node hears no majority, it may be the only one that does not: the others may still hear it and therefore

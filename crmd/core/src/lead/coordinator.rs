@@ -1,19 +1,12 @@
 //! The state a coordinator keeps during its term.
 
 use super::{
-    admission::Admissions,
-    decide::Unproven,
-    doubts::DoubtTracker,
-    fencing::{backoff::Backoff, operations::Operations},
-    full_stop::FullStop,
-    holds::{failed_starts::HeldCopies, vanished::Vanished},
-    orders::Orders,
-    pauses::HeldFencing,
-    planner::Planner,
-    proposals::Proposals,
-    queries::Queries,
-    voters::Voters,
-    work::Work,
+    cycle::{doubts::DoubtTracker, orders::Orders, planner::Planner, queries::Queries},
+    fencing::{backoff::Backoff, operations::Operations, pauses::HeldFencing},
+    isolation::Unproven,
+    log::{proposals::Proposals, work::Work},
+    peers::{admission::Admissions, full_stop::FullStop, voters::Voters},
+    view_change::holds::{failed_starts::HeldCopies, vanished::Vanished},
 };
 use crate::{
     invariant::{Checked, ensure},

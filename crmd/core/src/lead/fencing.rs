@@ -1,12 +1,14 @@
 //! Fencing by the coordinator: commit the intent, fence, commit the result (safety.md, 9 and 23).
 
 pub(super) mod backoff;
+mod devices;
 pub(super) mod operations;
+pub(super) mod pauses;
 mod watchdog;
 
 use super::{
     Lead,
-    work::{self, Origin},
+    log::work::{self, Origin},
 };
 use crate::{
     attributes::Attribute,

@@ -12,8 +12,8 @@ use crate::{
     invariant::{Checked, ensure},
     lead::{
         Origin,
-        proposals::{Proposals, Purpose},
-        queries::Queries,
+        cycle::queries::Queries,
+        log::proposals::{Proposals, Purpose},
     },
     member::{Facts, Outbox, fencing::own_orders::LAST_NODE},
     membership::Reach,

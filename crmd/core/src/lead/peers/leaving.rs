@@ -3,18 +3,18 @@
 //! If the others have no quorum without it, it stays until the log records the same about them. Their daemons run on, and are
 //! admitted again when a majority is back. Until then they can be switched off, and nobody has to fence them.
 
-use super::{Lead, proposals::Purpose, voters};
 use crate::{
     command::{ProposalId, Severity},
     entry::Entry,
     history,
     ids::{NodeName, RaftId},
+    lead::{Lead, log::proposals::Purpose, peers::voters},
     member::cycle::renamed,
 };
 
 impl Lead<'_> {
     /// Lets members leave once everything they ran is stopped.
-    pub(super) fn leavers(&mut self) {
+    pub(in crate::lead) fn leavers(&mut self) {
         let now_ms = self.local.facts.ms();
         let transition = self.c.planner.transition();
         let whole = transition.is_some_and(|t| t.is_over(&|_| true) && t.aborted().is_none());
@@ -46,7 +46,7 @@ impl Lead<'_> {
     }
 
     /// Decides again, because the quorum is about to end, or no longer.
-    pub(super) fn note_end_of_quorum(&mut self) {
+    pub(in crate::lead) fn note_end_of_quorum(&mut self) {
         let text = match self.c.full_stop.ends_quorum() {
             true => format!(
                 "the nodes that stay are no majority: following no-quorum-policy={} before the others leave",
@@ -201,7 +201,11 @@ impl Lead<'_> {
 
     /// Ends the wait of a resource for a node that has left (`shutdown-lock`). The log keeps what waits, because the
     /// node itself is away. Returns the proposal, if the resource did wait.
-    pub(super) fn end_wait_for(&mut self, node: &NodeName, resource: &str) -> Option<ProposalId> {
+    pub(in crate::lead) fn end_wait_for(
+        &mut self,
+        node: &NodeName,
+        resource: &str,
+    ) -> Option<ProposalId> {
         let member = self
             .local
             .facts

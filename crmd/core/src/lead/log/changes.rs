@@ -3,13 +3,13 @@
 //!
 //! Only one entry is in flight at any time, so no change is ever evaluated on top of one that may still fail.
 
-use super::{Lead, proposals::Purpose, work::Origin};
 use crate::{
     broken::{self, Breakage},
     command::Severity,
     entry::Entry,
     evaluate,
     ids::{NodeName, RequestId},
+    lead::{Lead, log::proposals::Purpose, log::work::Origin},
     member::view_change::holds::{self, Hold},
     record::{self, Record, RecordKind},
     request::{CibChange, Refusal, RefusalKind, Response, User},
@@ -127,7 +127,7 @@ impl Batch {
 
 impl Changes {
     /// Queues a change of the coordinator's own.
-    pub(super) fn queue(&mut self, id: RequestId, change: CibChange) {
+    pub(in crate::lead) fn queue(&mut self, id: RequestId, change: CibChange) {
         self.waiting.push_back(Change {
             origin: None,
             id,
@@ -141,11 +141,11 @@ impl Changes {
         self.under_way.is_empty() && !self.waiting.is_empty()
     }
 
-    pub(super) fn is_in_flight(&self) -> bool {
+    pub(in crate::lead) fn is_in_flight(&self) -> bool {
         !self.under_way.is_empty()
     }
 
-    pub(super) fn is_idle(&self) -> bool {
+    pub(in crate::lead) fn is_idle(&self) -> bool {
         self.waiting.is_empty() && self.under_way.is_empty()
     }
 
@@ -156,7 +156,12 @@ impl Changes {
 
 impl Lead<'_> {
     /// Takes up a requested change; `origin` is answered when it is committed.
-    pub(super) fn change_for(&mut self, origin: Origin, change: CibChange, user: Option<User>) {
+    pub(in crate::lead) fn change_for(
+        &mut self,
+        origin: Origin,
+        change: CibChange,
+        user: Option<User>,
+    ) {
         let (id, origin) = (origin.request_id.clone(), Some(origin));
         self.c.work.changes.waiting.push_back(Change {
             origin,
@@ -168,7 +173,7 @@ impl Lead<'_> {
     }
 
     /// Turns the configuration into this one on the coordinator's own account, before the changes that wait.
-    pub(super) fn change_first(&mut self, new: &Element) {
+    pub(in crate::lead) fn change_first(&mut self, new: &Element) {
         let (old, me) = (&self.local.facts.state.cib, self.local.facts.me());
         let Some(patch) = patch::diff(old, new, Style::UNVERSIONED) else {
             return;
@@ -191,7 +196,7 @@ impl Lead<'_> {
     }
 
     /// Evaluates waiting changes, unless an entry is in flight.
-    pub(super) fn pump_changes(&mut self) {
+    pub(in crate::lead) fn pump_changes(&mut self) {
         if !self.c.work.changes.may_go_on()
             || self
                 .local
@@ -365,7 +370,11 @@ impl Lead<'_> {
 
     /// Sends an answer that is based on this node's copy alone. Another coordinator may already have changed the
     /// configuration; committing an entry of its own first proves that none has (safety.md, 7).
-    pub(super) fn reply_if_still_leading(&mut self, origin: Option<Origin>, response: Response) {
+    pub(in crate::lead) fn reply_if_still_leading(
+        &mut self,
+        origin: Option<Origin>,
+        response: Response,
+    ) {
         if let Some(origin) = origin {
             let proposal = self.propose(Entry::Blank);
             self.remember(proposal, Purpose::Reply(origin, response));
@@ -380,7 +389,7 @@ impl Lead<'_> {
     }
 
     /// A change entry is committed: answers its requesters if it is this node's entry in flight.
-    pub(super) fn changes_applied(&mut self, requests: &[RequestId]) {
+    pub(in crate::lead) fn changes_applied(&mut self, requests: &[RequestId]) {
         let mine = self.c.work.changes.under_way.iter().map(|(_, id)| id);
         if !mine.eq(requests) {
             return;
@@ -395,7 +404,7 @@ impl Lead<'_> {
 
     /// The entry in flight will not be committed by this node. Its requesters get this refusal; without one another
     /// node leads now, and they resend their requests there.
-    pub(super) fn changes_failed(&mut self, refusal: Option<Response>) {
+    pub(in crate::lead) fn changes_failed(&mut self, refusal: Option<Response>) {
         for (origin, id) in std::mem::take(&mut self.c.work.changes.under_way) {
             self.forget_accepted(&id);
             if let (Some(origin), Some(response)) = (origin, &refusal) {

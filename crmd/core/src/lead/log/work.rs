@@ -1,13 +1,13 @@
 //! Serves the requests that callers on all nodes send to the coordinator: recognises retries, and answers when a
 //! request has taken effect.
 
-use super::{Lead, changes::Changes, pauses::PauseRequest, proposals::Purpose};
 use crate::{
     cause,
     command::{ProposalId, Severity},
     entry::{Entry, Grade, Keys, Member},
     ids::{NodeName, RaftId, RequestId},
     input::ProposeError,
+    lead::{Lead, fencing::pauses::PauseRequest, log::changes::Changes, log::proposals::Purpose},
     member::cycle::unseen::BY_OPERATOR,
     message::{Message, OrderKind},
     recent::Recent,
@@ -84,21 +84,21 @@ impl Default for Work {
 
 impl Work {
     /// Whether a node's membership has been proposed and is not committed yet.
-    pub(super) fn has_newcomers(&self) -> bool {
+    pub(in crate::lead) fn has_newcomers(&self) -> bool {
         !self.joining.is_empty()
     }
 
     /// The answer waits until the member has lost its vote. Until then, the others need a majority of the former members too.
-    pub(super) fn removal_committed(&mut self, origin: Origin, id: RaftId) {
+    pub(in crate::lead) fn removal_committed(&mut self, origin: Origin, id: RaftId) {
         self.removals.push((origin, id));
     }
 
     /// Whether the statuses may still show histories that a clean-up has erased.
-    pub(super) fn is_erasing(&self) -> bool {
+    pub(in crate::lead) fn is_erasing(&self) -> bool {
         self.pieces.values().any(|piece| piece.erases)
     }
 
-    pub(super) fn is_idle(&self) -> bool {
+    pub(in crate::lead) fn is_idle(&self) -> bool {
         self.changes.is_idle() && self.pieces.is_empty() && self.cleanups.is_empty()
     }
 }
@@ -122,7 +122,7 @@ pub(crate) fn fenced(
 }
 
 impl Lead<'_> {
-    pub(super) fn reply(&mut self, origin: &Origin, response: Response) {
+    pub(in crate::lead) fn reply(&mut self, origin: &Origin, response: Response) {
         self.c.work.accepted.remove(&origin.request_id);
         self.c
             .work
@@ -275,7 +275,7 @@ impl Lead<'_> {
     }
 
     /// Allows a request to be sent again.
-    pub(super) fn forget_accepted(&mut self, request: &RequestId) {
+    pub(in crate::lead) fn forget_accepted(&mut self, request: &RequestId) {
         self.c.work.accepted.remove(request);
     }
 
@@ -284,12 +284,12 @@ impl Lead<'_> {
         self.remember(proposal, Purpose::Reply(origin, Response::Done));
     }
 
-    pub(super) fn remember(&mut self, proposal: ProposalId, purpose: Purpose) {
+    pub(in crate::lead) fn remember(&mut self, proposal: ProposalId, purpose: Purpose) {
         self.c.proposals.remember(proposal, purpose);
     }
 
     /// Answers the callers that wait for this entry, which is now committed.
-    pub(super) fn work_applied(&mut self, entry: &Entry) {
+    pub(in crate::lead) fn work_applied(&mut self, entry: &Entry) {
         match entry {
             Entry::Cib { requests, .. } => self.changes_applied(requests),
             Entry::MemberAdded(member) => {
@@ -304,7 +304,7 @@ impl Lead<'_> {
         }
     }
 
-    pub(super) fn proposal_failed(&mut self, purpose: Purpose, error: &ProposeError) {
+    pub(in crate::lead) fn proposal_failed(&mut self, purpose: Purpose, error: &ProposeError) {
         let text = format!("not committed: {error:?}");
         let lost = matches!(error, ProposeError::NotLeader(_));
         match purpose {
@@ -395,7 +395,7 @@ impl Lead<'_> {
         id
     }
 
-    pub(super) fn work_order_over(&mut self, id: u64, result: Result<(), &str>) {
+    pub(in crate::lead) fn work_order_over(&mut self, id: u64, result: Result<(), &str>) {
         let Some(piece) = self.c.work.pieces.get_mut(&id) else {
             return;
         };
@@ -417,7 +417,7 @@ impl Lead<'_> {
 
     /// Begins the clean-ups whose nodes have all answered or are lost. A member that is just being queried takes no
     /// orders, and would keep its failures although the operator is told that they are gone.
-    pub(super) fn pump_cleanups(&mut self) {
+    pub(in crate::lead) fn pump_cleanups(&mut self) {
         for asked in std::mem::take(&mut self.c.work.cleanups) {
             let (resource, node) = (asked.resource.as_deref(), asked.node.as_deref());
             let is_awaited = |n: &NodeName| {
@@ -644,7 +644,7 @@ impl Lead<'_> {
     }
 
     /// Ends tokens in the log that have expired although a clock was set back: a daemon that starts later would not know.
-    pub(super) fn expire_tokens(&mut self) {
+    pub(in crate::lead) fn expire_tokens(&mut self) {
         let facts = &self.local.facts;
         for digest in facts
             .clocks
@@ -884,7 +884,7 @@ impl Lead<'_> {
         self.remember(proposal, Purpose::Removal(origin, id));
     }
 
-    pub(super) fn answer_waiters(&mut self) {
+    pub(in crate::lead) fn answer_waiters(&mut self) {
         for (origin, id) in std::mem::take(&mut self.c.work.removals) {
             match self.local.facts.raft.may_vote(id) {
                 true => self.c.work.removals.push((origin, id)),

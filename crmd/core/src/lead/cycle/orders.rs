@@ -11,20 +11,20 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The orders of one term, by number.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Orders {
+pub(in crate::lead) struct Orders {
     last_number: u64,
     orders: BTreeMap<u64, Sent>,
 }
 
 /// An order in progress.
 #[derive(Clone, Debug)]
-pub(super) struct Sent {
-    pub(super) node: NodeName,
-    pub(super) order: Order,
+pub(in crate::lead) struct Sent {
+    pub(in crate::lead) node: NodeName,
+    pub(in crate::lead) order: Order,
     /// The action it belongs to: transition and action id.
-    pub(super) step: Option<(u64, u32)>,
+    pub(in crate::lead) step: Option<(u64, u32)>,
     /// The client request it belongs to.
-    pub(super) work: Option<u64>,
+    pub(in crate::lead) work: Option<u64>,
     taken: bool,
     /// When it was created.
     since_ms: u64,
@@ -35,7 +35,7 @@ pub(super) struct Sent {
 
 impl Sent {
     /// The resource that this order may have started or promoted.
-    pub(super) fn brings_up(&self) -> Option<&str> {
+    pub(in crate::lead) fn brings_up(&self) -> Option<&str> {
         match &self.order.kind {
             OrderKind::Run { action, .. } if brings_up(&action.operation) => Some(&action.resource),
             _ => None,
@@ -56,12 +56,12 @@ impl Orders {
         )
     }
 
-    pub(super) fn next_number(&self) -> u64 {
+    pub(in crate::lead) fn next_number(&self) -> u64 {
         self.last_number + 1
     }
 
     /// Notes an order that is about to be sent. Returns its number.
-    pub(super) fn add(
+    pub(in crate::lead) fn add(
         &mut self,
         facts: &Facts,
         node: &NodeName,
@@ -91,33 +91,33 @@ impl Orders {
         number
     }
 
-    pub(super) fn get(&self, number: u64) -> Option<&Sent> {
+    pub(in crate::lead) fn get(&self, number: u64) -> Option<&Sent> {
         self.orders.get(&number)
     }
 
-    pub(super) fn remove(&mut self, number: u64) -> Option<Sent> {
+    pub(in crate::lead) fn remove(&mut self, number: u64) -> Option<Sent> {
         self.orders.remove(&number)
     }
 
     /// The numbers of the orders that match, oldest first.
-    pub(super) fn numbers(&self, matches: impl Fn(&Sent) -> bool) -> Vec<u64> {
+    pub(in crate::lead) fn numbers(&self, matches: impl Fn(&Sent) -> bool) -> Vec<u64> {
         let orders = self.orders.iter().filter(|(_, sent)| matches(sent));
         orders.map(|(number, _)| *number).collect()
     }
 
     /// The orders to a node whose effects are in its status with this stamp.
-    pub(super) fn done_by(&self, node: &NodeName, held: &Stamp) -> Vec<u64> {
+    pub(in crate::lead) fn done_by(&self, node: &NodeName, held: &Stamp) -> Vec<u64> {
         self.numbers(|s| s.node == *node && s.done.as_ref().is_some_and(|stamp| stamp <= held))
     }
 
     /// The order to a node that has this transition key.
-    pub(super) fn with_key(&self, node: &NodeName, key: &str) -> Option<&Sent> {
+    pub(in crate::lead) fn with_key(&self, node: &NodeName, key: &str) -> Option<&Sent> {
         let mut orders = self.orders.values();
         orders.find(|s| s.node == *node && s.order.transition_key == key)
     }
 
     /// Notes that a node has accepted an order, or has executed it with the status `done`.
-    pub(super) fn acknowledge(&mut self, number: u64, done: Option<Stamp>) {
+    pub(in crate::lead) fn acknowledge(&mut self, number: u64, done: Option<Stamp>) {
         if let Some(sent) = self.orders.get_mut(&number) {
             sent.taken = done.is_some()
                 || matches!(sent.order.kind, OrderKind::Run { .. } | OrderKind::Leave);
@@ -126,13 +126,13 @@ impl Orders {
     }
 
     /// When the next order is sent again.
-    pub(super) fn deadline(&self) -> Option<u64> {
+    pub(in crate::lead) fn deadline(&self) -> Option<u64> {
         let open = self.orders.values().filter(|sent| !sent.taken);
         open.map(|sent| sent.next_ms).min()
     }
 
     /// Returns the orders to send again, and the nodes that have left one unacknowledged for too long.
-    pub(super) fn take_due(&mut self, facts: &Facts) -> (Vec<u64>, BTreeSet<NodeName>) {
+    pub(in crate::lead) fn take_due(&mut self, facts: &Facts) -> (Vec<u64>, BTreeSet<NodeName>) {
         let ms = facts.ms();
         let again_ms = ms + facts.settings.order_resend_ms;
         let timeout_ms = facts.settings.failure_timeout_ms;
@@ -152,7 +152,11 @@ impl Orders {
         (due, deaf)
     }
 
-    pub(super) fn is_ordered(&self, node: &NodeName, kind: impl Fn(&OrderKind) -> bool) -> bool {
+    pub(in crate::lead) fn is_ordered(
+        &self,
+        node: &NodeName,
+        kind: impl Fn(&OrderKind) -> bool,
+    ) -> bool {
         let orders = self.orders.values();
         let mut mine = orders.filter(|s| s.node == *node && s.work.is_none());
         mine.any(|s| kind(&s.order.kind))

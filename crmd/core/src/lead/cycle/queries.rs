@@ -35,7 +35,7 @@ impl Queries {
     }
 
     /// Every peer is queried first.
-    pub(super) fn new(facts: &Facts) -> Self {
+    pub(in crate::lead) fn new(facts: &Facts) -> Self {
         let peers = facts.membership.peers();
         let ask_ms: BTreeMap<_, _> = peers.map(|(n, _)| (n.clone(), facts.ms())).collect();
         Self {
@@ -46,19 +46,19 @@ impl Queries {
     }
 
     /// Schedules a query, which makes the orders before `next_order` void.
-    pub(super) fn ask(&mut self, now_ms: u64, node: &NodeName, next_order: u64) {
+    pub(in crate::lead) fn ask(&mut self, now_ms: u64, node: &NodeName, next_order: u64) {
         self.answered.remove(node);
         self.asked_from.insert(node.clone(), next_order);
         self.ask_at(node, now_ms);
         self.asked_since_ms.entry(node.clone()).or_insert(now_ms);
     }
 
-    pub(super) fn ask_at(&mut self, node: &NodeName, at_ms: u64) {
+    pub(in crate::lead) fn ask_at(&mut self, node: &NodeName, at_ms: u64) {
         self.ask_ms.insert(node.clone(), at_ms);
     }
 
     /// Returns the members to query now, and schedules the repetitions.
-    pub(super) fn take_due(&mut self, facts: &Facts) -> Vec<NodeName> {
+    pub(in crate::lead) fn take_due(&mut self, facts: &Facts) -> Vec<NodeName> {
         let mut due = Vec::new();
         for (name, at_ms) in &mut self.ask_ms {
             if *at_ms <= facts.ms() && facts.membership.may_answer(name) {
@@ -70,26 +70,26 @@ impl Queries {
     }
 
     /// When the next query is due.
-    pub(super) fn deadline(&self, facts: &Facts) -> Option<u64> {
+    pub(in crate::lead) fn deadline(&self, facts: &Facts) -> Option<u64> {
         let asks = self.ask_ms.iter();
         let asks = asks.filter(|(n, _)| facts.membership.may_answer(n));
         asks.map(|(_, ms)| *ms).min()
     }
 
     /// The members that are up and owe an answer, with the time by which they must give it.
-    pub(super) fn owing(&self, facts: &Facts) -> impl Iterator<Item = (&NodeName, u64)> {
+    pub(in crate::lead) fn owing(&self, facts: &Facts) -> impl Iterator<Item = (&NodeName, u64)> {
         let owing = self.asked_since_ms.iter();
         let owing = owing.filter(|(n, _)| facts.membership.is_up(n));
         owing.map(|(n, ms)| (n, ms + facts.answer_timeout_ms()))
     }
 
     /// Whether an answer belongs to an earlier query than the last one.
-    pub(super) fn is_outdated(&self, node: &NodeName, void_below: Option<u64>) -> bool {
+    pub(in crate::lead) fn is_outdated(&self, node: &NodeName, void_below: Option<u64>) -> bool {
         void_below.is_some_and(|n| Some(&n) < self.asked_from.get(node))
     }
 
     /// Takes an answer. Returns whether it is the first of this daemon since it was queried.
-    pub(super) fn note_answer(&mut self, node: &NodeName, daemon: PeerIdentity) -> bool {
+    pub(in crate::lead) fn note_answer(&mut self, node: &NodeName, daemon: PeerIdentity) -> bool {
         let is_news = self.answered.get(node) != Some(&daemon);
         self.forget(node);
         self.answered.insert(node.clone(), daemon);
@@ -97,23 +97,23 @@ impl Queries {
     }
 
     /// Forgets the answer of a member, and that it owes one.
-    pub(super) fn forget(&mut self, node: &NodeName) {
+    pub(in crate::lead) fn forget(&mut self, node: &NodeName) {
         self.answered.remove(node);
         self.ask_ms.remove(node);
         self.asked_since_ms.remove(node);
     }
 
-    pub(super) fn settle(&mut self) {
+    pub(in crate::lead) fn settle(&mut self) {
         self.settled = true;
     }
 
     /// Whether there was a moment in this term when every member had answered, was proven down or had left.
-    pub(super) fn is_settled(&self) -> bool {
+    pub(in crate::lead) fn is_settled(&self) -> bool {
         self.settled
     }
 
     /// Whether a node may be given orders: it has answered in this term, in its current life and incarnation.
-    pub(super) fn is_ready(&self, facts: &Facts, node: &NodeName) -> bool {
+    pub(in crate::lead) fn is_ready(&self, facts: &Facts, node: &NodeName) -> bool {
         if node == facts.me() {
             return true;
         }
@@ -123,7 +123,7 @@ impl Queries {
     }
 
     /// Active members that have not answered and are not known to be harmless.
-    pub(super) fn unanswered(&self, facts: &Facts) -> Vec<NodeName> {
+    pub(in crate::lead) fn unanswered(&self, facts: &Facts) -> Vec<NodeName> {
         let active = facts.state.members.iter().filter(|(_, m)| m.is_active());
         let open = active.filter(|(name, _)| {
             !self.is_ready(facts, name) && facts.standing(name) != Standing::Offline

@@ -2,13 +2,12 @@
 //!
 //! Must never propose a level while a member, or a node that is just becoming one, may be unable to decode the entry.
 
-use super::Lead;
-use crate::{command::Severity, entry::Entry, level::Level};
+use crate::{command::Severity, entry::Entry, lead::Lead, level::Level};
 
 impl Lead<'_> {
     /// Proposes the highest level that all members support, if that is more than the cluster uses. The founder of a
     /// cluster calls this before it adds itself, so a new cluster has its level from the start.
-    pub(super) fn raise_level(&mut self) {
+    pub(in crate::lead) fn raise_level(&mut self) {
         let (used, own) = (self.local.facts.state.level(), self.local.facts.supports);
         if used >= own || self.c.work.has_newcomers() {
             return;

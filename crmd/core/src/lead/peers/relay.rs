@@ -1,13 +1,12 @@
 //! Passes statuses on between members that do not hear each other (safety.md, 4), while one of them is an end of a live
 //! migration: source and target agree on it through their statuses.
 
-use super::Lead;
-use crate::{ids::NodeName, message::Message};
+use crate::{ids::NodeName, lead::Lead, message::Message};
 use std::collections::BTreeSet;
 
 impl Lead<'_> {
     /// Exchanges the statuses of such pairs, and again every `order_resend_ms`, because a message may be lost.
-    pub(super) fn relay(&mut self) {
+    pub(in crate::lead) fn relay(&mut self) {
         let members = &self.local.facts.state.members;
         let ends = members.keys().filter(|n| self.local.facts.is_migrating(n));
         let pairs = ends.flat_map(|end| members.keys().map(move |other| (end, other)));

@@ -25,7 +25,7 @@ pub(crate) struct FullStop {
 
 impl FullStop {
     /// Returns whether [`Self::ends_quorum`] has changed.
-    pub(super) fn step(&mut self, facts: &Facts) -> bool {
+    pub(in crate::lead) fn step(&mut self, facts: &Facts) -> bool {
         let members = &facts.state.members;
         let keeps_votes = facts.quorum().keeps_votes();
         let ends_quorum = keeps_votes
@@ -51,14 +51,14 @@ impl FullStop {
     }
 
     /// Whether nodes are leaving, or have just left, without which the others have no quorum.
-    pub(super) fn ends_quorum(&self) -> bool {
+    pub(in crate::lead) fn ends_quorum(&self) -> bool {
         self.ends_quorum
     }
 
     /// Whether the scheduler is to decide as if the quorum were gone already. Resources that the policy leaves running are better
     /// moved to the nodes that stay, and `fence` would ask for the nodes to be fenced. A lost node is fenced first: the scheduler
     /// orders that only with a quorum, and the stops wait for it.
-    pub(super) fn anticipates_loss(&self, facts: &Facts) -> bool {
+    pub(in crate::lead) fn anticipates_loss(&self, facts: &Facts) -> bool {
         let is_unclean = |node| facts.standing(node) == Standing::Unclean;
         self.ends_quorum
             && matches!(facts.options.no_quorum, NoQuorum::Stop | NoQuorum::Demote)
@@ -66,13 +66,13 @@ impl FullStop {
     }
 
     /// Whether the voters stay as they are.
-    pub(super) fn is_on(&self, facts: &Facts) -> bool {
+    pub(in crate::lead) fn is_on(&self, facts: &Facts) -> bool {
         self.since_ms
             .is_some_and(|since_ms| facts.ms() < since_ms + WAIT_MS)
     }
 
     /// Whether a node that has left is still needed to commit that the others have.
-    pub(super) fn needs_votes(&self, facts: &Facts) -> bool {
+    pub(in crate::lead) fn needs_votes(&self, facts: &Facts) -> bool {
         let mut members = facts.state.members.iter();
         self.is_on(facts) && members.any(|(node, m)| m.is_active() && !facts.is_witness(node))
     }

@@ -42,7 +42,7 @@ pub(crate) enum Purpose {
 
 impl Proposals {
     /// Whether to propose something now. If so, the same is refused for `pause_ms`.
-    pub(super) fn is_due(
+    pub(in crate::lead) fn is_due(
         &mut self,
         now_ms: u64,
         node: &str,
@@ -58,31 +58,31 @@ impl Proposals {
     }
 
     /// Ends the pause, because the entry is committed.
-    pub(super) fn committed(&mut self, node: &str, what: &'static str) {
+    pub(in crate::lead) fn committed(&mut self, node: &str, what: &'static str) {
         self.proposed.remove(&(node.into(), what));
     }
 
-    pub(super) fn deadlines(&self) -> impl Iterator<Item = u64> {
+    pub(in crate::lead) fn deadlines(&self) -> impl Iterator<Item = u64> {
         self.proposed.values().copied()
     }
 
-    pub(super) fn remember(&mut self, proposal: ProposalId, purpose: Purpose) {
+    pub(in crate::lead) fn remember(&mut self, proposal: ProposalId, purpose: Purpose) {
         self.purposes.insert(proposal, purpose);
     }
 
-    pub(super) fn answered(&mut self, proposal: ProposalId) -> Option<Purpose> {
+    pub(in crate::lead) fn answered(&mut self, proposal: ProposalId) -> Option<Purpose> {
         self.purposes.remove(&proposal)
     }
 
     /// Whether an entry that records this node's leaving may be committed at any moment. It lists what ran there when
     /// it was written, so nothing more may be started there, even if the node wants to stay after all.
-    pub(super) fn is_let_go(&self, node: &NodeName) -> bool {
+    pub(in crate::lead) fn is_let_go(&self, node: &NodeName) -> bool {
         let mut purposes = self.purposes.values();
         purposes.any(|p| matches!(p, Purpose::Left(n) if n == node))
     }
 
     /// Whether an entry that admits this node has been proposed and may be committed at any moment.
-    pub(super) fn is_being_admitted(&self, node: &NodeName) -> bool {
+    pub(in crate::lead) fn is_being_admitted(&self, node: &NodeName) -> bool {
         let mut purposes = self.purposes.values();
         purposes.any(|p| matches!(p, Purpose::Admitted(n) if n == node))
     }

@@ -1,17 +1,17 @@
 //! Begins and ends [holds](crate::member::view_change::holds) (safety.md, 36). This file gathers what `upkeep` and `advice` need to know.
 
 mod advice;
-pub(super) mod failed_starts;
+pub(in crate::lead) mod failed_starts;
 mod first_sync;
 mod upkeep;
-pub(super) mod vanished;
+pub(in crate::lead) mod vanished;
 
-use super::{Coordinator, Lead};
 use crate::{
     command::Severity,
     entry::Entry,
     history,
     ids::NodeName,
+    lead::{Coordinator, Lead},
     level::Level,
     member::{
         Facts,
@@ -27,7 +27,7 @@ use upkeep::{Cluster, Member, Role};
 
 impl Lead<'_> {
     /// Brings the holds up to date. The change is evaluated before any other, so it undoes nothing that a person has just done.
-    pub(super) fn holds_step(&mut self) {
+    pub(in crate::lead) fn holds_step(&mut self) {
         if self.c.vanished.update(&self.local.facts) {
             self.c
                 .dirty("a copy begins or ends its wait for a promotion elsewhere");
@@ -42,7 +42,7 @@ impl Lead<'_> {
         let draft = match ahead.is_empty() {
             true => cluster.followed(),
             false => cluster.awaiting(&ahead, |ticket| {
-                super::expired_tickets::is_in_use(facts, ticket)
+                crate::lead::log::expired_tickets::is_in_use(facts, ticket)
             }),
         };
         let Some(cib) = draft.changed else {
@@ -68,7 +68,7 @@ impl Lead<'_> {
     }
 
     /// Whether holds are missing without which nothing may be decided.
-    pub(super) fn lacks_holds(&self) -> bool {
+    pub(in crate::lead) fn lacks_holds(&self) -> bool {
         !self.ahead().is_empty()
     }
 
@@ -88,7 +88,7 @@ impl Lead<'_> {
 
 impl Coordinator {
     /// The promotions and tickets that are held.
-    pub(super) fn held(&self, facts: &Facts) -> Vec<Finding> {
+    pub(in crate::lead) fn held(&self, facts: &Facts) -> Vec<Finding> {
         let cluster = self.cluster_to_hold(facts, false);
         cluster.map_or_else(Vec::new, |cluster| cluster.concerns(facts.me()))
     }

@@ -1,11 +1,10 @@
 //! Records the addresses that members have given themselves (safety.md, 32).
 
-use super::Lead;
-use crate::{command::Severity, entry::Entry};
+use crate::{command::Severity, entry::Entry, lead::Lead};
 
 impl Lead<'_> {
     /// Proposes what the running daemon of a member says about itself, if the log says otherwise.
-    pub(super) fn record_addresses(&mut self) {
+    pub(in crate::lead) fn record_addresses(&mut self) {
         let members = self.local.facts.state.members.keys();
         let moved =
             members.filter_map(|node| self.local.greetings.unrecorded(&self.local.facts, node));

@@ -3,14 +3,13 @@
 //! booth grants a ticket until the time in `expires`, and revokes it then. It cannot do so while its site is down or has no quorum.
 //! The grant is still in the log when the site returns, although another site may have the ticket by then.
 
-use super::Lead;
-use crate::{command::Severity, ids::RequestId, member::Facts, request::CibChange};
+use crate::{command::Severity, ids::RequestId, lead::Lead, member::Facts, request::CibChange};
 use cib::Element;
 
 impl Lead<'_> {
     /// Revokes expired tickets in the input of a decision, and asks for the same change in the log. A ticket that is in use is left
     /// to booth, so that a wrong clock stops no service and fences no node.
-    pub(super) fn revoke_expired_tickets(&mut self, input: &mut Element) {
+    pub(in crate::lead) fn revoke_expired_tickets(&mut self, input: &mut Element) {
         let tickets = input
             .child_mut("status")
             .and_then(|s| s.child_mut("tickets"));
@@ -62,7 +61,7 @@ fn end_of_grant(ticket: &Element) -> Option<i64> {
 }
 
 /// Whether a resource is active in the role for which it needs the ticket.
-pub(super) fn is_in_use(facts: &Facts, ticket: &str) -> bool {
+pub(in crate::lead) fn is_in_use(facts: &Facts, ticket: &str) -> bool {
     let mut constraints = facts
         .state
         .cib

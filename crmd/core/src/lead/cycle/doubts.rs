@@ -16,7 +16,7 @@ use std::collections::BTreeSet;
 
 /// The doubts of one term.
 #[derive(Clone, Debug, Default)]
-pub(super) struct DoubtTracker {
+pub(in crate::lead) struct DoubtTracker {
     /// Resources that an order may have started on a node which has not reported them yet.
     doubts: Doubts,
     /// Members that the previous coordinator had already lost.
@@ -38,7 +38,7 @@ impl DoubtTracker {
     }
 
     /// Takes over the doubts of earlier coordinators.
-    pub(super) fn new(facts: &Facts) -> Self {
+    pub(in crate::lead) fn new(facts: &Facts) -> Self {
         Self {
             doubts: facts.reported_doubts(),
             lost_before: facts.lost_before(),
@@ -47,18 +47,18 @@ impl DoubtTracker {
     }
 
     /// Ends the doubts about a node that has answered.
-    pub(super) fn forget(&mut self, node: &NodeName) {
+    pub(in crate::lead) fn forget(&mut self, node: &NodeName) {
         self.doubts.remove(node);
         self.told = None;
     }
 
-    pub(super) fn concerns(&self, node: &NodeName) -> bool {
+    pub(in crate::lead) fn concerns(&self, node: &NodeName) -> bool {
         self.doubts.contains_key(node)
     }
 
     /// Notes which of the members that have not answered may have been lost with the previous coordinator. If this one
     /// does not last either, the next must not think that they were lost long before.
-    pub(super) fn doubt_the_silent(&mut self, facts: &Facts, unanswered: &[NodeName]) {
+    pub(in crate::lead) fn doubt_the_silent(&mut self, facts: &Facts, unanswered: &[NodeName]) {
         for node in unanswered {
             if !facts.is_present(node) && !self.lost_before.contains(node) {
                 self.doubt(facts, node, ANYTHING);
@@ -67,7 +67,7 @@ impl DoubtTracker {
     }
 
     /// Notes that an order may have started a resource on a node that cannot be asked now.
-    pub(super) fn doubt(&mut self, facts: &Facts, node: &NodeName, resource: &str) {
+    pub(in crate::lead) fn doubt(&mut self, facts: &Facts, node: &NodeName, resource: &str) {
         if node == facts.me() {
             // This node always knows what runs on itself.
             return;
@@ -79,7 +79,7 @@ impl DoubtTracker {
 
     /// Until its lease ended, the previous coordinator may have started anything on the members that were lost with it.
     /// Only what runs elsewhere is certain not to have been among it.
-    pub(super) fn doubt_the_lost(&mut self, facts: &Facts) {
+    pub(in crate::lead) fn doubt_the_lost(&mut self, facts: &Facts) {
         for (node, resources) in &mut self.doubts {
             if resources.remove(ANYTHING) {
                 self.lost_before.remove(node);
@@ -106,7 +106,7 @@ impl DoubtTracker {
     }
 
     /// Returns a node that may be running the resource although that is not confirmed yet: no other node may start it.
-    pub(super) fn doubted_on<'f>(
+    pub(in crate::lead) fn doubted_on<'f>(
         &self,
         facts: &'f Facts,
         resource: &str,
@@ -131,7 +131,7 @@ impl DoubtTracker {
     }
 
     /// Drops the doubts about ended lives, and returns the others as the members are told them.
-    pub(super) fn publish(&mut self, facts: &Facts) -> DoubtList<'static> {
+    pub(in crate::lead) fn publish(&mut self, facts: &Facts) -> DoubtList<'static> {
         let members = &facts.state.members;
         let has_ended = |node: &NodeName| !members.get(node).is_some_and(|m| m.is_active());
         while let Some(node) = self.doubts.keys().find(|n| has_ended(n)).cloned() {

@@ -1,11 +1,11 @@
 //! With an even number of voters, the half that runs the more important resources should survive if they lose each other. That is
 //! committed in advance, because by then they can no longer agree ([`crate::member::view_change::takeover`]).
 
-use super::Lead;
+use crate::lead::Lead;
 
 impl Lead<'_> {
     /// Commits which node is preferred, once the cluster is idle.
-    pub(super) fn prefer(&mut self) {
+    pub(in crate::lead) fn prefer(&mut self) {
         if !self.rests() {
             return;
         }
@@ -18,10 +18,5 @@ impl Lead<'_> {
         {
             self.propose(entry);
         }
-    }
-
-    /// Whether the last decision is up to date and carried out.
-    pub(super) fn rests(&self) -> bool {
-        self.c.queries.is_settled() && self.c.planner.rests()
     }
 }

@@ -3,14 +3,13 @@
 //! Whatever makes the last decision out of date, such as a lost member (`event`), marks the coordinator dirty. `decide` then
 //! hands the document to the scheduler, `scheduled` receives the transition graph, and `dispatch` carries it out.
 
-use super::{Lead, planner::Planner};
 use crate::{
     broken::{self, Breakage},
     command::{Command, Progress, RunId, Series, Severity},
     document::{self, Standing},
     history,
     ids::NodeName,
-    member::{Facts, Outbox},
+    lead::Lead,
     membership::Event,
     transition::Transition,
 };
@@ -19,63 +18,14 @@ use scheduler::{
     Decision,
     graph::{Action, Graph},
 };
-use std::collections::{BTreeMap, BTreeSet};
-
-/// The lost members that nothing proves down, as far as that has been logged.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Unproven {
-    /// Lost members that nothing can fence.
-    unfenceable: BTreeSet<NodeName>,
-    /// Lost members whose resources count as stopped, without proof.
-    taken_for_stopped: BTreeSet<NodeName>,
-}
-
-impl Unproven {
-    pub(super) fn is_unfenceable(&self, node: &NodeName) -> bool {
-        self.unfenceable.contains(node)
-    }
-
-    /// Logs once if a lost node cannot be fenced: its resources then wait for an operator.
-    pub(super) fn tell_unfenceable(&mut self, facts: &Facts, planner: &Planner, out: &mut Outbox) {
-        if !facts.options.fencing {
-            return;
-        }
-        let fenced = |node: &NodeName| planner.fence_reasons().contains_key(&**node);
-        let members = facts.state.members.keys();
-        let open = members.filter(|n| facts.standing(n) == Standing::Unclean && !fenced(n));
-        let open: BTreeSet<NodeName> = open.cloned().collect();
-        let before = std::mem::replace(&mut self.unfenceable, open.clone());
-        for name in open.difference(&before) {
-            let text = format!(
-                "{name} is lost and no device can fence it: its resources are not recovered; make sure that it is off, \
-                 then run: stonith_admin --confirm {name}"
-            );
-            out.log(Severity::Error, text);
-        }
-    }
-
-    /// The lost nodes whose resources count as stopped.
-    pub(super) fn taken_for_stopped(&self) -> &BTreeSet<NodeName> {
-        &self.taken_for_stopped
-    }
-
-    /// Logs when a lost node's resources have come to count as stopped. Returns whether any have.
-    pub(super) fn take_for_stopped(&mut self, facts: &Facts, out: &mut Outbox) -> bool {
-        let mut taken = facts.unfenced();
-        taken.retain(|name| facts.is_taken_for_stopped(name));
-        let taken: BTreeSet<NodeName> = taken.into_iter().collect();
-        let before = std::mem::replace(&mut self.taken_for_stopped, taken.clone());
-        for name in taken.difference(&before) {
-            let text = format!(
-                "{name} is lost and fencing is disabled: assuming that its resources have stopped, UNPROVEN"
-            );
-            out.log(Severity::Error, text);
-        }
-        !taken.is_subset(&before)
-    }
-}
+use std::collections::BTreeMap;
 
 impl Lead<'_> {
+    /// Whether the last decision is up to date and carried out.
+    pub(in crate::lead) fn rests(&self) -> bool {
+        self.c.queries.is_settled() && self.c.planner.rests()
+    }
+
     /// Handles a member coming or going. `dirty` aborts the running transition and asks for a new decision.
     pub(crate) fn event(&mut self, event: &Event) {
         match event {
@@ -108,7 +58,7 @@ impl Lead<'_> {
 
     /// Something changed on a node: recalculate. A node that is not admitted yet does not interrupt a promotion,
     /// because no decision involves it.
-    pub(super) fn node_changed(&mut self, node: &NodeName, what: &str) {
+    pub(in crate::lead) fn node_changed(&mut self, node: &NodeName, what: &str) {
         let promotes = self.c.planner.promotes();
         if !(promotes && self.local.facts.standing(node) == Standing::Joining) {
             self.c.dirty(&format!("{node} {what}"));
@@ -116,7 +66,7 @@ impl Lead<'_> {
     }
 
     /// Notes when every member has answered for the first time in this term. Until then, only fencing is ordered.
-    pub(super) fn settle(&mut self) {
+    pub(in crate::lead) fn settle(&mut self) {
         if self.c.queries.is_settled() {
             return;
         }
@@ -131,7 +81,7 @@ impl Lead<'_> {
     }
 
     /// Runs the scheduler when the last decision is out of date and nothing is under way.
-    pub(super) fn decide(&mut self) {
+    pub(in crate::lead) fn decide(&mut self) {
         self.c.planner.recheck(self.local.facts.now.wall_s);
         if self
             .c
@@ -214,7 +164,7 @@ impl Lead<'_> {
 
     /// Resources with operations in progress that an earlier coordinator ordered, or that this one has given up on.
     /// True: they are only being started.
-    pub(super) fn unfinished(&self) -> BTreeMap<String, bool> {
+    pub(in crate::lead) fn unfinished(&self) -> BTreeMap<String, bool> {
         let mut unfinished = BTreeMap::new();
         if broken::is(Breakage::DecideWithoutAnswer) {
             return unfinished;
@@ -320,7 +270,7 @@ impl Lead<'_> {
     }
 
     /// Reports once that a transition has ended.
-    pub(super) fn report_end_of_transition(&mut self) {
+    pub(in crate::lead) fn report_end_of_transition(&mut self) {
         let Some(mut transition) = self.c.planner.lend() else {
             return;
         };

@@ -1,10 +1,10 @@
 //! Fencing pauses on the coordinator: starts them, commits the remaining time, and enables fencing again.
 
-use super::{Lead, planner::Planner, proposals::Purpose, work::Origin};
 use crate::{
     command::Severity,
     entry::Entry,
     ids::NodeName,
+    lead::{Lead, cycle::planner::Planner, log::proposals::Purpose, log::work::Origin},
     member::{Facts, Outbox},
     pause::{Held, Pause, PauseChange, Remaining},
     request::{RefusalKind, Response, refused},
@@ -20,17 +20,17 @@ const LONGEST_MS: u64 = 7 * 24 * 3_600_000;
 
 /// A requested pause.
 #[derive(Clone, Debug)]
-pub(super) struct PauseRequest {
-    pub(super) node: Option<NodeName>,
-    pub(super) for_ms: u64,
-    pub(super) refuses: bool,
-    pub(super) reason: String,
-    pub(super) who: String,
+pub(in crate::lead) struct PauseRequest {
+    pub(in crate::lead) node: Option<NodeName>,
+    pub(in crate::lead) for_ms: u64,
+    pub(in crate::lead) refuses: bool,
+    pub(in crate::lead) reason: String,
+    pub(in crate::lead) who: String,
 }
 
 /// The fencing that waits for the end of a pause.
 #[derive(Clone, Debug, Default)]
-pub(super) struct HeldFencing {
+pub(in crate::lead) struct HeldFencing {
     /// Nodes that are not fenced because of a fencing pause.
     held_back: BTreeSet<NodeName>,
     /// Nodes whose held fencing request is cancelled, until the log says so.
@@ -38,12 +38,17 @@ pub(super) struct HeldFencing {
 }
 
 impl HeldFencing {
-    pub(super) fn is_held_back(&self, node: &NodeName) -> bool {
+    pub(in crate::lead) fn is_held_back(&self, node: &NodeName) -> bool {
         self.held_back.contains(node)
     }
 
     /// Logs once which nodes would be fenced if fencing were not disabled.
-    pub(super) fn tell_who_waits(&mut self, facts: &Facts, planner: &Planner, out: &mut Outbox) {
+    pub(in crate::lead) fn tell_who_waits(
+        &mut self,
+        facts: &Facts,
+        planner: &Planner,
+        out: &mut Outbox,
+    ) {
         let wanted = planner
             .fence_reasons()
             .keys()
@@ -65,7 +70,7 @@ impl HeldFencing {
 }
 
 impl Lead<'_> {
-    pub(super) fn pause_fencing(&mut self, origin: Origin, wish: PauseRequest) {
+    pub(in crate::lead) fn pause_fencing(&mut self, origin: Origin, wish: PauseRequest) {
         if !(1..=LONGEST_MS).contains(&wish.for_ms) {
             let text = "fencing can be disabled for at least 1 ms and at most 7 days";
             return self.reply(&origin, refused(RefusalKind::Other, text));
@@ -101,7 +106,7 @@ impl Lead<'_> {
 
     /// Tells the operator that the pause is in force. Half of the voters may fence on their own, and they learn only with
     /// the next entry that this one is committed.
-    pub(super) fn pause_committed(&mut self, origin: Origin) {
+    pub(in crate::lead) fn pause_committed(&mut self, origin: Origin) {
         match self.local.facts.raft.is_even() {
             true => self.reply_if_still_leading(Some(origin), Response::Done),
             false => self.reply(&origin, Response::Done),
@@ -109,7 +114,12 @@ impl Lead<'_> {
     }
 
     /// Enables fencing again before the pause expires, of one node or altogether.
-    pub(super) fn resume_fencing(&mut self, origin: Origin, node: Option<&NodeName>, who: &str) {
+    pub(in crate::lead) fn resume_fencing(
+        &mut self,
+        origin: Origin,
+        node: Option<&NodeName>,
+        who: &str,
+    ) {
         let pauses = self.local.facts.pauses().all();
         let meant = pauses.filter(|(_, pause, _)| node.is_none() || pause.node.as_ref() == node);
         let meant: Vec<String> = meant.map(|(id, ..)| id.clone()).collect();
@@ -129,7 +139,7 @@ impl Lead<'_> {
     }
 
     /// Cancels the request that a pause holds against a node.
-    pub(super) fn cancel_fencing(&mut self, origin: Origin, target: NodeName) {
+    pub(in crate::lead) fn cancel_fencing(&mut self, origin: Origin, target: NodeName) {
         if self.c.fencing.is_against(&target) {
             let text = format!("it is too late: {target} is being fenced");
             return self.reply(&origin, refused(RefusalKind::Fencing, text));
@@ -212,7 +222,7 @@ impl Lead<'_> {
 
     /// Handles a committed change of a pause. A request that was to be held but arrived after the end is carried out
     /// now.
-    pub(super) fn pause_changed(&mut self, pause: &str, change: &PauseChange) {
+    pub(in crate::lead) fn pause_changed(&mut self, pause: &str, change: &PauseChange) {
         if let PauseChange::Drops(target) = change {
             self.c.held.cancelled.remove(target);
         }
@@ -233,7 +243,7 @@ impl Lead<'_> {
     }
 
     /// Ends expired pauses, and commits the remaining time of the others.
-    pub(super) fn pauses_step(&mut self) {
+    pub(in crate::lead) fn pauses_step(&mut self) {
         let ms = self.local.facts.ms();
         let pauses = self.local.facts.pauses().all();
         let pauses: Vec<(String, u64)> =
@@ -254,7 +264,7 @@ impl Lead<'_> {
     }
 
     /// Handles a request to fence a node during a pause. Returns whether it is settled: held or refused.
-    pub(super) fn hold_or_refuse(
+    pub(in crate::lead) fn hold_or_refuse(
         &mut self,
         origin: &Origin,
         target: &NodeName,

@@ -19,7 +19,7 @@ const VOTERS: usize = 7;
 
 /// The choice of the voters in one term.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Voters {
+pub(in crate::lead) struct Voters {
     changing: Option<VoterChange>,
     /// Broken paths between two members, and since when.
     cut_since_ms: BTreeMap<[NodeName; 2], u64>,
@@ -49,19 +49,19 @@ impl Voters {
     }
 
     /// When the change is requested again.
-    pub(super) fn deadline(&self) -> Option<u64> {
+    pub(in crate::lead) fn deadline(&self) -> Option<u64> {
         self.changing.as_ref().map(|c| c.until_ms)
     }
 
     /// Whether a change is under way that may need the vote of this member.
-    pub(super) fn involves(&self, facts: &Facts, id: RaftId) -> bool {
+    pub(in crate::lead) fn involves(&self, facts: &Facts, id: RaftId) -> bool {
         let changing = self.changing.as_ref();
         changing.is_some_and(|c| c.may_vote.contains(&id) || facts.raft.may_vote(id))
     }
 
     /// Changes the Raft voters to the wanted set. A member that has left gets the log again if it `asks` for a quorum: its
     /// heartbeats may be ignored until it has read there that its boot counter has gone back.
-    pub(super) fn step(
+    pub(in crate::lead) fn step(
         &mut self,
         facts: &Facts,
         power: &Power,
@@ -109,7 +109,7 @@ impl Voters {
     }
 
     /// The voters that there should be.
-    pub(super) fn wanted(&self, facts: &Facts, power: &Power) -> BTreeSet<RaftId> {
+    pub(in crate::lead) fn wanted(&self, facts: &Facts, power: &Power) -> BTreeSet<RaftId> {
         if facts.quorum().keeps_votes() {
             return self.every_member(facts);
         }
@@ -307,7 +307,7 @@ fn is_majority_heard(facts: &Facts, voters: &BTreeSet<RaftId>) -> bool {
 }
 
 /// Whether a member has just been heard. One that has failed still counts as up for the whole stall tolerance.
-pub(super) fn is_heard(facts: &Facts, id: RaftId) -> bool {
+pub(in crate::lead) fn is_heard(facts: &Facts, id: RaftId) -> bool {
     let fresh_ms = HEARD_BEATS * facts.settings.heartbeat_interval_ms;
     facts.state.name_of(id).is_some_and(|node| {
         node == facts.me()

@@ -3,8 +3,7 @@
 //! The rule in such a constraint already ends its effect; deleting it saves people the clean-up. Constraints written by
 //! people are never touched.
 
-use super::Lead;
-use crate::{command::Severity, evaluate, ids::RequestId, request::CibChange};
+use crate::{command::Severity, evaluate, ids::RequestId, lead::Lead, request::CibChange};
 use cib::Element;
 
 /// Id prefixes of constraints created by tools.
@@ -62,7 +61,7 @@ fn is_plain(text: &str) -> bool {
 
 impl Lead<'_> {
     /// Deletes expired constraints; each attempt is repeated only after a while.
-    pub(super) fn expire_constraints(&mut self) {
+    pub(in crate::lead) fn expire_constraints(&mut self) {
         for Expired { id, end } in expired(&self.local.facts.state.cib, self.local.facts.now.wall_s)
         {
             if !self.once(&id, "expired constraint") {

@@ -1,6 +1,6 @@
 //! What the coordinator knows to wait for a person. `member/reports/concerns.rs` publishes and alerts it.
 
-use super::Coordinator;
+use super::{Coordinator, peers::tolerance};
 use crate::{
     ids::NodeName,
     member::{
@@ -18,7 +18,7 @@ impl Coordinator {
         if !local.facts.may_coordinate() {
             return Vec::new();
         }
-        let mut found = Vec::from_iter(super::tolerance::held_back(local));
+        let mut found = Vec::from_iter(tolerance::held_back(local));
         for node in local.facts.state.members.keys() {
             found.extend(self.not_proven_down(local, node));
             found.extend(self.pending(local, node));

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The decisions of one term.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Planner {
+pub(in crate::lead) struct Planner {
     /// Why the last decision is out of date, if it is.
     dirty: Option<String>,
     run: Option<Run>,
@@ -44,7 +44,7 @@ impl Planner {
         ensure(holds, "a change during a calculation leads to another one")
     }
 
-    pub(super) fn new() -> Self {
+    pub(in crate::lead) fn new() -> Self {
         Self {
             dirty: Some("a new coordinator".to_owned()),
             ..Self::default()
@@ -63,28 +63,31 @@ impl Planner {
     }
 
     /// Whether something has changed since the last decision, or a decision is being made.
-    pub(super) fn is_to_decide(&self) -> bool {
+    pub(in crate::lead) fn is_to_decide(&self) -> bool {
         self.dirty.is_some() || self.run.is_some()
     }
 
     /// Whether the last decision still has something to promote.
-    pub(super) fn promotes(&self) -> bool {
+    pub(in crate::lead) fn promotes(&self) -> bool {
         self.transition.as_ref().is_some_and(Transition::promotes)
     }
 
     /// Marks the last decision as out of date if its time is over.
-    pub(super) fn recheck(&mut self, now_s: i64) {
+    pub(in crate::lead) fn recheck(&mut self, now_s: i64) {
         if self.recheck_at_s.take_if(|at_s| *at_s <= now_s).is_some() {
             self.dirty("time has passed");
         }
     }
 
-    pub(super) fn recheck_at_s(&self) -> Option<i64> {
+    pub(in crate::lead) fn recheck_at_s(&self) -> Option<i64> {
         self.recheck_at_s
     }
 
     /// Why the end of the transition calls for another decision, if it does.
-    pub(super) fn follow_up(&self, is_over: impl Fn(&Transition) -> bool) -> Option<&'static str> {
+    pub(in crate::lead) fn follow_up(
+        &self,
+        is_over: impl Fn(&Transition) -> bool,
+    ) -> Option<&'static str> {
         if self.fenced && self.transition().is_none_or(&is_over) {
             return Some("a node was fenced");
         }
@@ -94,24 +97,28 @@ impl Planner {
     }
 
     /// Whether a decision is needed, and nothing is under way.
-    pub(super) fn is_due(&self, is_over: impl Fn(&Transition) -> bool) -> bool {
+    pub(in crate::lead) fn is_due(&self, is_over: impl Fn(&Transition) -> bool) -> bool {
         self.dirty.is_some() && self.run.is_none() && self.transition().is_none_or(is_over)
     }
 
     /// Whether the last decision is up to date and carried out.
-    pub(super) fn rests(&self) -> bool {
+    pub(in crate::lead) fn rests(&self) -> bool {
         !self.is_to_decide() && self.transition().is_some_and(|t| t.is_over(&|_| true))
     }
 
     /// Notes that the scheduler runs. Returns why.
-    pub(super) fn begin_run(&mut self, id: RunId, awaited: BTreeMap<String, bool>) -> String {
+    pub(in crate::lead) fn begin_run(
+        &mut self,
+        id: RunId,
+        awaited: BTreeMap<String, bool>,
+    ) -> String {
         (self.awaited, self.fenced) = (awaited, false);
         self.run = Some(Run { id, stale: false });
         self.dirty.take().unwrap_or_default()
     }
 
     /// Takes a decision, unless it is out of date or belongs to another run. It holds until `latest_s` at most.
-    pub(super) fn accept(
+    pub(in crate::lead) fn accept(
         &mut self,
         run: RunId,
         decision: Decision,
@@ -129,26 +136,30 @@ impl Planner {
         Some(self.transition.insert(transition))
     }
 
-    pub(super) fn transition(&self) -> Option<&Transition> {
+    pub(in crate::lead) fn transition(&self) -> Option<&Transition> {
         self.transition.as_ref()
     }
 
     /// The transition with this id, if it is still the current one.
-    pub(super) fn transition_mut(&mut self, id: u64) -> Option<&mut Transition> {
+    pub(in crate::lead) fn transition_mut(&mut self, id: u64) -> Option<&mut Transition> {
         self.transition.as_mut().filter(|t| t.id == id)
     }
 
     /// Lends out the transition, so that it can ask the coordinator which actions may begin.
-    pub(super) fn lend(&mut self) -> Option<Transition> {
+    pub(in crate::lead) fn lend(&mut self) -> Option<Transition> {
         self.transition.take()
     }
 
-    pub(super) fn take_back(&mut self, transition: Transition) {
+    pub(in crate::lead) fn take_back(&mut self, transition: Transition) {
         self.transition = Some(transition);
     }
 
     /// Completes or fails an action. Returns whether the current transition was waiting for it.
-    pub(super) fn end_step(&mut self, (transition, action): (u64, u32), is_done: bool) -> bool {
+    pub(in crate::lead) fn end_step(
+        &mut self,
+        (transition, action): (u64, u32),
+        is_done: bool,
+    ) -> bool {
         match self.transition_mut(transition) {
             Some(t) if is_done => t.complete(action),
             Some(t) => t.fail(action),
@@ -157,7 +168,7 @@ impl Planner {
     }
 
     /// Ends the actions that have waited for a fencing.
-    pub(super) fn fencing_over(&mut self, steps: &[(u64, u32)], frees: bool) {
+    pub(in crate::lead) fn fencing_over(&mut self, steps: &[(u64, u32)], frees: bool) {
         let mut taken = false;
         for step in steps {
             taken |= self.end_step(*step, frees);
@@ -168,27 +179,27 @@ impl Planner {
         self.fenced |= frees;
     }
 
-    pub(super) fn fence_reasons(&self) -> &BTreeMap<String, String> {
+    pub(in crate::lead) fn fence_reasons(&self) -> &BTreeMap<String, String> {
         &self.fence_reasons
     }
 
-    pub(super) fn awaits(&self, resource: &str) -> bool {
+    pub(in crate::lead) fn awaits(&self, resource: &str) -> bool {
         self.awaited.contains_key(resource)
     }
 
-    pub(super) fn stuck(&self) -> &BTreeSet<Stuck> {
+    pub(in crate::lead) fn stuck(&self) -> &BTreeSet<Stuck> {
         &self.stuck
     }
 
     /// Whether the last decision is still valid and leaves this resource on this node alone (maintenance, unmanaged).
-    pub(super) fn is_left_alone(&self, node: &NodeName, resource: &str) -> bool {
+    pub(in crate::lead) fn is_left_alone(&self, node: &NodeName, resource: &str) -> bool {
         let place = (node.to_string(), resource.to_owned());
         self.dirty.is_none() && self.left_alone.contains(&place)
     }
 
     /// Whether an action must wait for an operation that was in progress when it was decided. Until that operation
     /// ends, it is unknown where the resource runs; afterwards everything is recalculated.
-    pub(super) fn is_awaited(&self, action: &Action) -> bool {
+    pub(in crate::lead) fn is_awaited(&self, action: &Action) -> bool {
         let Some(resource) = &action.resource else {
             return false;
         };

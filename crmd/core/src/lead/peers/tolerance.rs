@@ -2,10 +2,10 @@
 //!
 //! Must never propose a step before every member that may run something has applied the one before.
 
-use super::Lead;
 use crate::{
     entry::Entry,
     ids::NodeName,
+    lead::Lead,
     level::Level,
     member::{
         Local,
@@ -16,7 +16,7 @@ use crate::{
 use cib::options::cluster::STALL_TOLERANCE;
 
 impl Lead<'_> {
-    pub(super) fn tolerance_step(&mut self) {
+    pub(in crate::lead) fn tolerance_step(&mut self) {
         if let Some(tolerance) = next_step(self.local)
             && awaited(self.local).is_none()
             && self.once("", "tolerance")
@@ -47,7 +47,7 @@ fn awaited(local: &Local) -> Option<&NodeName> {
 }
 
 /// The concern that the option is set but does not apply.
-pub(super) fn held_back(local: &Local) -> Option<Finding> {
+pub(in crate::lead) fn held_back(local: &Local) -> Option<Finding> {
     let (wanted_ms, ms) = (
         local.facts.options.stall_tolerance_ms,
         local.facts.state.tolerance().ms,

@@ -2,13 +2,13 @@
 //!
 //! It decides nothing about resources, and every change goes through the log.
 
-use super::{Lead, planner::Planner, proposals::Purpose, queries::Queries};
 use crate::{
     broken::{self, Breakage},
     command::Severity,
     entry::{Entry, Grade},
     evaluate, history,
     ids::{Life, NodeName, RequestId},
+    lead::{Lead, cycle::planner::Planner, cycle::queries::Queries, log::proposals::Purpose},
     member::{Facts, Outbox, fencing::watchdog, view_change::holds::Kind},
     request::CibChange,
     state::MemberState,
@@ -23,7 +23,7 @@ const SCORE: &str = "master-";
 
 /// The nodes that are back but do not serve yet.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Admissions {
+pub(in crate::lead) struct Admissions {
     /// Machines that are back but not admitted yet, and since when.
     back: BTreeMap<NodeName, u64>,
     /// Nodes that are in standby because they keep being fenced.
@@ -34,19 +34,19 @@ pub(super) struct Admissions {
 
 impl Admissions {
     /// The machines that wait for a promotion before they are admitted, and since when.
-    pub(super) fn waiting(&self) -> &BTreeMap<NodeName, u64> {
+    pub(in crate::lead) fn waiting(&self) -> &BTreeMap<NodeName, u64> {
         &self.back
     }
 
     /// Ends the wait of a node that is admitted or lost.
-    pub(super) fn forget(&mut self, node: &NodeName) {
+    pub(in crate::lead) fn forget(&mut self, node: &NodeName) {
         self.back.remove(node);
     }
 
     /// A machine that comes back brings empty instances. If one were present before a replacement for the lost promoted
     /// instance is promoted, it might be promoted instead of an instance that has the data, and the others would copy
     /// its emptiness. So the machine waits as long as another instance can be promoted.
-    pub(super) fn waits_for_promotion(
+    pub(in crate::lead) fn waits_for_promotion(
         &mut self,
         facts: &Facts,
         planner: &Planner,
@@ -121,7 +121,7 @@ impl Admissions {
     }
 
     /// Logs which nodes have begun their time in standby. Returns whether any has begun or ended it.
-    pub(super) fn note_loops(&mut self, facts: &Facts, out: &mut Outbox) -> bool {
+    pub(in crate::lead) fn note_loops(&mut self, facts: &Facts, out: &mut Outbox) -> bool {
         let names = facts.state.members.keys();
         let waiting = names.filter(|name| {
             facts.fence_loops().waits_out_loop(name) || facts.access().rests_from_unfencing(name)
@@ -141,7 +141,7 @@ impl Admissions {
         waiting != before
     }
 
-    pub(super) fn warn_once(&mut self, node: &NodeName, text: String, out: &mut Outbox) {
+    pub(in crate::lead) fn warn_once(&mut self, node: &NodeName, text: String, out: &mut Outbox) {
         if self.warned.insert(node.clone()) {
             out.log(Severity::Error, text);
         }
@@ -150,7 +150,7 @@ impl Admissions {
 
 impl Lead<'_> {
     /// Admits nodes that have come, and declares lives over that a newer life has replaced.
-    pub(super) fn lives(&mut self) {
+    pub(in crate::lead) fn lives(&mut self) {
         let names: Vec<NodeName> = self.local.facts.state.members.keys().cloned().collect();
         for name in names {
             if self
@@ -320,7 +320,7 @@ impl Lead<'_> {
 
     /// Witnesses that the configuration lists as nodes because it was written elsewhere. The scheduler would have them
     /// fenced.
-    pub(super) fn listed_witnesses(&self) -> Vec<NodeName> {
+    pub(in crate::lead) fn listed_witnesses(&self) -> Vec<NodeName> {
         let witnesses = self.local.facts.state.witnesses.iter();
         let names = witnesses.filter_map(|id| self.local.facts.state.name_of(*id));
         let cib = &self.local.facts.state.cib;
@@ -331,13 +331,15 @@ impl Lead<'_> {
     }
 
     /// Every member except witnesses must be listed under `<nodes>`.
-    pub(super) fn listable_members(&self) -> impl Iterator<Item = (&NodeName, &MemberState)> {
+    pub(in crate::lead) fn listable_members(
+        &self,
+    ) -> impl Iterator<Item = (&NodeName, &MemberState)> {
         let members = self.local.facts.state.members.iter();
         members.filter(|(name, _)| !self.local.facts.is_witness(name))
     }
 
     /// Members that are not listed, although they must be.
-    pub(super) fn unlisted_members(&self) -> Vec<NodeName> {
+    pub(in crate::lead) fn unlisted_members(&self) -> Vec<NodeName> {
         let cib = &self.local.facts.state.cib;
         let members = self.listable_members().map(|(name, _)| name);
         members
@@ -347,7 +349,7 @@ impl Lead<'_> {
     }
 
     /// Lists new members under `<nodes>`, and removes witnesses from it.
-    pub(super) fn nodes_section(&mut self) {
+    pub(in crate::lead) fn nodes_section(&mut self) {
         for witness in self.listed_witnesses() {
             if self.once(&witness, "node entry") {
                 self.unlist(&witness);
@@ -369,7 +371,7 @@ impl Lead<'_> {
     }
 
     /// Removes a node that is no longer a member from `<nodes>`.
-    pub(super) fn unlist(&mut self, name: &NodeName) {
+    pub(in crate::lead) fn unlist(&mut self, name: &NodeName) {
         let element = cib::Element::new("node").with_attr("id", self.local.facts.node_id(name));
         if self
             .local
@@ -384,7 +386,7 @@ impl Lead<'_> {
     }
 
     /// Changes the configuration on the coordinator's own account, because of this node.
-    pub(super) fn change_own(
+    pub(in crate::lead) fn change_own(
         &mut self,
         name: &NodeName,
         section: &str,

@@ -1,16 +1,16 @@
 //! Queries the members: each is asked what it is doing before it gets an order (safety.md, 4 and 8).
 
-use super::Lead;
 use crate::{
     broken::{self, Breakage},
     command::Severity,
     ids::{NodeName, Term},
+    lead::Lead,
     message::{Message, NodeStatus, PeerIdentity},
     status::StatusUpdate,
 };
 
 impl Lead<'_> {
-    pub(super) fn ask_due(&mut self) {
+    pub(in crate::lead) fn ask_due(&mut self) {
         let ms = self.local.facts.ms();
         let (term, next_order) = (self.term, self.c.orders.next_number());
         for name in self.c.queries.take_due(&self.local.facts) {
@@ -31,14 +31,14 @@ impl Lead<'_> {
     }
 
     /// Queries a node that has just appeared; earlier unanswered queries do not count against it.
-    pub(super) fn ask_newcomer(&mut self, node: &NodeName) {
+    pub(in crate::lead) fn ask_newcomer(&mut self, node: &NodeName) {
         self.c.queries.forget(node);
         self.ask(node);
     }
 
     /// A member that is heard but does not answer is asked repeatedly, and counts as lost after a while: it must not
     /// block all decisions for ever (safety.md, 4).
-    pub(super) fn unanswering(&mut self) {
+    pub(in crate::lead) fn unanswering(&mut self) {
         let ms = self.local.facts.ms();
         let limit_ms = self.local.facts.answer_timeout_ms();
         if broken::is(Breakage::WaitForAnswersForEver) {
@@ -69,7 +69,7 @@ impl Lead<'_> {
         }
     }
 
-    pub(super) fn answered(&mut self, from: &NodeName, term: Term, status: &NodeStatus) {
+    pub(in crate::lead) fn answered(&mut self, from: &NodeName, term: Term, status: &NodeStatus) {
         if self.term != term {
             return;
         }
@@ -121,7 +121,7 @@ impl Lead<'_> {
     }
 
     /// Whether a node may be given orders: it has answered in this term, in its current life and incarnation.
-    pub(super) fn is_ready(&self, node: &NodeName) -> bool {
+    pub(in crate::lead) fn is_ready(&self, node: &NodeName) -> bool {
         self.c.queries.is_ready(&self.local.facts, node)
     }
 }

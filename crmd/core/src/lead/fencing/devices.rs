@@ -1,12 +1,11 @@
 //! Commits what this node has learnt about the fence devices, so that every later coordinator knows it, too.
 
-use super::Lead;
-use crate::{entry::Entry, level::Level};
+use crate::{entry::Entry, lead::Lead, level::Level};
 use cib::fencing::Kind;
 
 impl Lead<'_> {
     /// Commits which members run sbd, for a coordinator that has never heard them.
-    pub(super) fn commit_sbd_daemons(&mut self) {
+    pub(in crate::lead) fn commit_sbd_daemons(&mut self) {
         if self.local.facts.state.level() < Level::THREE
             || !self.local.facts.devices.any_is(Kind::Message)
         {
@@ -28,7 +27,7 @@ impl Lead<'_> {
         }
     }
 
-    pub(super) fn commit_lessons(&mut self) {
+    pub(in crate::lead) fn commit_lessons(&mut self) {
         if self.local.facts.state.level() < Level::TWO {
             return;
         }

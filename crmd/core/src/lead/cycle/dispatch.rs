@@ -1,6 +1,5 @@
 //! Sends the actions of a transition to the nodes that execute them, and matches the results.
 
-use super::Lead;
 use crate::{
     cause::THE_CLUSTER,
     command::{AgentAction, NO_RESULT, Severity},
@@ -9,6 +8,7 @@ use crate::{
     history,
     ids::{NodeName, Stamp, Term},
     journal::JournalRecord,
+    lead::Lead,
     message::{Message, OrderKind},
     recovery_without_fencing::without_instance,
     request::PRIVATE,
@@ -24,7 +24,7 @@ const DEFAULT_FENCING_MS: u64 = 60_000;
 
 impl Lead<'_> {
     /// Starts every action that may start now.
-    pub(super) fn dispatch(&mut self) {
+    pub(in crate::lead) fn dispatch(&mut self) {
         loop {
             let Some(mut transition) = self.c.planner.lend() else {
                 return;
@@ -41,7 +41,7 @@ impl Lead<'_> {
         }
     }
 
-    pub(super) fn may_begin(&self, action: &Action) -> bool {
+    pub(in crate::lead) fn may_begin(&self, action: &Action) -> bool {
         if is_fencing(action) {
             return self.may_fence(action);
         }
@@ -278,7 +278,7 @@ impl Lead<'_> {
     }
 
     /// Sends an order to a node, which may be this one.
-    pub(super) fn order(
+    pub(in crate::lead) fn order(
         &mut self,
         node: &NodeName,
         kind: OrderKind,
@@ -311,12 +311,12 @@ impl Lead<'_> {
         }
     }
 
-    pub(super) fn order_leave(&mut self, node: &NodeName) {
+    pub(in crate::lead) fn order_leave(&mut self, node: &NodeName) {
         self.order(node, OrderKind::Leave, String::new(), None, None);
     }
 
     /// Resends orders that were not acknowledged.
-    pub(super) fn resend_orders(&mut self) {
+    pub(in crate::lead) fn resend_orders(&mut self) {
         let (due, deaf) = self.c.orders.take_due(&self.local.facts);
         // A node that acknowledges nothing is queried: if it does not answer that either, it counts as lost.
         for node in deaf {
@@ -335,13 +335,19 @@ impl Lead<'_> {
 
     /// An order was accepted. Orders whose completion is reported only by a message are resent until it arrives,
     /// because the message may be lost.
-    pub(super) fn order_taken(&mut self, from: &NodeName, term: Term, number: u64) {
+    pub(in crate::lead) fn order_taken(&mut self, from: &NodeName, term: Term, number: u64) {
         if self.was_sent(from, term, number) {
             self.c.orders.acknowledge(number, None);
         }
     }
 
-    pub(super) fn order_refused(&mut self, from: &NodeName, term: Term, number: u64, reason: &str) {
+    pub(in crate::lead) fn order_refused(
+        &mut self,
+        from: &NodeName,
+        term: Term,
+        number: u64,
+        reason: &str,
+    ) {
         if !self.was_sent(from, term, number) {
             return;
         }
@@ -351,7 +357,13 @@ impl Lead<'_> {
     }
 
     /// An order was executed. It counts as done once the coordinator holds the resulting status.
-    pub(super) fn order_done(&mut self, from: &NodeName, term: Term, number: u64, stamp: Stamp) {
+    pub(in crate::lead) fn order_done(
+        &mut self,
+        from: &NodeName,
+        term: Term,
+        number: u64,
+        stamp: Stamp,
+    ) {
         if self.was_sent(from, term, number) {
             self.c.orders.acknowledge(number, Some(stamp));
             self.settle_orders(from);
@@ -405,7 +417,7 @@ impl Lead<'_> {
 
     /// Fails actions that have timed out, and queries their nodes: orders that have not started there must not start
     /// after a new decision.
-    pub(super) fn overdue(&mut self) {
+    pub(in crate::lead) fn overdue(&mut self) {
         let ms = self.local.facts.ms();
         let Some(transition) = self.c.planner.transition() else {
             return;
