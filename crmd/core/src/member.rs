@@ -5,6 +5,8 @@ mod compat;
 pub(crate) mod cycle;
 mod facts;
 pub(crate) mod fencing;
+#[cfg(test)]
+mod fixture;
 pub(crate) mod isolation;
 pub(crate) mod log;
 mod outbox;

@@ -36,7 +36,7 @@ use super::{
 use crate::{
     broken::{self, Breakage},
     entry::Member,
-    ids::{NodeName, Now, RaftId, Stamp, Term},
+    ids::{NodeName, Now, RaftId, Term},
     invariant::{Checked, ensure},
     journal::JournalRecord,
     level::Level,

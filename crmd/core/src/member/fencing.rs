@@ -195,3 +195,6 @@ fn failure_line(target: &NodeName, reason: &str, pause_ms: u64) -> String {
          retrying in {pause_ms} ms; if you are sure that it is off, run: stonith_admin --confirm {target}"
     )
 }
+
+#[cfg(test)]
+mod tests;

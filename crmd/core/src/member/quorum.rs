@@ -21,7 +21,6 @@ use crate::{
     state::{MemberState, Replicated},
 };
 use cib::{Element, options::cluster::LAST_MAN_STANDING};
-
 use std::collections::BTreeSet;
 
 /// The value of a cluster option. Sets with a rule are skipped, because all members must read the same whatever their clocks show.
@@ -223,7 +222,7 @@ impl<'a> Quorum<'a> {
             )
         } else if self.log.level() < Level::FOUR {
             "a member runs an earlier version: upgrade all members first".to_owned()
-        } else if has_holds(&self.log) {
+        } else if has_holds(self.log) {
             "a promotion or a ticket is held: wait until systole status shows no hold".to_owned()
         } else {
             return None;

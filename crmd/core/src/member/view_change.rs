@@ -101,3 +101,6 @@ pub(crate) fn accepts_proof(
             && quorum.voter_names().contains(from);
     is_current && is_wanted
 }
+
+#[cfg(test)]
+mod tests;

@@ -1,30 +1,32 @@
 //! The narrow views of the facts that fencing and the change of view are given. This file only selects; the parts decide.
 
 use super::Facts;
-use crate::ids::NodeName;
-use crate::member::{
-    fencing::{
-        access::Access,
-        evidence::Proofs,
-        fence_loop::FenceLoops,
-        history::FenceHistory,
-        open_orders,
-        own_orders::Sender,
-        pauses::ActivePauses,
-        policy::Policy,
-        power::{self, Power, Scope},
-        sbd::Sbd,
-        watchdog, wiring,
-    },
-    peers::roster::Roster,
-    quorum::Quorum,
-    view_change::{
-        founding, hung_disk,
-        own_state::OwnState,
-        pending::{self, Pending},
-        regroup::{self, Means, Restraints},
-        spared,
-        takeover::{Half, Race, RivalDevices},
+use crate::{
+    ids::NodeName,
+    member::{
+        fencing::{
+            access::Access,
+            evidence::Proofs,
+            fence_loop::FenceLoops,
+            history::FenceHistory,
+            open_orders,
+            own_orders::Sender,
+            pauses::ActivePauses,
+            policy::Policy,
+            power::{self, Power, Scope},
+            sbd::Sbd,
+            watchdog, wiring,
+        },
+        peers::roster::Roster,
+        quorum::Quorum,
+        view_change::{
+            founding, hung_disk,
+            own_state::OwnState,
+            pending::{self, Pending},
+            regroup::{self, Means, Restraints},
+            spared,
+            takeover::{Half, Race, RivalDevices},
+        },
     },
 };
 use cib::fencing::Action;

@@ -8,7 +8,6 @@ use crate::{
     ids::NodeName,
     member::{cycle::status::Statuses, peers::roster::Roster},
 };
-
 use std::collections::BTreeSet;
 
 /// The open orders of one node.

@@ -12,7 +12,6 @@ use crate::{
     },
     message::Proof,
 };
-
 use std::collections::BTreeMap;
 
 /// How long a person's word says that a machine is off.

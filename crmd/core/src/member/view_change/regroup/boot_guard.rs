@@ -20,7 +20,6 @@ use crate::{
         view_change::{own_state::OwnState, reinstalled::Successors, takeover::names},
     },
 };
-
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The pause between two questions about the power of the other node of a pair.
