@@ -22,7 +22,7 @@ use crate::{
     entry::Entry,
     ids::{NodeName, Term},
     input::ProposeError,
-    member::Local,
+    member::{Local, fencing::backoff::Backoff},
     membership::Event,
     message::Message,
 };
@@ -50,6 +50,7 @@ impl<'a> Lead<'a> {
 impl Lead<'_> {
     /// Starts a new term: resumes what an earlier coordinator had begun, and queries every member.
     pub(crate) fn begin(&mut self) {
+        self.local.backoff = Backoff::default();
         self.c.fencing.adopt_intents(&self.local.facts);
         for (node, may_be_ahead) in std::mem::take(&mut self.local.given_up) {
             self.unlist(&node);
@@ -84,7 +85,7 @@ impl Lead<'_> {
         self.local.publish(Attribute::Doubts(doubts));
         let stopped = self.c.unproven.taken_for_stopped().clone();
         self.local.publish(Attribute::TakenForStopped(stopped));
-        // These wait for a cluster that is at rest, which is known only now. So no failover queues behind their entries.
+        // Fence times, the preference and waiting callers need a cluster that is at rest, which is known only now.
         self.commit_lessons();
         self.prefer();
         self.answer_waiters();
@@ -326,7 +327,7 @@ impl Lead<'_> {
             Entry::Admitted { node, .. } => {
                 self.c.proposals.committed(node, "admit");
                 self.c.admissions.forget(node);
-                self.c.backoff.admitted(now_ms, node);
+                self.local.backoff.admitted(now_ms, node);
                 self.c.dirty("a member was admitted");
             }
             Entry::Left { node, .. } => {

@@ -32,8 +32,8 @@ use cycle::{
     free_addresses::FreeAddresses, showing::Showing, status::StatusUpdate, unseen::ProbeTimer,
 };
 use fencing::{
-    boots::Boots, devices::Devices, fence_times::Stopwatch, own_orders::OwnOrders, power::Power,
-    watchdog::Watchdog, wiring::Wiring,
+    backoff::Backoff, boots::Boots, devices::Devices, fence_times::Stopwatch,
+    own_orders::OwnOrders, power::Power, watchdog::Watchdog, wiring::Wiring,
 };
 use isolation::{no_quorum::Isolated, recovery_without_fencing::NoQuorumForecast};
 use log::{dampening::Dampened, quarantine::Quarantine, requests::Requests};
@@ -95,6 +95,7 @@ pub(crate) struct Local {
     /// The members that a person's takeover has removed, for the next coordinator, and whether each may have newer data.
     pub(crate) given_up: BTreeMap<NodeName, bool>,
     orders: OwnOrders,
+    pub(crate) backoff: Backoff,
     pub(crate) power: Power,
     pub(crate) boots: Boots,
     pub(crate) greetings: Greetings,
@@ -129,6 +130,7 @@ impl Local {
             hung_disk: HungDisk::default(),
             given_up: BTreeMap::new(),
             orders: OwnOrders::default(),
+            backoff: Backoff::default(),
             power: Power::default(),
             boots: Boots::default(),
             greetings: Greetings::default(),

@@ -2,7 +2,7 @@
 
 use super::{
     cycle::{doubts::DoubtTracker, orders::Orders, planner::Planner, queries::Queries},
-    fencing::{backoff::Backoff, operations::Operations, pauses::HeldFencing},
+    fencing::{mass_loss::MassLoss, operations::Operations, pauses::HeldFencing},
     isolation::Unproven,
     log::{proposals::Proposals, work::Work},
     peers::{admission::Admissions, full_stop::FullStop, voters::Voters},
@@ -28,7 +28,7 @@ pub(crate) struct Coordinator {
     pub(super) held: HeldFencing,
     pub(super) held_copies: HeldCopies,
     pub(super) vanished: Vanished,
-    pub(super) backoff: Backoff,
+    pub(super) mass_loss: MassLoss,
     pub(crate) fencing: Operations,
     pub(super) work: Work,
     /// When it became the coordinator.
@@ -65,7 +65,7 @@ impl Coordinator {
             held: HeldFencing::default(),
             held_copies: HeldCopies::default(),
             vanished: Vanished::default(),
-            backoff: Backoff::default(),
+            mass_loss: MassLoss::default(),
             fencing: Operations::default(),
             work: Work::default(),
             began_ms,
@@ -97,7 +97,8 @@ impl Coordinator {
         });
         let queued = self.fencing.queued(now_ms).map(|(_, ms)| *ms);
         let holds = queued
-            .chain(self.backoff.deadlines())
+            .chain(local.backoff.ends_ms())
+            .chain([self.mass_loss.until_ms()])
             .chain(local.boots.ends_ms());
         let future = |ms: &u64| *ms > now_ms;
         let wait_ms = local.facts.settings.promotion_patience_ms;

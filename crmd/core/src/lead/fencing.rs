@@ -1,7 +1,7 @@
 //! Fencing by the coordinator: commit the intent, fence, commit the result (safety.md, 9 and 23).
 
-pub(super) mod backoff;
 mod devices;
+pub(super) mod mass_loss;
 pub(super) mod operations;
 pub(super) mod pauses;
 mod watchdog;
@@ -20,12 +20,11 @@ use crate::{
     history,
     ids::NodeName,
     input::{FenceOutcome, ProposeError},
-    member::fencing::Record,
+    member::fencing::{Record, backoff::LONGEST_MS},
     membership::Reach,
     message::OrderKind,
     request::{Refusal, RefusalKind, Response, refused},
 };
-use backoff::BACKOFF_MAX_MS;
 use cib::fencing::{Action, Kind, Purpose};
 use operations::{Context, Demand, Fencing, Operations};
 
@@ -284,19 +283,30 @@ impl Lead<'_> {
         for client in &fencing.clients {
             self.reply(client, response.clone());
         }
-        self.c.backoff.count_attempt(
-            &self.local.facts,
-            &self.local.boots,
-            target,
-            frees,
-            result.is_ok(),
-            &mut self.local.out,
-        );
-        if fencing.may_act_late {
-            self.c
-                .backoff
-                .hold_attempt(&self.local.facts, target, BACKOFF_MAX_MS);
+        match frees {
+            true => self.local.backoff.note_success(target),
+            false => self.count_failure(target, result.is_ok()),
         }
+        if fencing.may_act_late {
+            let until_ms = self.local.facts.ms() + LONGEST_MS;
+            self.local.backoff.hold_until(target, until_ms);
+        }
+    }
+
+    /// Delays the next attempt against a node. `was_accepted`: a device has accepted the command and may still execute it, so
+    /// each further command could hit the node when it is back.
+    fn count_failure(&mut self, target: &NodeName, was_accepted: bool) {
+        let (now_ms, local) = (self.local.facts.ms(), &mut *self.local);
+        let (count, mut wait_ms) = local.backoff.note_failure(now_ms, target, false);
+        if was_accepted {
+            wait_ms = LONGEST_MS;
+            local.backoff.hold_until(target, now_ms + wait_ms);
+        }
+        let wait_ms = wait_ms.max(local.boots.left_ms(&local.facts.proofs(), target));
+        let text = format!(
+            "{target} is not confirmed down after fencing attempt {count}; retrying in {wait_ms} ms"
+        );
+        self.log(Severity::Warning, text);
     }
 
     /// Records on a node that it was unfenced, and the device configuration at that time. It need not be unfenced again
@@ -336,9 +346,8 @@ impl Lead<'_> {
             self.reply(client, Response::Refused(refusal));
         }
         // If the log accepts nothing, proposals fail at once; without a delay this node would do nothing but retry.
-        self.c
-            .backoff
-            .hold_attempt(&self.local.facts, &fencing.target, INTENT_AGAIN_MS);
+        let until_ms = self.local.facts.ms() + INTENT_AGAIN_MS;
+        self.local.backoff.hold_until(&fencing.target, until_ms);
         self.log(Severity::Warning, text);
     }
 

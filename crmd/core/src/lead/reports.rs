@@ -55,7 +55,7 @@ impl Coordinator {
         }
 
         let is_to_fence = self.planner.fence_reasons().contains_key(&**node);
-        let has_failed = self.backoff.has_failed(node);
+        let has_failed = local.backoff.has_failed(node);
         let is_unclean =
             local.facts.options.fencing && local.facts.standing(node) == Standing::Unclean;
         let holds_any = || local.facts.runs_any(node) || self.doubts.concerns(node);
@@ -117,7 +117,7 @@ impl Coordinator {
             (true, _) if local.facts.is_present(node) => clean_up(node),
             (true, _) => "bring it back, or confirm that it is off".to_owned(),
         };
-        let has_failed = self.backoff.has_failed(node);
+        let has_failed = local.backoff.has_failed(node);
         let resting = local.facts.devices.resting(local.facts.now.wall_s);
         let device_s = resting.map(|(_, left_s)| left_s).min();
         let left_ms = match local.facts.pauses().pause_of(node) {

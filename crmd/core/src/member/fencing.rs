@@ -5,6 +5,7 @@
 //! The parts in this folder are given only what they read. `member/steps/fencing.rs` connects them with the rest of the node.
 
 pub(crate) mod access;
+pub(crate) mod backoff;
 pub(crate) mod boots;
 pub(super) mod devices;
 pub(crate) mod evidence;
@@ -30,6 +31,7 @@ use crate::{
     member::{Outbox, peers::roster::Roster},
     status::{Others, Own, Statuses},
 };
+use backoff::Backoff;
 use devices::Devices;
 use evidence::{Attempt, Evidence};
 use open_orders::OpenOrders;
@@ -51,6 +53,7 @@ pub(crate) struct Engine<'a> {
     pub(crate) evidence: &'a mut Evidence,
     pub(crate) wiring: &'a mut Wiring,
     pub(crate) orders: &'a mut OwnOrders,
+    pub(crate) backoff: &'a mut Backoff,
     pub(crate) out: &'a mut Outbox,
 }
 
@@ -148,7 +151,11 @@ impl Engine<'_> {
                     .then(|| unproven_line(target, device, *grade))
             }
             FenceOutcome::Failed { reason } | FenceOutcome::Unreachable { reason } => {
-                let pause_ms = self.orders.note_failure();
+                let pause_ms = match attempt.alone {
+                    true => self.backoff.note_failure(at_ms, target, true).1,
+                    // The coordinator counts it once the result is committed, because a watchdog may yet prove the node down.
+                    false => backoff::FIRST_MS,
+                };
                 self.evidence.fail(target, at_ms + pause_ms);
                 Some(failure_line(target, reason, pause_ms))
             }
@@ -169,7 +176,7 @@ impl Engine<'_> {
 
     /// Forgets the failed attempts, because the change of view that they were made for is over.
     pub(crate) fn forget_failures(&mut self) {
-        self.orders.forget_failures();
+        self.backoff.forget_alone();
         self.evidence.forget_failures();
     }
 

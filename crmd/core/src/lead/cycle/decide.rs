@@ -49,8 +49,8 @@ impl Lead<'_> {
                 self.c.admissions.forget(node);
                 self.fail_orders_to(node, "it is lost");
                 self.c
-                    .backoff
-                    .many_losses(&self.local.facts, &mut self.local.out);
+                    .mass_loss
+                    .note_loss(&self.local.facts, &mut self.local.out);
                 self.c.dirty(&format!("{node} is gone"));
             }
         }

@@ -125,7 +125,8 @@ impl Lead<'_> {
             .boots
             .left_ms(&self.local.facts.proofs(), &target.into())
             > 0;
-        self.c.backoff.allows(ms, target) && !is_held && !is_booting
+        let is_due = self.local.backoff.allows(ms, target) && self.c.mass_loss.until_ms() <= ms;
+        is_due && !is_held && !is_booting
     }
 
     fn carry_out(&mut self, transition: u64, action: &Action) {

@@ -20,7 +20,7 @@ impl Lead<'_> {
         let whole = transition.is_some_and(|t| t.is_over(&|_| true) && t.aborted().is_none());
         // While another node cannot be fenced, no decision is ever complete: a member without resources may leave all
         // the same.
-        let holds = self.c.backoff.delays_any(now_ms);
+        let holds = self.local.backoff.ends_ms().any(|end_ms| end_ms > now_ms);
         let is_booting = |node| self.local.boots.left_ms(&self.local.facts.proofs(), node) > 0;
         let holds = holds || self.local.facts.state.members.keys().any(is_booting);
         let fencing = self.c.queries.is_settled() && (!self.c.fencing.is_empty() || holds);

@@ -1,4 +1,4 @@
-//! The fencing orders that this node gives without a committed intent, who waits for them, and the pause after a failure.
+//! The fencing orders that this node gives without a committed intent, and who waits for them.
 
 use super::pauses::ActivePauses;
 use crate::{
@@ -12,10 +12,8 @@ use crate::{
 use cib::fencing::{Action, Purpose};
 use std::collections::BTreeMap;
 
-/// Delay after the first failed fencing attempt, and between two attempts to go on.
+/// Delay between two attempts to go on, and the time that the fencing daemon gets beyond the time-out of an order.
 pub(crate) const AGAIN_MS: u64 = 1_000;
-/// Longest delay after a failed fencing attempt.
-const AGAIN_MAX_MS: u64 = 30_000;
 
 /// Why the last node is not fenced.
 pub(crate) const LAST_NODE: &str = "no other node is available to switch it on again or to take over: to restart this \
@@ -26,8 +24,7 @@ pub(crate) const LAST_NODE: &str = "no other node is available to switch it on a
 pub(crate) struct OwnOrders {
     /// Their number, for unique ids.
     count: u64,
-    /// The number of failed attempts since this node last had a quorum.
-    failures: u32,
+
     /// Callers that wait for fencing they requested, by intent.
     asked: BTreeMap<String, ClientId>,
 }
@@ -179,16 +176,5 @@ impl OwnOrders {
             out.reply(client, response_to(outcome));
         }
         client.is_some()
-    }
-
-    pub(crate) fn forget_failures(&mut self) {
-        self.failures = 0;
-    }
-
-    /// Counts a failed attempt. Returns the delay before the next one.
-    pub(crate) fn note_failure(&mut self) -> u64 {
-        let pause_ms = AGAIN_MS << self.failures.min(8);
-        self.failures += 1;
-        pause_ms.min(AGAIN_MAX_MS)
     }
 }

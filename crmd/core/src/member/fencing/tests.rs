@@ -1,5 +1,6 @@
 use super::{
     Engine, Record,
+    backoff::Backoff,
     devices::Devices,
     evidence::{Evidence, Phase, Proofs},
     own_orders::{OwnOrders, Sender, Why},
@@ -27,6 +28,7 @@ struct Bench {
     evidence: Evidence,
     wiring: Wiring,
     orders: OwnOrders,
+    backoff: Backoff,
     out: Outbox,
 }
 
@@ -41,6 +43,7 @@ impl Bench {
             evidence: Evidence::default(),
             wiring: Wiring::default(),
             orders: OwnOrders::default(),
+            backoff: Backoff::default(),
             out: Outbox::default(),
         }
     }
@@ -56,6 +59,7 @@ impl Bench {
             evidence: &mut self.evidence,
             wiring: &mut self.wiring,
             orders: &mut self.orders,
+            backoff: &mut self.backoff,
             out: &mut self.out,
         }
     }
@@ -172,6 +176,7 @@ fn the_delay_after_a_failure_doubles_until_the_quorum_is_back() {
         delays_ms,
         [1_000, 2_000, 4_000, 8_000, 16_000, 30_000, 30_000]
     );
+    assert_eq!(bench.fail("c"), 1_000, "each target has its own delay");
     bench.engine().forget_failures();
     assert_eq!(bench.fail("b"), 1_000);
 }

@@ -40,6 +40,7 @@ impl Local {
             evidence: &mut facts.evidence,
             wiring: &mut self.wiring,
             orders: &mut self.orders,
+            backoff: &mut self.backoff,
             out: &mut self.out,
         }
     }
