@@ -232,14 +232,15 @@ impl Facts {
     /// one, this daemon has just started so that none can have refused it yet, or only an operator's word says that the
     /// other node is down. The last also holds for a half. Any voter that has booted may also have been left out of a generation.
     pub(crate) fn another_may_lead(&self) -> bool {
+        let (quorum, split_brain) = (self.quorum(), &self.split_brain);
         let has_others = self.state.members.len() > 1;
         has_others
-            && self.quorum().votes_alone()
-            && (self.split_brain.is_refused(&self.roster()) || !self.quorum().has_listened())
-            || !self.down_by_word_only().is_empty()
+            && quorum.votes_alone()
+            && (split_brain.is_refused(&quorum.roster) || !quorum.has_listened())
+            || !split_brain::down_by_word_only(&quorum, &self.proofs()).is_empty()
             || self
                 .boot_guard
-                .is_held_back(&self.quorum(), self.split_brain.distrusts_log())
+                .is_held_back(&quorum, split_brain.distrusts_log())
     }
 
     /// The other half, if only a person's word says that it is down, and every voter has booted since.

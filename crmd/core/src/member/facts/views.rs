@@ -33,6 +33,7 @@ use cib::fencing::Action;
 use scheduler::NoQuorum;
 
 impl Facts {
+    #[inline]
     pub(crate) fn roster(&self) -> Roster<'_> {
         Roster {
             identity: &self.identity,
@@ -46,6 +47,7 @@ impl Facts {
         }
     }
 
+    #[inline]
     pub(crate) fn quorum(&self) -> Quorum<'_> {
         Quorum {
             roster: self.roster(),
@@ -83,6 +85,7 @@ impl Facts {
         }
     }
 
+    #[inline]
     pub(crate) fn proofs(&self) -> Proofs<'_> {
         Proofs {
             roster: self.roster(),
@@ -91,6 +94,7 @@ impl Facts {
         }
     }
 
+    #[inline]
     pub(crate) fn pauses(&self) -> ActivePauses<'_> {
         ActivePauses {
             now_ms: self.ms(),
@@ -192,16 +196,17 @@ impl Facts {
 // For the change of view.
 impl Facts {
     pub(crate) fn own_state(&self) -> OwnState {
+        let (quorum, has_lease) = (self.quorum(), self.has_lease());
         let distrusts_log = self.split_brain.distrusts_log();
         OwnState {
-            has_lease: self.has_lease(),
+            has_lease,
             is_stuck: self.is_stuck(),
             leads: self.leads.is_some(),
             is_fit: self.is_fit(),
             is_leaving: self.is_leaving(self.me()),
             has_storage_trouble: self.storage_trouble.is_some(),
-            is_held_back: self.boot_guard.is_held_back(&self.quorum(), distrusts_log),
-            doubts_own_log: self.doubts_own_log(),
+            is_held_back: self.boot_guard.is_held_back(&quorum, distrusts_log),
+            doubts_own_log: self.boot_guard.doubts_own_log(&quorum, distrusts_log),
             distrusts_log,
         }
     }

@@ -32,10 +32,12 @@ pub(crate) struct Roster<'a> {
 }
 
 impl<'a> Roster<'a> {
+    #[inline]
     pub(crate) fn ms(&self) -> u64 {
         self.now_ms
     }
 
+    #[inline]
     pub(crate) fn me(&self) -> &'a NodeName {
         &self.identity.node
     }

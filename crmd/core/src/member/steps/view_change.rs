@@ -14,6 +14,7 @@ use crate::{
         view_change::{
             self, Ground, Progress, by_order,
             holds::carried,
+            hung_disk::HungDisk,
             pending, reinstalled,
             takeover::{self, Half},
         },
@@ -74,16 +75,37 @@ impl Local {
     fn gather(&mut self) -> Option<Ground> {
         let half = self.gather_half();
         let group = self.gather_group();
-        let (facts, seen) = (&self.facts, self.facts.for_regroup());
-        let hung_disk = self.hung_disk.due(&facts.for_hung_disk(seen.state));
-        let reinstalled = facts.successors.proof_of_replaced_partner(
+        let hung_disk = self.hung_disk_due();
+        let reinstalled = self.proof_of_replaced_partner();
+        Ground::choose(group, reinstalled, half, hung_disk)
+    }
+
+    fn hung_disk_due(&mut self) -> Option<(NodeName, Action)> {
+        let facts = &self.facts;
+        if !facts
+            .state
+            .members
+            .keys()
+            .any(|node| facts.storage_fails(node))
+        {
+            self.hung_disk = HungDisk::default();
+            return None;
+        }
+        self.hung_disk.due(&facts.for_hung_disk(facts.own_state()))
+    }
+
+    fn proof_of_replaced_partner(&self) -> Option<Proof> {
+        let (facts, successors) = (&self.facts, &self.facts.successors);
+        if successors.is_empty() || self.regroup.ballot.is_voting() {
+            return None;
+        }
+        let seen = facts.for_regroup();
+        successors.proof_of_replaced_partner(
             &seen.quorum,
             seen.state,
             &facts.proofs(),
             seen.reported_off,
-        );
-        let reinstalled = reinstalled.filter(|_| !self.regroup.ballot.is_voting());
-        Ground::choose(group, reinstalled, half, hung_disk)
+        )
     }
 
     fn gather_half(&mut self) -> Option<Half> {
@@ -292,19 +314,16 @@ impl Local {
     /// Each of these steps may change what the next one observes.
     fn boot_guard_step(&mut self) {
         let facts = &mut self.facts;
-        if self
-            .regroup
-            .confirms_log(&facts.for_regroup(), &facts.boot_guard)
-        {
+        let mut seen = facts.for_regroup();
+        if self.regroup.confirms_log(&seen, &facts.boot_guard) {
             facts.boot_guard.note_comparison();
+            seen = facts.for_regroup();
         }
-        if self
-            .regroup
-            .lifts_guard(&facts.for_regroup(), &facts.boot_guard)
-        {
+        if self.regroup.lifts_guard(&seen, &facts.boot_guard) {
             facts.boot_guard.lift();
+            seen = facts.for_regroup();
         }
-        if let Some(target) = facts.boot_guard.due_question(&facts.for_regroup()) {
+        if let Some(target) = facts.boot_guard.due_question(&seen) {
             facts.boot_guard.note_question(facts.now.mono_ms);
             self.out.push(Command::AskPower {
                 target,

@@ -40,6 +40,10 @@ pub(crate) struct Successors {
 }
 
 impl Successors {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.asked.is_empty()
+    }
+
     /// Notes a request for the place of the member with this Raft id.
     pub(crate) fn note_request(&mut self, now_ms: u64, member: RaftId, successor: Successor) {
         self.asked
