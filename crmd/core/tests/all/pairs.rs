@@ -829,3 +829,25 @@ fn a_node_is_said_to_have_no_power_only_if_a_device_found_it_so() {
         assert!(reason.is_some_and(|r| r.contains(sign)), "{reason:?}");
     }
 }
+
+#[test]
+fn a_device_that_fails_against_a_hung_disk_is_tried_less_and_less_often() {
+    let mut stage = b_serves();
+    stage.ask(option("lost-voter-policy", "continue"));
+    let voters = vec![[1, 2].into()];
+    stage.tell(Input::VotersInLog { voters });
+    (stage.other_disks_fail, stage.stalls) = (true, true);
+    stage.fails_to_fence = true;
+    stage.ask(Request::Fence {
+        target: "b".into(),
+        action: "reboot".to_owned(),
+        timeout_ms: 120_000,
+        origin: "root".to_owned(),
+    });
+    stage.pass(60_000);
+    let attempts = stage.fenced.len();
+    assert!((3..=8).contains(&attempts), "{attempts} attempts");
+    stage.fails_to_fence = false;
+    stage.pass(31_000);
+    assert_eq!(stage.fenced.len(), attempts + 1);
+}

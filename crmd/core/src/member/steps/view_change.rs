@@ -122,6 +122,7 @@ impl Local {
             && self
                 .takeover
                 .stand_down(&facts.quorum(), has_lease, || facts.half())
+            && !self.hung_disk.has_target()
         {
             self.fencing().forget_failures();
         }

@@ -36,6 +36,11 @@ pub(crate) struct Observed<'a> {
 pub(crate) struct HungDisk(Option<(NodeName, u64)>);
 
 impl HungDisk {
+    /// Whether a voter is waiting to be fenced. That node is heard, so no takeover keeps the failed attempts against it.
+    pub(crate) fn has_target(&self) -> bool {
+        self.0.is_some()
+    }
+
     /// Returns the voter that is to be fenced now, and the action.
     pub(crate) fn due(&mut self, seen: &Observed<'_>) -> Option<(NodeName, Action)> {
         let (before, now_ms) = (self.0.take(), seen.proofs.roster.ms());

@@ -67,6 +67,8 @@ pub(crate) struct Stage {
     pub(crate) refuses_intents: bool,
     /// What fence devices report at once; `None`: they never answer.
     pub(crate) fences_with: Option<Grade>,
+    /// The other nodes say that their disks fail.
+    pub(crate) other_disks_fail: bool,
     /// Fencing fails.
     pub(crate) fails_to_fence: bool,
     /// A device, and whether it reports every node "on"; `None`: no device can be asked.
@@ -228,6 +230,7 @@ impl Stage {
             asked_power: Vec::new(),
             power_timeout_ms: 0,
             stalls: false,
+            other_disks_fail: false,
             held: Vec::new(),
             last_held: 0,
             intents: Vec::new(),
@@ -707,7 +710,7 @@ impl Stage {
             echo_ms: (!self.deaf.contains(from)).then_some(self.now_ms),
             lease_ms: if from == self.leader { 2_000 } else { 0 },
             load: 0.0,
-            storage_failing: false,
+            storage_failing: self.other_disks_fail,
         }
     }
 
