@@ -285,7 +285,7 @@ impl Arguments {
         if let Some(directory) = file.parent() {
             make_private(directory)?;
         }
-        source::write_document(&file, &document)?;
+        source::write_document(&file, document)?;
         let text = "A new shadow instance was created. To begin using it, enter the following into \
                     your shell:";
         self.offer(name, text, output)
