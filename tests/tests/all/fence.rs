@@ -101,18 +101,16 @@ fn fencing_out_of_service_comes_back_by_itself() {
     let cluster = Cluster::with(&program, &[], WEB, "");
     let before = cluster.place("web");
     let from = other(&before);
-    let disable = "systole fence disable --for 20s --reason 'new switches'";
+    let disable = "systole fence disable --for 30s --reason 'new switches'";
     cluster.on(from, disable);
     assert!(cluster.on(from, "crm_mon -1").contains("OUT OF SERVICE"));
     cluster.lab.must("kill", &[&before, "--keep"]);
-    sleep(Duration::from_secs(3));
-    let status = cluster.lab.sh(from, "systole status").text;
-    assert!(
-        status.contains(&format!(
-            "Node {before} is UNCLEAN, and fencing is out of service"
-        )),
-        "{status}"
-    );
+    // A process that is killed with unread data resets its connections. Its node is then lost only after the stall tolerance.
+    let unclean = format!("Node {before} is UNCLEAN, and fencing is out of service");
+    eventually(&unclean, || {
+        let status = cluster.lab.sh(from, "systole status");
+        status.text.contains(&unclean)
+    });
     // All daemons restart and still know it.
     let third = NODES
         .into_iter()
@@ -130,7 +128,7 @@ fn fencing_out_of_service_comes_back_by_itself() {
     assert_eq!(cluster.fenced(), 1);
     let history = cluster.on(from, "systole history --hours 1");
     assert!(
-        history.contains("OUT OF SERVICE for 20 s: new switches"),
+        history.contains("OUT OF SERVICE for 30 s: new switches"),
         "{history}"
     );
     assert!(
