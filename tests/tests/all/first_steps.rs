@@ -22,7 +22,7 @@ const SEEN: [&[&str]; 7] = [
     &["HTTP/1.1 200 OK", "alpha lost contact with beta"],
     &["site is not on beta", "resource-stickiness"],
     &[
-        "clients waited",
+        "http://192.0.2.100/  clients ",
         "failover proved: site-address, site-check, site-server",
         "every expectation held",
     ],

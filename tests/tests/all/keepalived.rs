@@ -105,7 +105,10 @@ fn a_reader_gets_from_keepalived_to_a_drill_and_back() {
     is_served_by(&lab, "alpha");
     types(&switch, &["runs on alpha at 192.0.2.100"]);
     is_served_by(&lab, "alpha");
-    types(&drill, &["clients waited", "every expectation held"]);
+    types(
+        &drill,
+        &["http://192.0.2.100/  clients ", "every expectation held"],
+    );
     is_served_by(&lab, "alpha");
 
     // A check that is restarted with other parameters moves nothing. One that is stopped no longer vouches for its node.
