@@ -96,8 +96,15 @@ fn has_failures(cluster: &Cluster) -> bool {
 #[ignore = "needs a lab"]
 fn an_address_leaves_a_pulled_cable_and_may_return_with_it() {
     let Some(cluster) = pair("2") else { return };
-    for _ in PAIR {
-        let serves = holder(&cluster);
+    for serves in PAIR.map(str::to_owned) {
+        // Without this preference, a new coordinator may start it elsewhere at once, and no failed start bars the node.
+        let prefer =
+            format!(r#"<rsc_location id="prefer" rsc="front" node="{serves}" score="INFINITY"/>"#);
+        cluster.run(&format!(
+            "cibadmin --replace --xml-text '<constraints>{prefer}</constraints>'"
+        ));
+        eventually("it is where it is preferred", || holds(&cluster, &serves));
+        cluster.rest();
         cluster.lab.must("unplug", &[&serves, "--link", "0"]);
         eventually("the address has moved", || holds(&cluster, other(&serves)));
         assert!(has_failures(&cluster) && !holds(&cluster, &serves));
@@ -108,6 +115,7 @@ fn an_address_leaves_a_pulled_cable_and_may_return_with_it() {
         );
         cluster.lab.must("heal", &[]);
         eventually("the bar is lifted", || !has_failures(&cluster));
+        eventually("the address is back", || holds(&cluster, &serves));
         cluster.rest();
     }
     assert_eq!(cluster.fenced(), 0);
