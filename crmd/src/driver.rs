@@ -234,6 +234,7 @@ impl Driver {
             Event::Decided {
                 run,
                 decision,
+                causes,
                 input,
             } => {
                 if let Some(input) = input {
@@ -242,6 +243,7 @@ impl Driver {
                     }
                     self.effects.inputs.decided(run, input);
                 }
+                self.node.note_causes(run, causes);
                 self.handle(Input::Scheduled { run, decision });
             }
             Event::Complaint { exec, lines } => {

@@ -35,6 +35,8 @@ pub(crate) enum Event {
         run: RunId,
         /// Its decision.
         decision: Box<Decision>,
+        /// The causes of that decision.
+        causes: scheduler::Causes,
         /// The scheduler's input, if there is something to do.
         input: Option<Element>,
     },

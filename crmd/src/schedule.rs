@@ -7,7 +7,7 @@ use crate::{
 };
 use cib::Element;
 use crmd_core::command::RunId;
-use scheduler::{Decision, Memory};
+use scheduler::{Causes, Decision, Memory};
 use std::{
     panic::{AssertUnwindSafe, catch_unwind},
     sync::{Arc, Mutex, PoisonError},
@@ -31,14 +31,14 @@ impl Remembered {
 
 /// Runs the scheduler and always returns a decision: a coordinator that gets no answer would never decide again. If the
 /// scheduler panics, it runs once more without the memory of earlier runs, in case that is the cause.
-fn decide(cib: &Element, now_s: i64, remembered: &Remembered) -> Decision {
+fn decide(cib: &Element, now_s: i64, remembered: &Remembered) -> (Decision, Causes) {
     let again = || {
         let mut memory = remembered.take();
-        let decision = scheduler::schedule_again(cib, now_s, &mut memory);
+        let decision = scheduler::schedule_with_causes(cib, now_s, &mut memory);
         remembered.put(memory);
         decision
     };
-    let anew = || scheduler::schedule(cib, now_s);
+    let anew = || scheduler::schedule_with_causes(cib, now_s, &mut Memory::default());
     catch_unwind(AssertUnwindSafe(again))
         .or_else(|_| {
             tracing::error!("the scheduler failed, which is a bug; running it again from scratch");
@@ -49,7 +49,7 @@ fn decide(cib: &Element, now_s: i64, remembered: &Remembered) -> Decision {
                 "the scheduler failed again: nothing will be started or stopped until something changes; please report this \
                  bug with the output of 'cibadmin --query'"
             );
-            Decision::default()
+            (Decision::default(), Causes::default())
         })
 }
 
@@ -64,13 +64,14 @@ pub(crate) fn run(
     now_s: i64,
 ) {
     work.compute(&threads::SCHEDULER, move || {
-        let decision = Box::new(decide(&cib, now_s, &remembered));
+        let (decision, causes) = decide(&cib, now_s, &remembered);
         let is_kept = !decision.graph.synapses.is_empty();
         let input = is_kept.then(|| cib.with_attr("execution-date", now_s.to_string()));
         // A closed queue means that the daemon is stopping.
         let _ = events.send(Event::Decided {
             run,
-            decision,
+            decision: Box::new(decision),
+            causes,
             input,
         });
     });

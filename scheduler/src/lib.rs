@@ -34,7 +34,7 @@ pub use plan::{
     report::{Planned, PlannedAction},
 };
 pub use read::status::{PROBES_WAIT, is_in_membership};
-pub use run::{Run, RunOptions, run, run_with};
+pub use run::{Causes, Run, RunOptions, run, run_with};
 pub use simulate::{Executed, Failing, Step, count_failure, simulate, simulate_with, updated};
 pub use value::{
     digest,
@@ -111,7 +111,14 @@ pub fn schedule(cib: &Element, now_s: i64) -> Decision {
 /// which decide again and again on documents that share most of their memory.
 #[must_use]
 pub fn schedule_again(cib: &Element, now_s: i64, memory: &mut Memory) -> Decision {
-    decision(run::run_again(cib, now_s, memory))
+    schedule_with_causes(cib, now_s, memory).0
+}
+
+/// As [`schedule_again`], and also returns the causes.
+#[must_use]
+pub fn schedule_with_causes(cib: &Element, now_s: i64, memory: &mut Memory) -> (Decision, Causes) {
+    let (run, causes) = run::run_again(cib, now_s, memory);
+    (decision(run), causes)
 }
 
 fn decision(run: Run) -> Decision {

@@ -173,6 +173,8 @@ pub(crate) struct Node {
     pub(crate) maintenance: bool,
     pub(crate) probes: bool,
     pub(crate) remote_requires_reset: bool,
+    /// The resource whose failure is the reason to fence it.
+    pub(crate) fenced_for: Option<RscIx>,
     pub(crate) remote_was_fenced: bool,
     pub(crate) remote_maintenance: bool,
     pub(crate) history_unpacked: bool,

@@ -59,6 +59,14 @@ impl Run {
     }
 }
 
+/// The causes behind a decision, for programs. The decision has them only as sentences.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Causes {
+    /// The nodes that are to be fenced because of a failure, each with the resource that has failed.
+    pub failed_resources: BTreeMap<String, String>,
+}
+
 /// What a run records in addition to its decision.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RunOptions {
@@ -91,12 +99,13 @@ pub fn run_with(cib: &Element, now_s: i64, asked: RunOptions) -> Run {
 }
 
 /// Runs the scheduler with the memory of an earlier run, and updates it for the next.
-pub(crate) fn run_again(cib: &Element, now_s: i64, memory: &mut Memory) -> Run {
+pub(crate) fn run_again(cib: &Element, now_s: i64, memory: &mut Memory) -> (Run, Causes) {
     let recall = Box::new(memory.recall(cib));
     let asked = RunOptions::default();
     let (run, mut c) = finish(read_for(cib, now_s, asked, Some(recall)), asked);
+    let causes = causes(&c);
     memory.keep(&mut c);
-    run
+    (run, causes)
 }
 
 pub(crate) fn finish(c: Cluster, asked: RunOptions) -> (Run, Cluster) {
@@ -129,6 +138,16 @@ pub(crate) fn finish_with_trace(mut c: Cluster, asked: RunOptions) -> (Run, Trac
         utilization: c.utilization_trace.take().unwrap_or_default(),
     };
     (run, trace, c)
+}
+
+fn causes(c: &Cluster) -> Causes {
+    let failed = c
+        .nodes
+        .iter()
+        .filter_map(|node| Some((node.name.clone(), c.rscs[node.fenced_for?].id.to_string())));
+    Causes {
+        failed_resources: failed.collect(),
+    }
 }
 
 fn importance(c: &Cluster) -> BTreeMap<String, i64> {

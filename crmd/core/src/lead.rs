@@ -51,7 +51,8 @@ impl Lead<'_> {
     /// Starts a new term: resumes what an earlier coordinator had begun, and queries every member.
     pub(crate) fn begin(&mut self) {
         self.local.backoff = Backoff::default();
-        self.c.fencing.adopt_intents(&self.local.facts);
+        let (operations, cx) = self.operations();
+        operations.adopt_intents(&cx);
         for (node, may_be_ahead) in std::mem::take(&mut self.local.given_up) {
             self.unlist(&node);
             // It stays until the holds are there, because this term may end first.
@@ -107,7 +108,7 @@ impl Lead<'_> {
         self.lives();
         if !self.c.full_stop.is_on(&self.local.facts) {
             let local = &mut *self.local;
-            let asks = |node: &NodeName| local.regroup.hears_position_of(node);
+            let asks = |node: &NodeName| local.view_change.regroup.hears_position_of(node);
             self.c
                 .voters
                 .step(&local.facts, &local.power, asks, &mut local.out);
@@ -334,10 +335,10 @@ impl Lead<'_> {
                 self.c.proposals.committed(node, "left");
                 self.c.dirty("a member has left");
             }
-            Entry::FenceIntent { intent, .. } => self
-                .c
-                .fencing
-                .intent_committed(&self.local.facts, &intent.clone()),
+            Entry::FenceIntent { intent, .. } => {
+                let (operations, cx) = self.operations();
+                operations.intent_committed(&cx, intent);
+            }
             Entry::FenceResult { .. } => self.result_committed(entry),
             Entry::FenceCalledOff {
                 intent,

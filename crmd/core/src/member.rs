@@ -47,7 +47,7 @@ use peers::{
 use reports::{alerts::Alerts, concerns::Concerns, metrics::Counters};
 use scheduler::Options;
 use std::collections::BTreeMap;
-use view_change::{hung_disk::HungDisk, regroup::Regroup, takeover::Takeover};
+use view_change::decide::ViewChange;
 
 pub(crate) use facts::Facts;
 pub(crate) use outbox::Outbox;
@@ -89,9 +89,7 @@ pub(crate) struct Local {
     pub(crate) dampened: Dampened,
     pub(crate) isolated: Isolated,
     pub(crate) forecast: NoQuorumForecast,
-    pub(crate) takeover: Takeover,
-    pub(crate) regroup: Regroup,
-    hung_disk: HungDisk,
+    pub(crate) view_change: ViewChange,
     /// The members that a person's takeover has removed, for the next coordinator, and whether each may have newer data.
     pub(crate) given_up: BTreeMap<NodeName, bool>,
     orders: OwnOrders,
@@ -125,9 +123,7 @@ impl Local {
             dampened: Dampened::default(),
             isolated: Isolated::default(),
             forecast: NoQuorumForecast::default(),
-            takeover: Takeover::default(),
-            regroup: Regroup::default(),
-            hung_disk: HungDisk::default(),
+            view_change: ViewChange::default(),
             given_up: BTreeMap::new(),
             orders: OwnOrders::default(),
             backoff: Backoff::default(),
@@ -191,7 +187,10 @@ impl Local {
             return StatusUpdate::Nothing;
         }
         if self.facts.roster().is_too_new(node, &status.stamp) {
-            self.takeover.positions.note_position(node, status);
+            self.view_change
+                .takeover
+                .positions
+                .note_position(node, status);
             return StatusUpdate::Nothing;
         }
         self.note_forgotten_promotions(node, status);
@@ -232,7 +231,7 @@ impl Local {
         let members = members.map(|(name, m)| (name, m.member.raft_id));
         for gone in self.facts.membership.set_peers(ms, members) {
             self.facts.others.forget(&gone);
-            self.takeover.positions.forget(&gone);
+            self.view_change.takeover.positions.forget(&gone);
             self.facts.evidence.forget(&gone);
             self.power.forget(&gone);
             self.facts.hearsay.forget(&gone);
@@ -463,8 +462,11 @@ impl Local {
     /// Checks the invariants of every part.
     pub(crate) fn check(&self) -> Checked {
         self.facts.check()?;
-        self.takeover.check(self.facts.ms())?;
-        self.regroup.ballot.check(&self.facts.roster())?;
+        self.view_change.takeover.check(self.facts.ms())?;
+        self.view_change
+            .regroup
+            .ballot
+            .check(&self.facts.roster())?;
         self.power.check(self.facts.me())?;
         self.isolated.check()?;
         self.requests.check()?;

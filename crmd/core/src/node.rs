@@ -157,6 +157,13 @@ impl Node {
         self.due_ms = self.next_deadline();
     }
 
+    /// Takes the causes of a decision, before its [`Input::Scheduled`]. Without them, the reasons for fencing have fewer details.
+    pub fn note_causes(&mut self, run: RunId, causes: scheduler::Causes) {
+        if let Some(coordinator) = &mut self.coordinator {
+            coordinator.note_causes(run, causes);
+        }
+    }
+
     /// Handles a change on this host.
     pub fn notice(&mut self, now: Now, event: HostEvent) {
         self.handle(now, Input::Tick);
@@ -218,7 +225,9 @@ impl Node {
             local.facts.carriers.deadline(local.facts.ms()),
             local.requests.deadline(),
             local.dampened.deadline(),
-            local.isolated.deadline(&local.facts, &local.takeover),
+            local
+                .isolated
+                .deadline(&local.facts, &local.view_change.takeover),
             local.probes.deadline(&local.facts),
             local.facts.departures_deadline(),
             local.takeover_deadline(),
@@ -237,7 +246,12 @@ impl Node {
         match input {
             Input::Tick => {}
             Input::LogEnds { term, index } => self.local.facts.raft.log_end = (term, index),
-            Input::SetAside { patches } => self.local.regroup.reconciler.set_patches(patches),
+            Input::SetAside { patches } => self
+                .local
+                .view_change
+                .regroup
+                .reconciler
+                .set_patches(patches),
             Input::Received { from, message } => self.received(&from, message),
             Input::Greeted {
                 from,
@@ -499,7 +513,12 @@ impl Node {
         if self.local.facts.others.is_behind(from, &stamp)
             && (!self.local.facts.roster().is_too_new(from, &stamp)
                 || is_stranded(&self.local.facts.roster(), self.local.facts.has_lease())
-                    && self.local.takeover.positions.lacks_position(from, &stamp))
+                    && self
+                        .local
+                        .view_change
+                        .takeover
+                        .positions
+                        .lacks_position(from, &stamp))
         {
             self.local.pull_status(from);
         }
@@ -948,6 +967,7 @@ impl Node {
     #[must_use]
     pub fn supported_founder(&self) -> Option<RaftId> {
         self.local
+            .view_change
             .regroup
             .ballot
             .founder(&self.local.facts.roster())

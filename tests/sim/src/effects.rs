@@ -204,6 +204,12 @@ impl World<'_> {
                 let schedule = self.schedule;
                 match catch_unwind(AssertUnwindSafe(|| schedule(&cib, now_s))) {
                     Ok(decision) => {
+                        let daemon = self.hosts[node].daemon.as_mut();
+                        if let Some(daemon) = daemon.filter(|_| !decision.fencing.is_empty()) {
+                            let memory = &mut scheduler::Memory::default();
+                            let (_, causes) = scheduler::schedule_with_causes(&cib, now_s, memory);
+                            daemon.core.note_causes(run, causes);
+                        }
                         let decision = Box::new(decision);
                         let input = Input::Scheduled { run, decision };
                         let took_ms = self.rng.range(1, 15);

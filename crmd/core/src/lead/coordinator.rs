@@ -9,6 +9,7 @@ use super::{
     view_change::holds::{failed_starts::HeldCopies, vanished::Vanished},
 };
 use crate::{
+    command::RunId,
     invariant::{Checked, ensure},
     member::{Facts, Local, cycle::transition::Transition},
 };
@@ -36,6 +37,10 @@ pub(crate) struct Coordinator {
 }
 
 impl Coordinator {
+    pub(crate) fn note_causes(&mut self, run: RunId, causes: scheduler::Causes) {
+        self.planner.note_causes(run, causes);
+    }
+
     /// What always holds.
     pub(crate) fn check(&self, facts: &Facts) -> Checked {
         self.queries.check()?;
@@ -43,7 +48,10 @@ impl Coordinator {
         self.orders.check(self.queries.is_settled())?;
         self.voters.check()?;
         self.doubts.check(facts)?;
-        self.fencing.check(facts)?;
+        let log = &facts.state;
+        self.fencing.check(|intent| {
+            log.intents.contains_key(intent) || log.fencing.iter().any(|r| r.intent == intent)
+        })?;
         let holds = !facts.is_untrusted();
         ensure(holds, "a quarantined node does not coordinate")
     }

@@ -26,7 +26,7 @@ use crate::{
     request::{Refusal, RefusalKind, Response, refused},
 };
 use cib::fencing::{Action, Kind, Purpose};
-use operations::{Context, Demand, Fencing, Operations};
+use operations::{Comeback, Context, Demand, Fencing, Operations};
 
 /// Delay after an intent that could not be committed.
 const INTENT_AGAIN_MS: u64 = 200;
@@ -59,7 +59,7 @@ impl Lead<'_> {
     pub(super) fn reason_to_fence(&self, node: &NodeName) -> String {
         let reason = self.c.planner.fence_reasons().get(&**node).cloned();
         let reason = reason.unwrap_or_else(|| "it is unclean".to_owned());
-        let failed = reason.strip_suffix(" failed there");
+        let failed = self.c.planner.failed_on(node);
         if let Some(text) = failed.and_then(|resource| self.failure_line(node, resource)) {
             return text;
         }
@@ -101,7 +101,8 @@ impl Lead<'_> {
 
     /// Starts committed operations, fails those that timed out, and commits results.
     pub(super) fn fencing_tick(&mut self) {
-        let blocked = self.c.fencing.blocked_by_target(&self.local.facts);
+        let storage_fails = |node: &NodeName| self.local.facts.storage_fails(node);
+        let blocked = self.c.fencing.blocked_by_target(storage_fails);
         self.local.publish(Attribute::BlockedFencing(blocked));
         for intent in self.c.fencing.intents() {
             let (operations, cx) = &mut self.operations();
@@ -113,9 +114,16 @@ impl Lead<'_> {
 
     /// Starts a committed operation.
     fn fire(&mut self, intent: &str) {
+        let Some(target) = self.c.fencing.target_of(intent) else {
+            return;
+        };
+        let comeback = Comeback {
+            has_answered: self.is_ready(target),
+            may_be_booting: self.local.facts.may_be_booting(target),
+        };
         let term = self.term;
         let (operations, cx) = &mut self.operations();
-        let Some(order) = operations.order_of(cx, term, intent) else {
+        let Some(order) = operations.order_of(cx, term, intent, comeback) else {
             return;
         };
         let is_decided = Cause::of(intent, &order.target, &order.origin) != Cause::Request;
@@ -135,14 +143,7 @@ impl Lead<'_> {
             .proofs()
             .known_off(&order.target)
             .filter(|_| may_be_done);
-        if let Some(outcome) = self
-            .local
-            .facts
-            .evidence
-            .confirmation_of(intent)
-            .cloned()
-            .or(known)
-        {
+        if let Some(outcome) = self.local.facts.evidence.confirmation_of(intent).or(known) {
             if self.local.facts.proofs().was_found_off(&order.target)
                 && order.action() == Action::Reboot
             {
@@ -353,9 +354,15 @@ impl Lead<'_> {
 
     /// The fencing operations, with what they need.
     pub(super) fn operations(&mut self) -> (&mut Operations, Context<'_>) {
+        let facts = &self.local.facts;
         let cx = Context {
-            facts: &self.local.facts,
-            queries: &self.c.queries,
+            roster: facts.roster(),
+            proofs: facts.proofs(),
+            policy: facts.fencing_policy(),
+            intents: &facts.state.intents,
+            clocks: &facts.clocks,
+            wall_s: facts.now.wall_s,
+            tolerance_ms: facts.others_tolerance_ms(),
             proposals: &mut self.c.proposals,
             out: &mut self.local.out,
         };

@@ -1,5 +1,5 @@
 //! The fencing engine. Every order of this node goes through [`Engine::fire`], the coordinator's as well as those of a change of
-//! view, and every outcome through [`Engine::finish`] into the evidence. An order is on record before it is given: as an intent in
+//! view, and every outcome through [`Engine::finish`] into the evidence. All have the same [`lifecycle`]. An order is on record before it is given: as an intent in
 //! the log, or among the open orders (safety.md, 23).
 //!
 //! The parts in this folder are given only what they read. `member/steps/fencing.rs` connects them with the rest of the node.
@@ -12,11 +12,12 @@ pub(crate) mod evidence;
 pub(super) mod fence_loop;
 pub(super) mod fence_times;
 pub(super) mod history;
+pub(crate) mod lifecycle;
 pub(super) mod open_orders;
 pub(super) mod own_access;
 pub(crate) mod own_orders;
 pub mod pauses;
-pub(super) mod policy;
+pub(crate) mod policy;
 pub(crate) mod power;
 pub(super) mod sbd;
 pub(crate) mod watchdog;
@@ -34,6 +35,7 @@ use crate::{
 use backoff::Backoff;
 use devices::Devices;
 use evidence::{Attempt, Evidence};
+use lifecycle::{Phase, Report};
 use open_orders::OpenOrders;
 use own_orders::{AGAIN_MS, OwnOrders};
 use sbd::{Sbd, SbdDaemons};
@@ -127,14 +129,12 @@ impl Engine<'_> {
         is_parted: bool,
     ) -> Finished {
         let at_ms = self.roster.ms();
-        let queued_ms = match outcome {
-            FenceOutcome::Confirmed {
-                grade: Grade::Acknowledged | Grade::AcknowledgedTrusted,
-                ..
-            } => self.roster.settings.acknowledged_silence_ms,
-            _ => 0,
-        };
-        self.change_open_orders(|orders| orders.set_end(intent, at_ms + queued_ms));
+        let silence_ms = self.roster.settings.acknowledged_silence_ms;
+        let ended = Phase::after(outcome.clone(), at_ms, 0);
+        let late_ms = ended
+            .report()
+            .and_then(|report| report.may_act_until_ms(silence_ms));
+        self.change_open_orders(|orders| orders.set_end(intent, late_ms.unwrap_or(at_ms)));
         let was_requested = self.orders.answer_operator(intent, outcome, self.out);
         let Some(attempt) = self.evidence.attempt(intent) else {
             return Finished {
@@ -143,23 +143,27 @@ impl Engine<'_> {
             };
         };
         let target = &attempt.target;
-        let complaint = match outcome {
-            FenceOutcome::Confirmed { grade, device, .. } => {
-                self.evidence.confirm(target, outcome, at_ms);
+        let (complaint, pause_ms) = match &ended {
+            Phase::Reported(Report { grade, device, .. }) => {
                 let is_trusted = *grade == Grade::AcknowledgedTrusted && !is_parted;
-                (!grade.frees_leadership() && !is_trusted)
-                    .then(|| unproven_line(target, device, *grade))
+                let is_unproven = !grade.frees_leadership() && !is_trusted;
+                (
+                    is_unproven.then(|| unproven_line(target, device, *grade)),
+                    0,
+                )
             }
-            FenceOutcome::Failed { reason } | FenceOutcome::Unreachable { reason } => {
+            Phase::Failed { reason, .. } => {
                 let pause_ms = match attempt.alone {
                     true => self.backoff.note_failure(at_ms, target, true).1,
                     // The coordinator counts it once the result is committed, because a watchdog may yet prove the node down.
                     false => backoff::FIRST_MS,
                 };
-                self.evidence.fail(target, at_ms + pause_ms);
-                Some(failure_line(target, reason, pause_ms))
+                (Some(failure_line(target, reason, pause_ms)), pause_ms)
             }
+            Phase::Fired { .. } => (None, 0),
         };
+        self.evidence
+            .end(target, Phase::after(outcome.clone(), at_ms, pause_ms));
         if let Some(text) = complaint.filter(|_| attempt.alone) {
             self.out.log(Severity::Error, text);
         }

@@ -26,6 +26,7 @@ pub(super) const POLICY: Policy = Policy {
     is_enabled: true,
     may_fence_alone: true,
     relies_on_watchdogs: false,
+    watchdog_timeout_ms: 0,
     action: Action::Reboot,
     timeout_ms: 60_000,
 };

@@ -1,7 +1,7 @@
 //! Who is heard, lost, votes or leads, and the addresses, clocks and versions of the members.
 
 pub(super) mod addresses;
-pub(super) mod clocks;
+pub(crate) mod clocks;
 pub(super) mod feature_level;
 pub(crate) mod hand_over;
 pub(super) mod hearsay;

@@ -173,7 +173,7 @@ impl Local {
         if self.facts.own_life_ended() {
             self.end_with_life();
         }
-        if self.facts.ms() < self.facts.isolated_from_ms(&self.takeover)
+        if self.facts.ms() < self.facts.isolated_from_ms(&self.view_change.takeover)
             || !self.facts.may_run_here()
             || self.facts.may_run_on()
         {
@@ -320,7 +320,10 @@ impl Local {
         let (mut found, alone) = (of_cluster(self), self.alone_state());
         let seen = self.facts.for_regroup();
         let successor = self.facts.successors.concern(&seen.quorum, seen.state);
-        let obstacle = self.regroup.obstacle(&seen, &self.facts.boot_guard);
+        let obstacle = self
+            .view_change
+            .regroup
+            .obstacle(&seen, &self.facts.boot_guard);
         if successor.is_none() && obstacle.is_none() {
             found.extend(self.facts.lack_of_quorum(alone));
         }
@@ -329,7 +332,12 @@ impl Local {
             2 => successor.or(obstacle),
             _ => obstacle.or(successor),
         });
-        found.extend(self.regroup.reconciler.concerns(self.facts.me()));
+        found.extend(
+            self.view_change
+                .regroup
+                .reconciler
+                .concerns(self.facts.me()),
+        );
         let coordinator = self
             .facts
             .coordinator()

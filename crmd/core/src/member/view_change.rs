@@ -4,10 +4,11 @@
 //! newest log among those here. The grounds differ in who may ask for it, and in what a proof must show. Fencing, evidence, the
 //! members that are spared and the holds that follow are the same for all.
 //!
-//! The parts in this folder are given what was observed, and return decisions. None of them fences, or changes what the node knows.
-//! `member/steps/view_change.rs` does both for them.
+//! One step is [`decide::ViewChange::decide`], which is given what was observed, and returns decisions. Nothing in this folder fences,
+//! or changes what the node knows: `member/steps/view_change.rs` carries the decisions out.
 
 pub(super) mod by_order;
+pub(super) mod decide;
 pub(super) mod founding;
 pub(crate) mod holds;
 pub(super) mod hung_disk;

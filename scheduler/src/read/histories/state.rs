@@ -129,6 +129,9 @@ fn apply_on_fail(c: &mut Cluster, rsc: RscIx, node: NodeIx, on_fail: OnFail) {
         }
         OnFail::Fence => {
             let reason = format!("{} failed there", c.rscs[rsc].id);
+            if !c.nodes[node].unclean {
+                c.nodes[node].fenced_for.get_or_insert(rsc);
+            }
             fences::fence_node(c, node, &reason, false);
         }
         OnFail::Standby => {

@@ -6,7 +6,7 @@ use crate::{
     invariant::{Checked, ensure},
     transition::Transition,
 };
-use scheduler::{Decision, Stuck, graph::Action};
+use scheduler::{Causes, Decision, Stuck, graph::Action};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The decisions of one term.
@@ -18,6 +18,7 @@ pub(in crate::lead) struct Planner {
     transition: Option<Transition>,
     /// Why the last decision fences each node.
     fence_reasons: BTreeMap<String, String>,
+    causes: Causes,
     /// Resources with operations from other orders still in progress at the last decision; true: they are only being
     /// started.
     awaited: BTreeMap<String, bool>,
@@ -35,6 +36,7 @@ pub(in crate::lead) struct Planner {
 struct Run {
     id: RunId,
     stale: bool,
+    causes: Causes,
 }
 
 impl Planner {
@@ -113,8 +115,27 @@ impl Planner {
         awaited: BTreeMap<String, bool>,
     ) -> String {
         (self.awaited, self.fenced) = (awaited, false);
-        self.run = Some(Run { id, stale: false });
+        self.run = Some(Run {
+            id,
+            stale: false,
+            causes: Causes::default(),
+        });
         self.dirty.take().unwrap_or_default()
+    }
+
+    /// Keeps the causes of the decision that is about to arrive.
+    pub(crate) fn note_causes(&mut self, id: RunId, causes: Causes) {
+        if let Some(run) = self.run.as_mut().filter(|run| run.id == id) {
+            run.causes = causes;
+        }
+    }
+
+    /// The resource for whose failure the last decision fences a node.
+    pub(in crate::lead) fn failed_on(&self, node: &NodeName) -> Option<&str> {
+        self.causes
+            .failed_resources
+            .get(&**node)
+            .map(String::as_str)
     }
 
     /// Takes a decision, unless it is out of date or belongs to another run. It holds until `latest_s` at most.
@@ -124,9 +145,11 @@ impl Planner {
         decision: Decision,
         latest_s: Option<i64>,
     ) -> Option<&mut Transition> {
-        if self.run.take_if(|r| r.id == run)?.stale {
-            return None;
-        }
+        self.causes = self
+            .run
+            .take_if(|r| r.id == run)
+            .filter(|r| !r.stale)?
+            .causes;
         self.last_transition += 1;
         self.recheck_at_s = decision.recheck_at_s.into_iter().chain(latest_s).min();
         self.fence_reasons = decision.fencing;

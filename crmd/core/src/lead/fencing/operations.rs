@@ -1,9 +1,12 @@
 //! The fencing operations of one term, each on its way from the intent to the committed result (safety.md, 9 and 23).
+//!
+//! ```text
+//! Proposed ─> Committed ─> Ordered (the lifecycle of every order) ─> Watchdog, if needed ─> Ended
+//! ```
 
 mod watchdog;
 
 use crate::{
-    broken::{self, Breakage},
     cause::{self, Cause},
     command::{FenceOrder, Severity},
     entry::{self, Entry, Grade},
@@ -12,11 +15,18 @@ use crate::{
     invariant::{Checked, ensure},
     lead::{
         Origin,
-        cycle::queries::Queries,
         log::proposals::{Proposals, Purpose},
     },
-    member::{Facts, Outbox, fencing::own_orders::LAST_NODE},
-    membership::Reach,
+    member::{
+        Outbox,
+        fencing::{
+            evidence::{Proofs, Weight},
+            lifecycle::Phase,
+            own_orders::LAST_NODE,
+            policy::Policy,
+        },
+        peers::{clocks::Clocks, roster::Roster},
+    },
     state::Intent,
 };
 use cib::fencing::{Action, Kind};
@@ -40,10 +50,26 @@ pub(crate) struct Operations {
 
 /// What an operation reads, and where its entries and messages go.
 pub(crate) struct Context<'a> {
-    pub(super) facts: &'a Facts,
-    pub(super) queries: &'a Queries,
+    pub(super) roster: Roster<'a>,
+    pub(super) proofs: Proofs<'a>,
+    pub(super) policy: Policy,
+    /// The committed intents that have no result yet.
+    pub(super) intents: &'a BTreeMap<String, Intent>,
+    pub(super) clocks: &'a Clocks,
+    pub(super) wall_s: i64,
+    /// The longest silence that another member may tolerate.
+    pub(super) tolerance_ms: u64,
     pub(super) proposals: &'a mut Proposals,
     pub(super) out: &'a mut Outbox,
+}
+
+/// What the coordinator knows about a target that may have come back.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Comeback {
+    /// It has told this coordinator what it runs.
+    pub(super) has_answered: bool,
+    /// It has not been heard since this node started, and may only be late.
+    pub(super) may_be_booting: bool,
 }
 
 /// What an operation is to do, and who waits for it.
@@ -72,29 +98,20 @@ pub(crate) struct Fencing {
     pub(super) may_act_late: bool,
     /// The attempts that failed before a device succeeded.
     pub(super) tried: String,
-    phase: Phase,
+    stage: Stage,
     /// Transition actions that wait for it.
     pub(super) steps: Vec<(u64, u32)>,
     pub(super) clients: Vec<Origin>,
 }
 
 #[derive(Clone, Debug)]
-enum Phase {
+enum Stage {
     /// The intent is proposed but not committed.
     Proposed,
     /// The intent is committed; the fencing daemon has no order yet.
     Committed,
-    /// The fencing daemon is executing it.
-    Fired { deadline_ms: u64 },
-    /// A device reports success. That counts once the target is silent, and not at all if the target is still heard.
-    Claimed {
-        grade: Grade,
-        device: String,
-        by: NodeName,
-        since_ms: u64,
-        /// When to check again.
-        look_ms: u64,
-    },
+    /// The order has been given. A report in it is weighed again at `look_ms`.
+    Ordered { phase: Phase, look_ms: u64 },
     /// No device has proven the target down; its watchdog will reset it.
     Watchdog(watchdog::Wait),
     /// It has ended and the result must be committed.
@@ -112,8 +129,8 @@ impl Fencing {
     /// Whether this operation covers a new request against this life of its target: it is in progress, or it succeeded
     /// and only the log entry is missing. Fencing again would hit the target's next life.
     fn serves(&self, life_number: u64) -> bool {
-        match &self.phase {
-            Phase::Ended { result, .. } => {
+        match &self.stage {
+            Stage::Ended { result, .. } => {
                 let done = result.as_ref().is_ok_and(|grade| grade.frees_resources());
                 (done || self.action == Action::On) && self.life_number == life_number
             }
@@ -121,33 +138,35 @@ impl Fencing {
         }
     }
 
+    fn phase(&self) -> Option<&Phase> {
+        match &self.stage {
+            Stage::Ordered { phase, .. } => Some(phase),
+            _ => None,
+        }
+    }
+
     fn is_fired(&self) -> bool {
-        matches!(self.phase, Phase::Fired { .. })
+        self.phase().and_then(Phase::deadline_ms).is_some()
     }
 
     /// Whether a device has reported success and that is still being verified.
     fn is_claimed(&self) -> bool {
-        matches!(self.phase, Phase::Claimed { .. })
+        self.phase().and_then(Phase::report).is_some()
     }
 
     fn deadline(&self) -> Option<u64> {
-        match &self.phase {
-            Phase::Fired { deadline_ms } => Some(*deadline_ms),
-            Phase::Ended { propose_ms, .. } => Some(*propose_ms),
-            Phase::Claimed { look_ms, .. } => Some(*look_ms),
-            Phase::Watchdog(wait) => Some(wait.look_ms),
-            Phase::Proposed | Phase::Committed => None,
+        match &self.stage {
+            Stage::Ordered { phase, look_ms } => phase.deadline_ms().or(Some(*look_ms)),
+            Stage::Ended { propose_ms, .. } => Some(*propose_ms),
+            Stage::Watchdog(wait) => Some(wait.look_ms),
+            Stage::Proposed | Stage::Committed => None,
         }
     }
 }
 
 impl Operations {
-    /// What always holds.
-    pub(crate) fn check(&self, facts: &Facts) -> Checked {
-        let state = &facts.state;
-        let is_logged = |intent: &String| {
-            state.intents.contains_key(intent) || state.fencing.iter().any(|r| r.intent == *intent)
-        };
+    /// What always holds. `is_logged` tells whether the log has an intent, or its result.
+    pub(crate) fn check(&self, is_logged: impl Fn(&str) -> bool) -> Checked {
         let holds = self
             .fencing
             .iter()
@@ -164,12 +183,15 @@ impl Operations {
     }
 
     /// The target and the action of an intent that is not committed yet, if the disk of that target fails.
-    pub(super) fn blocked_by_target(&self, facts: &Facts) -> Option<(NodeName, Action)> {
+    pub(super) fn blocked_by_target(
+        &self,
+        storage_fails: impl Fn(&NodeName) -> bool,
+    ) -> Option<(NodeName, Action)> {
         let mut proposed = self
             .fencing
             .values()
-            .filter(|f| matches!(f.phase, Phase::Proposed) && f.action.fences());
-        let blocked = proposed.find(|f| facts.storage_fails(&f.target))?;
+            .filter(|f| matches!(f.stage, Stage::Proposed) && f.action.fences());
+        let blocked = proposed.find(|f| storage_fails(&f.target))?;
         Some((blocked.target.clone(), blocked.action))
     }
 
@@ -183,6 +205,10 @@ impl Operations {
 
     pub(crate) fn is_claimed(&self, intent: &str) -> bool {
         self.fencing.get(intent).is_some_and(Fencing::is_claimed)
+    }
+
+    pub(super) fn target_of(&self, intent: &str) -> Option<&NodeName> {
+        self.fencing.get(intent).map(|f| &f.target)
     }
 
     pub(super) fn steps_of(&self, intent: &str) -> &[(u64, u32)] {
@@ -228,27 +254,22 @@ impl Operations {
     ) -> u64 {
         let deadline_ms = resumed_ms.unwrap_or(now_ms + order.timeout_ms + MARGIN_MS);
         if let Some(f) = self.fencing.get_mut(&order.intent) {
-            (f.fired_ms, f.phase) = (Some(now_ms), Phase::Fired { deadline_ms });
+            let (phase, look_ms) = (Phase::Fired { deadline_ms }, now_ms);
+            (f.fired_ms, f.stage) = (Some(now_ms), Stage::Ordered { phase, look_ms });
         }
         deadline_ms
     }
 
     /// Resumes the operations of an earlier coordinator. Their outcome is unknown, never assumed successful, so they
     /// are done again.
-    pub(crate) fn adopt_intents(&mut self, facts: &Facts) {
-        let ms = facts.ms();
-        let known: Vec<(String, Intent)> = facts
-            .state
-            .intents
-            .iter()
-            .map(|(k, v)| (k.clone(), v.clone()))
-            .collect();
-        for (intent, i) in known {
-            let deadline_s = facts.clocks.fencing_date_s(&intent, i.deadline_s);
-            let left_s = (deadline_s - facts.now.wall_s).clamp(0, 3_600);
+    pub(crate) fn adopt_intents(&mut self, cx: &Context<'_>) {
+        let ms = cx.roster.ms();
+        for (intent, i) in cx.intents.clone() {
+            let deadline_s = cx.clocks.fencing_date_s(&intent, i.deadline_s);
+            let left_s = (deadline_s - cx.wall_s).clamp(0, 3_600);
             // A confirmation that this node already has does not expire.
-            let phase = if left_s == 0 && facts.evidence.confirmation_of(&intent).is_none() {
-                Phase::Ended {
+            let stage = if left_s == 0 && cx.proofs.evidence.confirmation_of(&intent).is_none() {
+                Stage::Ended {
                     result: Err(
                         "the coordinator that started it was lost, and it has timed out".to_owned(),
                     ),
@@ -258,7 +279,7 @@ impl Operations {
                     propose_ms: ms,
                 }
             } else {
-                Phase::Committed
+                Stage::Committed
             };
             let fencing = Fencing {
                 target: i.target,
@@ -270,7 +291,7 @@ impl Operations {
                 fired_ms: None,
                 may_act_late: false,
                 tried: String::new(),
-                phase,
+                stage,
                 steps: Vec::new(),
                 clients: Vec::new(),
             };
@@ -295,11 +316,10 @@ impl Operations {
             step,
             client,
         } = demand;
-        let life_number = cx.facts.roster().life_to_end(target);
-        let now_s = cx.facts.now.wall_s;
-        let me = cx.facts.me().clone();
-        let reach = cx.facts.membership.peer(target).map(|p| p.reach);
-        let is_lost = matches!(reach, Some(Reach::Lost { .. }));
+        let life_number = cx.roster.life_to_end(target);
+        let now_s = cx.wall_s;
+        let me = cx.roster.me().clone();
+        let is_lost = cx.roster.is_gone(target);
         let same = self.fencing.values_mut().find(|f| {
             f.target == *target && f.action.fences() == action.fences() && f.serves(life_number)
         });
@@ -322,11 +342,11 @@ impl Operations {
             action,
             timeout_ms,
             origin: origin.to_owned(),
-            was_lost: !cx.facts.roster().may_return(target),
+            was_lost: !cx.roster.may_return(target),
             fired_ms: None,
             may_act_late: false,
             tried: String::new(),
-            phase: Phase::Proposed,
+            stage: Stage::Proposed,
             steps: step.into_iter().collect(),
             clients: client.into_iter().collect(),
         };
@@ -346,91 +366,84 @@ impl Operations {
         cx.proposals.remember(proposal, Purpose::Intent(intent));
     }
 
-    pub(crate) fn intent_committed(&mut self, facts: &Facts, intent: &str) {
+    pub(crate) fn intent_committed(&mut self, cx: &Context<'_>, intent: &str) {
         if let Some(f) = self.fencing.get_mut(intent)
-            && matches!(f.phase, Phase::Proposed)
+            && matches!(f.stage, Stage::Proposed)
         {
-            f.phase = Phase::Committed;
+            f.stage = Stage::Committed;
         }
-        self.adopt_intents(facts);
+        self.adopt_intents(cx);
     }
 
     /// Takes an operation as far as it goes without the fencing daemon. Returns whether it waits to be fired.
     pub(crate) fn step(&mut self, cx: &mut Context<'_>, intent: &str) -> bool {
-        let ms = cx.facts.ms();
+        let ms = cx.roster.ms();
         let Some(f) = self.fencing.get(intent) else {
             return false;
         };
-        match &f.phase {
-            Phase::Proposed => {}
-            Phase::Committed => return true,
-            Phase::Fired { deadline_ms } if *deadline_ms <= ms => {
+        match &f.stage {
+            Stage::Proposed => {}
+            Stage::Committed => return true,
+            Stage::Ordered { phase, .. }
+                if phase.deadline_ms().is_some_and(|at_ms| at_ms <= ms) =>
+            {
                 let reason = "timed out waiting for the fencing daemon".to_owned();
                 self.take_outcome(cx, intent, FenceOutcome::Failed { reason });
             }
-            Phase::Fired { .. } => {}
-            Phase::Claimed { .. } => self.weigh_claim(cx, intent),
-            Phase::Watchdog(_) => self.watchdog_step(cx, intent),
-            Phase::Ended { propose_ms, .. } if *propose_ms <= ms => self.commit_result(cx, intent),
-            Phase::Ended { .. } => {}
+            Stage::Ordered { .. } => self.weigh_outcome(cx, intent),
+            Stage::Watchdog(_) => self.watchdog_step(cx, intent),
+            Stage::Ended { propose_ms, .. } if *propose_ms <= ms => self.commit_result(cx, intent),
+            Stage::Ended { .. } => {}
         }
         false
     }
 
     /// The order for a committed operation, if it is still needed: a newer life of the target must not be fenced.
-    pub(crate) fn order_of(
+    pub(super) fn order_of(
         &mut self,
         cx: &mut Context<'_>,
-
         term: Term,
         intent: &str,
+        comeback: Comeback,
     ) -> Option<FenceOrder> {
         let f = self.fencing.get(intent)?;
-        let meant = cx.facts.state.intents.get(intent).map_or(0, |i| i.member);
-        let present = cx
-            .facts
-            .state
-            .members
-            .get(&f.target)
-            .map(|m| m.member.raft_id);
+        let meant = cx.intents.get(intent).map_or(0, |i| i.member);
+        let present = cx.roster.raft_id_of(&f.target);
         if meant > 0 && present != Some(meant) {
             let text = format!("{} has been replaced by another machine", f.target);
             self.call_off(cx, intent, text);
             return None;
         }
         let newer = cx
-            .facts
+            .roster
             .identity_of(&f.target)
             .is_some_and(|i| i.life.number > f.life_number);
         let adopted = f.steps.is_empty() && f.clients.is_empty();
         let is_decided = Cause::of(intent, &f.target, &f.origin) != Cause::Request;
         let by_cluster = is_decided && !newer;
-        if by_cluster && adopted && !cx.facts.options.fencing {
+        if by_cluster && adopted && !cx.policy.is_enabled {
             let text = "fencing has been disabled".to_owned();
             self.call_off(cx, intent, text);
             return None;
         }
         let is_back = match adopted {
             // It may have lost its access already, and would run on without it.
-            true if cx.facts.devices.any_is(Kind::Access) && cx.facts.is_present(&f.target) => {
+            true if cx.proofs.devices.any_is(Kind::Access) && cx.roster.is_present(&f.target) => {
                 false
             }
-            true => cx.facts.roster().may_return(&f.target) || cx.facts.may_be_booting(&f.target),
-            false => f.was_lost && f.clients.is_empty() && cx.facts.is_present(&f.target),
+            true => cx.roster.may_return(&f.target) || comeback.may_be_booting,
+            false => f.was_lost && f.clients.is_empty() && cx.roster.is_present(&f.target),
         };
         if by_cluster && is_back {
             // An earlier coordinator had lost the target, or committing took a while. Whether it still has to be fenced
             // is decided once it has answered.
-            if cx.queries.is_ready(cx.facts, &f.target) {
+            if comeback.has_answered {
                 let text = format!("{} is back online", f.target);
                 self.call_off(cx, intent, text);
             }
             return None;
         }
-        if f.target == *cx.facts.me()
-            && f.action.fences()
-            && !cx.facts.roster().is_anybody_else_there()
-        {
+        if f.target == *cx.roster.me() && f.action.fences() && !cx.roster.is_anybody_else_there() {
             self.ended(cx, intent, Err(LAST_NODE.to_owned()), String::new(), None);
             return None;
         }
@@ -452,17 +465,17 @@ impl Operations {
         Some(order)
     }
 
-    fn set_phase(&mut self, intent: &str, phase: Phase) {
+    fn set_stage(&mut self, intent: &str, stage: Stage) {
         if let Some(f) = self.fencing.get_mut(intent) {
-            f.phase = phase;
+            f.stage = stage;
         }
     }
 
     /// The fencing daemon has not given up yet.
     pub(crate) fn goes_on(&mut self, intent: &str, until_ms: u64) {
-        let phase = self.fencing.get_mut(intent).map(|f| &mut f.phase);
-        if let Some(Phase::Fired { deadline_ms }) = phase {
-            *deadline_ms = until_ms.max(*deadline_ms);
+        let stage = self.fencing.get_mut(intent).map(|f| &mut f.stage);
+        if let Some(Stage::Ordered { phase, .. }) = stage {
+            phase.goes_on(until_ms);
         }
     }
 
@@ -473,132 +486,66 @@ impl Operations {
         intent: &str,
         outcome: FenceOutcome,
     ) {
-        match outcome {
-            FenceOutcome::Confirmed {
-                grade,
-                device,
-                by,
-                tried,
-            } => {
-                let since_ms = cx.facts.ms();
-                let claimed = Phase::Claimed {
-                    grade,
-                    device,
-                    by,
-                    since_ms,
-                    look_ms: since_ms,
-                };
-                if let Some(f) = self.fencing.get_mut(intent) {
-                    (f.phase, f.tried) = (claimed, tried);
-                    let queued = matches!(grade, Grade::Acknowledged | Grade::AcknowledgedTrusted);
-                    if queued && f.action.fences() {
-                        let until_ms = since_ms + cx.facts.settings.acknowledged_silence_ms;
-                        self.queued_until_ms.insert(f.target.clone(), until_ms);
-                    }
-                }
-                self.weigh_claim(cx, intent);
-            }
-            FenceOutcome::Unreachable { reason } => {
-                // The fencing daemon of another member may answer.
-                self.cannot_fence = true;
-                self.ended(cx, intent, Err(reason), String::new(), None);
-            }
-            FenceOutcome::Failed { reason } => {
-                self.ended(cx, intent, Err(reason), String::new(), None)
+        // The fencing daemon of another member may answer.
+        self.cannot_fence |= matches!(outcome, FenceOutcome::Unreachable { .. });
+        let Some(f) = self.fencing.get_mut(intent) else {
+            return;
+        };
+        let look_ms = cx.roster.ms();
+        // The delay after a failure begins only when the result is committed.
+        let phase = Phase::after(outcome, look_ms, 0);
+        if let Some(report) = phase.report() {
+            f.tried.clone_from(&report.tried);
+            let late_ms = report.may_act_until_ms(cx.roster.settings.acknowledged_silence_ms);
+            if let Some(until_ms) = late_ms.filter(|_| f.action.fences()) {
+                self.queued_until_ms.insert(f.target.clone(), until_ms);
             }
         }
+        f.stage = Stage::Ordered { phase, look_ms };
+        self.weigh_outcome(cx, intent);
     }
 
-    /// Verifies a device's report. If the target is still heard, the report is not believed: the device may have
-    /// switched another outlet, or only queued the command (safety.md, 24).
-    pub(crate) fn weigh_claim(&mut self, cx: &mut Context<'_>, intent: &str) {
-        let ms = cx.facts.ms();
-        let Some(f) = self.fencing.get(intent) else {
+    /// Ends an operation whose order has failed, or whose report is believed or refuted.
+    pub(crate) fn weigh_outcome(&mut self, cx: &mut Context<'_>, intent: &str) {
+        let Some(f) = self.fencing.get_mut(intent) else {
             return;
         };
-        let Phase::Claimed {
-            grade,
-            device,
-            by,
-            since_ms,
-            ..
-        } = &f.phase
-        else {
+        let Stage::Ordered { phase, look_ms } = &mut f.stage else {
             return;
         };
-        let (grade, device, by, since_ms) = (*grade, device.clone(), by.clone(), *since_ms);
-        let (target, life_number, is_on) =
-            (f.target.clone(), f.life_number, f.action == Action::On);
-        let newer = cx.facts.identity_of(&target);
-        if !is_on && newer.is_some_and(|i| i.life.number > life_number && life_number > 0) {
-            let seen = match grade {
-                Grade::VerifiedOff => grade,
-                _ => Grade::NewLife,
-            };
-            return self.ended(cx, intent, Ok(seen), device, Some(by));
-        }
-        // Silence counts only while this node listened, and only a real word contradicts the device.
-        let peers = &cx.facts.membership;
-        let (heard_ms, word_ms) = match target == *cx.facts.me() {
-            true => (ms, ms),
-            false => (peers.spoke_ms(&target), cx.facts.roster().word_ms(&target)),
-        };
-        let heard_ms = heard_ms.max(word_ms);
-        let silence_ms = cx.facts.settings.acknowledged_silence_ms;
-        let two_beats_ms = 2 * cx.facts.settings.heartbeat_interval_ms;
-        let may_speak = cx.facts.is_present(&target) || peers.is_lost_for_not_answering(&target);
-        // A silence that may be a stall confirms nothing.
-        let stalled_ms = match peers.is_up(&target) {
-            true => word_ms + peers.failure_timeout_ms(),
-            false => 0,
-        };
-        let silent_at_ms = match grade {
-            Grade::AcknowledgedTrusted => stalled_ms.max(heard_ms.max(since_ms) + silence_ms),
-            // It was not off when the device said so. From then on, one late heartbeat must not count as proof.
-            Grade::VerifiedOff if word_ms > since_ms + two_beats_ms => {
-                stalled_ms.max(heard_ms + silence_ms)
+        let report = match phase {
+            Phase::Fired { .. } => return,
+            Phase::Failed { reason, .. } => {
+                let result = Err(reason.clone());
+                return self.ended(cx, intent, result, String::new(), None);
             }
-            Grade::VerifiedOff if may_speak => heard_ms + two_beats_ms,
-            _ => ms,
+            Phase::Reported(report) => report,
         };
-        let is_heard_elsewhere =
-            grade.frees_resources() && cx.facts.roster().is_heard_elsewhere(&target, life_number);
-        let silent_at_ms = match is_heard_elsewhere {
-            true => silent_at_ms.max(ms + two_beats_ms / 8),
-            false => silent_at_ms,
+        let weight = match f.action {
+            Action::On => Weight::Believed(report.grade),
+            _ => cx.proofs.weigh(&f.target, f.life_number, report),
         };
-        if is_on
-            || cx.facts.devices.has_cut_off(&device, grade)
-            || silent_at_ms <= ms
-            || broken::is(Breakage::ClaimIsProof)
-        {
-            return self.ended(cx, intent, Ok(grade), device, Some(by));
-        }
-        // A device that only accepts commands acts a little later: until then the target is still heard, and then it
-        // falls silent. If it was heard after that, the device did not end it, whatever silenced it later.
-        let spoke_late = word_ms > since_ms + silence_ms;
-        if spoke_late || is_heard_elsewhere && ms > since_ms + 2 * silence_ms {
-            let text = format!(
-                "{device} reports success, but {target} is still up: check which outlet the device controls"
-            );
-            return self.ended(cx, intent, Err(text), device, Some(by));
-        }
-        if let Some(f) = self.fencing.get_mut(intent)
-            && let Phase::Claimed { look_ms, .. } = &mut f.phase
-        {
-            *look_ms = silent_at_ms;
-        }
+        let result = match weight {
+            Weight::Open { look_ms: next_ms } => return *look_ms = next_ms,
+            Weight::Believed(grade) => Ok(grade),
+            Weight::Refuted => Err(format!(
+                "{} reports success, but {} is still up: check which outlet the device controls",
+                report.device, f.target
+            )),
+        };
+        let (device, by) = (report.device.clone(), report.by.clone());
+        self.ended(cx, intent, result, device, Some(by));
     }
 
     pub(crate) fn call_off(&mut self, cx: &mut Context<'_>, intent: &str, reason: String) {
-        let ended = Phase::Ended {
+        let ended = Stage::Ended {
             result: Err(reason),
             called_off: true,
             device: String::new(),
             by: None,
-            propose_ms: cx.facts.ms(),
+            propose_ms: cx.roster.ms(),
         };
-        self.set_phase(intent, ended);
+        self.set_stage(intent, ended);
         self.commit_result(cx, intent);
     }
 
@@ -613,10 +560,10 @@ impl Operations {
         if self.falls_back_on_watchdog(cx, intent, &result) {
             return self.watchdog_step(cx, intent);
         }
-        let propose_ms = cx.facts.ms();
-        self.set_phase(
+        let propose_ms = cx.roster.ms();
+        self.set_stage(
             intent,
-            Phase::Ended {
+            Stage::Ended {
                 result,
                 called_off: false,
                 device,
@@ -628,17 +575,17 @@ impl Operations {
     }
 
     fn commit_result(&mut self, cx: &mut Context<'_>, intent: &str) {
-        let (ms, at_s) = (cx.facts.ms(), cx.facts.now.wall_s);
+        let (ms, at_s) = (cx.roster.ms(), cx.wall_s);
         let Some(f) = self.fencing.get_mut(intent) else {
             return;
         };
-        let Phase::Ended {
+        let Stage::Ended {
             result,
             called_off,
             device,
             by,
             propose_ms,
-        } = &mut f.phase
+        } = &mut f.stage
         else {
             return;
         };
@@ -665,10 +612,10 @@ impl Operations {
             .remember(proposal, Purpose::Result(intent.to_owned()));
     }
 
-    pub(crate) fn result_failed(&mut self, facts: &Facts, intent: &str) {
-        let again_ms = facts.ms() + 200;
+    pub(crate) fn result_failed(&mut self, now_ms: u64, intent: &str) {
+        let again_ms = now_ms + 200;
         if let Some(f) = self.fencing.get_mut(intent)
-            && let Phase::Ended { propose_ms, .. } = &mut f.phase
+            && let Stage::Ended { propose_ms, .. } = &mut f.stage
         {
             *propose_ms = again_ms;
         }

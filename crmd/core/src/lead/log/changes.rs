@@ -200,6 +200,7 @@ impl Lead<'_> {
         if !self.c.work.changes.may_go_on()
             || self
                 .local
+                .view_change
                 .regroup
                 .needs_still_log(&self.local.facts.for_regroup())
         {

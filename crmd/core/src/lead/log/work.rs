@@ -319,7 +319,7 @@ impl Lead<'_> {
             }
             Purpose::Admitted(_) | Purpose::Left(_) => {}
             Purpose::Intent(intent) => self.intent_failed(&intent, error),
-            Purpose::Result(intent) => self.c.fencing.result_failed(&self.local.facts, &intent),
+            Purpose::Result(intent) => self.c.fencing.result_failed(self.local.facts.ms(), &intent),
             Purpose::Join(node) => {
                 let Some(origin) = self.c.work.joining.remove(&node) else {
                     return;

@@ -282,7 +282,7 @@ impl Lead<'_> {
         {
             // A device reported it off; the new life confirms that.
             let (operations, cx) = &mut self.operations();
-            return operations.weigh_claim(cx, &intent.clone());
+            return operations.weigh_outcome(cx, &intent.clone());
         }
         let shooting = open.as_ref().is_some_and(|i| self.c.fencing.is_fired(i));
         if shooting || !self.once(name, "new life") {

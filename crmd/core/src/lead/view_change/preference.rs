@@ -11,6 +11,7 @@ impl Lead<'_> {
         }
         if let Some(entry) = self
             .local
+            .view_change
             .takeover
             .weighing
             .new_preference(&self.local.facts.quorum(), self.local.facts.statuses())

@@ -20,6 +20,7 @@ use crate::{
         peers::roster::Roster,
         quorum::Quorum,
         view_change::{
+            decide::{Gathering, Observation},
             founding, hung_disk,
             own_state::OwnState,
             pending::{self, Pending},
@@ -80,6 +81,7 @@ impl Facts {
                     .and_then(Pending::change)
                     .is_none_or(|change| change.allows_shots),
             relies_on_watchdogs: options.fencing && options.watchdog_timeout_ms != 0,
+            watchdog_timeout_ms: u64::try_from(options.watchdog_timeout_ms).unwrap_or(0),
             action: Action::of(options.fencing_action),
             timeout_ms: u64::try_from(options.fencing_timeout_ms).unwrap_or(0),
         }
@@ -211,6 +213,48 @@ impl Facts {
         }
     }
 
+    /// `is_gathered`: this node is ready to go on with those that it hears.
+    pub(crate) fn for_view_change(&self, power: &Power, is_gathered: bool) -> Observation<'_> {
+        let (has_lease, mut members) = (self.has_lease(), self.state.members.keys());
+        let has_failing_disk = members.any(|node| self.storage_fails(node));
+        let replaced_partner = || {
+            let seen = self.for_regroup();
+            let proof = self.successors.proof_of_replaced_partner(
+                &seen.quorum,
+                seen.state,
+                &self.proofs(),
+                seen.reported_off,
+            );
+            Some((proof?, seen.state))
+        };
+        Observation {
+            quorum: self.quorum(),
+            proofs: self.proofs(),
+            pauses: self.pauses(),
+            published: self.own.status().published(),
+            has_lease,
+            half: (!has_lease).then(|| self.half()).flatten(),
+            race: self
+                .parted_half()
+                .map(|half| (self.race(half, power), self.own_state())),
+            gathering: (is_gathered && !self.exiting).then(|| Gathering {
+                seen: self.for_regroup(),
+                restraints: self.restraints(),
+                means: Means {
+                    proofs: self.proofs(),
+                    successors: &self.successors,
+                    policy: self.fencing_policy(),
+                    boot_ms: self.boot_ms(),
+                },
+            }),
+            hung_disk: has_failing_disk.then(|| self.for_hung_disk(self.own_state())),
+            replaced_partner: (!self.successors.is_empty())
+                .then(replaced_partner)
+                .flatten(),
+            wall_s: self.now.wall_s,
+        }
+    }
+
     pub(crate) fn race(&self, half: Half, power: &Power) -> Race<'_> {
         let (roster, seen) = (self.roster(), self.for_power());
         let devices = half.rivals.iter().map(|node| {
@@ -271,15 +315,6 @@ impl Facts {
         Restraints {
             spares: spared::spared(&self.roster(), self.pauses(), self.pending(), configured),
             under_order: open_orders::under_order(&self.roster(), self.statuses()),
-        }
-    }
-
-    pub(crate) fn means(&self) -> Means<'_> {
-        Means {
-            proofs: self.proofs(),
-            successors: &self.successors,
-            policy: self.fencing_policy(),
-            boot_ms: self.boot_ms(),
         }
     }
 

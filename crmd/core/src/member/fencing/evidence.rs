@@ -4,9 +4,12 @@
 //! have booted (`last_shot`, `word_about`).
 
 mod proofs;
+mod weight;
 
 pub(crate) use proofs::Proofs;
+pub(crate) use weight::Weight;
 
+use super::lifecycle::{Phase, Report};
 use crate::{
     command::FenceOrder,
     entry::Grade,
@@ -46,21 +49,6 @@ pub(crate) struct Shot {
     pub(crate) phase: Phase,
 }
 
-#[derive(Clone, Debug)]
-pub(crate) enum Phase {
-    Fired {
-        deadline_ms: u64,
-    },
-    Failed {
-        again_ms: u64,
-    },
-    /// A device or an operator reports it down.
-    Down {
-        outcome: FenceOutcome,
-        at_ms: u64,
-    },
-}
-
 /// An attempt to fence a node, and what it says about the machine.
 #[derive(Clone, Debug)]
 pub(crate) struct LastShot {
@@ -81,39 +69,28 @@ pub(crate) enum Verdict {
 impl Shot {
     /// The report that its node is down, if there is one.
     fn proof(&self, node: &NodeName) -> Option<Proof> {
-        let Phase::Down {
-            outcome: FenceOutcome::Confirmed {
-                grade, device, by, ..
-            },
-            ..
-        } = &self.phase
-        else {
-            return None;
-        };
+        let report = self.phase.report()?;
         Some(Proof {
             node: node.clone(),
             life_number: self.life_number,
             intent: self.intent.clone(),
-            grade: *grade,
-            device: device.clone(),
-            by: by.clone(),
+            grade: report.grade,
+            device: report.device.clone(),
+            by: report.by.clone(),
         })
+    }
+
+    /// The report of a device that this node has fired, unless it is refuted.
+    fn standing_report(&self) -> Option<&Report> {
+        self.phase
+            .report()
+            .filter(|_| !self.intent.is_empty() && !self.is_refuted)
     }
 
     /// The person who has said that the node is down, if that is what this is.
     fn word(&self) -> Option<&str> {
-        match &self.phase {
-            Phase::Down {
-                outcome:
-                    FenceOutcome::Confirmed {
-                        grade: Grade::Human,
-                        device,
-                        ..
-                    },
-                ..
-            } => Some(device),
-            _ => None,
-        }
+        let report = self.phase.report()?;
+        (report.grade == Grade::Human).then_some(&report.device)
     }
 }
 
@@ -121,7 +98,7 @@ impl Evidence {
     /// What always holds.
     pub(crate) fn check(&self) -> Checked {
         let mut reports = self.0.values().filter(|s| s.intent.is_empty());
-        let holds = reports.all(|s| s.alone && matches!(s.phase, Phase::Down { .. }));
+        let holds = reports.all(|s| s.alone && s.phase.report().is_some());
         ensure(holds, "nobody waits for an attempt that has no intent")
     }
 
@@ -150,13 +127,8 @@ impl Evidence {
 
     /// The fencing daemon has not given up yet.
     pub(crate) fn goes_on(&mut self, intent: &str, until_ms: u64) {
-        let shots = self.0.values_mut();
-        let fired = shots.filter_map(|shot| match &mut shot.phase {
-            Phase::Fired { deadline_ms } if shot.intent == intent => Some(deadline_ms),
-            _ => None,
-        });
-        for deadline_ms in fired {
-            *deadline_ms = until_ms.max(*deadline_ms);
+        for shot in self.0.values_mut().filter(|shot| shot.intent == intent) {
+            shot.phase.goes_on(until_ms);
         }
     }
 
@@ -169,15 +141,13 @@ impl Evidence {
             life_number: proof.life_number,
             fired_ms: now_ms,
             is_refuted: false,
-            phase: Phase::Down {
-                outcome: FenceOutcome::Confirmed {
-                    grade,
-                    device,
-                    by,
-                    tried: String::new(),
-                },
+            phase: Phase::Reported(Report {
+                grade,
+                device,
+                by,
+                tried: String::new(),
                 at_ms: now_ms,
-            },
+            }),
         };
         self.0.insert(proof.node, shot);
     }
@@ -209,34 +179,22 @@ impl Evidence {
 
     /// The deadline of the order for an intent, if it has no outcome yet. It may be from an earlier term of this node.
     pub(crate) fn deadline_of(&self, intent: &str) -> Option<u64> {
-        self.0.values().find_map(|shot| match shot.phase {
-            Phase::Fired { deadline_ms } if shot.intent == intent => Some(deadline_ms),
-            _ => None,
-        })
+        let mut shots = self.0.values().filter(|shot| shot.intent == intent);
+        shots.find_map(|shot| shot.phase.deadline_ms())
     }
 
     /// What a device has confirmed for an intent, likewise.
-    pub(crate) fn confirmation_of(&self, intent: &str) -> Option<&FenceOutcome> {
-        self.0.values().find_map(|shot| match &shot.phase {
-            Phase::Down { outcome, .. } if shot.intent == intent && !shot.is_refuted => {
-                Some(outcome)
-            }
-            _ => None,
-        })
+    pub(crate) fn confirmation_of(&self, intent: &str) -> Option<FenceOutcome> {
+        let mut shots = self.0.values().filter(|shot| shot.intent == intent);
+        shots
+            .find_map(Shot::standing_report)
+            .map(Report::to_outcome)
     }
 
-    /// Notes that a device reports the success of the last attempt.
-    pub(crate) fn confirm(&mut self, target: &NodeName, outcome: &FenceOutcome, at_ms: u64) {
+    /// Notes how the last attempt against a node has ended.
+    pub(super) fn end(&mut self, target: &NodeName, phase: Phase) {
         if let Some(shot) = self.0.get_mut(target) {
-            let outcome = outcome.clone();
-            shot.phase = Phase::Down { outcome, at_ms };
-        }
-    }
-
-    /// Notes that the last attempt has failed.
-    pub(crate) fn fail(&mut self, target: &NodeName, again_ms: u64) {
-        if let Some(shot) = self.0.get_mut(target) {
-            shot.phase = Phase::Failed { again_ms };
+            shot.phase = phase;
         }
     }
 

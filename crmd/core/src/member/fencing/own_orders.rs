@@ -40,6 +40,7 @@ pub(crate) struct Sender<'a> {
 }
 
 /// Why an order is given.
+#[derive(Debug)]
 pub(crate) enum Why {
     /// Its target is outside a group that goes on.
     Absent,

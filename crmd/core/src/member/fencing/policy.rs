@@ -11,6 +11,8 @@ pub(crate) struct Policy {
     pub(crate) may_fence_alone: bool,
     /// A node with a watchdog counts as reset after a while.
     pub(crate) relies_on_watchdogs: bool,
+    /// The least time that is allowed for that.
+    pub(crate) watchdog_timeout_ms: u64,
     /// `stonith-action`.
     pub(crate) action: Action,
     /// `stonith-timeout`.

@@ -2,7 +2,8 @@ use super::{
     Engine, Record,
     backoff::Backoff,
     devices::Devices,
-    evidence::{Evidence, Phase, Proofs},
+    evidence::{Evidence, Proofs, Weight},
+    lifecycle::{Phase, Report},
     own_orders::{OwnOrders, Sender, Why},
     watchdog::{self, Watchdog},
     wiring::Wiring,
@@ -87,7 +88,7 @@ impl Bench {
         let reason = "no answer".to_owned();
         self.fence(target, &FenceOutcome::Failed { reason });
         match self.proofs().shot_at(&target.into()).unwrap().phase {
-            Phase::Failed { again_ms } => again_ms - self.scene.now_ms,
+            Phase::Failed { again_ms, .. } => again_ms - self.scene.now_ms,
             ref other => panic!("{other:?}"),
         }
     }
@@ -250,4 +251,23 @@ fn the_watchdog_starves_only_if_others_could_start_what_may_run_here() {
     assert!(is_fed(10_001, true, true), "the grace has not passed");
     assert!(is_fed(10_000, false, true), "the others are no majority");
     assert!(is_fed(10_000, true, false), "nothing runs here");
+}
+
+#[test]
+fn a_report_is_believed_after_a_silence_and_refuted_by_a_late_heartbeat() {
+    let mut scene = Scene::new("a", &["a", "b", "c"]);
+    let report = Report {
+        grade: Grade::VerifiedOff,
+        device: "pdu".to_owned(),
+        by: "a".into(),
+        tried: String::new(),
+        at_ms: 0,
+    };
+    let weigh = |scene: &Scene, node: &str| scene.proofs().weigh(&node.into(), 1, &report);
+    let look_ms = 2 * scene.settings.heartbeat_interval_ms;
+    assert_eq!(weigh(&scene, "b"), Weight::Open { look_ms });
+    scene.now_ms = scene.settings.acknowledged_silence_ms + 1;
+    scene.hear("c");
+    assert_eq!(weigh(&scene, "b"), Weight::Believed(Grade::VerifiedOff));
+    assert_eq!(weigh(&scene, "c"), Weight::Refuted);
 }

@@ -54,7 +54,7 @@ impl Local {
     /// Whether this node or one that it hears has an open order against a node.
     pub(crate) fn is_under_order(&self, node: &NodeName) -> bool {
         open_orders::under_order(&self.facts.roster(), self.facts.statuses()).contains(node)
-            || self.regroup.tells_of_order(node)
+            || self.view_change.regroup.tells_of_order(node)
     }
 
     /// Fences a node, or switches it on, on an operator's request without a quorum.
@@ -88,7 +88,8 @@ impl Local {
         match outcome {
             FenceOutcome::Confirmed { grade, .. } => {
                 let took_ms = roster.ms().saturating_sub(attempt.fired_ms);
-                self.takeover
+                self.view_change
+                    .takeover
                     .note_success(roster.ms(), target, *grade, took_ms);
                 // With a machine that has no power a device may be done at once, which says nothing about the next time.
                 if *grade == Grade::VerifiedOff && !self.power.is_reported_off(&roster, target) {
@@ -117,7 +118,7 @@ impl Local {
             by: self.facts.me().clone(),
         };
         self.facts.evidence.accept(self.facts.ms(), proof);
-        self.takeover.relay.hurry();
+        self.view_change.takeover.relay.hurry();
     }
 
     /// Handles what the devices say about a node's power. Returns an event if they prove that the node is lost.
@@ -249,7 +250,7 @@ impl Local {
             .stopwatch
             .follow_log(&roster, devices, entry, is_replayed)
         {
-            self.takeover.weighing.note_fence_time(took_ms);
+            self.view_change.takeover.weighing.note_fence_time(took_ms);
         }
     }
 

@@ -5,19 +5,13 @@ use crate::{
     attributes::Attribute,
     command::{Command, Severity},
     entry::{self, Grade},
-    generation::{Group, Position},
+    generation::Position,
     ids::{Index, NodeName},
     input::DeviceSays,
     member::{
         Local,
         fencing::{Record, own_orders::Why},
-        view_change::{
-            self, Ground, Progress, by_order,
-            holds::carried,
-            hung_disk::HungDisk,
-            pending, reinstalled,
-            takeover::{self, Half},
-        },
+        view_change::{self, by_order, decide::Decision, holds::carried, pending, reinstalled},
     },
     message::{Message, Proof},
     request::Request,
@@ -34,31 +28,39 @@ impl Local {
         if self.unread_entries().is_some() {
             return;
         }
-        let Some(ground) = self.gather() else {
-            return;
-        };
-        let progress = match &ground {
-            Ground::Half(half) => self.prove_half(half),
-            Ground::Group(group) => self.prove_outsiders(group),
-            Ground::HungDisk(node, action) => Progress {
-                shots: vec![(node.clone(), *action)],
-                proofs: None,
-            },
-            Ground::Reinstalled(_) => return self.go_on(ground, Vec::new()),
-        };
-        for (node, action) in progress.shots {
-            let order = self.orders.order(
-                &self.facts.sender(),
-                &node,
-                action,
-                ground.why_fenced(&node),
-            );
-            let text = entry::intent_line(&node, action, &order.origin);
-            self.out.log(Severity::Warning, text);
-            self.fire_shot(order, Record::OpenOrder);
+        let seen = self
+            .facts
+            .for_view_change(&self.power, self.view_change.regroup.is_gathered());
+        for decision in self.view_change.decide(&seen) {
+            self.carry_out(decision);
         }
-        if let Some(proofs) = progress.proofs {
-            self.go_on(ground, proofs);
+    }
+
+    fn carry_out(&mut self, decision: Decision) {
+        match decision {
+            Decision::Publish(attribute) => self.publish(attribute),
+            Decision::Fence(node, action, why) => {
+                let order = self.orders.order(&self.facts.sender(), &node, action, why);
+                let text = entry::intent_line(&node, action, &order.origin);
+                self.out.log(Severity::Warning, text);
+                self.fire_shot(order, Record::OpenOrder);
+            }
+            Decision::SwitchOn(node) => {
+                let order = self
+                    .orders
+                    .order(&self.facts.sender(), &node, Action::On, Why::Absent);
+                self.fire_shot(order, Record::OpenOrder);
+            }
+            Decision::ForgetFailures => self.fencing().forget_failures(),
+            Decision::AskAboutOwnAccess => self.ask_about_own_access(),
+            Decision::EndLife(node) => {
+                let life_number = self.facts.roster().life_to_end(&node);
+                self.facts.membership.end_life(&node, life_number);
+            }
+            Decision::NoteAttemptWithoutPartner => {
+                self.facts.successors.note_attempt(self.facts.now.mono_ms)
+            }
+            Decision::Command(command) => self.out.push(command),
         }
     }
 
@@ -67,144 +69,14 @@ impl Local {
         let facts = &self.facts;
         pending::indexes(&facts.raft, facts.state.applied, facts.leads.is_some()).filter(|_| {
             !facts.pending.is_current(&facts.raft)
-                && (self.regroup.is_gathered() || facts.parted_half().is_some())
+                && (self.view_change.regroup.is_gathered() || facts.parted_half().is_some())
         })
-    }
-
-    /// Finds out who is here, and lets the grounds that do not hold stand down.
-    fn gather(&mut self) -> Option<Ground> {
-        let half = self.gather_half();
-        let group = self.gather_group();
-        let hung_disk = self.hung_disk_due();
-        let reinstalled = self.proof_of_replaced_partner();
-        Ground::choose(group, reinstalled, half, hung_disk)
-    }
-
-    fn hung_disk_due(&mut self) -> Option<(NodeName, Action)> {
-        let facts = &self.facts;
-        if !facts
-            .state
-            .members
-            .keys()
-            .any(|node| facts.storage_fails(node))
-        {
-            self.hung_disk = HungDisk::default();
-            return None;
-        }
-        self.hung_disk.due(&facts.for_hung_disk(facts.own_state()))
-    }
-
-    fn proof_of_replaced_partner(&self) -> Option<Proof> {
-        let (facts, successors) = (&self.facts, &self.facts.successors);
-        if successors.is_empty() || self.regroup.ballot.is_voting() {
-            return None;
-        }
-        let seen = facts.for_regroup();
-        successors.proof_of_replaced_partner(
-            &seen.quorum,
-            seen.state,
-            &facts.proofs(),
-            seen.reported_off,
-        )
-    }
-
-    fn gather_half(&mut self) -> Option<Half> {
-        let facts = &self.facts;
-        let (half, has_lease) = (facts.parted_half(), facts.has_lease());
-        for attribute in
-            self.takeover
-                .attributes(&facts.quorum(), facts.pauses(), has_lease, half.as_ref())
-        {
-            self.publish(attribute);
-        }
-        let facts = &self.facts;
-        if half.is_none()
-            && self
-                .takeover
-                .stand_down(&facts.quorum(), has_lease, || facts.half())
-            && !self.hung_disk.has_target()
-        {
-            self.fencing().forget_failures();
-        }
-        half
-    }
-
-    fn gather_group(&mut self) -> Option<Group> {
-        let facts = &self.facts;
-        if self.regroup.is_gathered()
-            && !facts.exiting
-            && let Some(group) = self
-                .regroup
-                .group_to_fence_for(&facts.for_regroup(), &facts.restraints())
-        {
-            return Some(group);
-        }
-        for node in self.regroup.stand_down(facts.own.status().published()) {
-            let order = self
-                .orders
-                .order(&self.facts.sender(), &node, Action::On, Why::Absent);
-            self.fire_shot(order, Record::OpenOrder);
-        }
-        None
-    }
-
-    fn prove_half(&mut self, half: &Half) -> Progress {
-        let race = self.facts.race(half.clone(), &self.power);
-        let may_fire = self.takeover.count_down(&race, &mut self.out);
-        self.ask_about_own_access();
-        let race = self.facts.race(half.clone(), &self.power);
-        self.takeover.prove(&race, may_fire, &mut self.out)
-    }
-
-    fn prove_outsiders(&mut self, group: &Group) -> Progress {
-        let facts = &self.facts;
-        let (seen, restraints, means) = (facts.for_regroup(), facts.restraints(), facts.means());
-        self.regroup
-            .prove(&seen, &restraints, &means, group, &mut self.out)
-    }
-
-    /// Asks Raft to go on. Only the newest log among those here gets their votes. A new generation begins where the others may have
-    /// a log that contradicts it, and may come back.
-    fn go_on(&mut self, ground: Ground, proofs: Vec<Proof>) {
-        let (facts, out) = (&mut self.facts, &mut self.out);
-        match ground {
-            Ground::Half(half) => {
-                takeover::go_on(
-                    &facts.quorum(),
-                    facts.own_state(),
-                    &facts.proofs(),
-                    &half,
-                    out,
-                );
-                for rival in &half.rivals {
-                    // The next coordinator need not wait to see whether it is still heard.
-                    let life_number = facts.roster().life_to_end(rival);
-                    facts.membership.end_life(rival, life_number);
-                }
-            }
-            Ground::Group(group) => {
-                let (seen, action) = (facts.for_regroup(), facts.fencing_policy().action);
-                self.regroup
-                    .propose(&seen, &facts.restraints(), action, group, proofs);
-            }
-            Ground::Reinstalled(proof) => {
-                facts.successors.note_attempt(facts.now.mono_ms);
-                reinstalled::go_on(
-                    &facts.quorum(),
-                    facts.own_state(),
-                    facts.now.wall_s,
-                    &proof,
-                    out,
-                );
-            }
-            Ground::HungDisk(..) => {}
-        }
     }
 
     /// When the next step of a takeover is due.
     pub(crate) fn takeover_deadline(&self) -> Option<u64> {
         let race = self.facts.race(self.facts.parted_half()?, &self.power);
-        self.takeover.deadline(&race)
+        self.view_change.takeover.deadline(&race)
     }
 
     /// A voter without whose failing disk nothing can be committed, if this node is the one to fence it.
@@ -226,7 +98,11 @@ impl Local {
         }
         if let Some(half) = facts.half() {
             let is_parted = half.rivals.iter().all(|n| roster.is_gone(n));
-            return is_parted.then(|| self.takeover.prospect(&facts.race(half, &self.power)));
+            return is_parted.then(|| {
+                self.view_change
+                    .takeover
+                    .prospect(&facts.race(half, &self.power))
+            });
         }
         let voters = quorum.voter_names();
         let mut others = voters.iter().filter(|n| *n != roster.me());
@@ -243,7 +119,7 @@ impl Local {
         by_order::obstacle(
             &facts.quorum(),
             facts.statuses(),
-            &self.takeover.positions,
+            &self.view_change.takeover.positions,
             facts.has_lease(),
         )
     }
@@ -290,7 +166,7 @@ impl Local {
             return;
         }
         self.pass_on_words();
-        self.regroup.expire(&self.facts.roster());
+        self.view_change.regroup.expire(&self.facts.roster());
         self.boot_guard_step();
         let facts = &self.facts;
         let carries = facts.own.status().published().carried().is_some();
@@ -305,7 +181,8 @@ impl Local {
             .map(|m| m.node.clone());
         let (seen, restraints) = (facts.for_regroup(), || facts.restraints());
         if let Some(generation) =
-            self.regroup
+            self.view_change
+                .regroup
                 .step(&seen, half.as_ref(), unknown, restraints, &mut self.out)
         {
             self.facts.boot_guard.note_vote(generation);
@@ -316,11 +193,19 @@ impl Local {
     fn boot_guard_step(&mut self) {
         let facts = &mut self.facts;
         let mut seen = facts.for_regroup();
-        if self.regroup.confirms_log(&seen, &facts.boot_guard) {
+        if self
+            .view_change
+            .regroup
+            .confirms_log(&seen, &facts.boot_guard)
+        {
             facts.boot_guard.note_comparison();
             seen = facts.for_regroup();
         }
-        if self.regroup.lifts_guard(&seen, &facts.boot_guard) {
+        if self
+            .view_change
+            .regroup
+            .lifts_guard(&seen, &facts.boot_guard)
+        {
             facts.boot_guard.lift();
             seen = facts.for_regroup();
         }
@@ -341,8 +226,11 @@ impl Local {
             self.wiring
                 .is_miswired(&facts.for_wiring(), &says.device, node)
         };
-        let is_off =
-            self.regroup.power_said(ms, &facts.devices, node, said) && !said.iter().any(is_blamed);
+        let is_off = self
+            .view_change
+            .regroup
+            .power_said(ms, &facts.devices, node, said)
+            && !said.iter().any(is_blamed);
         let device = said.first().filter(|_| is_off).map(|says| &*says.device);
         self.facts.boot_guard.power_said(ms, node, device);
     }
@@ -351,10 +239,11 @@ impl Local {
     /// recorded them. A request names no life, so each lapses soon, like any request that finds no quorum.
     fn pass_on_words(&mut self) {
         let (facts, roster) = (&self.facts, self.facts.roster());
-        if !self.regroup.has_untold_words() || facts.is_stuck() || !roster.is_admitted() {
+        if !self.view_change.regroup.has_untold_words() || facts.is_stuck() || !roster.is_admitted()
+        {
             return;
         }
-        for target in self.regroup.take_untold_words() {
+        for target in self.view_change.regroup.take_untold_words() {
             let is_active = roster
                 .members
                 .get(&target)
@@ -391,7 +280,8 @@ impl Local {
             }
         }
         let (is_admitted, refutes_word) =
-            self.regroup
+            self.view_change
+                .regroup
                 .admits(&facts.roster(), facts.raft.term, from, message);
         if refutes_word {
             facts.evidence.forget_word(from);
@@ -438,7 +328,7 @@ impl Local {
         let is_unproven =
             self.facts.quorum().has_listened() && self.facts.down_by_word_only().contains(&node);
         let seen = self.facts.for_regroup();
-        let is_outsider = self.regroup.awaits_word(&seen, node)
+        let is_outsider = self.view_change.regroup.awaits_word(&seen, node)
             || self
                 .facts
                 .successors
@@ -472,9 +362,6 @@ impl Local {
     }
 
     fn ask_about_own_access(&mut self) {
-        if !self.facts.has_access_to_lose() {
-            return;
-        }
         let question = Command::AskPower {
             target: self.facts.me().clone(),
             in_doubt: false,

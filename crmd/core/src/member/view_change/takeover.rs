@@ -30,11 +30,7 @@ use crate::{
     invariant::{Checked, ensure},
     member::{
         Outbox,
-        fencing::{
-            evidence::{Phase, Proofs},
-            own_orders::AGAIN_MS,
-            pauses::ActivePauses,
-        },
+        fencing::{evidence::Proofs, lifecycle::Phase, own_orders::AGAIN_MS, pauses::ActivePauses},
         quorum::Quorum,
     },
     view::Alone,
@@ -116,17 +112,17 @@ impl Takeover {
     }
 
     /// Stops counting, because this node is in no half that has lost the other. Returns whether the takeover is over.
+    /// `half` is its half while it has no lease.
     pub(crate) fn stand_down(
         &mut self,
         quorum: &Quorum<'_>,
         has_lease: bool,
-        half: impl FnOnce() -> Option<Half>,
+        half: Option<&Half>,
     ) -> bool {
         let roster = &quorum.roster;
-        let half = (!has_lease).then(half).flatten();
         // A node is not back merely because the timing of its silence was restarted.
         let is_back = |half: &Half| half.rivals.iter().any(|n| roster.may_return(n));
-        let is_over = has_lease || half.as_ref().is_some_and(is_back);
+        let is_over = has_lease || half.is_some_and(is_back);
         // While a daemon of this half restarts, the other half goes on counting.
         let is_incomplete =
             half.is_some_and(|half| half.with.iter().any(|n| !roster.is_present(n)));
@@ -258,7 +254,7 @@ impl Takeover {
         };
         let is_stuck = |node: &NodeName| {
             let phase = race.proofs.shot_at(node).map(|s| &s.phase);
-            let was_in_vain = matches!(phase, Some(Phase::Failed { .. } | Phase::Down { .. }));
+            let was_in_vain = matches!(phase, Some(Phase::Failed { .. } | Phase::Reported(_)));
             let are_deaf = race
                 .devices
                 .get(node)

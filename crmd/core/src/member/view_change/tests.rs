@@ -1,18 +1,18 @@
 use super::{
-    Progress, accepts_proof,
+    accepts_proof,
+    decide::{Decision, Observation, ViewChange},
     founding::generation_after,
     hung_disk::{self, HungDisk},
     own_state::OwnState,
     regroup::BootGuard,
     split_brain::{OwnClaim, Rival, SplitBrain},
-    takeover::{self, Half, Race, RivalDevices, Takeover},
+    takeover::{Half, Race, RivalDevices},
 };
 use crate::{
-    command::Command,
+    command::{Command, Takeover},
     entry::{Entry, Grade},
     level::Level,
     member::{
-        Outbox,
         fencing::{own_access::OwnAccess, power::Readiness},
         fixture::{POLICY, Scene, beat, life, names},
     },
@@ -33,7 +33,7 @@ fn half(scene: &Scene) -> Option<Half> {
 }
 
 /// Takes one step of a takeover, in a race that `change` has altered.
-fn step(takeover: &mut Takeover, scene: &Scene, change: impl FnOnce(&mut Race<'_>)) -> Progress {
+fn step(view: &mut ViewChange, scene: &Scene, change: impl FnOnce(&mut Race<'_>)) -> Vec<Decision> {
     let (own, others, own_access) = (
         HeldStatus::default(),
         Others::default(),
@@ -67,18 +67,38 @@ fn step(takeover: &mut Takeover, scene: &Scene, change: impl FnOnce(&mut Race<'_
         own_access: &own_access,
     };
     change(&mut race);
-    let mut out = Outbox::default();
-    let may_fire = takeover.count_down(&race, &mut out);
-    takeover.prove(&race, may_fire, &mut out)
+    view.decide(&Observation {
+        quorum: scene.quorum(),
+        proofs: scene.proofs(),
+        pauses: scene.pauses(),
+        published: own.published(),
+        has_lease: false,
+        half: Some(race.half.clone()),
+        race: Some((race, OwnState::default())),
+        gathering: None,
+        hung_disk: None,
+        replaced_partner: None,
+        wall_s: 0,
+    })
+}
+
+/// The request to Raft among the decisions of a first step.
+fn request(scene: &Scene) -> Option<Takeover> {
+    let mut decisions = step(&mut ViewChange::default(), scene, |_| {}).into_iter();
+    decisions.find_map(|decision| match decision {
+        Decision::Command(Command::TakeOver(takeover)) => Some(takeover),
+        _ => None,
+    })
 }
 
 /// How long a node of a pair waits before it fences the other. `None`: longer than two minutes.
 fn wait_ms(me: &str, change: impl Fn(&mut Race<'_>)) -> Option<u64> {
-    let (mut scene, mut takeover) = (parted(me), Takeover::default());
+    let (mut scene, mut view) = (parted(me), ViewChange::default());
     let lost_ms = scene.now_ms;
     (0..120_000).step_by(500).find(|waited_ms| {
         scene.now_ms = lost_ms + waited_ms;
-        !step(&mut takeover, &scene, &change).shots.is_empty()
+        let decisions = step(&mut view, &scene, &change);
+        decisions.iter().any(|d| matches!(d, Decision::Fence(..)))
     })
 }
 
@@ -122,26 +142,16 @@ fn a_half_goes_on_only_with_a_proof() {
         grade
             .into_iter()
             .for_each(|grade| scene.report_down("b", grade));
-        let progress = step(&mut Takeover::default(), &scene, |_| {});
-        assert_eq!(progress.proofs.is_some(), goes_on, "{grade:?}");
+        assert_eq!(request(&scene).is_some(), goes_on, "{grade:?}");
     }
 }
 
 #[test]
 fn the_survivor_asks_raft_to_drop_the_other_voter() {
-    let (mut scene, mut out) = (parted("a"), Outbox::default());
+    let mut scene = parted("a");
     scene.report_down("b", Grade::VerifiedOff);
-    let half = half(&scene).unwrap();
-    takeover::go_on(
-        &scene.quorum(),
-        OwnState::default(),
-        &scene.proofs(),
-        &half,
-        &mut out,
-    );
-    assert!(
-        matches!(out.last(), Some(Command::TakeOver(t)) if t.down == [2].into() && t.with.is_empty())
-    );
+    let takeover = request(&scene).unwrap();
+    assert_eq!((takeover.down, takeover.with), ([2].into(), [].into()));
 }
 
 #[test]

@@ -369,7 +369,10 @@ impl Stage {
             Command::Propose { proposal, entry } => self.propose(proposal, entry),
             Command::Schedule { run, cib, now_s } => {
                 self.decisions += 1;
-                let decision = Box::new(scheduler::schedule(&cib, now_s));
+                let memory = &mut scheduler::Memory::default();
+                let (decision, causes) = scheduler::schedule_with_causes(&cib, now_s, memory);
+                self.node.note_causes(run, causes);
+                let decision = Box::new(decision);
                 self.tell(Input::Scheduled { run, decision });
             }
             Command::ChangeVoters { voters, learners } => {

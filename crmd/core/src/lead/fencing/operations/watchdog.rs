@@ -1,12 +1,11 @@
 //! The wait for a target's watchdog, when no device has proven the target down (safety.md, 25).
 
-use super::{Context, Operations, Phase};
+use super::{Context, Operations, Stage};
 use crate::{
     broken::{self, Breakage},
     command::Severity,
     entry::Grade,
     ids::NodeName,
-    member::Facts,
 };
 
 /// What the history shows as the device.
@@ -25,14 +24,14 @@ pub(super) struct Wait {
 
 impl Operations {
     /// How long after it was last heard a node runs nothing any more, if the cluster may rely on its watchdog.
-    fn watchdog_wait_ms(&self, facts: &Facts, node: &NodeName) -> Option<u64> {
-        let option_ms = Some(facts.options.watchdog_timeout_ms)
-            .filter(|_| facts.fencing_policy().relies_on_watchdogs)?;
-        let member = facts.state.members.get(node);
+    fn watchdog_wait_ms(cx: &Context<'_>, node: &NodeName) -> Option<u64> {
+        let option_ms =
+            Some(cx.policy.watchdog_timeout_ms).filter(|_| cx.policy.relies_on_watchdogs)?;
+        let member = cx.roster.members.get(node);
         let promised_ms = member.filter(|m| m.is_active())?.watchdog_ms?;
         Some(match broken::is(Breakage::WatchdogIsNotAwaited) {
-            true => facts.settings.lease_ms,
-            false => promised_ms.max(u64::try_from(option_ms).unwrap_or(0)),
+            true => cx.roster.settings.lease_ms,
+            false => promised_ms.max(option_ms),
         })
     }
 
@@ -50,10 +49,8 @@ impl Operations {
         };
         let fencing = self.fencing.get(intent).filter(|f| f.action.fences());
         let target = fencing.map(|f| f.target.clone());
-        let wait_ms = target
-            .as_ref()
-            .and_then(|t| self.watchdog_wait_ms(cx.facts, t));
-        let wait_ms = wait_ms.map(|ms| ms + cx.facts.others_tolerance_ms());
+        let wait_ms = target.as_ref().and_then(|t| Self::watchdog_wait_ms(cx, t));
+        let wait_ms = wait_ms.map(|ms| ms + cx.tolerance_ms);
         let (Some(wait_ms), Some(f)) = (wait_ms, self.fencing.get_mut(intent)) else {
             return false;
         };
@@ -65,7 +62,7 @@ impl Operations {
             f.target
         );
         f.may_act_late = result.is_ok();
-        f.phase = Phase::Watchdog(Wait {
+        f.stage = Stage::Watchdog(Wait {
             since_ms,
             look_ms: since_ms,
             failure,
@@ -80,14 +77,14 @@ impl Operations {
         let Some(target) = self.fencing.get(intent).map(|f| f.target.clone()) else {
             return;
         };
-        let (ms, wait_ms) = (cx.facts.ms(), self.watchdog_wait_ms(cx.facts, &target));
-        let peer = cx.facts.membership.peer(&target);
+        let (ms, wait_ms) = (cx.roster.ms(), Self::watchdog_wait_ms(cx, &target));
+        let peer = cx.roster.membership.peer(&target);
         let heard_ms = peer.map_or(ms, |p| p.heard_ms);
         // The promise does not include the stall tolerance, which has mostly passed before a node counts as lost.
         let leased_ms = heard_ms.max(self.quorum_since_ms.unwrap_or(ms));
-        let tolerated_ms = leased_ms + cx.facts.others_tolerance_ms();
-        let phase = self.fencing.get_mut(intent).map(|f| &mut f.phase);
-        let Some(Phase::Watchdog(wait)) = phase else {
+        let tolerated_ms = leased_ms + cx.tolerance_ms;
+        let stage = self.fencing.get_mut(intent).map(|f| &mut f.stage);
+        let Some(Stage::Watchdog(wait)) = stage else {
             return;
         };
         let Some(wait_ms) = wait_ms.filter(|wait_ms| heard_ms < wait.since_ms + 2 * wait_ms) else {

@@ -1,6 +1,6 @@
 //! Judges the evidence: which report proves that a node is down, and for how long (safety.md, 24).
 
-use super::{Evidence, LastShot, Phase, Shot, Verdict};
+use super::{Evidence, LastShot, Phase, Report, Shot, Verdict};
 use crate::{
     broken::{self, Breakage},
     entry::Grade,
@@ -36,60 +36,43 @@ impl<'a> Proofs<'a> {
     /// The confirmation that a node is down, if it has been silent since. It need not be fenced again once there is a
     /// quorum.
     pub(crate) fn known_off(&self, node: &NodeName) -> Option<FenceOutcome> {
-        match &self.shot_at(node)?.phase {
-            Phase::Down { outcome, at_ms }
-                if !self.roster.spoke_since(node, *at_ms) || self.is_cut_off(node) =>
-            {
-                match outcome {
-                    FenceOutcome::Confirmed { grade, .. } if grade.frees_leadership() => {
-                        Some(outcome.clone())
-                    }
-                    _ => None,
-                }
-            }
-            _ => None,
-        }
+        self.unrefuted_report(node).map(Report::to_outcome)
+    }
+
+    fn unrefuted_report(&self, node: &NodeName) -> Option<&'a Report> {
+        let report = self.shot_at(node)?.phase.report()?;
+        let is_silent = !self.roster.spoke_since(node, report.at_ms) || self.is_cut_off(node);
+        (is_silent && report.grade.frees_leadership()).then_some(report)
     }
 
     /// Whether a device was fired that has taken a node's access away. It may rightly still be heard.
     fn is_cut_off(&self, node: &NodeName) -> bool {
-        let phase = self
-            .shot_at(node)
-            .filter(|shot| !shot.intent.is_empty() && !shot.is_refuted)
-            .map(|shot| &shot.phase);
-        matches!(phase, Some(Phase::Down { outcome: FenceOutcome::Confirmed { grade, device, .. }, .. }) if self.devices.has_cut_off(device, *grade))
+        let report = self.shot_at(node).and_then(Shot::standing_report);
+        report.is_some_and(|report| self.devices.has_cut_off(&report.device, report.grade))
     }
 
     /// Whether the last attempt was a power cycle, ordered while there was a quorum. Without one, the same device proves more.
     pub(crate) fn was_only_cycled(&self, node: &NodeName) -> bool {
-        let phase = self
-            .shot_at(node)
-            .filter(|shot| !shot.alone)
-            .map(|shot| &shot.phase);
-        matches!(phase, Some(Phase::Down { outcome: FenceOutcome::Confirmed { grade, device, .. }, .. }) if !grade.frees_leadership() && self.devices.cycle(device))
+        let shot = self.shot_at(node).filter(|shot| !shot.alone);
+        let report = shot.and_then(|shot| shot.phase.report());
+        report.is_some_and(|r| !r.grade.frees_leadership() && self.devices.cycle(&r.device))
     }
 
     /// The reports of devices that were fired, which would free resources and are not refuted.
     pub(crate) fn open_claims(&self) -> Vec<Claim> {
-        let shots = self.evidence.0.iter();
-        let fired = shots.filter(|(_, shot)| !shot.intent.is_empty() && !shot.is_refuted);
-        let claims = fired.filter_map(|(target, shot)| match &shot.phase {
-            Phase::Down {
-                outcome:
-                    FenceOutcome::Confirmed {
-                        grade: grade @ (Grade::VerifiedOff | Grade::AcknowledgedTrusted),
-                        device,
-                        ..
-                    },
-                at_ms,
-            } if self.roster.life_to_end(target) <= shot.life_number => Some(Claim {
+        let claims = self.evidence.0.iter().filter_map(|(target, shot)| {
+            let report = shot.standing_report()?;
+            let frees = matches!(
+                report.grade,
+                Grade::VerifiedOff | Grade::AcknowledgedTrusted
+            );
+            (frees && self.roster.life_to_end(target) <= shot.life_number).then(|| Claim {
                 target: target.clone(),
                 life_number: shot.life_number,
-                devices: device.clone(),
-                grade: *grade,
-                at_ms: *at_ms,
-            }),
-            _ => None,
+                devices: report.device.clone(),
+                grade: report.grade,
+                at_ms: report.at_ms,
+            })
         });
         claims.collect()
     }
@@ -109,28 +92,22 @@ impl<'a> Proofs<'a> {
             .filter(|shot| !shot.is_refuted)
             .map(|shot| &shot.phase)
         {
-            Some(Phase::Fired { deadline_ms: ms } | Phase::Failed { again_ms: ms }) => *ms,
-            Some(Phase::Down { at_ms, .. }) => at_ms + success_ms,
+            Some(Phase::Fired { deadline_ms: ms } | Phase::Failed { again_ms: ms, .. }) => *ms,
+            Some(Phase::Reported(report)) => report.at_ms + success_ms,
             None => 0,
         }
     }
 
     /// Whether fencing of a node is in progress.
     pub(crate) fn is_shot_at(&self, node: &NodeName) -> bool {
-        let phase = self.shot_at(node).map(|s| &s.phase);
-        matches!(phase, Some(Phase::Fired { deadline_ms }) if *deadline_ms > self.roster.ms())
+        self.shot_at(node).and_then(|shot| shot.phase.deadline_ms()) > Some(self.roster.ms())
     }
 
     /// Whether a device found a node without power, so that nobody switched it off on purpose and nobody will switch it
     /// on again. If an operator confirmed that it is off, someone may be working on it.
     pub(crate) fn was_found_off(&self, node: &NodeName) -> bool {
-        let by_device = matches!(
-            self.known_off(node),
-            Some(FenceOutcome::Confirmed {
-                grade: Grade::VerifiedOff,
-                ..
-            })
-        );
+        let report = self.unrefuted_report(node);
+        let by_device = report.is_some_and(|report| report.grade == Grade::VerifiedOff);
         by_device && self.shot_at(node).is_some_and(|s| s.intent.is_empty())
     }
 
@@ -208,24 +185,26 @@ impl<'a> Proofs<'a> {
         let shot = self.own_shot(node)?;
         let verdict = match &shot.phase {
             Phase::Fired { deadline_ms } if self.roster.ms() < *deadline_ms => Verdict::Open,
-            Phase::Fired { deadline_ms: ms } | Phase::Failed { again_ms: ms } => {
+            Phase::Fired { deadline_ms: ms } | Phase::Failed { again_ms: ms, .. } => {
                 Verdict::Unproven { again_ms: *ms }
             }
-            Phase::Down { at_ms, .. } => match shot.proof(node).filter(|_| !shot.is_refuted) {
-                Some(proof) if proof.grade == Grade::VerifiedOff => Verdict::Off {
-                    proof,
-                    from_ms: *at_ms,
-                },
-                Some(proof) if proof.grade == Grade::AcknowledgedTrusted => Verdict::Off {
-                    proof,
-                    from_ms: at_ms + self.roster.settings.acknowledged_silence_ms,
-                },
-                // The node may be booting, and another reset would begin that anew.
-                Some(_) if !self.roster.spoke_since(node, *at_ms) => Verdict::Unproven {
-                    again_ms: at_ms + BOOT_MS,
-                },
-                _ => Verdict::Unproven { again_ms: *at_ms },
-            },
+            Phase::Reported(Report { at_ms, .. }) => {
+                match shot.proof(node).filter(|_| !shot.is_refuted) {
+                    Some(proof) if proof.grade == Grade::VerifiedOff => Verdict::Off {
+                        proof,
+                        from_ms: *at_ms,
+                    },
+                    Some(proof) if proof.grade == Grade::AcknowledgedTrusted => Verdict::Off {
+                        proof,
+                        from_ms: at_ms + self.roster.settings.acknowledged_silence_ms,
+                    },
+                    // The node may be booting, and another reset would begin that anew.
+                    Some(_) if !self.roster.spoke_since(node, *at_ms) => Verdict::Unproven {
+                        again_ms: at_ms + BOOT_MS,
+                    },
+                    _ => Verdict::Unproven { again_ms: *at_ms },
+                }
+            }
         };
         Some(LastShot {
             fired_ms: shot.fired_ms,
@@ -236,11 +215,7 @@ impl<'a> Proofs<'a> {
     /// When an order of this node took effect, if its target had come back meanwhile.
     pub(crate) fn reset_after_return_ms(&self, node: &NodeName) -> Option<u64> {
         let shot = self.own_shot(node)?;
-        match shot.phase {
-            Phase::Down { at_ms, .. } => {
-                (self.roster.word_ms(node) > shot.fired_ms).then_some(at_ms)
-            }
-            _ => None,
-        }
+        let at_ms = shot.phase.report()?.at_ms;
+        (self.roster.word_ms(node) > shot.fired_ms).then_some(at_ms)
     }
 }

@@ -3,7 +3,7 @@
 use super::{ECHO_FORGOTTEN_MS, Race, Takeover};
 use crate::{
     ids::NodeName,
-    member::{fencing::evidence::Phase, quorum::Quorum},
+    member::{fencing::lifecycle::Phase, quorum::Quorum},
 };
 
 /// Delay before a node is fenced again if the device only accepted the last reset command; doubled each time. The reset
@@ -39,14 +39,14 @@ impl Takeover {
         let paused_ms = race.fencing_of_halves_returns_ms();
         let due_ms = match shot.map(|s| &s.phase) {
             Some(Phase::Fired { deadline_ms }) => paused_ms.max(*deadline_ms) + turn_ms,
-            Some(Phase::Failed { again_ms }) => paused_ms.max(*again_ms) + turn_ms,
-            Some(Phase::Down { at_ms, .. })
-                if !race.roster.spoke_since(rival, *at_ms)
+            Some(Phase::Failed { again_ms, .. }) => paused_ms.max(*again_ms) + turn_ms,
+            Some(Phase::Reported(report))
+                if !race.roster.spoke_since(rival, report.at_ms)
                     && !race.proofs.was_only_cycled(rival) =>
             {
                 return None;
             }
-            Some(Phase::Down { .. }) | None => {
+            Some(Phase::Reported(_)) | None => {
                 paused_ms.max(self.since_ms?) + turn_ms.max(self.echo_ms(race.roster.ms(), rival))
             }
         };
