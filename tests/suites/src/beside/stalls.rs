@@ -27,7 +27,7 @@ const AFTERMATH: Duration = Duration::from_secs(8);
 const CALM: Duration = Duration::from_secs(6);
 const LIMIT: Duration = Duration::from_secs(120);
 
-/// The service, as an OCF agent and as keepalived's `notify` scripts.
+/// The service, as an OCF agent and for keepalived's changes of state.
 const STAMP: &str = r#"#!/bin/bash
 read -r node </proc/sys/kernel/hostname
 note() { echo "$1 $node ${EPOCHREALTIME/./}" >>/run/lab/told/stamps; }
@@ -40,9 +40,14 @@ meta-data) echo '<resource-agent name="Stamp" version="1"><version>1.0</version>
 esac
 "#;
 
+/// Two backups may both become master for a moment. `notify` scripts would then run at the same time, and the loser's stop could
+/// overtake its start. A FIFO keeps the order.
 const KEEPALIVED: &str = r#"#!/bin/bash
 link=$(ip -o -4 address show to 192.0.2.0/24 | awk '{ print $2; exit }')
 cat >/run/keepalived.conf <<-END
+	global_defs {
+	 vrrp_notify_fifo /run/states
+	}
 	vrrp_instance service {
 	 state BACKUP
 	 nopreempt
@@ -51,10 +56,15 @@ cat >/run/keepalived.conf <<-END
 	 virtual_ipaddress {
 	  192.0.2.200/24
 	 }
-	 notify_master "/run/lab/told/Stamp start"
-	 notify_backup "/run/lab/told/Stamp stop"
 	}
 END
+mkfifo /run/states
+while read -r _ _ state _; do
+	case $state in
+	MASTER) /run/lab/told/Stamp start ;;
+	BACKUP) /run/lab/told/Stamp stop ;;
+	esac
+done <>/run/states &
 exec keepalived --dont-fork --vrrp --log-console --use-file /run/keepalived.conf >/run/keepalived.log 2>&1
 "#;
 
