@@ -209,12 +209,14 @@ impl Local {
 
     pub(crate) fn configuration_changed(&mut self) {
         self.facts.options = Options::of(&self.facts.state.cib, self.facts.now.wall_s);
-        self.facts.devices = Devices::of(&self.facts.state.cib);
+        let devices = Devices::of(&self.facts.state.cib);
+        let have_devices_changed = devices.setup != self.facts.devices.setup;
+        self.facts.devices = devices;
         self.facts.holds = view_change::holds::Holds::of(&self.facts.state.cib);
         self.facts.unmanaged = view_change::spared::Unmanaged::of(&self.facts.state.cib);
         self.facts.primitives = cycle::renamed::primitive_ids(&self.facts.state.cib);
         self.alerts.log_mistakes(&self.facts, &mut self.out);
-        self.power.ask_anew();
+        self.power.ask_anew(have_devices_changed);
         self.rehearse_soon();
     }
 

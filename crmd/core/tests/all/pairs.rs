@@ -417,6 +417,35 @@ fn another_device_than_the_one_that_said_on_proves_nothing() {
     assert!(stage.took_over.is_empty());
 }
 
+/// A device is added this long after a question. The fencing daemon uses it a moment later, and b loses power 3 s after that.
+fn loses_power_behind_a_new_device(since_question_ms: u64) -> Stage {
+    let mut stage = b_has_power();
+    stage.asked_power.clear();
+    while stage.asked_power.is_empty() {
+        stage.pass(500);
+    }
+    stage.pass(since_question_ms);
+    let pdu = r#"<primitive id="pdu" class="stonith" type="lab"/>"#;
+    stage.ask(stage::change("create", "resources", pdu));
+    stage.pass(100);
+    stage.power = Some(("pdu", true));
+    stage.pass(3_000);
+    stage.power = Some(("pdu", false));
+    stage.lose_b();
+    stage.pass(1_000);
+    stage
+}
+
+#[test]
+fn a_new_device_is_asked_soon_although_another_has_just_answered() {
+    assert_eq!(loses_power_behind_a_new_device(500).took_over.len(), 1);
+}
+
+#[test]
+fn a_new_device_is_asked_soon_although_the_old_one_answers_once_more() {
+    assert_eq!(loses_power_behind_a_new_device(20_000).took_over.len(), 1);
+}
+
 #[test]
 fn on_before_a_boot_is_no_word_of_the_life_after_it() {
     let mut stage = b_has_power();

@@ -26,7 +26,7 @@ const AGAIN_MAX_MS: u64 = 5_000;
 const SETTLED_MS: u64 = 3_000;
 /// Minimum time between two questions about a node that is heard, whatever else changes.
 const SOONEST_MS: u64 = 10_000;
-/// The same as long as no device has reported it "on": the first one may just have been configured.
+/// The same as long as no device has reported it "on", or after a change of the devices: a new one has yet to report it.
 const FIRST_MS: u64 = 2_000;
 /// Number of consecutive unanswered questions about a node that is heard after which earlier "on" reports are
 /// discarded: its devices were replaced, or no longer report its power.
@@ -62,7 +62,10 @@ struct Watched {
     life_number: u64,
     /// Devices (id and configuration) that have reported it "on".
     on: BTreeSet<(String, u64)>,
-    /// Some have done so at any time since the last fencing pause.
+    /// Those of them that have since reported it "off" while it seemed to be heard, and when. It may have lost its power a moment
+    /// before, so they are wrong only if it is heard again.
+    doubted: BTreeMap<(String, u64), u64>,
+    /// Some have reported it "on" at any time since the last fencing pause.
     was_ever_on: bool,
     /// Some had done so before a fencing pause. That proves nothing any more, but they are expected to answer.
     was_on_before_pause: bool,
@@ -71,6 +74,8 @@ struct Watched {
     open: Option<Question>,
     asked_ms: Option<u64>,
     next_ms: u64,
+    /// The devices have changed. The next answer may still be from the old ones, because stonithd learns of a change by itself.
+    asks_twice: bool,
     /// When a device first reported it "off", if none has reported "on" since.
     off_ms: Option<u64>,
     /// When any device last reported it "off", believed or not.
@@ -105,6 +110,14 @@ impl Watched {
         let mut devices = self.on.iter();
         devices.any(|(device, _)| !seen.proofs.devices.is_delegated(device))
             || self.was_on_before_pause
+    }
+
+    /// Stops believing the devices that have reported the node "off" before it was last heard.
+    fn drop_refuted(&mut self, heard_ms: u64) {
+        let is_refuted = |at_ms: &u64| *at_ms < heard_ms;
+        self.on
+            .retain(|device| !self.doubted.get(device).is_some_and(is_refuted));
+        self.doubted.retain(|_, at_ms| !is_refuted(at_ms));
     }
 
     /// Forgets every report: during a fencing pause someone may be working on the devices, and their outlets may differ
@@ -170,9 +183,10 @@ impl Power {
     }
 
     /// Brings the next questions forward, because a configuration change may have changed the devices.
-    pub(crate) fn ask_anew(&mut self) {
+    pub(crate) fn ask_anew(&mut self, have_devices_changed: bool) {
         for watched in self.nodes.values_mut() {
-            let pause_ms = match watched.on.is_empty() {
+            watched.asks_twice |= have_devices_changed;
+            let pause_ms = match watched.on.is_empty() || have_devices_changed {
                 true => FIRST_MS,
                 false => SOONEST_MS,
             };
@@ -203,6 +217,7 @@ impl Power {
                     ..Watched::default()
                 };
             }
+            watched.drop_refuted(seen.roster().membership.last_word_ms(&node));
             let begins = in_doubt && watched.doubts == 0;
             let is_open = watched.open.is_some_and(|q| q.in_doubt || !begins);
             if is_open || !begins && watched.next_ms > ms {
@@ -348,6 +363,7 @@ impl Power {
 
         let watched = self.nodes.get_mut(node)?;
         let question = watched.open.take()?;
+        watched.drop_refuted(spoke_ms);
         watched.unanswered = if said.is_empty() {
             watched.unanswered + 1
         } else {
@@ -357,6 +373,7 @@ impl Power {
             (true, 0) => ms + (AGAIN_MS << watched.doubts.min(8)).min(AGAIN_MAX_MS),
             (true, times) => ms + (AGAIN_MS << times.min(8)).min(AGAIN_MAX_MS),
             (false, 0) if said.iter().any(|s| !s.is_on) => ms + SOONEST_MS,
+            (false, 0) if std::mem::take(&mut watched.asks_twice) => ms + FIRST_MS.min(check_ms),
             (false, 0) => ms + check_ms,
             (false, times) => ms + (AGAIN_MS << times.min(16)).min(check_ms),
         };
@@ -454,9 +471,14 @@ impl Power {
         for says in said {
             let device = (says.device.clone(), says.config_hash);
             match says.is_on {
-                true => watched.on.insert(device),
-                false => watched.on.remove(&device),
-            };
+                true => {
+                    watched.doubted.remove(&device);
+                    watched.on.insert(device);
+                }
+                false => {
+                    watched.doubted.entry(device).or_insert(seen.roster().ms());
+                }
+            }
             watched.was_ever_on |= says.is_on;
         }
     }
