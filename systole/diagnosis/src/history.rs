@@ -9,6 +9,8 @@ mod times;
 pub(crate) use configuration::{
     before_failures, deletion, of_cluster, shortly_before, since_failure,
 };
+pub(crate) use remembered::requests;
+pub(crate) use story::recorded;
 pub use story::{Past, Story};
 pub use times::{moment_ms, moment_s, shown};
 

@@ -6,6 +6,7 @@ mod checks;
 mod copies;
 mod device_times;
 mod devices;
+mod failed_starts;
 pub mod fence_faults;
 mod fencing;
 pub mod glance;
@@ -42,6 +43,7 @@ use client::{
 };
 use crmd_core::record::Record;
 use crmd_core::view::{Alone, NodeView, PauseView, Waits};
+use failed_starts::FailedStart;
 use fencing::Fencing;
 pub use fencing::{Fenceable, Now, cost_of_losing, loss_costs, wiring};
 use loss::Loss;
@@ -267,6 +269,8 @@ struct Asked {
     fencing: Option<Fencing>,
     /// Configuration changes made before something failed.
     revisions: Vec<Record>,
+    /// The starts that have failed according to the flight recorder.
+    failed_starts: Vec<FailedStart>,
     /// This node's addresses and ports according to `systole.toml`.
     in_file: Vec<IpAddr>,
     ports_in_file: Option<transport::config::Ports>,
@@ -480,6 +484,10 @@ impl Answer {
                 Some(_) => history::before_failures(source.live()?, &view),
                 None => Vec::new(),
             },
+            failed_starts: match live {
+                Some(_) if !is_limited => failed_starts::read(source.live()?),
+                _ => Vec::new(),
+            },
             in_file: match live {
                 Some(_) => source.live()?.config().node.addresses.clone(),
                 None => Vec::new(),
@@ -531,6 +539,7 @@ impl Answer {
             has_plain_majority,
             fencing,
             revisions,
+            failed_starts,
             in_file,
             ports_in_file,
         } = asked;
@@ -607,6 +616,8 @@ impl Answer {
         problems.extend(rolling);
         problems.extend(problems::other_nodes(view, &cluster));
         problems.extend(services.failed_before);
+        let failed_starts = failed_starts::forgotten(failed_starts, view);
+        problems.extend(failed_starts.iter().map(FailedStart::problem));
         problems.extend(at_rest.as_ref().and_then(services::unwatched));
         let seen = at_rest.as_ref();
         problems.extend(seen.and_then(|then| services::not_seen_yet(view, then, now_s)));
@@ -614,8 +625,16 @@ impl Answer {
         problems.extend(by_hand::stops(view));
         problems.extend(by_hand::bans(cib, view));
         let votes = self::votes(view, live, &fencing, has_plain_majority);
-        let loss = loss::find(cib, view, cluster.quorum, &votes, &can_fence, limit)
-            .filter(|_| !is_limited);
+        let loss = loss::find(
+            cib,
+            view,
+            cluster.quorum,
+            &votes,
+            &can_fence,
+            &failed_starts,
+            limit,
+        )
+        .filter(|_| !is_limited);
         let is_paused = !paused.is_empty() || !fencing.resting.is_empty();
         let pair = loss.as_ref().and_then(Loss::helpless_pair);
         let weakness = fencing.weakness(pair).filter(|_| !is_paused && !is_limited);

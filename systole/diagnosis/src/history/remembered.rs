@@ -38,6 +38,12 @@ pub(super) fn by_cluster(daemon: &mut Daemon, may_know: bool) -> Vec<Occurrence>
         .collect()
 }
 
+/// Who did what lately, if this user may know.
+pub(crate) fn requests(daemon: &mut Daemon) -> Vec<Occurrence> {
+    let history = configuration::of_cluster(daemon).unwrap_or_default();
+    history.records.into_iter().map(request).collect()
+}
+
 fn event(at_s: i64, by: &str, what: What) -> Occurrence {
     Occurrence::from(recorder::Event {
         at_ms: at_s.saturating_mul(1_000),

@@ -50,6 +50,14 @@ fn ask(question: &Question) -> Result<Reply, Failure> {
     }
 }
 
+/// The events in this node's record; none if it cannot be read.
+pub(crate) fn recorded(query: &Query) -> Vec<Occurrence> {
+    match ask(&Question::Events(query.clone())) {
+        Ok(Reply::Events(found)) => found.events,
+        _ => Vec::new(),
+    }
+}
+
 fn unexpected() -> Failure {
     source::of_daemon(DaemonError::Answer("it is for another question".to_owned()))
 }

@@ -3,7 +3,7 @@
 use crate::status::{
     device_times,
     devices::{self, Checked},
-    fence_faults, loss, pauses,
+    failed_starts, fence_faults, loss, pauses,
     pending::{self, Pending},
     problems::{self, Problem, problem},
     services,
@@ -509,8 +509,12 @@ pub fn loss_costs(source: &mut Source, node: &str) -> Result<Vec<loss::LossCost>
     let can_fence = |node: &str| fencing.can(node);
     let has_plain_majority = super::has_plain_majority(source);
     let votes = super::votes(&view, Some(&live), &fencing, has_plain_majority);
+    let failed = match source.is_partial() {
+        true => Vec::new(),
+        false => failed_starts::forgotten(failed_starts::read(source.live()?), &view),
+    };
     let limit = Limit::new(time::now_s());
-    let loss = loss::find(&cib, &view, true, &votes, &can_fence, limit);
+    let loss = loss::find(&cib, &view, true, &votes, &can_fence, &failed, limit);
     Ok(loss.map_or_else(Vec::new, |loss| loss.costs(node)))
 }
 

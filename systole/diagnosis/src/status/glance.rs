@@ -1,8 +1,8 @@
 //! The report of `systole status` as the picture that `systole watch` and the web page draw.
 
 use super::{
-    Answer, Asked, Fencing, Limit, NodeState, ResourceState, network, node_state, resources,
-    settled_state,
+    Answer, Asked, FailedStart, Fencing, Limit, NodeState, ResourceState, failed_starts, network,
+    node_state, resources, settled_state,
 };
 use crate::view::in_service;
 use cib::Element;
@@ -18,6 +18,9 @@ use std::time::{Duration, Instant};
 /// How long the answers of the fence devices are used again. Some devices take few sessions.
 const FENCING_EVERY: Duration = Duration::from_secs(60);
 
+/// How long the failed starts are used again. Finding them takes a search of the whole record.
+const STARTS_EVERY: Duration = Duration::from_secs(10);
+
 /// Looks at a running cluster again and again.
 #[derive(Debug, Default)]
 pub struct Watcher {
@@ -25,6 +28,8 @@ pub struct Watcher {
     fencing: Option<(Fencing, Instant, String)>,
     /// The links on which the port of the fencing daemon did not answer then.
     blocked: Vec<network::Link>,
+    /// The failed starts in the record, and when it was searched.
+    failed_starts: Option<(Vec<FailedStart>, Instant)>,
     before: Option<NodeView>,
 }
 
@@ -53,7 +58,18 @@ impl Watcher {
             }
             (fencing, Instant::now(), live.digest.clone())
         });
+        self.failed_starts
+            .take_if(|(_, at)| at.elapsed() > STARTS_EVERY);
+        let (failed_starts, _) = self.failed_starts.get_or_insert_with(|| {
+            let is_limited = source.is_partial();
+            let daemon = source.live().ok().filter(|_| !is_limited);
+            (
+                daemon.map_or_else(Vec::new, failed_starts::read),
+                Instant::now(),
+            )
+        });
         let asked = Asked {
+            failed_starts: failed_starts.clone(),
             fencing: Some(Fencing {
                 last: None,
                 ..fencing.clone()

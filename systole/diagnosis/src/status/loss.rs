@@ -2,6 +2,7 @@
 
 use crate::{
     status::{
+        failed_starts::{self, FailedStart},
         problems::{Problem, is_device, problem},
         settled_state::{self, Limit},
         votes::Votes,
@@ -38,6 +39,9 @@ pub(super) struct Loss {
     pub(super) idle: Vec<String>,
     /// For each node the resources that would not survive its loss.
     pub(super) victims: Vec<Victims>,
+    /// It reckons with failed starts that the scheduler has forgotten.
+    #[serde(skip)]
+    pub(super) has_failed_starts: bool,
 }
 
 /// What does not survive the loss of one node.
@@ -71,13 +75,15 @@ impl LossCost {
     }
 }
 
-/// Checks the loss of each online node. Returns `None` if there is nothing to lose, or no quorum now.
+/// Checks the loss of each online node. Returns `None` if there is nothing to lose, or no quorum now. No node is counted on for
+/// a resource that has `failed` to start there.
 pub(super) fn find(
     cib: &Element,
     view: &View,
     quorum: bool,
     votes: &Votes,
     can_fence: &impl Fn(&str) -> bool,
+    failed: &[FailedStart],
     limit: Limit,
 ) -> Option<Loss> {
     if view.resources.is_empty() || !quorum || view.summary.options.stop_all {
@@ -105,6 +111,7 @@ pub(super) fn find(
         nothing_runs: !view.resources.iter().any(serves),
         idle: idle(view, &now),
         waits: !view.summary.options.fencing,
+        has_failed_starts: !failed.is_empty(),
         ..Loss::default()
     };
     // The last remaining node has no other to fence.
@@ -114,13 +121,14 @@ pub(super) fn find(
             needed.remove(&device.name);
         }
     }
+    let cib = failed_starts::barred(cib, failed);
     for node in &there {
         if !votes.can_lose(&node.name) {
             loss.bridges.push(node.name.clone());
             loss.asked.push(node.name.clone());
             continue;
         }
-        let lost = what_if::lost(cib, &node.name, limit.now_s());
+        let lost = what_if::lost(&cib, &node.name, limit.now_s());
         let Some(after) = settled_state::of(&lost, can_fence, limit) else {
             break;
         };
@@ -231,7 +239,8 @@ impl Loss {
         }
         let (fenceable, waiting): (Vec<_>, Vec<_>) =
             self.victims.iter().partition(|v| v.can_be_fenced);
-        let mut notes: Vec<Problem> = fenceable.into_iter().map(Victims::note).collect();
+        let note = |victims: &Victims| victims.note(self.has_failed_starts);
+        let mut notes: Vec<Problem> = fenceable.into_iter().map(note).collect();
         if is_told {
             return notes;
         }
@@ -278,7 +287,7 @@ impl Victims {
         is_hit.then_some(victims)
     }
 
-    fn note(&self) -> Problem {
+    fn note(&self, has_failed_starts: bool) -> Problem {
         let Self {
             node,
             resources,
@@ -296,9 +305,13 @@ impl Victims {
         };
         let first = resources.iter().chain(demoted).next();
         let first = first.map_or("", String::as_str);
+        let advice = match has_failed_starts {
+            true => "mend the failed starts above; for other reasons",
+            false => "see why",
+        };
         problem(
             format!("If {node} is lost, {what}."),
-            format!("see why: systole explain {first} --if 'node-fail {node}'"),
+            format!("{advice}: systole explain {first} --if 'node-fail {node}'"),
         )
     }
 }

@@ -929,3 +929,38 @@ fn a_rolling_maintenance_is_no_service_and_ends_its_own_standby() {
         "{text}"
     );
 }
+
+#[test]
+fn a_node_on_which_a_start_has_failed_is_no_spare() {
+    let shown = |text: &str, nodes: &[&str]| {
+        let asked = Asked {
+            failed_starts: failed_starts::tests::on(nodes),
+            ..Asked::default()
+        };
+        let (answer, _) = Answer::at(&Element::parse(text).unwrap(), asked, 0);
+        answer.lines()[3..].join("\n")
+    };
+    expect![[r#"
+        Spare      NOT everything survives the loss of alpha
+        Resources  2 of 2 running
+          fence  Started on beta
+          web    Started on alpha
+
+        1. web failed to start on beta (exit code 1, 'bad file', 1970-01-01 00:00:00Z) and has not run there since: beta may be unable to take it over.
+           -> fix the cause on beta (systole history web shows the agent's output), then: crm_resource --cleanup -r web -N beta
+        2. web failed to start on gamma (exit code 1, 'bad file', 1970-01-01 00:00:00Z) and has not run there since: gamma may be unable to take it over.
+           -> fix the cause on gamma (systole history web shows the agent's output), then: crm_resource --cleanup -r web -N gamma
+
+        Good to know:
+        1. If alpha is lost, web will not run anywhere.
+           -> mend the failed starts above; for other reasons: systole explain web --if 'node-fail alpha'"#]]
+    .assert_eq(&shown(&web_on_alpha(), &["beta", "gamma"]));
+    let one = shown(&web_on_alpha(), &["beta"]);
+    assert!(one.contains("any one node can be lost") && one.contains("failed to start on beta"));
+    // It runs on alpha, and delta has left the cluster.
+    assert!(shown(&web_on_alpha(), &["alpha", "delta"]).contains("Nothing is wrong"));
+    assert!(!shown(&three("", "", &[]), &["beta"]).contains("failed to start"));
+    let kind = r#"class="ocf" provider="heartbeat" type="Dummy""#;
+    let counted = never_starts(&three(&primitive("web", "Dummy"), "", &[]), "web", kind);
+    assert!(!shown(&counted, &["beta"]).contains("has not run there since"));
+}
