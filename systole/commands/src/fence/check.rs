@@ -14,9 +14,14 @@ use client::{
     source::{Source, of_daemon},
     values,
 };
-use crmd_core::view::MemberView;
+use crmd_core::{request::Request, view::MemberView};
 use diagnosis::status::{Now, numbered, pauses, wiring};
 use proto::fencing::CheckRequest;
+use scheduler::view::View;
+use std::time::Duration;
+
+/// How long the cluster may take to accept that a device is probed again.
+const PROBE_LIMIT: Duration = Duration::from_secs(3);
 
 /// Check from every node whether its devices can fence each of the others. Nothing is switched off.
 #[derive(Debug, Args)]
@@ -47,6 +52,15 @@ impl Check {
         };
         let looks = Fencing::connect().and_then(|mut fencing| fencing.check(request));
         let mut report = evaluation::evaluate(&looks.map_err(of_daemon)?, &live, &cib, &targets);
+        for request in probes(&report.targets, &view)
+            .into_iter()
+            .filter(|_| live.quorate)
+        {
+            // If this user may not ask for that, the device's next monitor finds the failure.
+            let _ = source
+                .live()
+                .map(|daemon| daemon.call(&request, Some(PROBE_LIMIT)));
+        }
         // Working devices are of no use if the cluster may not use them, or may not believe them.
         let lacks_witness = gaps::needs_witness(&report, &live.members);
         report.problems.extend(lacks_witness.then(gaps::witness));
@@ -81,6 +95,28 @@ impl Check {
         };
         self.nodes.iter().map(known).collect()
     }
+}
+
+/// The requests by which the cluster looks again at the devices that have failed the check while it takes them for working.
+/// They erase a device's history, so one with a failure on record is left alone.
+fn probes(targets: &[Target], view: &View) -> Vec<Request> {
+    let mut requests = Vec::new();
+    for (at, device) in view.resources.indexed() {
+        let levels = targets.iter().flat_map(|target| &target.levels);
+        let answers = levels.filter_map(|level| level.devices.get(&device.name));
+        let has_failed = answers.flatten().any(|(_, it)| it.answer == "failed");
+        let is_known = device.failed || view.failures.iter().any(|f| f.resource == at);
+        if !has_failed || is_known || !device.managed {
+            continue;
+        }
+        let nodes = device.running_on.iter().filter_map(|n| view.nodes.get(*n));
+        requests.extend(nodes.filter(|n| n.online).map(|node| Request::Cleanup {
+            resource: Some(device.name.clone()),
+            node: Some(node.name.as_str().into()),
+            failed_only: false,
+        }));
+    }
+    requests
 }
 
 /// The members that may have to be fenced: all but witnesses, which run no resources.
@@ -153,4 +189,52 @@ fn row<'r>(
         let words = words.filter_map(|words| Some((*words.get(device)?).to_owned()));
         fixed.into_iter().chain(cells).chain(words).collect()
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{evaluation::Answer, *};
+    use cib::Element;
+
+    /// The probes after the device, whose monitor on alpha has returned `rc`, has given this answer.
+    fn probes_after(answer: &str, rc: u8) -> Vec<Request> {
+        let text = format!(
+            r#"<cib have-quorum="1"><configuration><crm_config/><nodes><node id="1" uname="alpha"/></nodes><resources>
+            <primitive id="power" class="stonith" type="lab"/></resources><constraints/></configuration><status>
+            <node_state id="1" uname="alpha" in_ccm="true" crmd="online" join="member" expected="member"><lrm id="1">
+            <lrm_resources><lrm_resource id="power" class="stonith" type="lab">
+            <lrm_rsc_op id="power_monitor_60000" operation_key="power_monitor_60000" operation="monitor" call-id="2"
+            transition-key="1:1:0:a" transition-magic="0:{rc};1:1:0:a" rc-code="{rc}" op-status="0" interval="60000"/>
+            </lrm_resource></lrm_resources></lrm></node_state></status></cib>"#
+        );
+        let answer = Answer {
+            answer: answer.to_owned(),
+            reason: String::new(),
+            proves: String::new(),
+            took_ms: 1,
+        };
+        let level = Level {
+            level: 1,
+            works: false,
+            devices: [("power".to_owned(), [("alpha".to_owned(), answer)].into())].into(),
+        };
+        let target = Target {
+            node: "beta".to_owned(),
+            can_be_fenced: false,
+            has_watchdog: false,
+            levels: vec![level],
+        };
+        probes(&[target], &View::of(&Element::parse(&text).unwrap(), 0))
+    }
+
+    #[test]
+    fn a_device_that_fails_unnoticed_is_probed_again() {
+        assert!(matches!(
+            probes_after("failed", 0).as_slice(),
+            [Request::Cleanup { resource: Some(device), node: Some(node), failed_only: false }]
+                if device == "power" && &**node == "alpha"
+        ));
+        assert!(probes_after("on", 0).is_empty());
+        assert!(probes_after("failed", 1).is_empty(), "its failure stays");
+    }
 }
