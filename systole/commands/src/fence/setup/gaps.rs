@@ -142,15 +142,26 @@ fn never_seen(source: &mut Source, report: &Report) -> Result<Option<Problem>, F
     };
     let targets = report.targets.iter().map(|target| target.node.as_str());
     let untried: Vec<&str> = targets.filter(|node| !was_fenced(node)).collect();
-    Ok(untried.first().map(|first| {
+    Ok(test_of(&untried, &source.own_node()).map(|test| {
         problem(
             format!(
                 "Nobody has ever seen {} being fenced. Test it once while nothing depends on it.",
                 untried.join(", ")
             ),
-            format!("systole fence test {first} --yes-really"),
+            test,
         )
     }))
+}
+
+/// The command that tests one of these nodes. The `own` one cannot fence itself.
+fn test_of(nodes: &[&str], own: &str) -> Option<String> {
+    Some(match nodes.iter().find(|node| **node != own) {
+        Some(node) => format!("systole fence test {node} --yes-really"),
+        None => format!(
+            "on another node: systole fence test {} --yes-really",
+            nodes.first()?
+        ),
+    })
 }
 
 #[cfg(test)]
@@ -221,5 +232,19 @@ mod tests {
                 .contains("Only d1 can fence alpha, and a BMC loses power")
         );
         assert!(alone(&report(target(Grade::VerifiedOff, 2)), &document).is_empty());
+    }
+
+    #[test]
+    fn no_node_is_told_to_fence_itself() {
+        let test = |nodes: &[&str]| test_of(nodes, "alpha").unwrap_or_default();
+        assert_eq!(
+            test(&["alpha", "beta"]),
+            "systole fence test beta --yes-really"
+        );
+        assert_eq!(
+            test(&["alpha"]),
+            "on another node: systole fence test alpha --yes-really"
+        );
+        assert_eq!(test(&[]), "");
     }
 }
