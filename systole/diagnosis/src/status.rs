@@ -675,10 +675,7 @@ impl Answer {
         );
         notes.extend(problems::stays_off(view, cib));
         notes.extend(problems::first_step(view).filter(|_| !fencing.waived));
-        if cluster.quorum {
-            // Without quorum all monitors have been stopped.
-            notes.extend(fencing::notes(settled));
-        }
+        notes.extend(fencing::notes(settled, cluster.quorum));
         notes.extend(copies::notes(&reported));
         notes.extend(checks::note(cib));
         notes.extend(split_address::notes(view));
@@ -718,10 +715,15 @@ impl Answer {
     /// The lines above the resources.
     fn summary(&self) -> Vec<String> {
         let mut lines = vec![self.cluster_line(), self.nodes_line()];
+        let nodes = self.nodes.iter().chain(&self.cluster.witnesses);
+        let absent = nodes
+            .filter(|n| matches!(n.state, "unreachable" | "offline" | "shut down" | "unclean"));
+        let absent: Vec<&str> = absent.map(|n| n.name.as_str()).collect();
         lines.extend(network::line(
             &self.links,
             &self.cuts,
             &self.links_elsewhere,
+            &absent,
         ));
         lines.extend((!self.cluster.is_limited).then(|| self.fencing.line()));
         let pauses = self.cluster.fencing_pauses.iter();

@@ -416,7 +416,7 @@ impl Fenceable {
         problems.extend(fencing.problems(&view, &super::stopped(&live)));
         problems.extend(watchdogs::problems(&live));
         problems.extend(loops(&live));
-        let mut notes = notes(settled);
+        let mut notes = notes(settled, live.quorate);
         notes.extend(fencing.unknown_times(&live));
         Ok(Self {
             pending: live
@@ -564,12 +564,12 @@ fn is_watched(view: &View, device: ResourceIndex) -> bool {
 }
 
 /// Notes on devices that run without a recurring monitor. If such a device dies, nobody notices until a node has to be
-/// fenced.
-pub(super) fn notes(settled: &View) -> Vec<Problem> {
+/// fenced. Without a quorum all monitors have been stopped, so there are no such notes.
+pub(super) fn notes(settled: &View, quorum: bool) -> Vec<Problem> {
     let devices = settled.resources.indexed().filter(|(_, r)| {
         problems::is_device(r) && r.managed && !r.maintenance && !r.running_on.is_empty()
     });
-    let dark = devices.filter(|(at, _)| !is_watched(settled, *at));
+    let dark = devices.filter(|(at, _)| quorum && !is_watched(settled, *at));
     let notes = dark.map(|(_, r)| {
         let name = &r.name;
         problem(

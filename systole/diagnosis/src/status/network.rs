@@ -394,16 +394,31 @@ fn answers(socket: SocketAddr) -> bool {
     }
 }
 
-/// The line on the screen. `None` if there is no other node.
-pub(super) fn line(links: &[Link], cuts: &[Cut], elsewhere: &[DownLink]) -> Option<String> {
+/// The line on the screen. `None` if there is no other node. `absent`: the nodes that are shown as gone. A host answers
+/// even if its daemons do not run.
+pub(super) fn line(
+    links: &[Link],
+    cuts: &[Cut],
+    elsewhere: &[DownLink],
+    absent: &[&str],
+) -> Option<String> {
     let networks = links.iter().map(|l| l.number).max()? + 1;
     let networks = match networks {
         1 => "1 link".to_owned(),
         more => format!("{more} links"),
     };
     let silent = silent(links);
+    let mut hosts = absent.to_vec();
+    hosts.retain(|node| links.iter().any(|l| l.node == *node));
     let answers = match silent.as_slice() {
-        [] => "all other nodes answer".to_owned(),
+        [] => match hosts.as_slice() {
+            [] => "all other nodes answer".to_owned(),
+            [one] => format!("the host of {one} answers, but takes no part in the cluster"),
+            more => format!(
+                "the hosts of {} answer, but take no part in the cluster",
+                more.join(", ")
+            ),
+        },
         _ if links.iter().all(|l| !l.answers) => "NO other node answers".to_owned(),
         names => format!("NO ANSWER from {}", names.join(", ")),
     };
@@ -523,7 +538,7 @@ mod tests {
         let messages: Vec<String> = messages.iter().map(ToString::to_string).collect();
         let text = format!(
             "{}\n{}",
-            line(&links, &[], &[]).unwrap(),
+            line(&links, &[], &[], &[]).unwrap(),
             messages.join("\n")
         );
         expect![[r#"
@@ -532,9 +547,9 @@ mod tests {
                -> check its cables, switch and firewall; the other links carry the traffic meanwhile"#]].assert_eq(&text);
         let whole = [link(0, "beta", true)];
         expect!["Network    1 link, all other nodes answer"]
-            .assert_eq(&line(&whole, &[], &[]).unwrap());
+            .assert_eq(&line(&whole, &[], &[], &[]).unwrap());
         assert!(problems("alpha", &whole).is_empty());
-        assert_eq!(line(&[], &[], &[]), None);
+        assert_eq!(line(&[], &[], &[], &[]), None);
     }
 
     #[test]
@@ -552,7 +567,7 @@ mod tests {
         let seen = elsewhere("gamma", reported);
         assert_eq!(seen, [down("alpha", "beta")]);
         expect!["Network    1 link, all other nodes answer; link 1 is DOWN between alpha and beta"]
-            .assert_eq(&line(&[link(0, "beta", true)], &[], &seen).unwrap());
+            .assert_eq(&line(&[link(0, "beta", true)], &[], &seen, &[]).unwrap());
     }
 
     #[test]

@@ -964,3 +964,25 @@ fn a_node_on_which_a_start_has_failed_is_no_spare() {
     let counted = never_starts(&three(&primitive("web", "Dummy"), "", &[]), "web", kind);
     assert!(!shown(&counted, &["beta"]).contains("has not run there since"));
 }
+
+#[test]
+fn a_host_that_answers_is_no_node_that_answers() {
+    let left = MemberView {
+        state: "left".to_owned(),
+        ..member("gamma", 100)
+    };
+    let output = shown_beside(&web_on_alpha(), [member("beta", 100), left]);
+    let line = "1 link, the host of gamma answers, but takes no part in the cluster";
+    assert!(
+        output.contains("gamma SHUT DOWN") && output.contains(line),
+        "{output}"
+    );
+}
+
+#[test]
+fn a_monitor_that_the_loss_of_quorum_has_stopped_is_not_missed() {
+    let text = web_on_alpha().replace(DEVICE_WATCHED, "");
+    let view = View::of(&Element::parse(&text).unwrap(), 0);
+    assert_eq!(fencing::notes(&view, true).len(), 1);
+    assert!(fencing::notes(&view, false).is_empty());
+}
