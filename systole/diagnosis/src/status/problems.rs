@@ -104,8 +104,10 @@ pub(super) fn whole(cib: &Element, view: &View, cluster: &Cluster) -> Vec<Proble
             false => "nothing is started",
         };
         found.push(problem(
-            format!("No fence device is configured: {effect}, because a lost node could not be fenced."),
-            "configure one: docs/fencing.md says which suits your machines; installed agents: crm_resource --list-agents stonith",
+            format!(
+                "No fence device is configured: {effect}, because a lost node could not be fenced."
+            ),
+            "configure one; to see which suits your machines: systole fence setup",
         ));
     }
     found
@@ -414,7 +416,7 @@ pub(super) fn first_step(view: &View) -> Option<Problem> {
     (view.resources.is_empty() && view.summary.quorate).then(|| {
         problem(
             "Nothing is configured yet: there is no fence device and no resource.",
-            "start with a fence device, nothing runs without one; installed agents: crm_resource --list-agents stonith",
+            "start with a fence device, nothing runs without one: systole fence setup",
         )
     })
 }

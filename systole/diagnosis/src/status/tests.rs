@@ -333,7 +333,7 @@ fn one_screen() {
           db   Stopped
 
         1. No fence device is configured: nothing is started, because a lost node could not be fenced.
-           -> configure one: docs/fencing.md says which suits your machines; installed agents: crm_resource --list-agents stonith
+           -> configure one; to see which suits your machines: systole fence setup
         2. Node beta is UNCLEAN and cannot be fenced, because no fence device is configured: its resources wait.
            -> once you have seen that it is off: stonith_admin --confirm beta; then configure a fence device
         3. db is not running anywhere.
@@ -578,7 +578,7 @@ fn without_a_fence_device_everything_waits() {
           web  Started on alpha
 
         1. No fence device is configured: nothing is started, because a lost node could not be fenced.
-           -> configure one: docs/fencing.md says which suits your machines; installed agents: crm_resource --list-agents stonith
+           -> configure one; to see which suits your machines: systole fence setup
 
         Good to know:
         1. If alpha is lost, its resources wait: no working fence device covers it.
@@ -730,7 +730,8 @@ fn an_empty_cluster_has_a_first_step() {
 
         Good to know:
         1. Nothing is configured yet: there is no fence device and no resource.
-           -> start with a fence device, nothing runs without one; installed agents: crm_resource --list-agents stonith"#]].assert_eq(&shown(&text));
+           -> start with a fence device, nothing runs without one: systole fence setup"#]]
+    .assert_eq(&shown(&text));
 }
 
 #[test]

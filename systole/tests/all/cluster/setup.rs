@@ -124,7 +124,7 @@ fn all_problems_are_named_before_anything_changes() {
     ]);
     let printed = setup(dir.path(), &hosts, &[], 1);
     for problem in [
-        "away: cannot log in (No route to host)",
+        "away: cannot log in (No route to host); check that 'ssh ",
         "bare: install Systole there",
         "old: it has version 0.1.0",
         "busy: another program listens on 127.77.13.5:5561",

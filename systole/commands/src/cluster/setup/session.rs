@@ -28,6 +28,9 @@ const SSH_TIMEOUTS: [&str; 2] = ["-oConnectTimeout=10", "-oServerAliveInterval=5
 /// The exit code of a shell that has not found a command.
 const NOT_FOUND: i32 = 127;
 
+/// What it means if a session ends before its first line.
+const NO_LOGIN: &str = "cannot log in";
+
 /// How to become root on the nodes.
 #[derive(Debug, Args)]
 pub(super) struct Login {
@@ -78,6 +81,7 @@ impl Login {
 /// Every error of a session begins with the name of its host.
 pub(super) struct Session {
     host: String,
+    destination: String,
     child: Child,
     lines: Receiver<String>,
     stderr: File,
@@ -110,6 +114,7 @@ impl Session {
         let (sender, lines) = mpsc::channel();
         let mut session = Self {
             host,
+            destination: target.destination.clone(),
             child,
             lines,
             stderr,
@@ -154,7 +159,7 @@ impl Session {
 
     fn check_version(&mut self) -> Result<(), Failure> {
         loop {
-            let line = self.line("cannot log in")?;
+            let line = self.line(NO_LOGIN)?;
             let number = line
                 .rsplit_once("systole ")
                 .and_then(|(_, rest)| rest.split(' ').next());
@@ -190,6 +195,10 @@ impl Session {
         self.stderr.rewind()?;
         self.stderr.read_to_end(&mut said)?;
         Err(match String::from_utf8_lossy(&said).trim().lines().last() {
+            Some(last) if reason == NO_LOGIN => {
+                let remedy = remedy(last, &self.destination);
+                self.failure(&format!("{reason} ({last}); {remedy}"))
+            }
             Some(last) => self.failure(&format!("{reason} ({last})")),
             None => self.failure(&reason),
         })
@@ -200,6 +209,22 @@ impl Session {
     }
 }
 
+/// What to do about a login that has failed with these words.
+fn remedy(said: &str, destination: &str) -> String {
+    let destination = typed(destination);
+    if said.contains("Host key verification failed") {
+        format!(
+            "run 'ssh {destination}' here once, and accept its host key if the fingerprint is that machine's"
+        )
+    } else if said.contains("Permission denied (") {
+        format!("let it accept your key: ssh-copy-id {destination}")
+    } else if said.starts_with("sudo:") {
+        "let sudo run systole there without a password, or log in as root".to_owned()
+    } else {
+        format!("check that 'ssh {destination}' works from here")
+    }
+}
+
 impl Drop for Session {
     fn drop(&mut self) {
         // At the end of its input, the other end frees the ports and exits. The next command may need them at once.
@@ -207,5 +232,22 @@ impl Drop for Session {
         let _ = self.lines.recv_timeout(Duration::from_secs(2));
         let _ = self.child.kill();
         let _ = self.child.wait();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_login_that_fails_has_a_remedy() {
+        for (said, next) in [
+            ("Host key verification failed.", "run 'ssh beta' here once"),
+            ("beta: Permission denied (publickey).", "ssh-copy-id beta"),
+            ("sudo: a password is required", "without a password"),
+            ("No route to host", "check that 'ssh beta' works"),
+        ] {
+            assert!(remedy(said, "beta").contains(next), "{said}");
+        }
     }
 }
