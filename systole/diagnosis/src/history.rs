@@ -9,6 +9,7 @@ mod times;
 pub(crate) use configuration::{
     before_failures, deletion, of_cluster, shortly_before, since_failure,
 };
+pub(crate) use line::is_requested;
 pub(crate) use remembered::requests;
 pub(crate) use story::recorded;
 pub use story::{Past, Story};

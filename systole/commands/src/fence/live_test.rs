@@ -189,7 +189,10 @@ fn confirmed(node: &str, reply: &FenceReply, document: &Element, took: Duration)
              rebooted."
         ),
         Some(Confirmation::NewLife) if device.is_empty() => {
-            format!("{node} rebooted within {took}.")
+            format!(
+                "{node} rebooted within {took}, before a device was heard. If it is the coordinator again, the cluster learns how \
+                 long its device takes only once another node coordinates."
+            )
         }
         Some(Confirmation::WatchdogElapsed) => {
             format!("{node} counted as reset by its watchdog after {took}.")

@@ -98,6 +98,12 @@ fn stalled(node: &str, ms: u64, allowed_ms: u64, by: &str) -> String {
     }
 }
 
+/// Whether a person or a program has asked for a fencing. If its node is the coordinator and boots fast, the report of the device is
+/// lost with it, and only the new life is recorded.
+pub(crate) fn is_requested(action: &str, origin: &str) -> bool {
+    action != "confirm" && !origin.starts_with("the cluster")
+}
+
 fn of_fenced(fenced: &Fenced, known: Option<Confirmation>) -> Line {
     let Fenced {
         node,
@@ -133,6 +139,9 @@ fn of_fenced(fenced: &Fenced, known: Option<Confirmation>) -> Line {
             );
         }
         Ok(Confirmation::Human) => format!("a person confirmed that {node} was off"),
+        Ok(Confirmation::NewLife) if device.is_empty() && is_requested(action, &fenced.origin) => {
+            format!("{node} was fenced on request, and has restarted before a device confirmed it")
+        }
         Ok(Confirmation::NewLife) if device.is_empty() => {
             format!("{node} had been down: it has restarted")
         }
@@ -198,4 +207,26 @@ fn of_operation(operation: &Operation, node: &str) -> Option<Line> {
         tone,
         format!("{resource} {did} on {node}{took}"),
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_fast_boot_does_not_hide_a_requested_fencing() {
+        let text = |action: &str, origin: &str| {
+            let fenced = Fenced {
+                node: "beta".to_owned(),
+                action: action.to_owned(),
+                origin: origin.to_owned(),
+                device: String::new(),
+                result: Ok(Grade::NewLife),
+            };
+            of_fenced(&fenced, None).text
+        };
+        assert!(text("reboot", "root: a test").contains("was fenced"));
+        assert!(text("reboot", "the cluster: beta is lost").contains("had been down"));
+        assert!(text("confirm", "operator").contains("had been down"));
+    }
 }

@@ -120,9 +120,11 @@ impl Fencing {
         let answer = live.and_then(|daemon| daemon.call(&request, Some(ANSWER_LIMIT)).ok());
         if let Some(Response::FenceHistory(records)) = answer {
             // A node that rebooted by itself was not fenced.
-            let mut shots = records
-                .iter()
-                .filter(|r| r.result != Some(Ok(Grade::NewLife)) || !r.device.is_empty());
+            let mut shots = records.iter().filter(|r| {
+                r.result != Some(Ok(Grade::NewLife))
+                    || !r.device.is_empty()
+                    || crate::history::is_requested(&r.action, &r.origin)
+            });
             // The newest comes first. One that is still in progress will end after all others.
             let open = shots.clone().find(|r| r.result.is_none());
             self.last = open
