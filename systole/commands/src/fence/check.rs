@@ -5,11 +5,13 @@ use super::{
     json,
     setup::gaps,
 };
-use crate::table::aligned;
+use crate::{configuration, table::aligned};
+use cib::Element;
 use clap::Args;
 use client::{
     Failure, exit,
     fencing::Fencing,
+    nodes,
     output::Output,
     source::{Source, of_daemon},
     values,
@@ -19,6 +21,10 @@ use diagnosis::status::{Now, numbered, pauses, wiring};
 use proto::fencing::CheckRequest;
 use scheduler::view::View;
 use std::time::Duration;
+
+/// A transient node attribute: the nodes that the checks on this node could not have fenced. While it names one, the status asks
+/// the devices about that node itself, because their monitors need not notice the fault.
+const UNFENCEABLE: &str = "#unfenceable";
 
 /// How long the cluster may take to accept that a device is probed again.
 const PROBE_LIMIT: Duration = Duration::from_secs(3);
@@ -61,6 +67,9 @@ impl Check {
                 .live()
                 .map(|daemon| daemon.call(&request, Some(PROBE_LIMIT)));
         }
+        if live.quorate {
+            note(&mut source, &cib, &report.targets);
+        }
         // Working devices are of no use if the cluster may not use them, or may not believe them.
         let lacks_witness = gaps::needs_witness(&report, &live.members);
         report.problems.extend(lacks_witness.then(gaps::witness));
@@ -95,6 +104,35 @@ impl Check {
         };
         self.nodes.iter().map(known).collect()
     }
+}
+
+/// Brings the notes for the status up to date, as far as this user may.
+fn note(source: &mut Source, cib: &Element, targets: &[Target]) {
+    let own = source.own_node();
+    for node in nodes::all(cib) {
+        let attributes = nodes::transient_attributes(cib, &node);
+        let old = attributes.iter().find(|(name, _)| *name == UNFENCEABLE);
+        let old = old.map_or("", |(_, value)| value);
+        let mut names = Vec::from_iter(old.split_whitespace());
+        names.retain(|name| !targets.iter().any(|target| target.node == *name));
+        let failed = targets
+            .iter()
+            .filter(|t| node.name == own && !t.can_be_fenced && has_failed(t));
+        names.extend(failed.map(|target| target.node.as_str()));
+        let new = names.join(" ");
+        if new != old {
+            let new = Some(new).filter(|new| !new.is_empty());
+            let _ = configuration::set_transient(source, &node.name, UNFENCEABLE, new);
+        }
+    }
+}
+
+fn has_failed(target: &Target) -> bool {
+    let devices = target
+        .levels
+        .iter()
+        .flat_map(|level| level.devices.values());
+    devices.flatten().any(|(_, it)| it.answer == "failed")
 }
 
 /// The requests by which the cluster looks again at the devices that have failed the check while it takes them for working.
@@ -194,7 +232,6 @@ fn row<'r>(
 #[cfg(test)]
 mod tests {
     use super::{evaluation::Answer, *};
-    use cib::Element;
 
     /// The probes after the device, whose monitor on alpha has returned `rc`, has given this answer.
     fn probes_after(answer: &str, rc: u8) -> Vec<Request> {

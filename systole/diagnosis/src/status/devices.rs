@@ -1,8 +1,12 @@
 //! Finds fence devices that do not work. Those without a monitor are checked, all at once, through the fencing daemon of this node.
 
 use super::{Problem, fencing::Fencing, problem};
+use cib::Element;
+use client::nodes;
 use crmd_core::view::NodeView;
-use proto::fencing::{DevicesRequest, MonitorRequest, fencing_client::FencingClient};
+use proto::fencing::{
+    CheckRequest, DevicesRequest, Lookout, MonitorRequest, fencing_client::FencingClient,
+};
 use serde::Serialize;
 use std::time::Duration;
 use tokio::{runtime::Builder, task::JoinSet};
@@ -14,6 +18,9 @@ const LIMIT: Duration = Duration::from_secs(8);
 /// Extra time for the daemon to report that a device timed out.
 const MARGIN: Duration = Duration::from_secs(1);
 
+/// The transient node attribute in which `systole fence check` names the nodes that could not have been fenced.
+const UNFENCEABLE: &str = "#unfenceable";
+
 /// The answer of a device.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(super) struct Checked {
@@ -24,9 +31,51 @@ pub(super) struct Checked {
 
 /// The nodes whose devices have stopped reporting their power. A device that proves nothing is not expected to report.
 pub(super) fn silent<'a>(live: &'a NodeView, fencing: &Fencing) -> Vec<&'a str> {
-    let silent = live.members.iter().filter(|m| m.devices_silent);
+    let silent = live
+        .members
+        .iter()
+        .filter(|m| m.devices_silent || fencing.unanswered.iter().any(|node| **node == *m.node));
     let names = silent.map(|m| &*m.node);
     names.filter(|node| fencing.can(node)).collect()
+}
+
+/// The nodes that have failed a `systole fence check`, and whose devices still do not answer for them.
+pub(super) fn unanswered(cib: &Element) -> Vec<String> {
+    let mut targets = Vec::new();
+    for node in nodes::all(cib) {
+        let attributes = nodes::transient_attributes(cib, &node);
+        let noted = attributes.iter().filter(|(name, _)| *name == UNFENCEABLE);
+        targets.extend(noted.flat_map(|(_, names)| names.split_whitespace().map(str::to_owned)));
+    }
+    targets.sort();
+    targets.dedup();
+    if targets.is_empty() {
+        return targets;
+    }
+    let request = CheckRequest {
+        targets: targets.clone(),
+        timeout_ms: u64::try_from(LIMIT.as_millis()).unwrap_or(u64::MAX),
+        everywhere: true,
+    };
+    let looks = client::fencing::Fencing::connect().and_then(|mut daemon| daemon.check(request));
+    let looks = looks.unwrap_or_default();
+    targets.retain(|node| is_unanswered(&looks, node));
+    targets
+}
+
+/// Whether every fencing level of a node has a device that fails for it, and answers to nobody.
+fn is_unanswered(looks: &[Lookout], node: &str) -> bool {
+    let ways = || {
+        looks
+            .iter()
+            .flat_map(|look| &look.ways)
+            .filter(|way| way.target == node)
+    };
+    let obeys = |answer: &str| matches!(answer, "on" | "off" | "mute");
+    let works = |device: &str| ways().any(|way| way.device == device && obeys(&way.answer));
+    let dead = ways().filter(|way| way.answer == "failed" && !works(&way.device));
+    let dead = Vec::from_iter(dead.map(|way| way.level));
+    !dead.is_empty() && ways().all(|way| !obeys(&way.answer) || dead.contains(&way.level))
 }
 
 /// The problem of these nodes.
@@ -90,4 +139,33 @@ async fn check(mut client: FencingClient<Channel>, device: String) -> Option<Che
         Err(status) => Some(status.message().to_owned()),
     };
     Some(Checked { device, problem })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proto::fencing::Way;
+
+    #[test]
+    fn a_node_is_unanswered_while_no_level_works() {
+        let is = |ways: &[(u32, &str, &str)]| {
+            let ways = ways.iter().map(|(level, device, answer)| Way {
+                target: "beta".to_owned(),
+                level: *level,
+                device: (*device).to_owned(),
+                answer: (*answer).to_owned(),
+                ..Way::default()
+            });
+            let look = Lookout {
+                ways: ways.collect(),
+                ..Lookout::default()
+            };
+            is_unanswered(&[look], "beta")
+        };
+        assert!(is(&[(1, "bmc", "failed")]));
+        assert!(is(&[(1, "left", "failed"), (1, "right", "on")]));
+        assert!(!is(&[(1, "bmc", "failed"), (1, "bmc", "on")]));
+        assert!(!is(&[(1, "bmc", "failed"), (2, "outlet", "on")]));
+        assert!(!is(&[]));
+    }
 }

@@ -47,6 +47,9 @@ pub(super) struct Fencing {
     pub(super) resting: Vec<(String, String)>,
     /// Answers of the devices that have no monitor.
     pub(super) checked: Vec<Checked>,
+    /// Nodes that have failed a `systole fence check`, and would still fail it.
+    #[serde(skip)]
+    pub(super) unanswered: Vec<String>,
     /// The fencing daemon of this node does not answer.
     pub(super) silent: bool,
     /// Nodes that no device can power off. The node that answers is never among them: it does not fence itself.
@@ -109,6 +112,7 @@ impl Fencing {
             (self.out_of_reach, self.unproven) = (reach.out_of_reach, reach.unproven);
             self.only_trusted = reach.only_trusted;
             if let Ok(daemon) = source.live() {
+                self.unanswered = cib.as_ref().map_or_else(Vec::new, devices::unanswered);
                 self.checked = devices::ask(daemon.config(), &unwatched(view));
             }
         }
@@ -416,6 +420,7 @@ impl Fenceable {
         let mut problems: Vec<Problem> = wiring(&live).collect();
         problems.extend(pauses::with_pending(&live.pauses, &view));
         problems.extend(fencing.problems(&view, &super::stopped(&live)));
+        problems.extend(devices::silence(&devices::silent(&live, &fencing)));
         problems.extend(watchdogs::problems(&live));
         problems.extend(loops(&live));
         let mut notes = notes(settled, live.quorate);
@@ -601,6 +606,7 @@ mod tests {
             idle: Vec::new(),
             resting: Vec::new(),
             checked: Vec::new(),
+            unanswered: Vec::new(),
             silent: false,
             out_of_reach: vec!["beta".to_owned()],
             unproven: Vec::new(),
