@@ -20,6 +20,7 @@ mod parse;
 pub mod patch;
 pub mod path;
 pub mod pattern;
+pub mod remote;
 pub mod rooms;
 pub mod schema;
 pub mod secrets;

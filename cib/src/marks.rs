@@ -19,6 +19,10 @@ pub fn is_applied(node: &Node) -> bool {
     matches!(node, Node::Comment(text) if text.starts_with(APPLIED))
 }
 
+/// A transient node attribute: the nodes that `systole fence check` on this node could not have fenced. While it names one, the
+/// status asks the devices about that node itself, because their monitors need not notice the fault.
+pub const UNFENCEABLE: &str = "#unfenceable";
+
 /// The owner of a drill's marks.
 pub const DRILL: &str = "systole-drill";
 

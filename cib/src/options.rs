@@ -268,8 +268,6 @@ pub const OUT_OF_SERVICE_UNTIL: &str = "out-of-service-until";
 pub const BOOTSTRAP: &str = "cib-bootstrap-options";
 
 const JOIN: &str = "a node that joins and does not answer counts as lost within seconds";
-const REMOTE: &str =
-    "the cluster does not connect to guest nodes: let the machine join as a full node";
 
 options! {
     /// Cluster options.
@@ -352,16 +350,12 @@ options! {
     REQUIRES = "requires", OneOf(&["nothing", "quorum", "fencing", "unfencing"]), "": "What is required before it starts: nothing, quorum, fencing or unfencing";
     RESOURCE_STICKINESS = "resource-stickiness", Score, "": "How strongly it prefers to stay on its current node";
     TARGET_ROLE = "target-role", OneOf(&["Stopped", "Started", "Unpromoted", "Promoted", "Slave", "Master"]), "Started": "The role it should have: Stopped, Started, Unpromoted or Promoted";
-    REMOTE_NODE = "remote-node", Text, "": "The name of the guest node that this resource is",
-        unread: super::REMOTE;
-    REMOTE_ADDR = "remote-addr", Text, "": "Address of the guest's agent (default: the node's name)",
-        unread: super::REMOTE;
-    REMOTE_PORT = "remote-port", Port, "3121": "Port of the guest's agent",
-        unread: super::REMOTE;
-    REMOTE_CONNECT_TIMEOUT = "remote-connect-timeout", Duration, "60s": "How long connecting to the guest may take",
-        unread: super::REMOTE;
+    REMOTE_NODE = "remote-node", Text, "": "The name of the guest node that this resource is";
+    REMOTE_ADDR = "remote-addr", Text, "": "The address at which the guest is invited (default: the name of the node)";
+    REMOTE_PORT = "remote-port", Port, "3121": "The port at which the guest is invited; it listens on 3121";
+    REMOTE_CONNECT_TIMEOUT = "remote-connect-timeout", Duration, "60s": "How long the guest may take to boot and come online";
     REMOTE_ALLOW_MIGRATE = "remote-allow-migrate", Boolean, "true": "Whether the connection may move with the guest",
-        unread: super::REMOTE;
+        unread: "a guest stays online wherever its connection runs";
 }
 
 options! {

@@ -48,7 +48,11 @@ fn text(cluster: &str, list: &List) -> String {
         "{HEADER}# Beside an authkey, your own changes are kept if you delete the line above.\n\
          totem {{\n    version: 2\n    cluster_name: {cluster}\n    transport: knet\n}}\n\nnodelist {{\n"
     );
-    for (name, member) in &list.members {
+    for (name, member) in list
+        .members
+        .iter()
+        .filter(|(_, member)| !member.is_remote())
+    {
         text.push_str("    node {\n");
         for (link, address) in member.addresses.iter().enumerate() {
             // Writing to a string never fails.

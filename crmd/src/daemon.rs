@@ -295,6 +295,9 @@ async fn recovered_node(
         false => settings,
     };
     let mut node = Node::new(identity, settings, machine.clock.now());
+    if node.is_remote() {
+        crate::remote::restore(&mut node, config);
+    }
     node.recover(recovered.records);
     Ok((node, journal))
 }
@@ -395,6 +398,7 @@ impl Start<'_> {
             flight: tape
                 .clone()
                 .map(|tape| Flight::new(tape, self.hello.incarnation > 1)),
+            briefing: crate::remote::briefing_file(self.config),
             log: log.clone(),
             state_dir: self.config.paths.state_dir.clone(),
             published: published_sender,
@@ -431,7 +435,7 @@ impl Start<'_> {
         servers.push(tokio::spawn(searching));
         let listing =
             corosync_conf::keep(self.config.clone(), self.members.clone(), self.machine.work);
-        servers.push(tokio::spawn(listing));
+        servers.extend((!self.identity.named().is_remote()).then(|| tokio::spawn(listing)));
         let state_dir = self.config.paths.state_dir.clone();
         let marking = transport::format::keep(state_dir, self.members.clone());
         servers.push(tokio::spawn(marking));
@@ -515,6 +519,10 @@ impl Start<'_> {
     /// Opens the log. One that is damaged is first replaced with another member's.
     async fn store(&self, log: &Path) -> Result<LogStore, StartError> {
         let (config, disk) = (self.config, &self.machine.disk);
+        if self.identity.named().is_remote() {
+            // Nothing is ever written to it, so damage must not keep the node waiting for a copy.
+            let _ = std::fs::remove_file(log);
+        }
         if LogMark::of(config).is_set() {
             LogStore::expect_content(log)?;
         }
@@ -587,6 +595,7 @@ impl Start<'_> {
                 hello: self.hello.clone(),
                 paths: config.paths.clone(),
                 work: self.machine.work,
+                client: client.clone(),
             },
             self.events.clone(),
             self.members.clone(),
@@ -665,6 +674,7 @@ impl Start<'_> {
             audit_trail: AuditTrail::new(calls.clone()),
             record: self.config.paths.recorder_dir(),
             work: self.machine.work,
+            is_remote: self.identity.named().is_remote(),
             readers: Arc::default(),
             bound_readers: Arc::default(),
             links,

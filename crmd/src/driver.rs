@@ -68,6 +68,8 @@ pub(crate) struct Effects {
     pub(crate) inputs: Inputs,
     /// The flight recorder, unless it is switched off.
     pub(crate) flight: Option<Flight>,
+    /// Where a remote node keeps its briefing.
+    pub(crate) briefing: PathBuf,
     /// Where Raft's log is.
     pub(crate) log: PathBuf,
     /// Where the boot counter is.
@@ -264,7 +266,7 @@ impl Driver {
             Event::Figures { reply } => answer(reply, self.node.figures(self.now())),
             Event::Recovered => {
                 self.recovered = true;
-                self.tell_members();
+                self.publish_members();
             }
             Event::Stop(ending) => {
                 if ending == Ending::Asked {
@@ -426,8 +428,10 @@ impl Driver {
 
     fn publish(&mut self, configuration: bool) {
         let document = self.node.document();
-        if configuration {
-            self.effects.cib_file.changed(document.clone());
+        match (configuration, self.node.is_remote()) {
+            (true, true) => crate::remote::save(&self.node, &self.effects.briefing),
+            (true, false) => self.effects.cib_file.changed(document.clone()),
+            (false, _) => {}
         }
         self.effects.published.send_modify(|s| {
             s.document = document;

@@ -44,6 +44,7 @@ mod rejection;
 #[cfg(test)]
 mod releases;
 mod remains;
+mod remote;
 mod saved_inputs;
 mod sbd;
 mod schedule;

@@ -63,6 +63,8 @@ pub struct Client {
     /// The directory of the flight recorder.
     pub(crate) record: PathBuf,
     pub(crate) work: Work,
+    /// This is a remote node, whose own document has only a part of the cluster.
+    pub(crate) is_remote: bool,
     /// Readers take turns, so that threads are left for the scheduler and the disk.
     pub(crate) readers: Arc<Mutex<()>>,
     /// Those with limited rights have a queue of their own, so that they cannot keep the others waiting.
@@ -102,6 +104,14 @@ impl Client {
             self.members.wait_for_list().await;
         }
         self.published.borrow().clone()
+    }
+
+    /// Returns the document that tools are shown. A remote node that reaches no member shows its own part.
+    async fn whole(&self, own: Element) -> Element {
+        match self.is_remote {
+            true => crate::remote::fetch(self).await.unwrap_or(own),
+            false => own,
+        }
     }
 
     /// Returns what a caller may see of a document, or of a part of it. That may take long, so heartbeats do not wait for it.
@@ -280,7 +290,7 @@ type Documents = Answers<Document>;
 impl Local for Client {
     async fn query(&self, request: Request<QueryRequest>) -> Result<Response<Document>, Status> {
         let caller = transport::local::caller(request.extensions())?;
-        let all = self.snapshot_for(caller).await.document;
+        let all = self.whole(self.snapshot_for(caller).await.document).await;
         self.read(caller, all, request.into_inner().xpath).await
     }
 
@@ -322,14 +332,28 @@ impl Local for Client {
             let news = seen.replace(now) != Some(now);
             std::future::ready(news.then_some(snapshot))
         });
+        // A remote node does not learn of changes elsewhere.
+        let (published, is_polled) = (self.published.clone(), self.is_remote && status_too);
+        let polls =
+            futures::stream::repeat(published).take_while(move |_| std::future::ready(is_polled));
+        let polls = polls.then(async |published| {
+            tokio::time::sleep(crate::remote::WATCH_EVERY).await;
+            published.borrow().clone()
+        });
+        let changes = futures::stream::select(changes, polls);
         // The document is read only after the pause, so that it is the newest.
         let changes = tokio_stream::StreamExt::throttle(changes, DOCUMENTS_APART);
         let client = self.clone();
         let changes = changes.then(move |snapshot| {
             let client = client.clone();
             async move {
+                let all = if status_too {
+                    client.whole(snapshot.document).await
+                } else {
+                    snapshot.document
+                };
                 client
-                    .read(caller, snapshot.document, String::new())
+                    .read(caller, all, String::new())
                     .await
                     .map(Response::into_inner)
             }

@@ -5,6 +5,7 @@ use crate::{
     events::{Event, Events},
     flight::Tape,
     links::Links,
+    local_server::Client,
     machine::Work,
     raft_control::RaftControl,
     raft_forms::{self, AppendReply, HasForm},
@@ -28,9 +29,10 @@ use openraft::{
     vote::RaftLeaderId,
 };
 use proto::peer::{
-    Ack, Envelope, Hello, Holdings, Lines, RaftMessage,
+    Ack, Envelope, Hello, Holdings, Lines, RaftMessage, ReadReply, ReadRequest,
     peer_server::{Peer, PeerServer},
     raft_server::{Raft as RaftService, RaftServer},
+    reader_server::{Reader, ReaderServer},
     recorder_server::{Recorder, RecorderServer},
 };
 use proto::tasks::{
@@ -100,8 +102,15 @@ impl Gate {
         });
     }
 
-    /// Returns the caller if it is a member and its greeting on this connection was accepted.
+    /// Returns the caller if it is a full member and its greeting on this connection was accepted.
     fn caller<T>(&self, request: &Request<T>) -> Result<Caller, Status> {
+        let caller = self.any_caller(request)?;
+        self.members.admit_full(&caller.named)?;
+        Ok(caller)
+    }
+
+    /// The same for the services that remote nodes may use too (safety.md, 45).
+    fn any_caller<T>(&self, request: &Request<T>) -> Result<Caller, Status> {
         let peer = tls::peer(request.extensions())?;
         self.members.admit(&peer.named)?;
         if !locked(&self.greeted).contains(&(peer.remote, peer.local)) {
@@ -122,12 +131,14 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// What this node needs to answer a greeting.
+/// What this node needs to answer a greeting, or a remote node that reads.
 #[derive(Debug)]
 pub(crate) struct Host {
     pub(crate) hello: Hello,
     pub(crate) paths: Paths,
     pub(crate) work: Work,
+    /// What remote nodes read.
+    pub(crate) client: Client,
 }
 
 /// Returns the services.
@@ -143,6 +154,10 @@ pub(crate) fn routes(
     let gate = Gate::new(members);
     let tasks = PerformerServer::new(TaskCalls {
         runner,
+        gate: gate.clone(),
+    });
+    let reader = ReaderServer::new(ReaderCalls {
+        client: host.client.clone(),
         gate: gate.clone(),
     });
     let recorder = RecorderServer::new(RecorderCalls {
@@ -170,6 +185,22 @@ pub(crate) fn routes(
         .add_service(raft)
         .add_service(recorder)
         .add_service(tasks)
+        .add_service(reader)
+}
+
+#[derive(Debug)]
+struct ReaderCalls {
+    client: Client,
+    gate: Gate,
+}
+
+#[tonic::async_trait]
+impl Reader for ReaderCalls {
+    async fn read(&self, request: Request<ReadRequest>) -> Result<Response<ReadReply>, Status> {
+        self.gate.any_caller(&request)?;
+        let xml = crate::remote::shown(&self.client).await?;
+        Ok(Response::new(ReadReply { xml }))
+    }
 }
 
 #[derive(Debug)]
@@ -196,10 +227,15 @@ struct RecorderCalls {
 #[tonic::async_trait]
 impl Recorder for RecorderCalls {
     async fn offer(&self, request: Request<Lines>) -> Result<Response<Holdings>, Status> {
-        self.gate.caller(&request)?;
+        let caller = self.gate.any_caller(&request)?;
+        let mut lines = request.into_inner();
+        if caller.named.is_remote() {
+            lines.events = recorder::store::lines_of(&caller.name, &lines.events);
+            lines.states.clear();
+        }
         let tape = self.tape.as_ref();
         let tape = tape.ok_or_else(|| Status::unimplemented("the flight recorder is off"))?;
-        let holdings = tape.take(request.into_inner()).await;
+        let holdings = tape.take(lines).await;
         let holdings = holdings.ok_or_else(|| Status::unavailable("the record cannot be written"));
         holdings.map(Response::new)
     }
@@ -274,7 +310,9 @@ impl PeerCalls {
         let said = wire::caller_of(greeting).map(|member| member.raft_id);
         let lists = self.gate.members.lists();
         let is_later = |list: &List| !list.is_current && said > Some(list.last_raft_id);
-        said == caller.raft_id && lists.borrow().as_ref().is_some_and(is_later)
+        said == caller.raft_id
+            && !caller.is_remote()
+            && lists.borrow().as_ref().is_some_and(is_later)
     }
 
     /// The greeting does not wait for the disk.
@@ -335,7 +373,7 @@ impl Peer for PeerCalls {
         &self,
         request: Request<Streaming<Envelope>>,
     ) -> Result<Response<Self::BeatsStream>, Status> {
-        let caller = self.gate.caller(&request)?;
+        let caller = self.gate.any_caller(&request)?;
         let (events, raft) = (self.events.clone(), self.raft.clone());
         let busy = Arc::new(Semaphore::new(HEARTBEATS));
         let answers = request.into_inner().map(move |envelope| {
@@ -343,6 +381,9 @@ impl Peer for PeerCalls {
             let envelope = caller.is_member().and(envelope);
             let answer = envelope.and_then(|envelope| match envelope.heartbeat {
                 None => take(&events, &caller, &envelope).map(|()| Taken::Beat),
+                Some(_) if caller.named.is_remote() => {
+                    Err(Status::permission_denied("a remote node has no log"))
+                }
                 Some(heartbeat) => Ok(Taken::Heartbeat(heartbeat, envelope.call)),
             });
             let (raft, busy) = (raft.clone(), busy.clone());
@@ -376,7 +417,7 @@ impl Peer for PeerCalls {
         &self,
         request: Request<Streaming<Envelope>>,
     ) -> Result<Response<Self::DeliverStream>, Status> {
-        let caller = self.gate.caller(&request)?;
+        let caller = self.gate.any_caller(&request)?;
         let events = self.events.clone();
         let acks = request.into_inner().scan(0, move |count, envelope| {
             let envelope = caller.is_member().and(envelope);

@@ -112,7 +112,9 @@ impl Recovery<'_> {
         let known = self.members.everybody().into_iter();
         let configured = List::configured(self.config).members;
         let mut others = BTreeMap::new();
-        for (name, member) in known.filter(|(name, _)| *name != self.config.node.name) {
+        for (name, member) in
+            known.filter(|(name, member)| *name != self.config.node.name && !member.is_remote())
+        {
             let entries = configured.get(&name).into_iter().chain([&member]);
             let sockets =
                 entries.flat_map(|m| m.addresses.iter().map(|ip| (*ip, m.ports.crmd).into()));

@@ -30,11 +30,8 @@ pub enum LocateError {
     /// An OCF agent without a provider.
     #[error("ocf agent '{0}' needs a provider")]
     NoProvider(String),
-    /// The agent for Pacemaker's remote nodes, which are not supported. Debian's package has a file of this name,
-    /// which does nothing.
-    #[error(
-        "remote nodes (ocf:pacemaker:remote) are not supported: make that machine a member with 'systole cluster join'"
-    )]
+    /// No longer returned: the connection to a remote node has an agent of its own.
+    #[error("the agent for remote nodes (ocf:pacemaker:remote) is missing")]
     RemoteNode,
     /// The agent's file may not be executed.
     #[error("agent {name} cannot run: {file} is not executable (chmod +x {file})")]
@@ -116,11 +113,9 @@ fn ocf(config: &Config, action: &Action) -> Result<Agent, LocateError> {
         _ => return Err(LocateError::NoProvider(action.kind.clone())),
     };
     check_name(provider, false)?;
-    if (provider.as_str(), action.kind.as_str()) == ("pacemaker", "remote")
-        && action.operation != "meta-data"
-    {
-        return Err(LocateError::RemoteNode);
-    }
+    // Pacemaker's package has a file of this name, which does nothing.
+    let is_connection = (provider.as_str(), action.kind.as_str()) == ("pacemaker", "remote");
+    let provider = if is_connection { "systole" } else { provider };
     let tried: Vec<PathBuf> = provider_dirs(config)
         .iter()
         .map(|dir| dir.join(provider).join(&action.kind))
@@ -222,8 +217,11 @@ mod tests {
 
     #[test]
     fn the_placeholder_for_remote_nodes_is_never_run() {
-        let found = find("ocf", Some("pacemaker"), "remote");
-        assert_eq!(found, Err(LocateError::RemoteNode));
+        let found = format!("{:?}", find("ocf", Some("pacemaker"), "remote"));
+        assert!(
+            found.contains("systole/remote") && !found.contains("pacemaker/remote"),
+            "{found}"
+        );
     }
 
     #[test]

@@ -20,6 +20,7 @@ pub const SHIPPED: &[(&str, &str)] = &[
     ("systole/ping", PING),
     ("systole/postgresql", POSTGRESQL),
     ("systole/redis", REDIS),
+    ("systole/remote", REMOTE),
     ("systole/rolling", ROLLING),
     ("systole/vip", VIP),
     ("pacemaker/ClusterMon", CLUSTER_MON),
@@ -37,6 +38,7 @@ pub const STAND_INS: &[&str] = &[
     "Stateful",
     "attribute",
     "ping",
+    "remote",
 ];
 
 const AUDITED: &str = include_str!("../../agents/ocf/systole/Audited");
@@ -55,5 +57,6 @@ const JOB: &str = include_str!("../../agents/ocf/systole/job");
 const PING: &str = include_str!("../../agents/ocf/systole/ping");
 const POSTGRESQL: &str = include_str!("../../agents/ocf/systole/postgresql");
 const REDIS: &str = include_str!("../../agents/ocf/systole/redis");
+const REMOTE: &str = include_str!("../../agents/ocf/systole/remote");
 const ROLLING: &str = include_str!("../../agents/ocf/systole/rolling");
 const VIP: &str = include_str!("../../agents/ocf/systole/vip");

@@ -1,6 +1,7 @@
 <?xml version="1.0" encoding="utf-8"?>
 <service>
   <short>Systole</short>
-  <description>The ports on which the members of a Systole cluster reach each other, and on which new nodes join.</description>
+  <description>The ports on which the members of a Systole cluster reach each other, and on which new nodes join or are invited.</description>
   <port protocol="tcp" port="5560-5563"/>
+  <port protocol="tcp" port="3121"/>
 </service>

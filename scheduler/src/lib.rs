@@ -33,7 +33,7 @@ pub use plan::{
     lint::lint,
     report::{Planned, PlannedAction},
 };
-pub use read::status::{PROBES_WAIT, is_in_membership};
+pub use read::status::{HAS_HEARTBEAT, PROBES_WAIT, is_in_membership};
 pub use run::{Causes, Run, RunOptions, run, run_with};
 pub use simulate::{Executed, Failing, Step, count_failure, simulate, simulate_with, updated};
 pub use value::{

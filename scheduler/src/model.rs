@@ -148,6 +148,20 @@ pub(crate) enum NodeKind {
     Remote,
 }
 
+/// What the members know of a remote node that exchanges heartbeats with them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Heard {
+    Online,
+    /// It is up, and is admitted when its connection starts.
+    Waiting,
+    /// It is silent, and not proven down.
+    Lost,
+    /// It is away, and its resources count as running there.
+    Held,
+    /// It has left, or is proven down.
+    Off,
+}
+
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Node {
     pub(crate) id: String,
@@ -173,6 +187,8 @@ pub(crate) struct Node {
     pub(crate) maintenance: bool,
     pub(crate) probes: bool,
     pub(crate) remote_requires_reset: bool,
+    /// Set for a remote node that exchanges heartbeats with the members.
+    pub(crate) heard: Option<Heard>,
     /// The resource whose failure is the reason to fence it.
     pub(crate) fenced_for: Option<RscIx>,
     pub(crate) remote_was_fenced: bool,

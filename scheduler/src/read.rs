@@ -4,6 +4,7 @@ pub(crate) mod bundles;
 pub(crate) mod compare;
 pub(crate) mod constraints;
 pub(crate) mod failures;
+mod heard;
 pub(crate) mod histories;
 mod instance_limit;
 pub(crate) mod nodes;

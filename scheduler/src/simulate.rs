@@ -7,6 +7,7 @@ use cib::Element;
 use crate::{
     history::{self, Outcome},
     model::graph::{Action, ActionKind, Graph},
+    read::status::{HAS_HEARTBEAT, is_in_membership},
     value::names::base_name,
 };
 
@@ -184,6 +185,10 @@ fn apply(out: &mut Executed, action: &Action, moment: &Moment, places: &mut Plac
                 task: action.key.clone(),
                 node: action.node.clone().filter(|_| is_fencing),
             });
+            if is_fencing && heard_state(&mut out.cib, node).is_some() {
+                take_down(&mut out.cib, node);
+                places.by_node.clear();
+            }
         }
         ActionKind::Cluster => {
             cluster_action(out, action, node);
@@ -237,6 +242,28 @@ fn node_state<'c>(cib: &'c mut Element, id: &str) -> Option<&'c mut Element> {
     cib.child_mut("status")?
         .children_mut()
         .find(|s| s.name() == "node_state" && s.id() == Some(id))
+}
+
+/// The state of a remote node that exchanges heartbeats with the members.
+fn heard_state<'c>(cib: &'c mut Element, node: &str) -> Option<&'c mut Element> {
+    node_state(cib, node).filter(|state| state.attr(HAS_HEARTBEAT).is_some())
+}
+
+/// Brings such a node online if this start is that of its connection, and the node is up or boots with its machine.
+fn admit(cib: &mut Element, start: &Action, resource: &str) {
+    let is_guest = start.attributes.contains_key("CRM_meta_container");
+    let is_up = |state: &&mut Element| is_guest || is_in_membership(state);
+    if let Some(state) = heard_state(cib, resource).filter(is_up) {
+        let marks = [
+            ("in_ccm", "true"),
+            ("crmd", "online"),
+            ("join", "member"),
+            ("expected", "member"),
+        ];
+        marks
+            .into_iter()
+            .for_each(|(name, value)| state.set_attr(name, value));
+    }
 }
 
 fn take_down(cib: &mut Element, id: &str) {
@@ -403,6 +430,9 @@ fn resource_action(
     }
     updated(&mut out.cib);
     let Some(failing) = failing else {
+        if action.operation == "start" {
+            admit(&mut out.cib, action, &rsc.id);
+        }
         return true;
     };
     out.steps.push(Step::Failed {

@@ -202,10 +202,10 @@ impl Peers {
         }
     }
 
-    /// Returns the other members.
+    /// Returns the other full members. A remote node operates no fence device.
     pub(crate) fn nodes(&self) -> Vec<String> {
         let mut everybody = self.members.everybody();
-        everybody.remove(&*self.own);
+        everybody.retain(|node, member| **node != *self.own && !member.is_remote());
         everybody.into_keys().collect()
     }
 

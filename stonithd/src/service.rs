@@ -100,7 +100,7 @@ impl Service {
             Callers::Local => local::caller(extensions).map(drop),
             Callers::Peers => {
                 let peer = transport::tls::peer(extensions)?;
-                self.members.admit(&peer.named)
+                self.members.admit_full(&peer.named)
             }
         }
     }

@@ -15,13 +15,14 @@ use std::{
 
 /// Our agents that stand in for Pacemaker's, which these distributions have only in the packages that ours replaces.
 /// They are the `STAND_INS` of `ocf-runner`, on which this crate does not depend, so that it builds quickly.
-const PACEMAKER_AGENTS: [&str; 6] = [
+const PACEMAKER_AGENTS: [&str; 7] = [
     "ClusterMon",
     "Dummy",
     "HealthCPU",
     "Stateful",
     "attribute",
     "ping",
+    "remote",
 ];
 
 /// How the directories end that belong to the package as a whole. The others are shared.

@@ -43,7 +43,7 @@ const OTHER_MEANINGS: &[(&str, &str)] = &[
 const RECKONED_WITH: &[&str] = &[
     "cluster::NODE_PENDING_TIMEOUT",
     "cluster::STARTUP_FENCING",
-    "resource::REMOTE_",
+    "resource::REMOTE_ALLOW_MIGRATE",
 ];
 
 /// A source file without comments, attributes and tests.

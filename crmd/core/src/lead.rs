@@ -22,7 +22,7 @@ use crate::{
     entry::Entry,
     ids::{NodeName, Term},
     input::ProposeError,
-    member::{Local, fencing::backoff::Backoff},
+    member::{Local, fencing::backoff::Backoff, peers::remote_rights},
     membership::Event,
     message::Message,
 };
@@ -81,6 +81,7 @@ impl Lead<'_> {
         self.dispatch();
         // These depend on how far the transition has come, and `dispatch` may just have ended it or given new orders.
         self.report_end_of_transition();
+        self.tend_remotes();
         self.leavers();
         let doubts = self.c.doubts.publish(&self.local.facts);
         self.local.publish(Attribute::Doubts(doubts));
@@ -267,7 +268,14 @@ impl Lead<'_> {
                     id,
                     request_id,
                 };
-                self.work_on(origin, request);
+                let is_remote = self.local.facts.state.is_remote(from);
+                match is_remote
+                    .then(|| remote_rights::refusal(from, &request))
+                    .flatten()
+                {
+                    Some(refusal) => self.reply(&origin, refusal),
+                    None => self.work_on(origin, request),
+                }
             }
             _ => {}
         }

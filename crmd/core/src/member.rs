@@ -215,6 +215,10 @@ impl Local {
         self.facts.holds = view_change::holds::Holds::of(&self.facts.state.cib);
         self.facts.unmanaged = view_change::spared::Unmanaged::of(&self.facts.state.cib);
         self.facts.primitives = cycle::renamed::primitive_ids(&self.facts.state.cib);
+        let connected = cib::remote::connected(&self.facts.state.cib).into_iter();
+        self.facts.connected = connected
+            .map(|(node, machine)| (node.into(), machine.map(str::to_owned)))
+            .collect();
         self.alerts.log_mistakes(&self.facts, &mut self.out);
         self.power.ask_anew(have_devices_changed);
         self.rehearse_soon();
@@ -301,6 +305,8 @@ impl Local {
                 self.facts.identity.life.number,
                 self.facts.identity.incarnation,
             )
+        } else if cycle::remotes::is_unseen(&self.facts.state, name) {
+            (0, 0)
         } else {
             identity.map_or((state.admitted.as_ref().map_or(0, |l| l.number), 0), |i| {
                 (i.life.number, i.incarnation)

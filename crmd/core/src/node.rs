@@ -1,6 +1,7 @@
 //! The core of one node's daemon: routes every input to the parts that handle it and collects their commands.
 
 mod quarantine;
+mod remote;
 mod requests;
 
 use crate::{
@@ -16,6 +17,7 @@ use crate::{
     journal::JournalRecord,
     lead::{Coordinator, Lead},
     level::Level,
+    member::peers::remote_rights,
     member::{
         Identity, Local,
         view_change::{pending::Pending, takeover::is_stranded},
@@ -44,6 +46,8 @@ pub struct Node {
     led: Term,
     /// The next deadline, as of the last time that everything was looked at.
     due_ms: Option<u64>,
+    /// When this remote node may next ask for its briefing.
+    next_pull_ms: u64,
 }
 
 impl Node {
@@ -54,6 +58,7 @@ impl Node {
             coordinator: None,
             led: 0,
             due_ms: None,
+            next_pull_ms: 0,
         }
     }
 
@@ -134,6 +139,7 @@ impl Node {
         if !broken::is(Breakage::LeaseOutlivesAPause) {
             self.local.set_lease(lease);
         }
+        let input = self.without_what_is_forbidden(input);
         let is_routine =
             lease && (self.is_routine(&input) || matches!(input, Input::LogEnds { .. }));
         self.take(input);
@@ -155,6 +161,17 @@ impl Node {
         }
         self.progress();
         self.due_ms = self.next_deadline();
+    }
+
+    /// Takes from a remote node's message what that may not say.
+    fn without_what_is_forbidden(&self, input: Input) -> Input {
+        match input {
+            Input::Received { from, message } if self.local.facts.state.is_remote(&from) => {
+                let accepted = remote_rights::accepted(&from, message);
+                accepted.map_or(Input::Tick, |message| Input::Received { from, message })
+            }
+            other => other,
+        }
     }
 
     /// Takes the causes of a decision, before its [`Input::Scheduled`]. Without them, the reasons for fencing have fewer details.
@@ -259,7 +276,12 @@ impl Node {
                 member,
             } => {
                 let by = member.as_ref().map_or(0, |member| member.raft_id);
-                self.local.facts.boot_guard.note_greeting(by);
+                if !cib::remote::is_id(by) && !self.local.facts.state.is_remote(&from) {
+                    self.local.facts.boot_guard.note_greeting(by);
+                }
+                if let Some(member) = member.as_ref().filter(|m| m.node == from) {
+                    self.meet(member);
+                }
                 self.local.facts.membership.greeted(&from, &daemon.life);
                 let (facts, out) = (&self.local.facts, &mut self.local.out);
                 if self
@@ -280,6 +302,7 @@ impl Node {
                 let text = "the leader's log has diverged from this node's log";
                 self.local.give_way(text);
             }
+            Input::Disowned { by } if self.local.facts.state.is_remote(&by) => {}
             Input::Disowned { by } => self.local.disowned(&by),
             Input::HostProbed { peer, finding } => {
                 let ms = self.local.facts.ms();
@@ -368,7 +391,8 @@ impl Node {
     }
 
     fn received(&mut self, from: &NodeName, message: Message) {
-        if !self.local.admits(from, &message) {
+        let is_with_remote = self.is_remote() || self.local.facts.state.is_remote(from);
+        if !is_with_remote && !self.local.admits(from, &message) {
             return;
         }
         if !matches!(message, Message::Beat(_)) {
@@ -405,7 +429,12 @@ impl Node {
                 let full = Message::StatusFull(self.local.facts.own.full());
                 self.local.out.send(from, full);
             }
-            Message::Ask { term, next_order } => self.local.asked(from, term, next_order),
+            Message::Ask { term, next_order } => {
+                if self.is_remote() {
+                    self.follow_generation(from, term);
+                }
+                self.local.asked(from, term, next_order);
+            }
             Message::Forward {
                 request_id,
                 request,
@@ -456,6 +485,12 @@ impl Node {
                 silent_ms,
             ),
             Message::Position(_) => {}
+            Message::StatePull if self.local.facts.state.is_remote(from) => {
+                if let Some(mut lead) = self.leading() {
+                    lead.brief(from, true);
+                }
+            }
+            Message::State { snapshot } if self.is_remote() => self.briefed(from, &snapshot),
             Message::StatePull => self.state_pulled(from),
             Message::State { snapshot } => self.state_received(from, &snapshot),
             Message::Restarting { back_in_ms } => {
@@ -477,7 +512,9 @@ impl Node {
             .members
             .get(from)
             .map_or(0, |m| m.ended);
-        self.local.hears_leader(from, &beat, ended);
+        if !self.is_remote() {
+            self.local.hears_leader(from, &beat, ended);
+        }
         self.local.hears_ended_life(from, &beat, ended);
         self.local.hears_boot(from, &beat, ended);
         self.local
@@ -510,7 +547,8 @@ impl Node {
                 self.local.facts.others.keep_run(from, &stamp);
             }
         }
-        if self.local.facts.others.is_behind(from, &stamp)
+        if !self.is_remote()
+            && self.local.facts.others.is_behind(from, &stamp)
             && (!self.local.facts.roster().is_too_new(from, &stamp)
                 || is_stranded(&self.local.facts.roster(), self.local.facts.has_lease())
                     && self
@@ -851,7 +889,10 @@ impl Node {
             self.fence_done(intent, outcome);
         }
         self.local.fencing().expire_open_orders();
-        self.local.regroup_step();
+        match self.is_remote() {
+            true => self.ask_for_briefing(),
+            false => self.local.regroup_step(),
+        }
         self.local.watchdog_step();
         self.local.tell_clock();
         self.local.note_catching_up();
@@ -911,7 +952,7 @@ impl Node {
         self.local.flush();
     }
 
-    /// Sends what changed here to every member and to this node's own coordinator role. Returns whether there was
+    /// Sends what changed here to every full member and to this node's own coordinator role. Returns whether there was
     /// anything to send.
     fn publish(&mut self) -> bool {
         let delta = self.local.facts.own.publish();
@@ -923,7 +964,7 @@ impl Node {
                 .local
                 .facts
                 .membership
-                .peers()
+                .full_peers()
                 .filter(|(_, p)| !lost(p.reach));
             let peers: Vec<NodeName> = peers.map(|(n, _)| n.clone()).collect();
             for peer in peers {

@@ -77,9 +77,11 @@ impl Exchange {
         futures::future::join_all(each).await;
     }
 
+    /// The other full members. The record holds past configurations, so remote nodes only add to it.
     fn peers(&self) -> Vec<String> {
-        let everybody = self.members.everybody().into_keys();
-        everybody.filter(|name| *name != self.tape.node).collect()
+        let mut everybody = self.members.everybody();
+        everybody.retain(|name, member| *name != self.tape.node && !member.is_remote());
+        everybody.into_keys().collect()
     }
 
     async fn serve(self, peer: String) {

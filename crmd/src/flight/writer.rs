@@ -217,6 +217,8 @@ struct Writer {
     life: String,
     /// The name of this run's tape.
     own: String,
+    /// A remote node sees only a part of the cluster, so it keeps its states to itself.
+    is_remote: bool,
     /// The name of the tape of the replicated log, which the coordinator of the moment writes.
     log: String,
     leads: bool,
@@ -256,6 +258,7 @@ impl Writer {
             life,
             event_ms: 0,
             // Random, because a node may come back with an old disk and an old clock.
+            is_remote: cib::remote::is_id(config.node.raft_id),
             own: format!("{}/{:08x}", config.node.name, rand::random::<u32>()),
             log: format!("/{cluster}"),
             leads: false,
@@ -489,9 +492,11 @@ impl Writer {
             events: stores
                 .events
                 .missing(&theirs.events, is_wanted, OFFER_BYTES),
-            states: stores
-                .states
-                .missing(&theirs.states, is_wanted, OFFER_BYTES),
+            states: stores.states.missing(
+                &theirs.states,
+                |tape| is_wanted(tape) && !self.is_remote,
+                OFFER_BYTES,
+            ),
             everything: false,
         }
     }

@@ -273,3 +273,14 @@ impl Store {
         Ok(())
     }
 }
+
+/// Returns those of these lines that a node has written itself.
+#[must_use]
+pub fn lines_of(node: &str, lines: &[u8]) -> Vec<u8> {
+    let own = line::all(lines).filter(|line| {
+        line.tape
+            .rsplit_once('/')
+            .is_some_and(|(writer, _)| writer == node)
+    });
+    own.flat_map(|line| line.text).copied().collect()
+}

@@ -74,6 +74,12 @@ impl Files {
         Some(Self { root: root.into() })
     }
 
+    /// Returns the path of the key with which members invite remote nodes.
+    #[must_use]
+    pub fn pacemaker_key(&self) -> PathBuf {
+        below(&self.root, Path::new("/etc/pacemaker/authkey"))
+    }
+
     /// Returns the path of `corosync.conf`.
     #[must_use]
     pub fn conf(&self) -> PathBuf {

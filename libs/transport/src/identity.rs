@@ -116,6 +116,14 @@ pub struct Named {
     pub generation: u64,
 }
 
+impl Named {
+    /// Returns whether the certificate is that of a remote node.
+    #[must_use]
+    pub fn is_remote(&self) -> bool {
+        self.raft_id.is_some_and(cib::remote::is_id)
+    }
+}
+
 /// Reads the names in a certificate, which the caller must have verified.
 ///
 /// # Errors

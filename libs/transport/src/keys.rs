@@ -50,6 +50,7 @@ impl KeysService {
         step: impl FnOnce(&Files, Q) -> Result<A, Status> + Send + 'static,
     ) -> Result<Response<A>, Status> {
         let caller = &tls::peer(request.extensions())?.named;
+        self.members.admit_full(caller)?;
         if self.members.listed(caller)?.witness {
             return Err(Status::permission_denied(
                 "a witness may not change keys: run this on another member",

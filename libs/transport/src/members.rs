@@ -65,6 +65,12 @@ pub struct Member {
 }
 
 impl Member {
+    /// Returns whether it is a remote node.
+    #[must_use]
+    pub fn is_remote(&self) -> bool {
+        cib::remote::is_id(self.raft_id)
+    }
+
     fn shows(&self, named: &Named) -> bool {
         match &self.key {
             Some(key) => *key == named.key || self.other_key.as_ref() == Some(&named.key),
@@ -107,9 +113,12 @@ impl List {
             (m.node.clone(), member)
         });
         let members: BTreeMap<String, Member> = named.collect();
-        let ids = members.values().map(|m| m.raft_id);
+        let ids = members
+            .values()
+            .map(|m| m.raft_id)
+            .chain([config.node.raft_id]);
         Self {
-            last_raft_id: ids.fold(config.node.raft_id, u64::max),
+            last_raft_id: ids.filter(|id| !cib::remote::is_id(*id)).max().unwrap_or(0),
             members,
             ..Self::default()
         }
@@ -141,10 +150,14 @@ impl List {
         let saved = Self::read(&first_list_file(config));
         let saved = saved.inspect_err(|reason| warn!("{reason}; using the configuration file"));
         let saved = saved.ok().filter(|list| !list.members.is_empty());
+        let list = saved.unwrap_or_else(|| Self::configured(config));
         Self {
-            last_raft_id: config.node.raft_id,
+            last_raft_id: match cib::remote::is_id(config.node.raft_id) {
+                true => list.last_raft_id,
+                false => config.node.raft_id,
+            },
             is_current: false,
-            ..saved.unwrap_or_else(|| Self::configured(config))
+            ..list
         }
     }
 
@@ -331,6 +344,21 @@ impl Members {
         Err(stranger.into())
     }
 
+    /// Does the same for a service that remote nodes may not use (safety.md, 45).
+    ///
+    /// # Errors
+    /// As [`Self::check`], or the caller is a remote node.
+    pub fn admit_full(&self, caller: &Named) -> Result<(), Status> {
+        self.admit(caller)?;
+        match caller.is_remote() {
+            true => Err(Status::permission_denied(format!(
+                "{} is a remote node: run this on a member",
+                caller.node
+            ))),
+            false => Ok(()),
+        }
+    }
+
     /// Returns the caller's entry. Unlike [`Self::admit`], this never believes that it joined later.
     ///
     /// # Errors
@@ -424,7 +452,7 @@ impl Members {
     #[must_use]
     pub fn everybody(&self) -> BTreeMap<String, Member> {
         let now = self.now.borrow().clone().unwrap_or_default();
-        let later = |m: &Member| m.raft_id > now.last_raft_id;
+        let later = |m: &Member| m.raft_id > now.last_raft_id && !m.is_remote();
         let before = self.before.members.iter().filter(|(_, m)| later(m));
         let mut all: BTreeMap<_, _> = before.map(|(n, m)| (n.clone(), m.clone())).collect();
         all.extend(now.members);
@@ -465,7 +493,9 @@ impl Members {
     fn vouchers(&self) -> BTreeMap<String, Member> {
         let now = self.now.borrow();
         let known = now.as_ref().map(|now| self.newest(now).members.clone());
-        known.unwrap_or_default()
+        let mut known = known.unwrap_or_default();
+        known.retain(|_, member| !member.is_remote());
+        known
     }
 
     fn is_vouched_for(&self, now: &List, named: &Named) -> bool {
@@ -486,6 +516,9 @@ impl Members {
     }
 
     fn judge(&self, now: &List, named: &Named) -> Result<(), NotAMember> {
+        if named.is_remote() {
+            return judge_remote(now, named);
+        }
         let now = self.newest(now);
         // Certificates of the first versions do not contain the Raft id; the configuration file may have it.
         let configured = self.before.members.get(&named.node);
@@ -517,6 +550,21 @@ impl Members {
             self.doubt.notify_one();
         }
         Err(NotAMember::Unrecorded(named.node.clone()))
+    }
+}
+
+/// No member needs a remote node to catch up with the log, so one that the list lacks is never believed.
+fn judge_remote(now: &List, named: &Named) -> Result<(), NotAMember> {
+    let name = named.node.clone();
+    let listed = now
+        .members
+        .get(&name)
+        .filter(|member| Some(member.raft_id) == named.raft_id);
+    match listed {
+        Some(member) if member.shows(named) => Ok(()),
+        Some(member) if !member.is_older_than(named) => Err(NotAMember::Earlier(name)),
+        None if now.is_current => Err(NotAMember::Unknown(name)),
+        _ => Err(NotAMember::Unrecorded(name)),
     }
 }
 

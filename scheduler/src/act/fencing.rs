@@ -199,6 +199,20 @@ fn fence_guest_order(c: &mut Cluster, node: NodeIx) {
         Some(stop) => {
             ordering::order_actions(c, stop, fence, implied);
         }
+        None if c.nodes[node].heard.is_some() => {
+            // This ends the guest's life in the log, so it must be certain that its machine runs nowhere.
+            c.acts[fence].runnable = c.rscs[container].running_on.is_empty();
+            let flags = ar::ORDERED | ar::UNRUNNABLE_FIRST_BLOCKS;
+            // It runs neither on a remote node nor on one that is not admitted, and their probes may wait for this fencing.
+            for probe in ordering::find_actions(c, container, Task::Monitor, 0) {
+                if !c.acts[probe]
+                    .node
+                    .is_some_and(|n| c.is_remote_node(n) || c.nodes[n].pending)
+                {
+                    ordering::order_actions(c, probe, fence, flags);
+                }
+            }
+        }
         None => {
             // The guest may only seem to be down because its history was erased, so its connection stops after a probe.
             let stop = connection.and_then(|r| ordering::first_action(c, r, Task::Stop, None));
@@ -206,6 +220,10 @@ fn fence_guest_order(c: &mut Cluster, node: NodeIx) {
                 ordering::order_actions(c, stop, fence, ar::ORDERED);
             }
         }
+    }
+    if c.nodes[node].heard.is_some() {
+        // The next boot must not be taken for a sign that the stop has missed it.
+        ordering::order_action_task(c, fence, container, Task::Start, ar::ORDERED);
     }
     order_fencing(c, node, fence);
 }

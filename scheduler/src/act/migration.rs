@@ -19,6 +19,10 @@ pub(crate) fn possible(c: &Cluster, rsc: RscIx, current: Option<NodeIx>) -> bool
         && (r.running_on.len() <= 1 || r.partial_target.is_some())
         && !c.nodes[current].unclean
         && c.nodes[current].online
+        // Source and target agree on a migration through their statuses, which a remote node does not get.
+        && [current, target].iter().all(|node| c.nodes[*node].heard.is_none())
+        // A machine whose guest does not answer is booted anew.
+        && !(c.have_remote && c.rscs.iter().any(|guest| guest.container == Some(rsc) && guest.has_failed()))
         && migratable_here(c, rsc)
 }
 

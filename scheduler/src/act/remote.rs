@@ -10,7 +10,7 @@ use crate::{
         ordering::{order_action_task, order_task_action, order_tasks},
         reasons,
     },
-    model::{ActIx, Cluster, NodeIx, Relation, Role, RscIx, Task, ar, causes},
+    model::{ActIx, Cluster, Heard, NodeIx, Relation, Role, RscIx, Task, ar, causes},
     read::constraints,
     value::score::INFINITY,
 };
@@ -128,7 +128,7 @@ fn order_one(c: &mut Cluster, act: ActIx) {
         // An unmanaged resource is not stopped and must not block this, but its probes still come first.
         return order_action_task(c, act, connection, Task::Stop, ar::ORDERED);
     }
-    if task == Task::Start {
+    if task == Task::Start && c.nodes[node].heard != Some(Heard::Online) {
         // If the connection fails, the resource stays where it was.
         for at in 0..c.rscs[rsc].actions.len() {
             let other = c.rscs[rsc].actions[at];
@@ -139,7 +139,17 @@ fn order_one(c: &mut Cluster, act: ActIx) {
     }
     match c.rscs[connection].container {
         Some(container) => order_guest(c, act, node, connection, container),
+        None if c.nodes[node].heard.is_some() => order_heard(c, act, node, connection),
         None => order_remote(c, act, node, connection),
+    }
+}
+
+/// Orders reach a node with a heartbeat without its connection, which only admits it and lets it go.
+fn order_heard(c: &mut Cluster, act: ActIx, node: NodeIx, connection: RscIx) {
+    if c.nodes[node].heard == Some(Heard::Waiting) {
+        after_start(c, connection, act, ar::empty());
+    } else if c.nodes[node].shutdown && c.rscs[connection].assigned.is_none() {
+        order_action_task(c, act, connection, Task::Stop, ar::ORDERED);
     }
 }
 
@@ -234,7 +244,9 @@ fn connection_state(c: &Cluster, connection: RscIx, node: NodeIx) -> ConnectionS
 
 /// Whether a remote node's connection is lost and will not be recovered.
 pub(crate) fn connection_is_lost(c: &Cluster, node: NodeIx) -> bool {
-    let connection = c.nodes[node].connection.filter(|_| !c.is_guest(node));
+    let connection = c.nodes[node]
+        .connection
+        .filter(|_| !c.is_guest(node) && c.nodes[node].heard.is_none());
     connection.is_some_and(|r| connection_state(c, r, node) == ConnectionState::Failed)
 }
 

@@ -10,7 +10,7 @@ use cib::{
 use crate::{
     ledger::{reasons, scores::add_node_score},
     model::{
-        self, Cluster, Discover, Kind, NodeIx, Role, RscIx, Table, Task, causes,
+        self, Cluster, Discover, Heard, Kind, NodeIx, Role, RscIx, Table, Task, causes,
         trace::{Fact, TraceLine},
     },
     place::{colocation, containers, instances, repeated_failures, utilization},
@@ -623,10 +623,10 @@ pub(crate) fn place(
     !was_assigned || before != Some(node)
 }
 
-/// Whether a resource can be assigned to a node. Guest nodes are assumed to come up.
+/// Whether a resource can be assigned to a node. Guest nodes without a heartbeat are assumed to come up.
 fn acceptable(c: &Cluster, rsc: RscIx, node: NodeIx) -> bool {
     let banned = c.rscs[rsc].allowed.get(node).is_some_and(|e| e.score < 0);
-    !banned && (c.can_run(node) || c.is_guest(node))
+    !banned && (c.can_run(node) || c.is_guest(node) && c.nodes[node].heard.is_none())
 }
 
 /// Removes the assignment of a resource.
@@ -729,12 +729,20 @@ pub(crate) fn connection_assigned(c: &mut Cluster, rsc: RscIx) {
     };
     let r = &c.rscs[rsc];
     let up = r.assigned.is_some() && r.next_role != Role::Stopped;
+    let (starts, is_guest) = (r.running_on.is_empty(), r.container.is_some());
     let n = &mut c.nodes[node];
     if !up {
         n.shutdown = true;
         return;
     }
-    n.online = true;
+    // A node with a heartbeat is expected only if the start of its connection will wait for it.
+    n.online |= match n.heard {
+        None => true,
+        Some(Heard::Waiting) => starts,
+        Some(Heard::Off) => starts && is_guest,
+        Some(Heard::Online | Heard::Lost) => is_guest && n.remote_requires_reset,
+        Some(Heard::Held) => false,
+    };
     if n.unseen {
         n.unclean = false;
     }

@@ -8,6 +8,7 @@ use crate::{
     ledger::{actions, fences},
     model::{Cluster, NodeIx, NodeKind, Role, Ticket},
     read::{
+        heard,
         histories::{self, skipping},
         nodes,
     },
@@ -16,6 +17,9 @@ use crate::{
 
 /// The node attribute with which the cluster keeps probes away from a node that they get fenced after every boot.
 pub const PROBES_WAIT: &str = "systole-probes-wait";
+
+/// The attribute of `<node_state>` that marks a remote node which exchanges heartbeats with the members.
+pub const HAS_HEARTBEAT: &str = "heartbeat";
 
 /// Reads `<status>`.
 pub(crate) fn unpack(c: &mut Cluster) {
@@ -32,6 +36,13 @@ pub(crate) fn unpack(c: &mut Cluster) {
     while unpack_histories(c, &states, false) {}
     if c.options.fencing {
         unpack_histories(c, &states, true);
+    }
+    if c.have_remote {
+        let found = states
+            .iter()
+            .filter_map(|state| Some((find_node(c, state)?, *state)));
+        let found: Vec<_> = found.collect();
+        heard::read_others(c, found);
     }
     skipping::conclude(c);
     finish_containers(c);
@@ -61,6 +72,13 @@ fn find_node(c: &Cluster, state: &Element) -> Option<NodeIx> {
 }
 
 fn unpack_node_state(c: &mut Cluster, state: &Element) {
+    if let Some(id) = state
+        .id()
+        .filter(|_| score::is_true(state.attr(HAS_HEARTBEAT)))
+    {
+        // A node that has been removed is not configured, but the history of its connection would bring it back.
+        nodes::create(c, id, id, NodeKind::Remote, 0);
+    }
     let Some(node) = find_node(c, state) else {
         if state.attr("remote_node").is_none() {
             c.problem(format!(
@@ -71,6 +89,18 @@ fn unpack_node_state(c: &mut Cluster, state: &Element) {
         }
         return;
     };
+    if c.nodes[node].kind == NodeKind::Remote && score::is_true(state.attr(HAS_HEARTBEAT)) {
+        add_transient(c, node, state);
+        read_modes(c, node);
+        read_shutdown(c, node);
+        let is_expected = state.attr("expected") == Some("member");
+        return heard::note(
+            c,
+            node,
+            heard::of(state, is_in_membership(state)),
+            is_expected,
+        );
+    }
     if c.nodes[node].kind == NodeKind::Remote {
         let fenced = state
             .attr("node_fenced")
@@ -277,7 +307,7 @@ fn unpack_histories(c: &mut Cluster, states: &[&Element], all: bool) -> bool {
         if c.nodes[node].history_unpacked || !ready(c, node, all) {
             continue;
         }
-        if c.nodes[node].kind == NodeKind::Remote {
+        if c.nodes[node].kind == NodeKind::Remote && c.nodes[node].heard.is_none() {
             remote_online(c, node);
             remote_attributes(c, node, state);
         }
@@ -290,6 +320,9 @@ fn unpack_histories(c: &mut Cluster, states: &[&Element], all: bool) -> bool {
 
 fn ready(c: &Cluster, node: NodeIx, all: bool) -> bool {
     let n = &c.nodes[node];
+    if let Some(heard) = n.heard {
+        return heard::is_plain(c, node) && heard::has_history(c, heard);
+    }
     if n.kind == NodeKind::Remote {
         let Some(rsc) = n.connection else {
             return false;
@@ -384,6 +417,10 @@ fn finish_containers(c: &mut Cluster) {
 fn finish_remote(c: &mut Cluster, states: &[&Element]) {
     let _ = states;
     for node in c.nodes.indices() {
+        if c.nodes[node].heard.is_some() {
+            heard::finish(c, node);
+            continue;
+        }
         if c.nodes[node].kind == NodeKind::Remote
             && c.nodes[node].shutdown
             && let Some(rsc) = c.nodes[node].connection

@@ -7,6 +7,7 @@ mod detached;
 mod explained;
 mod generated;
 mod generator;
+mod heard;
 mod local_time;
 mod mutated;
 mod observed;

@@ -203,6 +203,23 @@ pub struct Daemon {
     pub(crate) is_partial: bool,
 }
 
+/// Refuses work that needs the whole configuration, the fence devices or the other nodes.
+///
+/// # Errors
+/// This is a remote node.
+pub fn require_full_member(config: &Config) -> Result<(), DaemonError> {
+    if !cib::remote::is_id(config.node.raft_id) {
+        return Ok(());
+    }
+    Err(DaemonError::Refused(Refusal {
+        kind: crmd_core::request::RefusalKind::Denied,
+        text: format!(
+            "{} is a remote node: run this on a member",
+            config.node.name
+        ),
+    }))
+}
+
 impl Daemon {
     /// Connects to the daemon that the configuration file names (`SYSTOLE_CONFIG`, or the default path).
     ///

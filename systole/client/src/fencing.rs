@@ -1,6 +1,6 @@
 //! The tools' client of the fencing daemon: one blocking call at a time over its Unix socket.
 
-use crate::daemon::DaemonError;
+use crate::daemon::{DaemonError, require_full_member};
 use proto::fencing::{
     AskRequest, CanRequest, CheckRequest, Device, DevicesRequest, FenceReply, HistoryRequest,
     KeepRequest, Kept, Lookout, Machine, MonitorRequest, RegisterRequest, RouteRequest,
@@ -29,6 +29,7 @@ impl Fencing {
     /// Connects to the daemon that the configuration file names.
     pub fn connect() -> Result<Self, DaemonError> {
         let config = Config::load(&config::path(None))?;
+        require_full_member(&config)?;
         let runtime = runtime()?;
         let channel = runtime.block_on(transport::local::connect(
             &config.paths.stonithd_socket(),

@@ -53,7 +53,11 @@ pub fn has_masked_alias() -> bool {
         file.read_link()
             .is_ok_and(|to| to == Path::new("/dev/null"))
     };
-    let aliases = ["pacemaker.service", "corosync.service"];
+    let aliases = [
+        "pacemaker.service",
+        "corosync.service",
+        "pacemaker_remote.service",
+    ];
     let is_in = |dir: &&str| {
         aliases
             .iter()

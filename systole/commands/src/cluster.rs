@@ -2,10 +2,13 @@
 
 mod addresses;
 mod call;
+mod connect;
 mod destroyed;
 mod drain;
 mod forming;
 mod init;
+mod invitation;
+mod invited;
 mod join;
 mod keys;
 mod leave;
@@ -57,6 +60,9 @@ enum Verb {
     Token(WithJson<join::MakeToken>),
     /// Make this node a member of a cluster.
     Join(WithJson<join::Join>),
+    /// Wait until a remote node can be used, and invite it if it has not joined. The start of its connection runs this.
+    #[command(hide = true)]
+    Connect(connect::Connect),
     /// Start the daemons on this node.
     Start(WithJson<start::Start>),
     /// Stop the resources of this node, then its daemons.
@@ -145,6 +151,7 @@ fn act(verb: Verb, path: PathBuf, report: &mut Report) -> Result<(), Failure> {
                 init.verb.run(&path, report).await
             }
             Verb::Join(join) => join.verb.run(&path, report).await,
+            Verb::Connect(connect) => connect.run(&config()?).await,
             Verb::Token(token) => token.verb.run(&config()?, report).await,
             Verb::Start(start) => start.verb.run(&config()?, &path, report).await,
             Verb::Stop(stop) => stop.run(&config()?).await,

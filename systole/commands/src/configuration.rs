@@ -99,7 +99,13 @@ pub(crate) fn operation(resource: &str, name: &str, interval: &str, timeout_s: u
 
 pub(crate) fn with_meta(mut resource: Element, pairs: &[(&str, &str)]) -> Element {
     let id = format!("{}-meta", resource.id().unwrap_or_default());
-    resource.insert_child(0, set("meta_attributes", &id, pairs));
+    let mut new = set("meta_attributes", &id, pairs);
+    let earlier = resource.children().filter(|child| child.id() == Some(&id));
+    earlier
+        .flat_map(Element::children)
+        .for_each(|pair| new.push(pair.clone()));
+    resource.retain_children(|child| child.id() != Some(&id));
+    resource.insert_child(0, new);
     resource
 }
 

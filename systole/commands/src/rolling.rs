@@ -8,6 +8,7 @@ mod legacy;
 pub(crate) mod permit;
 mod plan;
 mod recovery;
+mod remote;
 mod steering;
 mod worker;
 
@@ -165,7 +166,10 @@ impl Rolling {
             names.push(name);
         }
         if names.is_empty() {
-            let mut all: Vec<&Node> = view.nodes.iter().filter(|n| runs_agents(&n.name)).collect();
+            // A remote node that is not in use has no daemon that could take its turn.
+            let is_in_use = |n: &&Node| n.online || n.kind == NodeKind::Member;
+            let all = view.nodes.iter().filter(is_in_use);
+            let mut all: Vec<&Node> = all.filter(|n| runs_agents(&n.name)).collect();
             all.sort_by_key(|node| load(view, node));
             names.extend(all.into_iter().map(|node| node.name.clone()));
         }

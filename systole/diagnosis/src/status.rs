@@ -396,7 +396,7 @@ impl Cluster {
             is_last: live.is_some_and(|l| l.is_last),
             coordinator,
             at_rest: live.filter(|_| is_coordinator).map(|l| l.idle),
-            members: live.map(|l| l.members.iter().map(|m| m.node.to_string()).collect()),
+            members: live.map(|l| votes::full_members(l).map(|m| m.node.to_string()).collect()),
             witnesses: live.map_or_else(Vec::new, witnesses),
             stopped: live.map_or_else(Vec::new, stopped),
             fencing_pauses: live.map_or_else(Vec::new, |l| l.pauses.clone()),
@@ -462,7 +462,7 @@ impl Answer {
             network::note_states(&mut links, live);
         }
         let mut document = source.document()?;
-        let is_limited = source.is_partial();
+        let is_limited = limited::applies(&source, live.as_ref());
         if is_limited {
             document = limited::without_hidden(&document);
         }
@@ -547,8 +547,8 @@ impl Answer {
         fencing.waived = crate::waiver::holds(cib, view);
         let live = live.as_ref();
         let rolling = by_hand::rolling(cib, now_s);
-        let keeps_votes =
-            has_plain_majority == Some(true) && live.is_some_and(|live| live.members.len() > 2);
+        let keeps_votes = has_plain_majority == Some(true)
+            && live.is_some_and(|live| votes::full_members(live).count() > 2);
         let cluster = Cluster {
             keeps_votes,
             is_rolling: rolling.is_some(),
@@ -691,7 +691,7 @@ impl Answer {
                 .collect();
             notes.clear();
         } else if is_limited {
-            notes = vec![limited::note()];
+            notes = vec![limited::note(live)];
         } else {
             let advice = problems.iter_mut().chain(&mut notes);
             advice_cost::on_a_copy(advice, cib, view, cluster.quorum, limit);
@@ -846,7 +846,7 @@ fn witnesses(live: &NodeView) -> Vec<NodeState> {
 
 /// Nodes that were shut down cleanly and have not come back.
 fn stopped(live: &NodeView) -> Vec<String> {
-    let left = live.members.iter().filter(|m| m.state == "left");
+    let left = votes::full_members(live).filter(|m| m.state == "left");
     left.map(|m| m.node.to_string()).collect()
 }
 

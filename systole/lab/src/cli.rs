@@ -54,6 +54,9 @@ enum Verb {
         /// Number of additional machines in the same networks that are not part of the cluster.
         #[arg(long, default_value_t = 0)]
         guests: usize,
+        /// Number of remote nodes, which run resources but never vote.
+        #[arg(long, default_value_t = 0)]
+        remotes: usize,
         /// Let the machine guest1 join as a witness.
         #[arg(long)]
         witness: bool,
@@ -271,6 +274,7 @@ fn act(verb: Verb) -> Result<ExitCode, LabError> {
             links,
             disk_mib,
             guests,
+            remotes,
             witness,
             power,
             ssh,
@@ -286,7 +290,8 @@ fn act(verb: Verb) -> Result<ExitCode, LabError> {
                     .spec(nodes, links)?
                     .with_guests(guests)?
                     .with_witness(witness)?
-            };
+            }
+            .with_remotes(&rehearsal.remotes, remotes)?;
             let lab = up::up(at.layout(), &spec)?;
             if !bare {
                 rehearsal.notes.iter().for_each(|note| println!("  {note}"));

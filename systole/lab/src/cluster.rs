@@ -83,30 +83,47 @@ impl<'a> Cluster<'a> {
         cluster.wait_leader(first)?;
         for node in lab.spec().members().skip(1) {
             progress(&format!("{node} joins"));
-            let printed = cluster.tool(first, &["cluster", "token"])?;
-            let Some(join) = printed
-                .lines()
-                .find_map(|l| l.trim().strip_prefix("systole cluster join "))
-            else {
-                return said(format!(
-                    "'systole cluster token' on {first} printed no join command: {}",
-                    printed.trim()
-                ));
-            };
-            let words: Vec<&str> = ["cluster", "join"]
-                .into_iter()
-                .chain(join.split_whitespace())
-                .chain(lab.spec().guests.contains(node).then_some("--witness"))
-                .collect();
-            cluster.enter(node, &words)?;
-            cluster.supervise(node)?;
+            let role = lab.spec().guests.contains(node).then_some("--witness");
+            cluster.join(first, node, &["cluster", "token"], role)?;
         }
-        cluster.wait_members()?;
+        cluster.wait_online(lab.spec().members().count())?;
         progress("the configuration is loaded");
         cluster.load(first, configuration)?;
+        // One without a connection gets one, which the configuration would replace. The others' connections wait for them.
+        for node in lab.spec().remotes() {
+            progress(&format!("{node} joins"));
+            cluster.join(first, node, &["cluster", "token", "--remote"], None)?;
+        }
         progress("resources are starting");
         cluster.settle()?;
         Ok(cluster)
+    }
+
+    /// Has a member make a token with these words, joins a node with it, and starts that node.
+    fn join(
+        &self,
+        member: &str,
+        node: &str,
+        token: &[&str],
+        role: Option<&str>,
+    ) -> Result<(), LabError> {
+        let printed = self.tool(member, token)?;
+        let Some(join) = printed
+            .lines()
+            .find_map(|l| l.trim().strip_prefix("systole cluster join "))
+        else {
+            return said(format!(
+                "'systole cluster token' on {member} printed no join command: {}",
+                printed.trim()
+            ));
+        };
+        let words: Vec<&str> = ["cluster", "join"]
+            .into_iter()
+            .chain(join.split_whitespace())
+            .chain(role)
+            .collect();
+        self.enter(node, &words)?;
+        self.supervise(node)
     }
 
     /// Runs one of our programs in a node and returns its output if it succeeded.
@@ -159,7 +176,10 @@ impl<'a> Cluster<'a> {
     }
 
     fn slowdown(&self) -> Result<u64, LabError> {
-        pace::slowdown(self.lab.spec().members().count())
+        pace::slowdown(
+            self.lab.spec().members().count(),
+            self.lab.spec().remotes().count(),
+        )
     }
 
     fn supervise(&self, node: &str) -> Result<(), LabError> {
@@ -228,10 +248,22 @@ impl<'a> Cluster<'a> {
 
     /// Waits until every node is online.
     pub(crate) fn wait_members(&self) -> Result<(), LabError> {
-        wait_for("the joining of every node", SETTLE_LIMIT, POLL, || {
+        self.wait_online(
+            self.lab
+                .spec()
+                .members()
+                .chain(self.lab.spec().remotes())
+                .count(),
+        )
+    }
+
+    fn wait_online(&self, count: usize) -> Result<(), LabError> {
+        let limit = SETTLE_LIMIT * u32::try_from(self.slowdown()?).unwrap_or(1);
+        let pause = POLL * u32::try_from(1 + count / 10).unwrap_or(1);
+        wait_for("the joining of every node", limit, pause, || {
             let view = self.view()?;
             let online = view.members.iter().filter(|m| m.state == "online").count();
-            Ok((online >= self.lab.spec().members().count()).then_some(()))
+            Ok((online >= count).then_some(()))
         })
     }
 
@@ -393,6 +425,15 @@ pub(crate) fn without_instance(audited: &str) -> &str {
 /// Gives the members, which have joined under ids of their own, what is configured for their names. An entry without a name is
 /// for all of them.
 fn give_attributes(members: &mut Element, configured: &Element) {
+    // Remote nodes join afterwards.
+    for remote in configured
+        .children()
+        .filter(|n| n.attr("type") == Some("remote"))
+    {
+        let mut entry = remote.clone();
+        entry.retain_children(|_| false);
+        members.push(entry);
+    }
     for member in members.children_mut() {
         let name = member.attr("uname").unwrap_or_default().to_owned();
         for entry in configured.children() {

@@ -170,7 +170,14 @@ impl Lab {
             Ask::On { node } => self.switch_on(node, by),
             Ask::Status { node } => Ok(self.power(node)?),
             Ask::List => Ok(Answer {
-                nodes: Some(self.spec.nodes.clone()),
+                nodes: Some(
+                    self.spec
+                        .nodes
+                        .iter()
+                        .chain(self.spec.remotes())
+                        .cloned()
+                        .collect(),
+                ),
                 ..done
             }),
             Ask::Describe => Ok(self.describe()),

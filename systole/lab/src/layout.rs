@@ -30,6 +30,10 @@ const NAMES: [&str; 32] = [
 ];
 /// Maximum number of guests.
 const GUESTS: usize = 8;
+/// Maximum number of remote nodes. Higher addresses are left to services.
+const REMOTES: usize = 120;
+/// How the name of a guest begins. A number follows.
+const GUEST: &str = "guest";
 /// One network for each link, from those reserved for documentation (RFC 5737).
 const NETWORKS: [[u8; 3]; 3] = [[192, 0, 2], [198, 51, 100], [203, 0, 113]];
 
@@ -274,6 +278,11 @@ pub enum Power {
     Watchdog,
 }
 
+fn is_guest(machine: &str) -> bool {
+    let number = machine.strip_prefix(GUEST);
+    number.is_some_and(|number| number.parse::<usize>().is_ok())
+}
+
 /// What a lab consists of.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Spec {
@@ -281,7 +290,8 @@ pub struct Spec {
     pub nodes: Vec<String>,
     /// Number of networks between them.
     pub links: usize,
-    /// Additional machines in the same networks that are not part of the cluster: clients, hypervisors.
+    /// Additional machines in the same networks that are not part of the cluster: clients, hypervisors. They are called `guest1`,
+    /// `guest2` and so on. Those with other names are the cluster's remote nodes.
     #[serde(default)]
     pub guests: Vec<String>,
     /// Size of each node's own disk in MiB, which can fill up. Without it the nodes share the host's disk.
@@ -331,7 +341,7 @@ impl Spec {
         if count > GUESTS {
             return said(format!("a lab has at most {GUESTS} guests, not {count}"));
         }
-        self.guests = (1..=count).map(|n| format!("guest{n}")).collect();
+        self.guests = (1..=count).map(|n| format!("{GUEST}{n}")).collect();
         Ok(self)
     }
 
@@ -347,7 +357,41 @@ impl Spec {
         })
     }
 
-    /// Returns the members of the cluster: the nodes, then the witness.
+    /// Adds remote nodes after all other machines: those with these names, and as many more as make `count`.
+    pub(crate) fn with_remotes(mut self, named: &[String], count: usize) -> Result<Self, LabError> {
+        let count = count.max(named.len());
+        if count > REMOTES {
+            return said(format!(
+                "a lab has at most {REMOTES} remote nodes, not {count}"
+            ));
+        }
+        if count > 0 && !matches!(self.power, Power::Lab | Power::Watchdog) {
+            return said(
+                "remote nodes have no simulated management controller: leave out --power, or choose watchdog",
+            );
+        }
+        if let Some(name) = named
+            .iter()
+            .find(|name| is_guest(name) || self.nodes.contains(name))
+        {
+            return said(format!(
+                "a remote node cannot be called {name} in a lab, which has its own machine of that name"
+            ));
+        }
+        let numbered = (1..)
+            .map(|n| format!("remote{n}"))
+            .filter(|name| !named.contains(name));
+        self.guests
+            .extend(named.iter().cloned().chain(numbered).take(count));
+        Ok(self)
+    }
+
+    /// Returns the remote nodes.
+    pub(crate) fn remotes(&self) -> impl Iterator<Item = &String> {
+        self.guests.iter().filter(|name| !is_guest(name))
+    }
+
+    /// Returns the full members of the cluster: the nodes, then the witness.
     pub(crate) fn members(&self) -> impl Iterator<Item = &String> {
         self.machines()
             .take(self.nodes.len() + usize::from(self.witness))

@@ -1,6 +1,6 @@
 //! Slows down the heartbeats of a lab that is large for its machine.
 //!
-//! Every member sends heartbeats to every other. Real nodes each pay for their own, but a lab's machine pays for all: 32 nodes
+//! Every full member sends heartbeats to every other member. Real nodes each pay for their own, but a lab's machine pays for all: 32 nodes
 //! send 5,000 a second, at real-time priority. If they are late, links are replaced, and the handshakes make them later still.
 
 use crate::error::{LabError, said};
@@ -15,10 +15,10 @@ const STREAMS: usize = 100;
 const SILENCE_MS: u64 = 7_000;
 
 /// Returns how many times longer the times between the members of a lab are.
-pub(crate) fn slowdown(members: usize) -> Result<u64, LabError> {
+pub(crate) fn slowdown(members: usize, remotes: usize) -> Result<u64, LabError> {
     let Ok(text) = env::var(VARIABLE) else {
         let processors = thread::available_parallelism().map_or(1, NonZero::get);
-        return Ok(needed(members, processors));
+        return Ok(needed(members, remotes, processors));
     };
     match text.parse() {
         Ok(factor @ 1..=100) => Ok(factor),
@@ -28,8 +28,8 @@ pub(crate) fn slowdown(members: usize) -> Result<u64, LabError> {
     }
 }
 
-fn needed(members: usize, processors: usize) -> u64 {
-    let streams = members * members.saturating_sub(1);
+fn needed(members: usize, remotes: usize, processors: usize) -> u64 {
+    let streams = members * (members.saturating_sub(1) + 2 * remotes);
     streams.div_ceil(STREAMS * processors.max(2)).max(1) as u64
 }
 
@@ -69,7 +69,12 @@ mod tests {
     #[test]
     fn only_labs_that_are_large_for_their_machine_are_slowed_down() {
         assert_eq!(
-            [needed(1, 1), needed(14, 1), needed(32, 2), needed(32, 16)],
+            [
+                needed(1, 0, 1),
+                needed(14, 0, 1),
+                needed(32, 0, 2),
+                needed(32, 0, 16)
+            ],
             [1, 1, 5, 1]
         );
         assert_eq!(section(1), "");

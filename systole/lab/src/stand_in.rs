@@ -58,6 +58,8 @@ const PASSING: [&str; 7] = [
 pub(crate) struct Rehearsal {
     /// The nodes that it names; if none, the lab has its usual ones.
     nodes: Vec<String>,
+    /// The remote nodes that it connects.
+    pub(crate) remotes: Vec<String>,
     /// The document.
     pub(crate) configuration: String,
     /// How it differs from the original in ways that change the outcome.
@@ -72,6 +74,7 @@ impl Rehearsal {
         let Some(file) = file else {
             return Ok(Self {
                 nodes: Vec::new(),
+                remotes: Vec::new(),
                 configuration: EXAMPLE.to_owned(),
                 notes: Vec::new(),
                 whole: None,
@@ -94,8 +97,8 @@ impl Rehearsal {
 
     /// Returns the nodes that the lab's switch can fence, and the file's own devices cannot.
     pub(crate) fn unfenceable(&self, spec: &Spec) -> Vec<String> {
-        let all = self.whole.iter();
-        all.flat_map(|whole| fencing::unfenceable(whole, &spec.nodes, now_s()))
+        let (all, nodes) = (self.whole.iter(), [&spec.nodes[..], &self.remotes].concat());
+        all.flat_map(|whole| fencing::unfenceable(whole, &nodes, now_s()))
             .collect()
     }
 
@@ -109,7 +112,7 @@ impl Rehearsal {
                 );
             }
         };
-        refuse_remote_nodes(original)?;
+        refuse_guest_nodes(original)?;
         let mut new = Element::new("configuration");
         for name in SECTIONS {
             new.push(
@@ -119,7 +122,13 @@ impl Rehearsal {
                     .unwrap_or_else(|| Element::new(name)),
             );
         }
-        let nodes = node_names(&new)?;
+        list_remotes(&mut new);
+        let (remotes, nodes) = node_names(&new)?
+            .into_iter()
+            .partition::<Vec<_>, _>(|name| {
+                new.descendants()
+                    .any(|e| e.id() == Some(name) && cib::remote::is_connection(e))
+            });
         let mut notes = Vec::new();
         let is_off = |pair: &Element| {
             matches!(
@@ -169,6 +178,7 @@ impl Rehearsal {
         }
         Ok(Self {
             nodes,
+            remotes,
             configuration: lab.to_xml(),
             whole: (!is_part).then_some(whole),
             notes,
@@ -176,19 +186,37 @@ impl Rehearsal {
     }
 }
 
-/// A connection to them would contact a machine.
-fn refuse_remote_nodes(configuration: &Element) -> Result<(), LabError> {
-    let is_remote = |e: &&Element| {
-        e.name() == "bundle"
-            || e.attr("type") == Some("remote")
-            || e.name() == "nvpair" && e.attr("name") == Some("remote-node")
+/// No stand-in boots a machine.
+fn refuse_guest_nodes(configuration: &Element) -> Result<(), LabError> {
+    let is_guest = |e: &&Element| {
+        e.name() == "bundle" || e.name() == "nvpair" && e.attr("name") == Some("remote-node")
     };
-    match configuration.descendants().find(is_remote) {
+    match configuration.descendants().find(is_guest) {
         Some(found) => said(format!(
-            "line {}: a lab has no stand-in for bundles, remote nodes and guest nodes",
+            "line {}: a lab has no stand-in for bundles and guest nodes",
             found.line()
         )),
         None => Ok(()),
+    }
+}
+
+/// Lists exactly the connected remote nodes under `<nodes>`, beside the full members.
+fn list_remotes(configuration: &mut Element) {
+    let connections = configuration
+        .descendants()
+        .filter(|e| cib::remote::is_connection(e));
+    let names = Vec::from_iter(connections.filter_map(|e| e.id().map(str::to_owned)));
+    let nodes = configuration.child_or_insert("nodes");
+    let is_connected = |node: &Element| names.iter().any(|name| node.attr("uname") == Some(name));
+    nodes.retain_children(|node| node.attr("type") != Some("remote") || is_connected(node));
+    for name in &names {
+        if !nodes
+            .children()
+            .any(|node| node.attr("uname") == Some(name))
+        {
+            let entry = Element::new("node").with_attr("id", name);
+            nodes.push(entry.with_attr("uname", name).with_attr("type", "remote"));
+        }
     }
 }
 
@@ -272,7 +300,8 @@ fn replace_agents(parent: &mut Element, is_cloned: bool) {
     parent
         .children_mut()
         .for_each(|child| replace_agents(child, is_cloned));
-    if !matches!(parent.name(), "primitive" | "template") {
+    // Without its parameters, a connection leads to the lab's machine of its name.
+    if !matches!(parent.name(), "primitive" | "template") || cib::remote::is_connection(parent) {
         return;
     }
     if parent.attr("template").is_none() {
@@ -419,8 +448,8 @@ mod tests {
                 "twice",
             ),
             (
-                r#"<resources><primitive id="r" class="ocf" provider="pacemaker" type="remote"/></resources>"#,
-                "remote nodes",
+                r#"<resources><primitive id="vm"><meta_attributes><nvpair name="remote-node" value="g"/></meta_attributes></primitive></resources>"#,
+                "guest nodes",
             ),
         ] {
             let error = rehearsal(inside).unwrap_err().to_string();

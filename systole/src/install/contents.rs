@@ -22,7 +22,11 @@ pub(super) const UNIT: &str = "systole.service";
 const UNITS: &str = "lib/systemd/system";
 
 /// Other names of the unit, which programs and users expect.
-const ALIASES: [&str; 2] = ["pacemaker.service", "corosync.service"];
+const ALIASES: [&str; 3] = [
+    "pacemaker.service",
+    "corosync.service",
+    "pacemaker_remote.service",
+];
 
 /// Where other programs look for Pacemaker's daemons: on Debian 12, and on other distributions.
 const DAEMON_DIRS: [&str; 2] = ["lib/pacemaker", "libexec/pacemaker"];

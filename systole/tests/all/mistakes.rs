@@ -93,12 +93,6 @@ const MISTAKES: &[Mistake] = &[
         ["web-stickiness", "a whole number, INFINITY or -INFINITY"],
     ),
     slip(
-        "a node without its own daemon",
-        r#"name="resource-stickiness" value="100""#,
-        r#"name="remote-node" value="guest""#,
-        ["web-stickiness", "systole cluster join"],
-    ),
-    slip(
         "a target-role that does not exist",
         r#"name="target-role" value="Started""#,
         r#"name="target-role" value="Running""#,

@@ -208,6 +208,8 @@ struct Cluster {
     /// The members that run, and the others.
     nodes: Vec<String>,
     absent: BTreeSet<String>,
+    /// The remote nodes, which do not get the secrets of fence devices.
+    remotes: BTreeSet<String>,
 }
 
 impl Cluster {
@@ -223,6 +225,11 @@ impl Cluster {
                 .map(|m| m.node.to_string())
         };
         Ok(Self {
+            remotes: members
+                .iter()
+                .filter(|m| m.is_remote())
+                .map(|m| m.node.to_string())
+                .collect(),
             nodes: names(true).collect(),
             absent: names(false).collect(),
             document: source.document()?,
@@ -270,6 +277,12 @@ impl Cluster {
         }
         let salt = format!("{:032x}", rand::random::<u128>());
         let (secret, content) = Secret::seal(&parameter.name, value, &salt);
+        let is_of_device = self
+            .devices()
+            .any(|device| device.id() == Some(&parameter.resource));
+        if is_of_device {
+            self.nodes.retain(|node| !self.remotes.contains(node));
+        }
         self.store_everywhere(secret.file(), &content)?;
         self.write(parameter, Some(&secret.reference()))?;
         // Until now, `cibsecret prune` could take the file for unused.
@@ -345,6 +358,12 @@ impl Cluster {
         Ok(())
     }
 
+    fn devices(&self) -> impl Iterator<Item = &Element> {
+        self.document.descendants().filter(|e| {
+            matches!(e.name(), "primitive" | "template") && e.attr("class") == Some("stonith")
+        })
+    }
+
     fn store_everywhere(&mut self, name: String, content: &str) -> Result<(), Failure> {
         self.on_all_nodes(KeepRequest {
             name,
@@ -364,6 +383,11 @@ impl Cluster {
     /// Has all running members carry out a request. Another member on which it fails counts as absent from then on.
     fn on_all_nodes(&mut self, mut request: KeepRequest) -> Result<(), Failure> {
         request.nodes.clone_from(&self.nodes);
+        let mut of_devices = self.devices().flat_map(secrets::referenced);
+        if !request.remove && of_devices.any(|secret| secret.file() == request.name) {
+            request.nodes.retain(|node| !self.remotes.contains(node));
+        }
+        drop(of_devices);
         let kept = Fencing::connect().and_then(|mut daemon| daemon.keep(request));
         for failed in kept
             .map_err(of_daemon)?

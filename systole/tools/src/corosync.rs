@@ -119,7 +119,9 @@ struct Cluster {
 impl Cluster {
     fn read() -> Result<Self, DaemonError> {
         let mut daemon = Daemon::connect()?;
-        let view = daemon.state()?;
+        let mut view = daemon.state()?;
+        // Corosync knows nothing of remote nodes.
+        view.members.retain(|member| !member.is_remote());
         let document: Element = daemon.document()?;
         let nodes = nodes::all(&document);
         let config = daemon.config().clone();

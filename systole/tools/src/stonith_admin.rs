@@ -408,7 +408,7 @@ fn targets(fencing: &mut Fencing, device: &str) -> Result<CommandResult, DaemonE
     let mut names = known.targets;
     if names.is_empty() {
         let document = Daemon::connect()?.document()?;
-        for node in nodes::all(&document).into_iter().filter(|n| !n.is_remote()) {
+        for node in nodes::all(&document) {
             if fencing.devices_for(&node.name)?.contains(&known.id) {
                 names.push(node.name);
             }

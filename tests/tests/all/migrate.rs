@@ -114,13 +114,4 @@ fn maintenance_ends_only_if_all_is_found_as_it_was() {
     for id in ["marker", "flag", "page", "load"] {
         assert!(!history.contains(&format!("{id} stopped")), "{history}");
     }
-
-    let remote = format!(
-        "cibadmin --create -o resources -X '{}'",
-        of_pacemaker("far", "remote")
-    );
-    tests::assert_has(
-        &cluster.refused(&remote, 78),
-        "remote and guest nodes are not supported",
-    );
 }

@@ -5,7 +5,7 @@ use super::{
     fencing::{mass_loss::MassLoss, operations::Operations, pauses::HeldFencing},
     isolation::Unproven,
     log::{proposals::Proposals, work::Work},
-    peers::{admission::Admissions, full_stop::FullStop, voters::Voters},
+    peers::{admission::Admissions, full_stop::FullStop, remotes::Briefings, voters::Voters},
     view_change::holds::{failed_starts::HeldCopies, vanished::Vanished},
 };
 use crate::{
@@ -22,6 +22,7 @@ pub(crate) struct Coordinator {
     pub(super) voters: Voters,
     pub(super) full_stop: FullStop,
     pub(super) admissions: Admissions,
+    pub(super) briefings: Briefings,
     pub(super) planner: Planner,
     pub(super) unproven: Unproven,
     pub(super) orders: Orders,
@@ -45,7 +46,8 @@ impl Coordinator {
     pub(crate) fn check(&self, facts: &Facts) -> Checked {
         self.queries.check()?;
         self.planner.check()?;
-        self.orders.check(self.queries.is_settled())?;
+        self.orders
+            .check(self.queries.is_settled(), facts.state.remote_ids > 0)?;
         self.voters.check()?;
         self.doubts.check(facts)?;
         let log = &facts.state;
@@ -66,6 +68,7 @@ impl Coordinator {
             voters: Voters::default(),
             full_stop: FullStop::default(),
             admissions: Admissions::default(),
+            briefings: Briefings::default(),
             planner: Planner::new(),
             unproven: Unproven::default(),
             orders: Orders::default(),

@@ -13,7 +13,7 @@ use super::{
 use crate::{
     attributes::Attribute,
     broken::{self, Breakage},
-    cause::Cause,
+    cause::{Cause, THE_CLUSTER},
     command::{FenceOrder, Severity},
     confirmation::Confirmation,
     entry::{Entry, Grade},
@@ -49,6 +49,32 @@ impl Lead<'_> {
             origin,
             step,
             client,
+            stopped_machine: None,
+        };
+        let term = self.term;
+        let (operations, cx) = &mut self.operations();
+        operations.begin(cx, term, demand);
+    }
+
+    /// Records that a guest's life has ended with the stop of its machine. That is weighed like the report of a device, because
+    /// the configuration may name the wrong machine (safety.md, 47).
+    pub(super) fn end_guest(
+        &mut self,
+        step: Option<(u64, u32)>,
+        guest: &NodeName,
+        machine: String,
+    ) {
+        let origin = format!(
+            "{THE_CLUSTER}: {guest} is lost or has failed, and its machine {machine} has been stopped"
+        );
+        let demand = Demand {
+            target: guest,
+            action: Action::Off,
+            timeout_ms: self.local.facts.fencing_policy().timeout_ms,
+            origin: &origin,
+            step,
+            client: None,
+            stopped_machine: Some(machine),
         };
         let term = self.term;
         let (operations, cx) = &mut self.operations();
@@ -127,6 +153,17 @@ impl Lead<'_> {
             return;
         };
         let is_decided = Cause::of(intent, &order.target, &order.origin) != Cause::Request;
+        let is_guest = self.local.facts.machine_of(&order.target).is_some();
+        if is_guest
+            && is_decided
+            && order.action().fences()
+            && self.c.fencing.stopped_machine(intent).is_none()
+        {
+            // An earlier coordinator has begun this. The next decision finds out whether the machine is still stopped.
+            let text = "a guest is fenced by stopping its machine".to_owned();
+            let (operations, cx) = &mut self.operations();
+            return operations.call_off(cx, intent, text);
+        }
         let under_way = self.local.facts.evidence.deadline_of(intent);
         let deadline_ms = self
             .c
@@ -134,6 +171,16 @@ impl Lead<'_> {
             .note_fired(self.local.facts.ms(), &order, under_way);
         if under_way.is_some() {
             return;
+        }
+        if let Some(machine) = self.c.fencing.stopped_machine(intent) {
+            let (device, by) = (machine.to_owned(), self.local.facts.me().clone());
+            let outcome = FenceOutcome::Confirmed {
+                grade: Grade::VerifiedOff,
+                device,
+                by,
+                tried: String::new(),
+            };
+            return self.fence_done(intent, outcome);
         }
         // A voter with a hung disk may have been fenced for this intent before it could be committed.
         let may_be_done = is_decided || self.local.facts.storage_fails(&order.target);

@@ -6,5 +6,6 @@ mod feature_level;
 pub(super) mod full_stop;
 mod leaving;
 mod relay;
+pub(super) mod remotes;
 pub(super) mod tolerance;
 pub(super) mod voters;

@@ -24,6 +24,7 @@ impl Coordinator {
             found.extend(self.pending(local, node));
             found.extend(alive_after_its_end(local, node));
             found.extend(left_running(local, node));
+            found.extend(super::peers::remotes::unconnected(&local.facts, node));
         }
         if found.is_empty() && !self.queries.is_settled() {
             let what = format!(

@@ -7,6 +7,7 @@ pub(crate) mod free_addresses;
 pub(crate) mod history;
 pub(super) mod migrations;
 pub(crate) mod promotions;
+pub(crate) mod remotes;
 pub(crate) mod renamed;
 pub(super) mod showing;
 pub(crate) mod status;

@@ -11,6 +11,7 @@ use super::{
         carriers::Carriers,
         document::{self, Shown, Standing},
         executor::Executor,
+        remotes,
         showing::Appearance,
         status::{HeldStatus, Others, Own, Statuses},
     },
@@ -45,7 +46,10 @@ use crate::{
 };
 use cib::Element;
 use scheduler::Options;
-use std::{borrow::Cow, collections::BTreeSet};
+use std::{
+    borrow::Cow,
+    collections::{BTreeMap, BTreeSet},
+};
 
 /// The log, the members and their statuses, and everything else that decides whether this node has a quorum.
 #[derive(Clone, Debug)]
@@ -75,7 +79,11 @@ pub(crate) struct Facts {
     pub(crate) primitives: BTreeSet<String>,
     /// The holds, likewise.
     pub(crate) holds: Holds,
-    /// How many resources are unmanaged, likewise.
+    /// The nodes that resources connect, likewise. Each guest node has the resource that is its machine.
+    pub(crate) connected: BTreeMap<NodeName, Option<String>>,
+    /// This remote node has had a briefing since its daemon started.
+    pub(crate) is_briefed: bool,
+    /// How many resources are unmanaged, as of the last configuration change.
     pub(crate) unmanaged: Unmanaged,
     pub(crate) hearsay: Hearsay,
     pub(crate) split_brain: SplitBrain,
@@ -123,6 +131,8 @@ impl Facts {
             devices: Devices::default(),
             primitives: BTreeSet::new(),
             holds: Holds::default(),
+            connected: BTreeMap::new(),
+            is_briefed: false,
             unmanaged: Unmanaged::None,
             hearsay: Hearsay::default(),
             split_brain: SplitBrain::default(),
@@ -161,6 +171,11 @@ impl Facts {
 
     pub(crate) fn me(&self) -> &NodeName {
         &self.identity.node
+    }
+
+    /// Whether this is a remote node.
+    pub(crate) fn is_remote(&self) -> bool {
+        cib::remote::is_id(self.identity.member.raft_id)
     }
 
     /// Until when this node holds a quorum lease.
@@ -233,7 +248,10 @@ impl Facts {
     /// other node is down. The last also holds for a half. Any voter that has booted may also have been left out of a generation.
     pub(crate) fn another_may_lead(&self) -> bool {
         let (quorum, split_brain) = (self.quorum(), &self.split_brain);
-        let has_others = self.state.members.len() > 1;
+        if self.is_remote() {
+            return false;
+        }
+        let has_others = self.state.full_members().len() > 1;
         has_others
             && quorum.votes_alone()
             && (split_brain.is_refused(&quorum.roster) || !quorum.has_listened())
@@ -294,8 +312,8 @@ impl Facts {
         let id = evaluate::listed(&self.state.cib, name).and_then(Element::id);
         match (id, self.state.members.get(name)) {
             (Some(id), _) => id.to_owned(),
-            (None, Some(member)) => member.member.raft_id.to_string(),
-            (None, None) => name.to_owned(),
+            (None, Some(member)) if !member.is_remote() => member.member.raft_id.to_string(),
+            (None, _) => name.to_owned(),
         }
     }
 
@@ -375,11 +393,12 @@ impl Facts {
         let shown: Vec<Shown<'_>> = standings
             .iter()
             .chain(&strangers)
-            .filter(|(name, _)| !self.is_witness(name))
+            .filter(|(name, _)| !self.is_witness(name) && !remotes::is_unseen(&self.state, name))
             .map(|(name, standing)| Shown {
                 name,
                 id: self.node_id(name),
                 standing: *standing,
+                is_remote: self.state.is_remote(name) && name != self.me(),
                 status: match standing {
                     Standing::Offline => None,
                     Standing::Detached => self.status_of_detached(name).map(Cow::Owned),
@@ -389,7 +408,12 @@ impl Facts {
                 .map(|status| self.by_own_clock(name, status)),
             })
             .collect();
-        document::assemble(&self.state.cib, &shown, dc, quorate)
+        let unseen = self
+            .connected
+            .keys()
+            .filter_map(|node| remotes::state_of_unseen(self, node))
+            .chain(remotes::states_of_removed(self));
+        document::assemble(&self.state.cib, &shown, unseen.collect(), dc, quorate)
     }
 
     /// The status of an online node as the document shows it: in standby while it waits, if another node can serve, and
@@ -423,13 +447,15 @@ impl Facts {
         Some(status)
     }
 
-    /// Every member in the log, with addresses: the shell keeps connections to them and needs them for `ChangeVoters`.
-    pub(crate) fn members(&self) -> Vec<Member> {
-        self.state
+    /// The members that a node calls, and that node itself. A remote node knows no other remote node.
+    pub(crate) fn members_known_to(&self, node: &NodeName) -> Vec<Member> {
+        let is_remote = self.state.is_remote(node);
+        let known = self
+            .state
             .members
             .values()
-            .map(|m| m.member.clone())
-            .collect()
+            .filter(|m| !is_remote || !m.is_remote() || m.member.node == *node);
+        known.map(|m| m.member.clone()).collect()
     }
 
     /// Names of the attributes that count a resource's failures on a node.
@@ -487,6 +513,13 @@ impl Facts {
         }
         match self.roster().is_lost(node) {
             true if self.is_witness(node) => Standing::Offline,
+            true if self.machine_of(node).is_some() && member.is_remote() => {
+                // Stopping its machine needs no fence device, but is a fencing all the same.
+                match self.pauses().is_paused(node, cib::fencing::Action::Off) {
+                    true => Standing::Held,
+                    false => Standing::Unclean,
+                }
+            }
             true if self.options.fencing || self.is_taken_for_stopped(node) => Standing::Unclean,
             true => Standing::Held,
             false => Standing::Online,

@@ -9,6 +9,7 @@ pub(super) mod leaving;
 pub(crate) mod membership;
 pub(super) mod positions;
 pub(crate) mod raft_view;
+pub(crate) mod remote_rights;
 pub(crate) mod roster;
 pub(super) mod starting;
 pub(super) mod tolerance;

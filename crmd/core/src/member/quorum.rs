@@ -21,7 +21,7 @@ use crate::{
     state::{MemberState, Replicated},
 };
 use cib::{Element, options::cluster::LAST_MAN_STANDING};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The value of a cluster option. Sets with a rule are skipped, because all members must read the same whatever their clocks show.
 pub(crate) fn chosen<'a>(cib: &'a Element, option: &str) -> Option<&'a str> {
@@ -45,6 +45,17 @@ fn has_holds(state: &Replicated) -> bool {
 }
 
 impl Replicated {
+    /// Why no remote node can be added. A copy on a remote node that stays with the last member would not be weighed against that
+    /// member's, so the quorum must not shrink (safety.md, 44).
+    pub(crate) fn obstacle_to_remotes(&self) -> Option<&'static str> {
+        if self.level() < Level::FOUR {
+            return Some(
+                "remote and guest nodes wait for the feature level: upgrade and start all members first (systole cluster status)",
+            );
+        }
+        (!self.plain_majority).then_some("remote and guest nodes need a plain majority: crm_attribute -n last-man-standing -v false")
+    }
+
     /// Follows the option after an entry has been applied. A cluster that is created at level 4 begins with a plain majority.
     pub(crate) fn trace_quorum(&mut self, entry: &Entry) {
         if self.level() < Level::FOUR {
@@ -52,8 +63,10 @@ impl Replicated {
         }
         self.plain_majority |=
             matches!(entry, Entry::FeatureLevel { .. }) && self.last_raft_id == 0;
-        let is_complete =
-            || self.members.len() <= 1 || self.members.values().all(MemberState::is_active);
+        let is_complete = || {
+            self.full_members().len() <= 1
+                || self.full_members().values().all(MemberState::is_active)
+        };
         if asks_for_majority(&self.cib) == Some(!self.plain_majority)
             && is_complete()
             && !has_holds(self)
@@ -198,12 +211,15 @@ impl<'a> Quorum<'a> {
     /// Whether one of only two nodes is away. Its copies then miss what the other's primaries write (safety.md, 36). A
     /// newcomer counts once it has run.
     pub(crate) fn is_one_of_two_away(&self) -> bool {
-        let members = self.roster.members.iter();
-        let mut nodes =
-            members.filter(|(node, m)| !self.roster.is_witness(node) && m.admitted.is_some());
+        let is_one_away = |all: &BTreeMap<NodeName, MemberState>| {
+            let mut nodes = all
+                .iter()
+                .filter(|(node, m)| !self.roster.is_witness(node) && m.admitted.is_some());
+            nodes.clone().count() == 2 && nodes.any(|(_, m)| !m.is_active())
+        };
+        // Remote nodes need not have copies, so a pair stays a pair beside them.
         self.log.level() >= Level::THREE
-            && nodes.clone().count() == 2
-            && nodes.any(|(_, m)| !m.is_active())
+            && (is_one_away(self.roster.members) || is_one_away(self.roster.nodes))
     }
 
     /// Why this configuration is refused, if it sets `last-man-standing` to the other value and the cluster cannot switch now.
@@ -222,6 +238,10 @@ impl<'a> Quorum<'a> {
             )
         } else if self.log.level() < Level::FOUR {
             "a member runs an earlier version: upgrade all members first".to_owned()
+        } else if !wanted
+            && (self.log.remotes().next().is_some() || !cib::remote::connected(new).is_empty())
+        {
+            "the cluster has remote or guest nodes, which need a plain majority".to_owned()
         } else if has_holds(self.log) {
             "a promotion or a ticket is held: wait until systole status shows no hold".to_owned()
         } else {

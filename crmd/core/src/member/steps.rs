@@ -314,6 +314,17 @@ impl Local {
         if !self.concerns.take_due(&self.facts) {
             return;
         }
+        if self.facts.is_remote() {
+            // The members report what concerns the cluster.
+            let mut found = Vec::from_iter(self.facts.troubles_of_host(&self.watchdog));
+            found.extend(copies::concerns(
+                self.facts.me(),
+                &self.facts.own.status().attributes,
+            ));
+            let (facts, out) = (&self.facts, &mut self.out);
+            let lasting = self.concerns.update(facts, found, &mut self.alerts, out);
+            return self.publish(Attribute::Concerns(lasting));
+        }
         if self.concerns.take_committed_due(&self.facts) {
             self.publish(Attribute::Committed(self.facts.state.applied));
         }
@@ -328,7 +339,7 @@ impl Local {
             found.extend(self.facts.lack_of_quorum(alone));
         }
         // A group says best what it waits for, and a pair has none.
-        found.extend(match self.facts.state.members.len() {
+        found.extend(match self.facts.state.full_members().len() {
             2 => successor.or(obstacle),
             _ => obstacle.or(successor),
         });

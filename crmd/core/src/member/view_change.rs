@@ -19,7 +19,7 @@ pub(crate) mod pending;
 pub(super) mod regroup;
 pub(super) mod reinstalled;
 pub(super) mod spared;
-pub(super) mod split_brain;
+pub(crate) mod split_brain;
 pub(crate) mod takeover;
 
 use crate::{

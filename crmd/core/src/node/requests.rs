@@ -10,7 +10,7 @@ use crate::{
     input::ClientId,
     lead::Origin,
     level::Level,
-    member::{Local, fencing::own_orders::FenceRequest},
+    member::{Local, fencing::own_orders::FenceRequest, peers::remote_rights},
     message::Message,
     request::{RefusalKind, Request, Response, refused},
 };
@@ -31,6 +31,13 @@ impl Node {
             && let Some(member) = self.local.facts.state.member_called(name)
         {
             *name = member.clone();
+        }
+        if let Some(refusal) = self
+            .is_remote()
+            .then(|| remote_rights::refusal(self.name(), &request))
+            .flatten()
+        {
+            return self.local.out.reply(client, refusal);
         }
         match request {
             Request::FenceHistory { target } => {

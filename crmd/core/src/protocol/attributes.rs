@@ -22,6 +22,7 @@ use std::{
 const APPLIED: &str = "private:systole-applied";
 const ARRIVING: &str = "private:systole-arriving";
 const BLOCKED_FENCING: &str = "private:systole-blocked-fencing";
+const BRIEFING: &str = "private:systole-briefing";
 const CARRIED: &str = "private:systole-carried";
 const CLOCK: &str = "private:systole-clock";
 const COMMITTED: &str = "private:systole-committed";
@@ -71,6 +72,8 @@ pub(crate) enum Attribute {
     Arriving(Vec<String>),
     /// A fencing whose intent this coordinator cannot commit while the target's disk fails.
     BlockedFencing(Option<(NodeName, Action)>),
+    /// The digest of the briefing that this remote node has.
+    Briefing(String),
     /// What this node has brought along from the generations that it has given up, in the form in which the shell stores it.
     Carried(Option<String>),
     /// What this node's wall clock would have shown when its monotonic clock showed zero, in seconds since the epoch. The
@@ -146,6 +149,7 @@ impl Attribute {
                 BLOCKED_FENCING,
                 blocked.map(|(target, action)| format!("{action} {target}")),
             ),
+            Self::Briefing(digest) => (BRIEFING, Some(digest)),
             Self::Carried(stored) => (CARRIED, stored),
             Self::Clock(zero_s) => (CLOCK, Some(text(zero_s))),
             Self::Committed(index) => (COMMITTED, Some(text(index))),
@@ -191,7 +195,31 @@ impl Attribute {
 
 /// Whether a change of this attribute is no news for an alert agent.
 pub(crate) fn is_routine(name: &str) -> bool {
-    [CLOCK, COMMITTED, CONCERNS].contains(&name)
+    [BRIEFING, CLOCK, COMMITTED, CONCERNS].contains(&name)
+}
+
+/// Whether an attribute says something about other nodes, or about the log. A remote node is not believed in that.
+pub(crate) fn speaks_for_others(name: &str) -> bool {
+    let of_log = [
+        APPLIED,
+        CARRIED,
+        COMMITTED,
+        HALF,
+        NEXT_VOTERS,
+        PLAIN_MAJORITY,
+        PREFERENCE,
+    ];
+    let of_nodes = [
+        BLOCKED_FENCING,
+        DOUBTS,
+        FORGOTTEN_PROMOTIONS,
+        LOST_PROMOTIONS,
+        OPEN_ORDERS,
+        PAUSED,
+        TAKEN_FOR_STOPPED,
+        UNHEARD,
+    ];
+    of_log.contains(&name) || of_nodes.contains(&name) || name == crate::generation::FULL_STOP
 }
 
 /// The attributes of one node. Each method reads the [`Attribute`] of that name. By default, the node has published nothing.
@@ -309,6 +337,10 @@ impl<'a> Published<'a> {
 
     pub(crate) fn taken_for_stopped(self) -> impl Iterator<Item = &'a str> {
         words(self.get(TAKEN_FOR_STOPPED))
+    }
+
+    pub(crate) fn briefing(self) -> Option<&'a str> {
+        self.get(BRIEFING)
     }
 
     pub(crate) fn tolerance(self) -> Option<Index> {

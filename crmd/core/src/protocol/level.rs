@@ -25,7 +25,7 @@ impl Level {
     pub const TWO: Self = Self(2);
     /// Members can go on without their voters in a new generation, and copy each other's log.
     pub const THREE: Self = Self(3);
-    /// Members can keep their votes while they are away: `last-man-standing=false`.
+    /// Members can keep their votes while they are away (`last-man-standing=false`), and remote nodes can join.
     pub const FOUR: Self = Self(4);
     /// The highest level that this program supports.
     pub const SUPPORTED: Self = Self::FOUR;

@@ -1,9 +1,8 @@
 //! The resources that no cluster of ours can run. The coordinator refuses a change that adds one, and the tools report them.
 
-use cib::{Element, options::resource::REMOTE_NODE};
+use cib::Element;
 use std::fmt;
 
-const REMOTE: &str = "remote and guest nodes are not supported: remove this, install Systole there and run systole cluster join";
 const IN_BUNDLE: &str = "a resource inside a bundle is not supported: let the container's own command start the service";
 const LOCK_MANAGER: &str = "the distributed lock manager works only with Corosync: shared file systems that need it do not work";
 
@@ -33,8 +32,22 @@ pub fn find(configuration: &Element) -> Vec<Unsupported> {
     found
 }
 
-/// Returns the first that a change of a document adds.
-pub(crate) fn added(before: &Element, after: &Element) -> Option<Unsupported> {
+/// Returns the first that a change of a document adds. `no_remotes`: why the cluster cannot have remote nodes, if it cannot.
+pub(crate) fn added(
+    before: &Element,
+    after: &Element,
+    no_remotes: Option<&'static str>,
+) -> Option<Unsupported> {
+    if let Some(reason) = no_remotes {
+        let known = cib::remote::connected(before);
+        let mut all = cib::remote::connected(after).into_iter();
+        if let Some((node, machine)) = all.find(|(node, _)| !known.contains_key(node)) {
+            return Some(Unsupported {
+                id: machine.unwrap_or(node).to_owned(),
+                reason,
+            });
+        }
+    }
     let [before, after] = [before, after].map(|document| document.child("configuration"));
     let [old, new] = [before, after].map(|it| it.and_then(|it| it.child("resources")));
     if old == new {
@@ -92,11 +105,10 @@ fn why_not(definition: &Element, resources: &Element) -> Option<&'static str> {
         of("provider"),
         of("type").trim_end_matches(".service"),
     ) {
-        ("ocf", "pacemaker", "remote") => Some(REMOTE),
         ("ocf", _, "controld" | "o2cb" | "clvm" | "clvmd") => Some(LOCK_MANAGER),
         ("systemd" | "service" | "lsb", _, "dlm" | "clvmd") => Some(LOCK_MANAGER),
         ("ocf", _, "Filesystem") if is_shared_gfs2() => Some(LOCK_MANAGER),
-        _ => value("meta_attributes", REMOTE_NODE.name).map(|_| REMOTE),
+        _ => None,
     }
 }
 
@@ -119,10 +131,12 @@ mod tests {
 
     #[test]
     fn what_needs_a_remote_daemon_or_the_lock_manager_is_found() {
-        let reason =
-            |resources: &str| added(&document(""), &document(resources)).map(|it| it.reason);
+        let reason = |resources: &str| {
+            added(&document(""), &document(resources), Some("not yet")).map(|it| it.reason)
+        };
         let guest = r#"<primitive id="x"><meta_attributes><nvpair name="remote-node" value="g"/></meta_attributes></primitive>"#;
-        assert_eq!(reason(guest), Some(REMOTE));
+        assert_eq!(reason(guest), Some("not yet"));
+        assert_eq!(added(&document(""), &document(guest), None), None);
         assert_eq!(
             reason(r#"<bundle id="b"><primitive id="x"/></bundle>"#),
             Some(IN_BUNDLE)
@@ -142,6 +156,6 @@ mod tests {
     fn one_that_a_cluster_already_has_stands_in_the_way_of_nothing() {
         let old = file_system("gfs2", "");
         let new = format!(r#"{old}<primitive id="y"/>"#);
-        assert_eq!(added(&document(&old), &document(&new)), None);
+        assert_eq!(added(&document(&old), &document(&new), None), None);
     }
 }

@@ -234,6 +234,12 @@ pub struct MemberView {
 }
 
 impl MemberView {
+    /// Whether it is a remote or guest node.
+    #[must_use]
+    pub fn is_remote(&self) -> bool {
+        cib::remote::is_id(self.raft_id)
+    }
+
     /// Whether the node is up and part of the cluster.
     #[must_use]
     pub fn is_here(&self) -> bool {

@@ -17,6 +17,7 @@ mod pairs;
 mod pauses;
 mod races;
 mod reinstalled;
+mod remote_rights;
 mod stage;
 mod stories;
 mod tickets;

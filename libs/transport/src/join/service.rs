@@ -118,10 +118,6 @@ impl JoinService {
         let key = authority
             .key_of(&request.csr_pem, &request.node)
             .map_err(|e| invalid(e.to_string()))?;
-        let ca_key_pem = match request.witness || self.files.is_restricted() {
-            true => String::new(),
-            false => authority.key_pem(),
-        };
         let node = request.node;
         let applicant = Applicant {
             digest: digest(&request.token),
@@ -142,6 +138,13 @@ impl JoinService {
         let certificate_pem = authority
             .sign_member(&request.csr_pem, &node, admitted.raft_id)
             .map_err(|e| Status::internal(e.to_string()))?;
+        let ca_key_pem = match request.witness
+            || cib::remote::is_id(admitted.raft_id)
+            || self.files.is_restricted()
+        {
+            true => String::new(),
+            false => authority.key_pem(),
+        };
         Ok(JoinReply {
             cluster_name: self.cluster_name.clone(),
             cluster_id: self.files.cluster_id.clone(),

@@ -2,15 +2,22 @@
 
 use crate::identity::{Named, hex};
 use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD as BASE64};
+use cib::remote::TOKEN_MARK;
 use sha2::{Digest, Sha256};
 use std::{fmt, str::FromStr};
 
 const PREFIX: &str = "SYSTOLE1.";
 
-/// Returns the SHA-256 of a token's secret in hexadecimal; the cluster stores nothing else of it.
+/// Returns the SHA-256 of a token's secret in hexadecimal; the cluster stores nothing else of it. That of a token for a remote
+/// node keeps its mark, so the holder cannot use it for anything else.
 #[must_use]
 pub fn digest(secret: &str) -> String {
-    hex(&Sha256::digest(secret.as_bytes()))
+    let mark = if secret.starts_with(TOKEN_MARK) {
+        TOKEN_MARK
+    } else {
+        ""
+    };
+    hex(&Sha256::digest(secret.as_bytes())) + mark
 }
 
 /// Returns the short name under which the token with this digest is listed.
@@ -73,6 +80,21 @@ impl Token {
             member_key: Some(member.key.clone()),
             ..self
         }
+    }
+
+    /// Makes it a token with which a machine becomes a remote node.
+    #[must_use]
+    pub fn for_remote(self) -> Self {
+        Self {
+            secret: format!("{TOKEN_MARK}{}", self.secret),
+            ..self
+        }
+    }
+
+    /// Returns whether it is such a token.
+    #[must_use]
+    pub fn is_for_remote(&self) -> bool {
+        self.secret.starts_with(TOKEN_MARK)
     }
 
     /// Returns the digest that the cluster stores.

@@ -173,7 +173,7 @@ fn removed_remote(c: &mut Cluster, ix: RscIx) {
     let node = nodes::create(c, &id, &id, NodeKind::Remote, 0);
     c.nodes[node].connection = Some(ix);
     c.nodes[node].shutdown = true;
-    c.nodes[node].unclean = false;
+    c.nodes[node].unclean &= c.nodes[node].heard.is_some();
     c.rscs[ix].remote_node = Some(node);
 }
 

@@ -96,6 +96,13 @@ pub(crate) fn note_known_on_all(c: &mut Cluster, rsc: RscIx, nodes: &NodeSet) {
 
 fn fence_for_active(c: &mut Cluster, rsc: RscIx, node: NodeIx) {
     let mut reason = format!("{} is thought to be active there", c.rscs[rsc].id);
+    if c.is_guest(node) && c.nodes[node].heard.is_some() {
+        // Whether its machine is stopped has been decided.
+        if c.nodes[node].remote_requires_reset {
+            c.rscs[rsc].fail(Failed::NeedsStop);
+        }
+        return;
+    }
     if c.is_guest(node) {
         c.rscs[rsc].fail(Failed::NeedsStop);
         fences::fence_node(c, node, &reason, false);
@@ -105,6 +112,7 @@ fn fence_for_active(c: &mut Cluster, rsc: RscIx, node: NodeIx) {
         return;
     }
     if c.is_remote_node(node)
+        && c.nodes[node].heard.is_none()
         && c.nodes[node]
             .connection
             .is_some_and(|r| !c.rscs[r].has_failed())

@@ -94,9 +94,30 @@ const ELSEWHERE: &[(Setting, &str, &str)] = &[
         "pe_input_series_max",
     ),
     (cluster::PE_WARN_SERIES_MAX, CRMD_CORE, "pe_warn_series_max"),
+    (
+        resource::REMOTE_NODE,
+        HEARD,
+        "a_machine_says_where_and_how_long_its_guest_is_invited",
+    ),
+    (
+        resource::REMOTE_ADDR,
+        HEARD,
+        "a_machine_says_where_and_how_long_its_guest_is_invited",
+    ),
+    (
+        resource::REMOTE_PORT,
+        HEARD,
+        "a_machine_says_where_and_how_long_its_guest_is_invited",
+    ),
+    (
+        resource::REMOTE_CONNECT_TIMEOUT,
+        HEARD,
+        "a_machine_says_where_and_how_long_its_guest_is_invited",
+    ),
     (operation::INTERVAL_ORIGIN, CRMD_CORE, "interval_origin"),
     (operation::START_DELAY, CRMD_CORE, "start_delay"),
 ];
+const HEARD: &str = "scheduler/tests/all/heard.rs";
 const CRMD_CORE: &str = "crmd/core/tests/all/options.rs";
 
 #[test]

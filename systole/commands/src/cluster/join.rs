@@ -30,6 +30,9 @@ pub(super) struct MakeToken {
     /// How long the token is valid, for example 30m, 1h, 2d.
     #[arg(long, value_name = "TIME", default_value = "1h", value_parser = valid)]
     valid: Duration,
+    /// Make a token for a remote node, which runs resources but never votes, and cannot change the configuration.
+    #[arg(long, conflicts_with_all = ["list", "cancel"])]
+    remote: bool,
     /// List the tokens instead, with who has used them.
     #[arg(long, conflicts_with_all = ["valid", "cancel"])]
     list: bool,
@@ -50,7 +53,7 @@ impl MakeToken {
         match &self.cancel {
             Some(id) => cancel(config, id, report).await?,
             None if self.list => show(tokens(config).await?, report),
-            None => invite(config, self.valid, report).await?,
+            None => invite(config, self.valid, self.remote, report).await?,
         }
         Ok(())
     }
@@ -110,7 +113,30 @@ async fn cancel(config: &Config, id: &str, report: &mut Report) -> Result<(), Fa
 ///
 /// # Errors
 /// The cluster issues no token.
-async fn invite(config: &Config, valid: Duration, report: &mut Report) -> Result<(), Failure> {
+async fn invite(
+    config: &Config,
+    valid: Duration,
+    is_remote: bool,
+    report: &mut Report,
+) -> Result<(), Failure> {
+    let (join_address, token) = new_token(config).await?;
+    let (token, option) = match is_remote {
+        true => (token.for_remote(), " --remote"),
+        false => (token, ""),
+    };
+    record(config, &token, valid).await?;
+    report.set("changed", json!(true));
+    report.set("member", json!(join_address));
+    report.set("token", json!(token.to_string()));
+    report.set("token_id", json!(token_id(&token.digest())));
+    report.line(&format!(
+        "systole cluster join {join_address}{option} --token {token}"
+    ));
+    Ok(())
+}
+
+/// Returns where a node can join, and a token that the cluster does not know yet.
+pub(super) async fn new_token(config: &Config) -> Result<(String, Token), Failure> {
     let join_address = join_address(config).await?;
     let (own, authorities) = identity::public_part(&config.paths.identity_dir)?;
     let [authority] = authorities.as_slice() else {
@@ -120,6 +146,11 @@ async fn invite(config: &Config, valid: Duration, report: &mut Report) -> Result
     if config.paths.identity_dir.join(files::CA_KEY).exists() {
         token = token.at(&own);
     }
+    Ok((join_address, token))
+}
+
+/// Makes a token valid.
+pub(super) async fn record(config: &Config, token: &Token, valid: Duration) -> Result<(), Failure> {
     let request = Request::MakeToken {
         digest: token.digest(),
         valid_s: valid.as_secs(),
@@ -135,13 +166,6 @@ async fn invite(config: &Config, valid: Duration, report: &mut Report) -> Result
     {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
-    report.set("changed", json!(true));
-    report.set("member", json!(join_address));
-    report.set("token", json!(token.to_string()));
-    report.set("token_id", json!(token_id(&token.digest())));
-    report.line(&format!(
-        "systole cluster join {join_address} --token {token}"
-    ));
     Ok(())
 }
 
@@ -200,6 +224,9 @@ pub(super) struct Join {
     /// Join as a witness, which votes but runs no resources: a small third machine that gives two nodes a majority.
     #[arg(long)]
     witness: bool,
+    /// Join as a remote node, which runs resources but never votes. It needs a token from `systole cluster token --remote`.
+    #[arg(long, conflicts_with = "witness")]
+    remote: bool,
     #[command(flatten)]
     place: Place,
     /// Only show whether anything would change.
@@ -214,6 +241,7 @@ impl Join {
             token: Some(token.to_string()),
             token_file: None,
             witness: false,
+            remote: false,
             place,
             dry_run: false,
         }
@@ -235,6 +263,9 @@ impl Join {
 
     pub(super) async fn run(&self, path: &Path, report: &mut Report) -> Result<(), Failure> {
         let token = self.token()?;
+        if self.remote && !token.is_for_remote() {
+            return Err("this token would make the node a full member: create one with `systole cluster token --remote`".into());
+        }
         let wanted = Wanted {
             cluster: &token.cluster_name,
             authority: Some(&token.fingerprint),
@@ -263,13 +294,15 @@ impl Join {
         save(&config, path)?;
         report.set("changed", json!(true));
         membership::describe(&config, report);
+        let is_remote = cib::remote::is_id(joined.raft_id);
         report.line(&format!(
-            "This node, '{}' ({}), is now a member of cluster '{}' (id {}), which has {} members.",
+            "This node, '{}' ({}), is now a {} of cluster '{}' (id {}), which has {} members.",
             config.node.name,
             list(&config.node.addresses),
+            if is_remote { "remote node" } else { "member" },
             config.cluster.name,
             config.cluster.id,
-            config.members.len()
+            config.members.len() - usize::from(is_remote)
         ));
         report.line(&format!("  configuration  {}", path.display()));
         let mut warnings = Vec::new();
@@ -335,7 +368,7 @@ fn configuration(joined: &Joined, newcomer: Newcomer, paths: transport::config::
     }
 }
 
-fn resolve(member: &str) -> Result<SocketAddr, Failure> {
+pub(super) fn resolve(member: &str) -> Result<SocketAddr, Failure> {
     let port = Ports::default().join;
     if let Ok(address) = member.parse::<IpAddr>() {
         return Ok(SocketAddr::new(address, port));

@@ -147,7 +147,7 @@ impl CaKey {
         }
         let is = |word: &str| self.keep_on == [word];
         let holders: Vec<&Node> = match (is("all"), is("none")) {
-            (true, _) => cluster.running.iter().filter(|n| !n.is_witness).collect(),
+            (true, _) => cluster.running.iter().filter(|n| !n.is_keyless).collect(),
             (_, true) => Vec::new(),
             _ => self
                 .keep_on
@@ -191,6 +191,7 @@ fn authority(config: &Config, file: Option<&Path>, option: &str) -> Result<Autho
 
 impl<'a> Cluster<'a> {
     async fn look(config: &'a Config) -> Result<Self, Failure> {
+        client::daemon::require_full_member(config)?;
         let view = call::state(config).await?;
         if !view.quorate {
             return Err("this node has no quorum: see `systole status`".into());
@@ -253,7 +254,7 @@ impl<'a> Cluster<'a> {
             if is_restricted {
                 n.has_authority_key
             } else {
-                !n.is_witness
+                !n.is_keyless
             }
         };
         let mut holders: Vec<&Node> = self.running.iter().filter(holds).collect();
@@ -374,8 +375,14 @@ impl<'a> Cluster<'a> {
         for member in &self.running {
             let knows = async || {
                 let list = member.list().await?;
+                // A remote node knows no other remote node.
+                let is_stranger = |node: &Node| {
+                    node.raft_id != member.raft_id
+                        && [node, member].iter().all(|n| cib::remote::is_id(n.raft_id))
+                };
                 Ok(renewals
                     .iter()
+                    .filter(|r| !is_stranger(r.node))
                     .all(|r| node::keys_in(&list, &r.node.name).as_ref() == Some(&r.stages[stage])))
             };
             self.until(

@@ -67,10 +67,10 @@ async fn is_not_undone(config: &Config, node: &str) -> Result<(), Failure> {
     let Some(view) = call::state(config).await.ok().filter(|view| view.quorate) else {
         return Ok(());
     };
-    let away = view.members.iter().filter(|m| m.life > 0 && !m.is_here());
+    let full = view.members.iter().filter(|m| !m.is_remote());
+    let away = full.clone().filter(|m| m.life > 0 && !m.is_here());
     let away = Vec::from_iter(away.map(|m| &*m.node));
-    let may_go_on =
-        view.continues_without_voters == Some(true) && 2 * away.len() > view.members.len();
+    let may_go_on = view.continues_without_voters == Some(true) && 2 * away.len() > full.count();
     if !may_go_on || !away.iter().any(|name| name.eq_ignore_ascii_case(node)) {
         return Ok(());
     }
@@ -79,9 +79,22 @@ async fn is_not_undone(config: &Config, node: &str) -> Result<(), Failure> {
 }
 
 async fn remove(config: &Config, node: &str, limit: Duration) -> Result<(), Failure> {
+    let members = call::state(config)
+        .await
+        .map(|view| view.members)
+        .unwrap_or_default();
     let request = Request::RemoveMember { node: node.into() };
     call(config, &request, limit).await?;
     say(format_args!("'{node}' is no longer a member."));
+    if members
+        .iter()
+        .any(|m| m.is_remote() && m.node.eq_ignore_ascii_case(node))
+    {
+        say(
+            "Its disk may hold the passwords of resources. Unless it is in safe hands or wiped, change them.",
+        );
+        return Ok(());
+    }
     say(
         "Its disk may hold the CA's key and the cluster's passwords. Unless it is in safe hands or wiped, run `systole cluster \
          renew-keys --ca` and change the passwords.",
@@ -152,7 +165,7 @@ async fn others(config: &Config) -> Vec<(String, SocketAddr)> {
     let own = &config.node.name;
     let seen = |member: MemberView| {
         let address: IpAddr = member.addresses.first()?.parse().ok()?;
-        let runs = member.state == "online" && *member.node != **own;
+        let runs = member.state == "online" && !member.is_remote() && *member.node != **own;
         runs.then(|| {
             (
                 member.node.to_string(),
@@ -165,7 +178,7 @@ async fn others(config: &Config) -> Vec<(String, SocketAddr)> {
     }
     let saved = List::saved(config).ok().filter(|l| !l.members.is_empty());
     let mut members = saved.unwrap_or_else(|| List::configured(config)).members;
-    members.remove(own);
+    members.retain(|node, member| node != own && !member.is_remote());
     let known = |(node, m): (String, Member)| {
         Some((node, SocketAddr::new(*m.addresses.first()?, m.ports.join)))
     };

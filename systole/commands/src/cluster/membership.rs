@@ -182,19 +182,41 @@ async fn witness_or_refusal(
     config: &Config,
     connector: &Connector,
 ) -> Result<Option<bool>, String> {
+    let list = list_of_any(config, connector).await?;
+    let list = list.unwrap_or_else(|| List::saved(config).unwrap_or_default());
+    Ok(list
+        .members
+        .get(&config.node.name)
+        .map(|member| member.witness))
+}
+
+/// Returns whether the members accept this node. `None`: none of them has said.
+pub(super) async fn is_known_to_members(config: &Config) -> Option<bool> {
+    let connector =
+        Connector::new(&config.identity_files().identity().ok()?, &config.timing).ok()?;
+    list_of_any(config, &connector)
+        .await
+        .map_or(Some(false), |list| list.map(|_| true))
+}
+
+/// Returns the list of the first member that answers, or the refusal of one if none accepts this node.
+async fn list_of_any(config: &Config, connector: &Connector) -> Result<Option<List>, String> {
     let own = &config.node.name;
-    let is_witness = |list: &List| list.members.get(own).map(|member| member.witness);
     let saved = List::saved(config).unwrap_or_default();
-    let mut outcome = Ok(is_witness(&saved));
+    let mut outcome = Ok(None);
     let known = match saved.members.is_empty() {
         true => List::configured(config),
         false => saved,
     };
-    for (node, member) in known.members.iter().filter(|(node, _)| *node != own) {
+    for (node, member) in known
+        .members
+        .iter()
+        .filter(|(node, member)| *node != own && !member.is_remote())
+    {
         for address in &member.addresses {
             let address = SocketAddr::new(*address, member.ports.join);
             match timeout(ANSWER_LIMIT, list_of(connector, node, address)).await {
-                Ok(Ok(list)) => return Ok(is_witness(&list)),
+                Ok(Ok(list)) => return Ok(Some(list)),
                 Ok(Err(status)) if status.code() == Code::PermissionDenied => {
                     outcome = Err(format!(
                         "'{node}' no longer accepts it: {}",

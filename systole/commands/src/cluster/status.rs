@@ -39,7 +39,14 @@ pub(super) async fn run(config: &Config) -> Result<(), Failure> {
             ms => format!(", last heard {ms} ms ago"),
         };
         let (name, state, life) = (&member.node, &member.state, member.life);
-        say(format_args!("  {name:<16} {state} (life {life}{silent})"));
+        let kind = if member.is_remote() {
+            "remote node, "
+        } else {
+            ""
+        };
+        say(format_args!(
+            "  {name:<16} {state} ({kind}life {life}{silent})"
+        ));
     }
     if let Some(line) = feature_level(&view) {
         say(line);

@@ -3,7 +3,7 @@
 use super::{
     destroyed,
     drain::{self, LeaveError},
-    forming,
+    forming, invited,
 };
 use crate::report::Report;
 use clap::Parser;
@@ -58,11 +58,12 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
     }
 }
 
-/// Does what automation written for Corosync expects of a start.
+/// Does what automation written for Corosync and Pacemaker Remote expects of a start.
 fn find_cluster(path: &Path) -> Result<(), super::Failure> {
     let was_member = path.exists();
     destroyed::forget(path, &Report::of_lines())?;
     forming::form(path)?;
+    invited::wait(path)?;
     if was_member && !path.exists() {
         return Err(ConfigError::Missing(path.to_owned()).into());
     }

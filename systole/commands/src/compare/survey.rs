@@ -14,7 +14,7 @@ use client::{
 };
 use crmd_core::request::{PRIVATE, Request, Response};
 use proto::tasks::task::Kind;
-use scheduler::view::{NodeKind, View};
+use scheduler::view::View;
 use std::collections::BTreeMap;
 
 pub(crate) use legacy::remove_questions;
@@ -47,9 +47,9 @@ pub(crate) fn ask(source: &mut Source, new: Option<&Element>) -> Result<Survey, 
 }
 
 fn of_all_nodes(source: &mut Source, new: Option<&Element>) -> Result<Survey, Failure> {
-    source.live()?;
+    client::daemon::require_full_member(source.live()?.config()).map_err(of_daemon)?;
     let view = View::of_status(&source.document()?, time::now_s());
-    let members = view.nodes.iter().filter(|n| n.kind == NodeKind::Member);
+    let members = view.nodes.iter();
     let online = members.clone().filter(|n| n.online);
     let online: Vec<String> = online.map(|n| n.name.clone()).collect();
     let additions = new.map(Element::to_xml_compact).unwrap_or_default();

@@ -130,6 +130,9 @@ fn document(config: &Config, report: &Report) -> Result<Element, Failure> {
 }
 
 fn whole_document(mut source: Source) -> Result<Element, Failure> {
+    if let Ok(daemon) = source.live() {
+        client::daemon::require_full_member(daemon.config()).map_err(of_daemon)?;
+    }
     let document = source.document()?;
     if source.is_partial() {
         let text = "access control lists hide a part of the cluster from you, so the backup would be incomplete: make it as root";

@@ -9,7 +9,7 @@ use diagnosis::{
     status::pauses,
     view::in_service,
 };
-use scheduler::view::{Kind, NodeKind, Resource, ResourceIndex, Role, View};
+use scheduler::view::{Kind, Resource, ResourceIndex, Role, View};
 
 /// The faults, from mild to harsh.
 #[derive(Clone, Debug, Subcommand)]
@@ -200,7 +200,7 @@ fn unknown<'n>(kind: &str, name: &str, known: impl IntoIterator<Item = &'n str>)
 }
 
 fn node(view: &View, name: &str) -> Result<String, Failure> {
-    let members = || view.nodes.iter().filter(|n| n.kind == NodeKind::Member);
+    let members = || view.nodes.iter();
     match members().find(|n| n.name.eq_ignore_ascii_case(name)) {
         Some(node) if node.online => Ok(node.name.clone()),
         Some(node) => Err(impossible(format!("{} is not online", node.name))),

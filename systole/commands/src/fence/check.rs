@@ -6,7 +6,7 @@ use super::{
     setup::gaps,
 };
 use crate::{configuration, table::aligned};
-use cib::Element;
+use cib::{Element, marks::UNFENCEABLE};
 use clap::Args;
 use client::{
     Failure, exit,
@@ -21,10 +21,6 @@ use diagnosis::status::{Now, numbered, pauses, wiring};
 use proto::fencing::CheckRequest;
 use scheduler::view::View;
 use std::time::Duration;
-
-/// A transient node attribute: the nodes that the checks on this node could not have fenced. While it names one, the status asks
-/// the devices about that node itself, because their monitors need not notice the fault.
-const UNFENCEABLE: &str = "#unfenceable";
 
 /// How long the cluster may take to accept that a device is probed again.
 const PROBE_LIMIT: Duration = Duration::from_secs(3);
@@ -50,7 +46,7 @@ impl Check {
     pub(super) fn run(&self, output: &mut Output) -> Result<u8, Failure> {
         let mut source = Source::from_environment()?;
         let Now { view, live, cib } = Now::look(&mut source)?;
-        let targets = self.targets(&live.members)?;
+        let targets = self.targets(&live.members, &cib)?;
         let request = CheckRequest {
             targets: targets.clone(),
             timeout_ms: self.timeout,
@@ -89,8 +85,8 @@ impl Check {
         })
     }
 
-    fn targets(&self, members: &[MemberView]) -> Result<Vec<String>, Failure> {
-        let names: Vec<&str> = may_be_fenced(members).collect();
+    fn targets(&self, members: &[MemberView], cib: &Element) -> Result<Vec<String>, Failure> {
+        let names: Vec<&str> = may_be_fenced(members, cib).collect();
         if self.nodes.is_empty() {
             return Ok(names.into_iter().map(str::to_owned).collect());
         }
@@ -158,8 +154,13 @@ fn probes(targets: &[Target], view: &View) -> Vec<Request> {
 }
 
 /// The members that may have to be fenced: all but witnesses, which run no resources.
-pub(super) fn may_be_fenced(members: &[MemberView]) -> impl Iterator<Item = &str> {
-    members.iter().filter(|m| !m.witness).map(|m| &*m.node)
+pub(super) fn may_be_fenced<'a>(
+    members: &'a [MemberView],
+    cib: &'a Element,
+) -> impl Iterator<Item = &'a str> {
+    // A guest is fenced by stopping its machine.
+    let needs_device = |m: &&MemberView| !m.witness && !cib::remote::is_guest(cib, &m.node);
+    members.iter().filter(needs_device).map(|m| &*m.node)
 }
 
 /// The table of answers, then the problems and notes.

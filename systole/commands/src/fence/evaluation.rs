@@ -208,7 +208,7 @@ impl Seen<'_> {
             .live
             .members
             .iter()
-            .filter(|m| !m.witness && *m.node != *node);
+            .filter(|m| !m.witness && !m.is_remote() && *m.node != *node);
         let mut devices = self.devices.values();
         self.from().all(|from| from == node)
             && others.clone().next().is_some()

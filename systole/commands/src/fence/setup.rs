@@ -71,7 +71,9 @@ impl Setup {
         let mut source = Source::from_environment()?;
         let live = source.live()?.state().map_err(of_daemon)?;
         let members = &live.members;
-        let nodes: Vec<String> = check::may_be_fenced(members).map(str::to_owned).collect();
+        let nodes: Vec<String> = check::may_be_fenced(members, &source.document()?)
+            .map(str::to_owned)
+            .collect();
         let mut fencing = Fencing::connect().map_err(of_daemon)?;
         let machines = fencing.survey(nodes.clone()).map_err(of_daemon)?;
         let Some(typed) = &self.kind else {
@@ -165,7 +167,7 @@ impl Setup {
         // If it does not start, the check below reports that.
         let _ = source.live()?.call(&Request::WaitIdle, Some(START_LIMIT));
         let live = source.live()?.state().map_err(of_daemon)?;
-        let nodes: Vec<String> = check::may_be_fenced(&live.members)
+        let nodes: Vec<String> = check::may_be_fenced(&live.members, &source.document()?)
             .map(str::to_owned)
             .collect();
         let request = CheckRequest {

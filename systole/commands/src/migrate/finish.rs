@@ -67,6 +67,9 @@ pub(super) fn run(file: &Path, force: bool, output: &mut Output) -> Result<u8, F
     )?;
     end.apply(&mut source)?;
     output.line("Maintenance has ended: the cluster manages the services.");
+    if !cib::remote::connected(&document).is_empty() {
+        output.line("It now invites the remote and guest nodes, and looks for their services. Follow that with: systole watch");
+    }
     Ok(exit::OK)
 }
 
@@ -91,8 +94,15 @@ fn differences(then: &View, now: &View) -> Vec<String> {
             .filter(|n| n.online && n.kind == NodeKind::Member);
         nodes.map(|node| node.name.clone()).collect()
     };
+    // A remote node is connected, and searched, only once maintenance has ended.
+    let is_remote = |name: &str| {
+        then.nodes
+            .iter()
+            .any(|n| n.name == name && n.kind != NodeKind::Member)
+    };
     let running = |view: &View| -> BTreeSet<String> {
         let all = instances::of(view).into_iter();
+        let all = all.filter(|((name, node), _)| !is_remote(name) && !is_remote(node));
         all.map(|((name, node), instance)| match instance.is_promoted {
             true => format!("{name}, promoted, on {node}"),
             false => format!("{name} on {node}"),

@@ -85,6 +85,15 @@ fn steps(migration: &Migration, file: &str) -> Vec<String> {
             "systole compare".to_owned(),
         ],
     ));
+    let remotes = Vec::from_iter(cib::remote::connected(&migration.document).into_keys());
+    if !remotes.is_empty() {
+        let text = format!(
+            "On {}, replace pacemaker-remoted with Systole, and keep /etc/pacemaker/authkey there and on the members. A remote or guest \
+             node that does not answer when maintenance ends is FENCED:",
+            remotes.join(", ")
+        );
+        steps.push((text, vec!["systemctl enable --now systole".to_owned()]));
+    }
     steps.extend(match migration.stack {
         Stack::Keepalived => switching(at),
         _ => ending(migration, at),

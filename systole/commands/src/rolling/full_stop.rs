@@ -39,7 +39,12 @@ pub(crate) fn others(source: &mut Source, limit: Duration) -> Result<(), Failure
     );
     let here = members.iter().filter(|m| m.is_here() && !m.witness);
     let nodes: Vec<String> = here.map(|m| m.node.to_string()).collect();
-    let others: Vec<String> = nodes.iter().filter(|n| **n != own).cloned().collect();
+    let document = source.document()?;
+    // A guest ends with its machine.
+    let others = nodes
+        .iter()
+        .filter(|n| **n != own && !cib::remote::is_guest(&document, n));
+    let others: Vec<String> = others.cloned().collect();
     let takes_tasks = tasks::are_supported(source, &nodes)?;
     if !ask::consent(&format!(
         "Stop EVERY service, and the cluster on {}?",
@@ -74,14 +79,15 @@ pub(crate) fn others(source: &mut Source, limit: Duration) -> Result<(), Failure
         .continues_without_voters;
     let takes_any_majority =
         continues == Some(true) || diagnosis::status::has_plain_majority(source) == Some(true);
-    print(&match takes_any_majority && members.len() > 2 {
-        true => {
-            "The resources start again when more than half of the nodes are started.\n".to_owned()
-        }
-        false => format!(
-            "'{own}' stops last, so start it first, or all together. After a boot, it waits for another member.\n"
-        ),
-    });
+    print(
+        &match takes_any_majority && members.iter().filter(|m| !m.is_remote()).count() > 2 {
+            true => "The resources start again when more than half of the nodes are started.\n"
+                .to_owned(),
+            false => format!(
+                "'{own}' stops last, so start it first, or all together. After a boot, it waits for another member.\n"
+            ),
+        },
+    );
     Ok(())
 }
 

@@ -76,16 +76,23 @@ impl Permit {
         permit.write(source)
     }
 
+    /// Returns the command that this node may run for the plan with this token.
+    pub(super) fn command(source: &mut Source, token: &str) -> Result<Option<String>, Failure> {
+        let own = Self::stored(source)?.filter(|own| own.plan == token && !own.command.is_empty());
+        Ok(own.map(|own| own.command))
+    }
+
     /// Returns this node's permit if it is for this order.
     fn read(source: &mut Source, order: &RollingOrder) -> Result<Option<Self>, Failure> {
-        let bytes = match fs::read(file(source)?) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            read => read.map_err(unusable)?,
-        };
-        let own: Self = serde_json::from_slice(&bytes).map_err(unusable)?;
-        let is_same =
-            (&own.plan, &own.command, own.reboot) == (&order.plan, &order.command, order.reboot);
-        Ok(is_same.then_some(own))
+        let asked = (&order.plan, &order.command, order.reboot);
+        Ok(Self::stored(source)?.filter(|own| (&own.plan, &own.command, own.reboot) == asked))
+    }
+
+    fn stored(source: &mut Source) -> Result<Option<Self>, Failure> {
+        match fs::read(file(source)?) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            read => serde_json::from_slice(&read.map_err(unusable)?).map_err(unusable),
+        }
     }
 
     fn write(&self, source: &mut Source) -> Result<(), Failure> {

@@ -1,12 +1,14 @@
 //! One node's part in a rolling maintenance: it waits for its turn, takes its own steps, and halts a plan that is overdue.
 //!
+//! The coordinator's worker also takes the steps of a [remote node](remote).
+//!
 //! It must never act on anything but the plan as it has just read it: it may be the successor of a worker that was killed.
 
 use super::{
     permit::{Operation, Permit},
     plan::{ID, Phase, Plan, tell},
     recovery::Checkpoint,
-    steering,
+    remote, steering,
 };
 use crate::{
     configuration as config,
@@ -38,7 +40,13 @@ const ORPHANED: Duration = Duration::from_secs(120);
 #[derive(Clone, Debug, Default)]
 struct Sight {
     now_s: i64,
-    /// The number of this node's boot.
+    /// The node whose turn it is.
+    node: String,
+    /// It is a remote node, which runs the command and reboots by itself.
+    is_remote: bool,
+    /// How that has ended there.
+    outcome: Option<Result<(), String>>,
+    /// The number of the node's boot.
     life: u64,
     /// An operation that has failed.
     failure: Option<String>,
@@ -57,6 +65,8 @@ enum Step {
     /// Go into standby.
     Empty,
     Run,
+    /// Note that a remote node's command has succeeded.
+    Ran,
     Reboot,
     /// Leave standby.
     Return,
@@ -71,7 +81,12 @@ fn decide(plan: &Plan, sight: &Sight) -> Step {
         return Step::Halt(late + &why.unwrap_or_default());
     }
     let is_calm = sight.is_idle && sight.obstacle.is_none();
+    if let Some(Err(why)) = &sight.outcome {
+        return Step::Halt(why.clone());
+    }
     match (plan.phase, &sight.failure) {
+        (Phase::Running, _) if sight.outcome.is_some() => Step::Ran,
+        (Phase::Running, _) if sight.is_remote && sight.life == plan.life => Step::Wait,
         (Phase::Running, _) => Step::Halt("the command was interrupted".to_owned()),
         (_, Some(failure)) => Step::Halt(failure.clone()),
         (Phase::Checking, _) if is_calm => Step::Empty,
@@ -138,14 +153,22 @@ pub(super) fn await_document(source: &mut Source, limit: Duration) -> Result<Ele
 }
 
 fn look_at(source: &mut Source, plan: &Plan, checkpoint: &mut Checkpoint) -> Result<(), Failure> {
-    let own = source.own_node();
+    let state = source.live()?.state().map_err(of_daemon)?;
+    let member = |name: Option<&str>| state.members.iter().find(|m| Some(&*m.node) == name);
+    if let Some(own) = member(Some(&state.node)).filter(|own| own.is_remote()) {
+        return remote::serve(source, plan, own.life);
+    }
     if plan.halt.is_some() || plan.phase == Phase::Checking {
         *checkpoint = Checkpoint::default();
     }
     if plan.halt.is_some() {
         return Ok(());
     }
-    if plan.turn() != Some(&own) {
+    let actor = match member(plan.turn()) {
+        Some(turn) if turn.is_remote() => state.coordinator.as_deref(),
+        _ => plan.turn(),
+    };
+    if actor != Some(&*state.node) {
         // The node itself knows better why it is late, so it has a head start.
         let late = plan.lateness(time::now_s() - 3);
         return late.map_or(Ok(()), |why| plan.halted(&why).save(source));
@@ -175,7 +198,7 @@ fn look_at(source: &mut Source, plan: &Plan, checkpoint: &mut Checkpoint) -> Res
 }
 
 fn see(source: &mut Source, document: &Element, plan: &Plan) -> Result<Sight, Failure> {
-    let (own, now_s) = (source.own_node(), time::now_s());
+    let (own, now_s) = (plan.turn().unwrap_or_default().to_owned(), time::now_s());
     let view = View::of(document, now_s);
     let state = source.live()?.state().map_err(of_daemon)?;
     let member = state.members.iter().find(|m| *m.node == *own);
@@ -186,11 +209,17 @@ fn see(source: &mut Source, document: &Element, plan: &Plan) -> Result<Sight, Fa
     };
     let is_between_nodes = matches!(plan.phase, Phase::Checking | Phase::Settling);
     let copy = incomplete_copy(document, &view).filter(|_| is_between_nodes && !plan.is_forced);
-    let stays_down = plan.reboots && plan.phase == Phase::Checking && unit::stays_down_at_boot();
-    let stays_down = stays_down
-        .then(|| format!("{own} would not start the cluster at boot: systemctl enable systole"));
+    let is_remote = member.is_some_and(|m| m.is_remote());
+    let stays_down = (plan.reboots && plan.phase == Phase::Checking && !is_remote)
+        .then(|| unit::stays_down_at_boot().then(|| stays_down(&own)))
+        .flatten();
     Ok(Sight {
         now_s,
+        is_remote,
+        outcome: match is_remote {
+            true => remote::outcome(source, plan, &own)?,
+            false => None,
+        },
         life: member.map_or(plan.life, |m| m.life),
         failure: failure(&view).or(stays_down),
         obstacle: unrest(&view).or(copy).or(cost),
@@ -198,7 +227,12 @@ fn see(source: &mut Source, document: &Element, plan: &Plan) -> Result<Sight, Fa
         is_online: state.quorate && node.is_some_and(|n| n.online && !n.shutdown),
         is_standby: node.is_some_and(|n| n.standby),
         is_empty: node.is_some_and(|n| n.running.is_empty()),
+        node: own,
     })
+}
+
+pub(super) fn stays_down(node: &str) -> String {
+    format!("{node} would not start the cluster at boot: systemctl enable systole")
 }
 
 fn take(
@@ -208,7 +242,7 @@ fn take(
     sight: &Sight,
     checkpoint: &Checkpoint,
 ) -> Result<(), Failure> {
-    let own = source.own_node();
+    let own = sight.node.clone();
     let next = |phase| Plan {
         life: sight.life,
         ..plan.in_phase(phase, time::now_s())
@@ -220,6 +254,9 @@ fn take(
             order::Step::Standby(own).apply(source)?;
             next(Phase::Emptying).save(source)
         }
+        Step::Run if sight.is_remote => next(Phase::Running).save(source),
+        Step::Reboot if sight.is_remote => next(Phase::Rebooting).save(source),
+        Step::Ran => after_success(plan).save(source),
         Step::Run => {
             next(Phase::Running).save(source)?;
             let ended = shell(source, plan, Operation::Run);
@@ -274,31 +311,45 @@ fn after_the_command(
     ended: Result<(), String>,
     checkpoint: &Checkpoint,
 ) -> Result<(), Failure> {
-    let (own, began) = (source.own_node(), Instant::now());
+    let own = source.own_node();
+    persistently(|| {
+        let document = await_document(source, ORPHANED)?;
+        let Some(plan) = Plan::of(&document).filter(|plan| plan.turn() == Some(&own)) else {
+            return Ok(());
+        };
+        match &ended {
+            // A plan that was resumed meanwhile begins this node again; one that was begun anew has not got here yet.
+            _ if plan.phase != Phase::Running => Ok(()),
+            Err(why) => checkpoint.halt(source, &plan, why),
+            Ok(()) => after_success(&plan).save(source),
+        }
+    })
+}
+
+fn after_success(plan: &Plan) -> Plan {
+    let phase = match plan.reboots {
+        true => Phase::Ran,
+        false => Phase::Returning,
+    };
+    plan.in_phase(phase, time::now_s())
+}
+
+/// Tries something until it succeeds, for as long as a daemon may take to restart.
+pub(super) fn persistently(
+    mut attempt: impl FnMut() -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    let began = Instant::now();
     loop {
-        let recorded = await_document(source, ORPHANED).and_then(|document| {
-            let Some(plan) = Plan::of(&document).filter(|plan| plan.turn() == Some(&own)) else {
-                return Ok(());
-            };
-            match &ended {
-                // A plan that was resumed meanwhile begins this node again; one that was begun anew has not got here yet.
-                _ if plan.phase != Phase::Running => Ok(()),
-                Err(why) => checkpoint.halt(source, &plan, why),
-                Ok(()) if !plan.reboots => {
-                    plan.in_phase(Phase::Returning, time::now_s()).save(source)
-                }
-                Ok(()) => plan.in_phase(Phase::Ran, time::now_s()).save(source),
-            }
-        });
-        if recorded.is_ok() || began.elapsed() > ORPHANED {
-            return recorded;
+        let outcome = attempt();
+        if outcome.is_ok() || began.elapsed() > ORPHANED {
+            return outcome;
         }
         thread::sleep(LOOK);
     }
 }
 
 /// Runs a command to its end, however long that takes: a package manager must not be killed.
-fn shell(source: &mut Source, plan: &Plan, operation: Operation) -> Result<(), String> {
+pub(super) fn shell(source: &mut Source, plan: &Plan, operation: Operation) -> Result<(), String> {
     let own = source.own_node();
     let command = match operation {
         Operation::Run => plan.command.as_deref().unwrap_or_default(),
@@ -434,6 +485,20 @@ mod tests {
     fn a_node_returns_only_in_its_next_life() {
         assert_eq!(step(Phase::Rebooting, |_| ()), Step::Wait);
         assert_eq!(step(Phase::Rebooting, |s| s.life = 4), Step::Return);
+    }
+
+    #[test]
+    fn a_remote_node_is_awaited_until_it_says_how_its_command_has_ended() {
+        let said = |outcome: Option<Result<(), &str>>, life| {
+            let outcome = outcome.map(|ended| ended.map_err(str::to_owned));
+            step(Phase::Running, |s| {
+                (s.is_remote, s.outcome, s.life) = (true, outcome, life);
+            })
+        };
+        assert_eq!(said(None, 3), Step::Wait);
+        assert_eq!(said(Some(Ok(())), 3), Step::Ran);
+        assert_eq!(said(Some(Err("no")), 3), Step::Halt("no".to_owned()));
+        assert!(matches!(said(None, 4), Step::Halt(_)));
     }
 
     #[test]

@@ -7,7 +7,7 @@ use diagnosis::{
     status::{self, LossCost},
     waiver,
 };
-use scheduler::view::{NodeKind, View};
+use scheduler::view::View;
 
 const SET_UP_FENCING: &str = "systole fence setup";
 
@@ -113,9 +113,6 @@ fn losses(source: &mut Source, document: &Element, view: &View) -> Vec<Finding> 
 }
 
 fn online(view: &View) -> Vec<&str> {
-    let members = view
-        .nodes
-        .iter()
-        .filter(|n| n.kind == NodeKind::Member && n.online);
+    let members = view.nodes.iter().filter(|n| n.online);
     members.map(|n| n.name.as_str()).collect()
 }

@@ -16,7 +16,8 @@ use cib::{
     options::{
         clone::{CLONE_MAX, INTERLEAVE},
         resource::{
-            FAILURE_TIMEOUT, MIGRATION_THRESHOLD, MOVE_AFTER_FAILURES, RESOURCE_STICKINESS,
+            ALLOW_MIGRATE, FAILURE_TIMEOUT, MIGRATION_THRESHOLD, MOVE_AFTER_FAILURES, REMOTE_ADDR,
+            REMOTE_NODE, RESOURCE_STICKINESS,
         },
     },
 };
@@ -152,6 +153,8 @@ struct Part {
     role: String,
     agent: String,
     parameters: BTreeMap<String, String>,
+    /// The meta attributes of this part alone.
+    meta: Vec<(&'static str, String)>,
     /// In a promotable clone, how often a standby is checked, and how often the primary.
     intervals: [String; 2],
     /// How often it is checked otherwise.
@@ -166,6 +169,7 @@ impl Part {
             role: role.to_owned(),
             agent: agent.to_owned(),
             parameters: BTreeMap::new(),
+            meta: Vec::new(),
             intervals: ["4s", "3s"].map(str::to_owned),
             interval: format!("{MONITOR_INTERVAL_S}s"),
             notify_timeout_s: None,
@@ -194,6 +198,7 @@ impl Part {
             role: chosen.name,
             agent: chosen.agent,
             parameters: chosen.parameters,
+            meta: Vec::new(),
             intervals: [standby_s, primary_s].map(|s| format!("{s}s")),
             interval: format!("{usual_s}s"),
             notify_timeout_s: None,
@@ -265,7 +270,22 @@ impl Part {
         let parameters = self.parameters.iter();
         let parameters: Vec<(&str, &str)> =
             parameters.map(|(n, v)| (n.as_str(), v.as_str())).collect();
-        config::primitive(id, &self.agent, &parameters, operations)
+        if self
+            .meta
+            .iter()
+            .any(|(name, _)| *name == ALLOW_MIGRATE.name)
+        {
+            operations.extend(["migrate_to", "migrate_from"].map(|name| operation(name, "0s")));
+        }
+        let primitive = config::primitive(id, &self.agent, &parameters, operations);
+        match &*Vec::from_iter(
+            self.meta
+                .iter()
+                .map(|(name, value)| (*name, value.as_str())),
+        ) {
+            [] => primitive,
+            meta => config::with_meta(primitive, meta),
+        }
     }
 }
 
@@ -355,9 +375,29 @@ impl Maker<'_> {
     }
 
     fn machine(&self) -> Part {
-        Part::new("machine", "ocf:heartbeat:VirtualDomain")
+        let mut meta = Vec::from_iter(
+            self.wish
+                .live
+                .then(|| (ALLOW_MIGRATE.name, "true".to_owned())),
+        );
+        let guest = self
+            .wish
+            .guest
+            .iter()
+            .flat_map(|guest| guest.splitn(2, '='));
+        meta.extend(
+            [REMOTE_NODE.name, REMOTE_ADDR.name]
+                .into_iter()
+                .zip(guest.map(str::to_owned)),
+        );
+        let machine = Part {
+            meta,
+            ..Part::new("machine", "ocf:heartbeat:VirtualDomain")
+        };
+        machine
             .with_any("config", self.wish.config.as_deref())
             .with("hypervisor", "qemu:///system")
+            .with_any("migration_transport", self.wish.live.then_some("ssh"))
             .with_all(self.wish)
     }
 
@@ -699,6 +739,23 @@ mod tests {
         let mut all = made.descendants();
         let pair = all.find(|e| e.attr("name") == Some(FAILURE_TIMEOUT.name))?;
         pair.attr("value").map(str::to_owned)
+    }
+
+    #[test]
+    fn a_machine_with_a_guest_has_each_id_once() {
+        let mut wish = Wish::default();
+        (wish.config, wish.live) = (Some("/etc/vm.xml".to_owned()), true);
+        wish.guest = Some("inside=192.0.2.50".to_owned());
+        let document = cib::edit::empty_document();
+        let made = make("vm", Template::Vm, &wish, &document, Edition::Present).unwrap();
+        let ids = Vec::from_iter(made.descendants().filter_map(Element::id));
+        assert_eq!(
+            ids.len(),
+            std::collections::BTreeSet::from_iter(&ids).len(),
+            "{ids:?}"
+        );
+        let whole = Element::new("cib").with_child(made);
+        assert!(cib::remote::is_guest(&whole, "inside"));
     }
 
     #[test]

@@ -77,6 +77,12 @@ pub(super) struct Wish {
     /// The file system on the device [default: ext4].
     #[arg(long, value_name = "TYPE")]
     pub(super) fstype: Option<String>,
+    /// vm: move it to another node while it runs. The nodes' libvirt daemons reach each other over ssh.
+    #[arg(long)]
+    pub(super) live: bool,
+    /// vm: run services inside it, as the guest node of this name. It is invited at that name, or at the address after '='.
+    #[arg(long, value_name = "NODE[=ADDRESS]", value_parser = text)]
+    pub(super) guest: Option<String>,
     /// job: the command line to run.
     #[arg(long)]
     pub(super) command: Option<String>,
@@ -135,7 +141,7 @@ impl Template {
             Self::Redis => &["address", "config"],
             Self::Nfs => &["address", "unit", "config", "device", "directory", "fstype"],
             Self::Drbd => &["address", "unit", "drbd", "device", "directory", "fstype"],
-            Self::Vm => &["config"],
+            Self::Vm => &["config", "live", "guest"],
             Self::Job => &["unit", "command", "every", "user"],
             Self::Agents => &["agent", "address", "clone", "promotable"],
         }
@@ -188,6 +194,8 @@ impl Wish {
             ("device", self.device.is_some()),
             ("directory", self.directory.is_some()),
             ("fstype", self.fstype.is_some()),
+            ("live", self.live),
+            ("guest", self.guest.is_some()),
             ("command", self.command.is_some()),
             ("every", self.every.is_some()),
             ("user", self.user.is_some()),

@@ -1,7 +1,7 @@
 //! Finds fence devices that do not work. Those without a monitor are checked, all at once, through the fencing daemon of this node.
 
 use super::{Problem, fencing::Fencing, problem};
-use cib::Element;
+use cib::{Element, marks::UNFENCEABLE};
 use client::nodes;
 use crmd_core::view::NodeView;
 use proto::fencing::{
@@ -17,9 +17,6 @@ use transport::config::Config;
 const LIMIT: Duration = Duration::from_secs(8);
 /// Extra time for the daemon to report that a device timed out.
 const MARGIN: Duration = Duration::from_secs(1);
-
-/// The transient node attribute in which `systole fence check` names the nodes that could not have been fenced.
-const UNFENCEABLE: &str = "#unfenceable";
 
 /// The answer of a device.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

@@ -102,7 +102,7 @@ impl Fencing {
             self.configured = Registry::read(cib).0.devices;
         }
         let own = source.own_node();
-        let is_other = |n: &&Node| n.kind == NodeKind::Member && n.name != own;
+        let is_other = |n: &&Node| n.kind != NodeKind::Guest && n.name != own;
         let members = view.nodes.iter().filter(is_other);
         let members: Vec<&str> = members.map(|n| n.name.as_str()).collect();
         if self.enabled && !self.devices.is_empty() {

@@ -74,7 +74,7 @@ impl Watcher {
                 last: None,
                 ..fencing.clone()
             }),
-            is_limited: source.is_partial(),
+            is_limited: super::limited::applies(source, Some(&live)),
             links: self.blocked.clone(),
             down_links: network::reported_down_links(source),
             has_plain_majority: super::lost_voters::has_plain_majority(source),

@@ -122,8 +122,14 @@ pub(super) fn find(
         }
     }
     let cib = failed_starts::barred(cib, failed);
-    for node in &there {
-        if !votes.can_lose(&node.name) {
+    let remotes = view.nodes.iter();
+    let remotes = remotes.filter(|n| n.kind != NodeKind::Member && n.online);
+    for node in there.into_iter().chain(remotes) {
+        if !is_member(node) && node.running.is_empty() {
+            loss.asked.push(node.name.clone());
+            continue;
+        }
+        if is_member(node) && !votes.can_lose(&node.name) {
             loss.bridges.push(node.name.clone());
             loss.asked.push(node.name.clone());
             continue;
@@ -133,7 +139,8 @@ pub(super) fn find(
             break;
         };
         loss.asked.push(node.name.clone());
-        let can_be_fenced = can_fence(&node.name) || !view.summary.options.fencing;
+        let can_be_fenced =
+            node.kind == NodeKind::Guest || can_fence(&node.name) || !view.summary.options.fencing;
         let victims = Victims::of(&node.name, can_be_fenced, &needed, &running(&after));
         loss.victims.extend(victims);
     }

@@ -28,7 +28,7 @@ pub(super) fn shrinks_unasked(
     let name = LAST_MAN_STANDING.name;
     let is_unasked =
         has_plain_majority == Some(false) && !Options::of(cib, now_s).values().contains_key(name);
-    (is_unasked && live.members.len() > 2).then(|| {
+    (is_unasked && super::votes::full_members(live).count() > 2).then(|| {
         problem(
             "An earlier release created this cluster, so nodes that stop lose their votes, and the last one can serve alone. A plain majority is safer, but needs more than half of the members to run.",
             format!("once all nodes are upgraded and online, switch to it: crm_attribute -n {name} -v false; or keep it as it is: crm_attribute -n {name} -v true"),
@@ -59,7 +59,7 @@ pub(super) fn waits_unasked(cib: &Element, live: &NodeView, now_s: i64) -> Optio
     let (name, options) = (LOST_VOTER_POLICY.name, Options::of(cib, now_s));
     let is_unasked = live.continues_without_voters == Some(false)
         && LOST_VOTER_POLICY.word(options.values()) != "wait";
-    (is_unasked && live.members.len() > 1).then(|| {
+    (is_unasked && super::votes::full_members(live).count() > 1).then(|| {
         problem(
             "An earlier release created this cluster, so it waits for a person if the node that ran last does not come back, or if the disk of one of two nodes hangs.",
             format!("once all nodes are upgraded, let it recover by itself: crm_attribute -n {name} -v continue; or keep it as it is: crm_attribute -n {name} -v wait"),

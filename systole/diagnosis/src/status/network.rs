@@ -1,5 +1,6 @@
 //! Checks whether the other members can be reached from this node, on each network between them.
 
+use super::votes::full_members;
 use crate::status::{
     problems::{Problem, problem},
     votes::has_majority,
@@ -237,8 +238,8 @@ impl DownLink {
 
 /// The problem of members that have fewer addresses than others: they cannot fall back on every network.
 pub(super) fn unused(live: &NodeView) -> Option<Problem> {
-    let most = live.members.iter().map(|m| m.addresses.len()).max()?;
-    let poor = live.members.iter().filter(|m| m.addresses.len() < most);
+    let most = full_members(live).map(|m| m.addresses.len()).max()?;
+    let poor = full_members(live).filter(|m| m.addresses.len() < most);
     let poor: Vec<String> = poor.map(|m| m.node.to_string()).collect();
     let first = poor.first()?;
     Some(problem(
@@ -300,8 +301,10 @@ pub(super) fn hears_nobody(live: &NodeView, links: &[Link]) -> bool {
 /// The missing members when most members hear each other but have no quorum. One of the missing ones kept running when the
 /// others had been stopped, and only that one knows what was decided then.
 pub(super) fn missed(live: &NodeView, links: &[Link]) -> Vec<String> {
-    let (heard, missed): (Vec<_>, Vec<_>) = others(live).partition(|m| is_heard(m, links));
-    if live.quorate || !has_majority(heard.len() + 1, live.members.len()) {
+    let (heard, missed): (Vec<_>, Vec<_>) = others(live)
+        .filter(|m| !m.is_remote())
+        .partition(|m| is_heard(m, links));
+    if live.quorate || !has_majority(heard.len() + 1, full_members(live).count()) {
         return Vec::new();
     }
     missed.iter().map(|m| m.node.to_string()).collect()

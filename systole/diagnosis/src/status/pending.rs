@@ -29,7 +29,7 @@ pub fn unclean(view: &View) -> Vec<Pending> {
     let options = &view.summary.options;
     let all = view.nodes.indexed();
     let all = all.filter(|_| options.fencing && !options.maintenance);
-    let unclean = all.filter(|(_, n)| n.unclean && n.kind == NodeKind::Member);
+    let unclean = all.filter(|(_, n)| n.unclean && n.kind != NodeKind::Guest);
     let pending = unclean.map(|(at, node)| {
         let name = &node.name;
         let failures = view.failures.iter().filter(|f| f.node == at);

@@ -646,6 +646,19 @@ fn node(view: &View, cluster: &Cluster, node: &Node, running: &[&str]) -> Option
             format!("Node {name} was shut down cleanly: it runs nothing."),
             "to use it again, on that node: systole cluster start",
         ),
+        n if !n.online && n.kind == NodeKind::Guest => problem(
+            format!("The guest node {name} is offline."),
+            format!(
+                "if that is not intended, see why its machine or its connection does not run: systole explain {name}"
+            ),
+        ),
+        n if !n.online && n.kind == NodeKind::Remote => problem(
+            format!("The remote node {name} is offline."),
+            format!(
+                "if that is not intended: check that its connection runs (systole explain {name}), that it has power \
+                 (stonith_admin --on {name}), and that systole runs there (systole cluster start)"
+            ),
+        ),
         n if !n.online => problem(
             format!("Node {name} is offline."),
             format!(

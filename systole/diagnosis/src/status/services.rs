@@ -104,7 +104,11 @@ pub(super) fn unwatched(settled: &View) -> Option<Problem> {
         if parts.iter().any(|part| role(part) == Some(Role::Promoted)) {
             parts.retain(|part| role(part) == Some(Role::Promoted));
         }
-        let is_watched = parts.iter().any(|part| lookup.is_watched(*part));
+        // Heartbeats watch a remote node, whether or not its connection has a monitor.
+        let is_connection = settled.nodes.iter().any(|node| {
+            node.name == resource.name && node.kind != scheduler::view::NodeKind::Member
+        });
+        let is_watched = is_connection || parts.iter().any(|part| lookup.is_watched(*part));
         let is_dark = !parts.is_empty() && !is_watched && !problems::is_device(resource);
         is_dark.then_some((&resource.name, parts))
     });

@@ -35,10 +35,15 @@ pub struct Votes {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Minority(Votes);
 
+/// The members that count in a majority: all but the remote nodes.
+pub(super) fn full_members(live: &NodeView) -> impl Iterator<Item = &crmd_core::view::MemberView> {
+    live.members.iter().filter(|member| !member.is_remote())
+}
+
 impl Votes {
     /// Reads the votes from the daemon of a running cluster. In a file every online node counts.
     pub(crate) fn of(view: &View, live: Option<&NodeView>, can_fence: bool) -> Self {
-        let members = live.map_or(&[][..], |live| &live.members);
+        let members = &Vec::from_iter(live.into_iter().flat_map(full_members).cloned())[..];
         if !members.iter().any(|m| m.votes) {
             let there = view.nodes.iter().filter(|n| is_member(n));
             return Self {

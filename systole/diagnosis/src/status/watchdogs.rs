@@ -11,7 +11,10 @@ pub fn relied_on(live: &NodeView) -> Vec<String> {
 }
 
 fn names(live: &NodeView, is_meant: impl Fn(&MemberView) -> bool) -> Vec<String> {
-    let nodes = live.members.iter().filter(|m| !m.witness && is_meant(m));
+    let nodes = live
+        .members
+        .iter()
+        .filter(|m| !m.witness && (!m.is_remote() || m.watchdog_ms.is_some()) && is_meant(m));
     nodes.map(|m| m.node.to_string()).collect()
 }
 

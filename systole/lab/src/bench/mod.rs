@@ -5,6 +5,7 @@ mod age;
 mod busy;
 mod crashes;
 mod monitors;
+mod remotes;
 mod rest;
 mod shell;
 mod size;
@@ -39,6 +40,9 @@ struct Command {
     /// Number of nodes if the benchmark creates a lab.
     #[arg(long, global = true, default_value_t = 3)]
     nodes: usize,
+    /// Number of remote nodes if the benchmark creates a lab.
+    #[arg(long, global = true, default_value_t = 0)]
+    remotes: usize,
     /// Write the figures to this file as JSON.
     #[arg(long, global = true, value_parser = client::report_file::json("broken"))]
     json: Option<PathBuf>,
@@ -64,6 +68,8 @@ enum What {
     Monitors(monitors::Options),
     /// Many nodes or resources: how long it takes to form the cluster, show its status, make a change and fail over.
     Size(size::Options),
+    /// Many remote nodes: how long it takes to form the cluster and to fail over, and how much memory one needs.
+    Remotes(remotes::Options),
     /// Age the cluster with changes, failures and deleted resources while a node is away: does anything grow?
     Age(age::Options),
 }
@@ -80,6 +86,7 @@ impl What {
             Self::Takeovers(_) => "takeovers",
             Self::Monitors(_) => "monitors",
             Self::Size(_) => "size",
+            Self::Remotes(_) => "remotes",
             Self::Age(_) => "age",
         }
     }
@@ -95,6 +102,7 @@ impl What {
             Self::Takeovers(options) => takeovers::measure(cluster, options),
             Self::Monitors(options) => monitors::measure(cluster, options),
             Self::Size(options) => size::measure(cluster, options),
+            Self::Remotes(options) => remotes::measure(cluster, options),
             Self::Age(options) => age::measure(cluster, options),
         }
     }
@@ -154,7 +162,11 @@ fn bench(command: &Command) -> Result<Figures, LabError> {
         }
         None => {
             let guard = Guard::new()?;
-            let lab = own_lab(&guard, "bench", &Spec::new(command.nodes, 1)?)?;
+            let lab = own_lab(
+                &guard,
+                "bench",
+                &Spec::new(command.nodes, 1)?.with_remotes(&[], command.remotes)?,
+            )?;
             let made = Cluster::make(&lab, cluster::EXAMPLE, &mut |step| println!("  {step}"));
             let result = made.and_then(|cluster| command.what.measure(&cluster));
             guard.end();

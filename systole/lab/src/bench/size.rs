@@ -28,7 +28,7 @@ pub(super) struct Options {
 /// Prefix of the ids of the resources that are created here.
 const OWN: &str = "bench-size-";
 /// Time limit for each step, such as the start of thousands of resources.
-const LIMIT: Duration = Duration::from_secs(600);
+pub(super) const LIMIT: Duration = Duration::from_secs(600);
 /// Times are taken from the events, so looking more often would only disturb the cluster.
 const POLL: Duration = Duration::from_millis(250);
 
@@ -107,10 +107,15 @@ pub(super) fn measure(cluster: &Cluster<'_>, options: &Options) -> Result<Figure
 }
 
 /// Cuts the power of all members. Returns the time from switching them on until all are online, in milliseconds.
-fn form(cluster: &Cluster<'_>) -> Result<f64, LabError> {
+pub(super) fn form(cluster: &Cluster<'_>) -> Result<f64, LabError> {
     println!("  all nodes lose power and are switched on");
     let lab = cluster.lab;
-    let members: Vec<String> = lab.spec().members().cloned().collect();
+    let members: Vec<String> = lab
+        .spec()
+        .members()
+        .chain(lab.spec().remotes())
+        .cloned()
+        .collect();
     at_once(&members, |node| lab.silence(node))?;
     at_once(&members, |node| lab.off(node))?;
     let began = now_ms();
@@ -146,7 +151,11 @@ fn other_than_coordinator(cluster: &Cluster<'_>) -> Result<String, LabError> {
 }
 
 /// Kills all processes of a node, and lets it return when its resources run elsewhere.
-fn fail_over(cluster: &Cluster<'_>, node: &str, figures: &mut Figures) -> Result<(), LabError> {
+pub(super) fn fail_over(
+    cluster: &Cluster<'_>,
+    node: &str,
+    figures: &mut Figures,
+) -> Result<(), LabError> {
     let lab = cluster.lab;
     let active = lab.audit()?.active.into_iter();
     let moving: Vec<String> = active

@@ -481,7 +481,8 @@ fn drill(command: &Command) -> Result<Report, LabError> {
                         command.links.unwrap_or(links),
                     )?
                     .with_witness(command.witness)?
-            };
+            }
+            .with_remotes(&rehearsal.remotes, 0)?;
             command.fits(&spec)?;
             let configuration = spec.power.configure(&rehearsal.configuration, &spec)?;
             rehearsal.notes.iter().for_each(|note| println!("  {note}"));
@@ -525,7 +526,10 @@ fn play_all(
     }
     let mut report = Report::new(drill);
     let round: Vec<Option<&String>> = match command.is_for_each_node() {
-        true => cluster.lab.spec().nodes.iter().map(Some).collect(),
+        true => {
+            let spec = cluster.lab.spec();
+            spec.nodes.iter().chain(spec.remotes()).map(Some).collect()
+        }
         false => vec![None],
     };
     let runs = round.len() * command.runs as usize;

@@ -82,7 +82,7 @@ fn confirm(files: &Files, cluster: &Cluster) -> Result<String, String> {
     let (list, members) = (files.read()?.list, members(cluster)?);
     files.confirm(&members).map_err(|e| e.to_string())?;
     let (mut text, mut unlisted) = (String::new(), members.members);
-    unlisted.retain(|_, member| !member.witness);
+    unlisted.retain(|_, member| !member.witness && !member.is_remote());
     for listed in &list.nodes {
         let found = unlisted.iter().find(|(name, member)| match &listed.name {
             Some(own) => own == *name,

@@ -10,6 +10,7 @@ use crate::{
     history,
     ids::NodeName,
     lead::Lead,
+    member::cycle::remotes,
     membership::Event,
     transition::Transition,
 };
@@ -113,6 +114,7 @@ impl Lead<'_> {
             .assembled(&standings, Some(&dc), is_quorate);
         self.revoke_expired_tickets(&mut cib);
         self.c.vanished.ban(&mut cib);
+        self.c.admissions.stand_by(&mut cib);
         let cib = document::before_the_end_of_what_is_under_way(cib);
         let is_futile = self.local.facts.roster().is_last()
             || self
@@ -120,7 +122,9 @@ impl Lead<'_> {
                 .facts
                 .fence_loops()
                 .all_loop(&self.local.facts.roster(), &standings);
-        let cib = match is_futile && !document::has_unfencing(&cib) {
+        let is_needed =
+            document::has_unfencing(&cib) || remotes::any_is_unaccounted(&self.local.facts);
+        let cib = match is_futile && !is_needed {
             true => document::without_fencing(cib),
             false => cib,
         };

@@ -45,7 +45,23 @@ impl Lead<'_> {
         if is_fencing(action) {
             return self.may_fence(action);
         }
-        if !self.c.queries.is_settled() {
+        if !self.c.queries.is_settled()
+            && (brings_up(&action.operation) || !self.awaits_only_lost_guests())
+        {
+            return false;
+        }
+        if let Some(machine) = self.machine_behind(action) {
+            return self.is_known_to_be_stopped(machine)
+                && action
+                    .node
+                    .as_deref()
+                    .is_some_and(|guest| self.local.backoff.allows(self.local.facts.ms(), guest));
+        }
+        let stopped = action
+            .resource
+            .as_ref()
+            .filter(|_| action.operation == "stop");
+        if stopped.is_some_and(|machine| self.awaits_leave_of_guest(&machine.id)) {
             return false;
         }
         let Some(name) = action.node.as_deref().filter(|_| is_ordered(action)) else {
@@ -93,6 +109,55 @@ impl Lead<'_> {
         self.is_ready(&name) && member.is_some_and(|m| m.is_active_in(&identity.life))
     }
 
+    /// Whether all nodes have answered but for lost guests. Fencing those takes probes and stops on the others (safety.md, 47).
+    fn awaits_only_lost_guests(&self) -> bool {
+        let facts = &self.local.facts;
+        let open = self.c.queries.unanswered(facts);
+        let is_lost_guest = |node: &NodeName| {
+            facts.machine_of(node).is_some() && facts.standing(node) == Standing::Unclean
+        };
+        // Without fencing, a lost host counts as having answered, and what it may have started is worked out only later.
+        let mut hosts = facts.state.full_members().keys();
+        !open.is_empty()
+            && open.iter().all(is_lost_guest)
+            && hosts.all(|host| facts.standing(host) != Standing::Held)
+    }
+
+    /// The machine whose stop stands for this action, if that is the fencing of a guest that may be running resources.
+    fn machine_behind<'a>(&'a self, action: &'a Action) -> Option<&'a str> {
+        let is_implied = action.kind == ActionKind::Pseudo && action.operation == "stonith";
+        let guest = action.node.as_deref().filter(|_| is_implied)?;
+        let machine = self.local.facts.machine_of(guest);
+        machine.filter(|_| self.local.facts.state.may_run_on(guest))
+    }
+
+    /// Whether a machine runs nowhere, not even on a node that has yet to report or to be fenced (safety.md, 47).
+    fn is_known_to_be_stopped(&self, machine: &str) -> bool {
+        let facts = &self.local.facts;
+        let mut hosts = facts
+            .state
+            .full_members()
+            .keys()
+            .filter(|host| facts.state.may_run_on(host));
+        let runs_on = |host: &NodeName| {
+            let history = facts
+                .status_of(host)
+                .and_then(|status| status.resources.get(machine));
+            let is_taken_for_off = !facts.options.fencing && facts.is_taken_for_stopped(host);
+            !is_taken_for_off
+                && history
+                    .is_some_and(|h| scheduler::history::is_running(h) || history::is_pending(h))
+        };
+        // A machine never runs on a remote node. A lost guest is suspected of everything, even of its own machine.
+        let is_host = |node: &str| !facts.state.is_remote(node);
+        !hosts.any(runs_on)
+            && self
+                .c
+                .doubts
+                .doubted_among(facts, machine, is_host)
+                .is_none()
+    }
+
     fn has_left(&self, node: &NodeName) -> bool {
         self.local
             .facts
@@ -138,6 +203,11 @@ impl Lead<'_> {
             .map(|r| r.id.clone())
             .unwrap_or_default();
         match (action.kind, action.operation.as_str()) {
+            (ActionKind::Pseudo, "stonith") => match self.machine_behind(action).map(str::to_owned)
+            {
+                Some(machine) => self.end_guest(step, &node, machine),
+                None => drop(self.c.planner.end_step((transition, action.id), true)),
+            },
             (_, "stonith") => self.fence_step(step, action, &node),
             (_, "clear_failcount") => self.clear_failcount(transition, action.id, &node, &resource),
             (_, "delete" | "lrm_delete") if self.has_left(&node) => {

@@ -112,6 +112,16 @@ impl DoubtTracker {
         resource: &str,
         elsewhere_than: Option<&str>,
     ) -> Option<&'f str> {
+        self.doubted_among(facts, resource, |node| Some(node) != elsewhere_than)
+    }
+
+    /// The same among some of the nodes.
+    pub(in crate::lead) fn doubted_among<'f>(
+        &self,
+        facts: &'f Facts,
+        resource: &str,
+        is_meant: impl Fn(&str) -> bool,
+    ) -> Option<&'f str> {
         let name = without_instance(resource);
         if broken::is(Breakage::DecideWithoutAnswer) {
             return None;
@@ -122,7 +132,7 @@ impl DoubtTracker {
         };
         let mut nodes = facts.state.members.iter().filter(|(node, member)| {
             let unfenced = !facts.options.fencing && facts.roster().is_lost(node);
-            Some(&***node) != elsewhere_than
+            is_meant(node)
                 && member.is_active()
                 && is_doubted(node)
                 && !(unfenced && facts.is_taken_for_stopped(node))

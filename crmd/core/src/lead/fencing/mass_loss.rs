@@ -21,7 +21,9 @@ impl MassLoss {
     /// Begins a delay if too many nodes are lost now.
     pub(crate) fn note_loss(&mut self, facts: &Facts, out: &mut Outbox) {
         let lost = facts.membership.peers().filter(|(name, p)| {
+            // Guests are lost together with their host.
             matches!(p.reach, Reach::Lost { .. })
+                && facts.machine_of(name).is_none()
                 && facts
                     .state
                     .members

@@ -80,6 +80,8 @@ pub(super) struct Demand<'a> {
     pub(super) origin: &'a str,
     pub(super) step: Option<(u64, u32)>,
     pub(super) client: Option<Origin>,
+    /// The target is a guest, and this resource, its machine, has been stopped. No device is needed.
+    pub(super) stopped_machine: Option<String>,
 }
 
 /// One fencing operation in this coordinator's term.
@@ -90,6 +92,7 @@ pub(crate) struct Fencing {
     pub(super) action: Action,
     timeout_ms: u64,
     origin: String,
+    stopped_machine: Option<String>,
     /// The target was unreachable when this was requested.
     was_lost: bool,
     /// When this coordinator started it, unless it has gone on to wait for a watchdog.
@@ -211,6 +214,10 @@ impl Operations {
         self.fencing.get(intent).map(|f| &f.target)
     }
 
+    pub(super) fn stopped_machine(&self, intent: &str) -> Option<&str> {
+        self.fencing.get(intent)?.stopped_machine.as_deref()
+    }
+
     pub(super) fn steps_of(&self, intent: &str) -> &[(u64, u32)] {
         self.fencing.get(intent).map_or(&[], |f| &f.steps)
     }
@@ -287,6 +294,7 @@ impl Operations {
                 action: Action::of(&i.action),
                 timeout_ms: u64::try_from(left_s).unwrap_or(0) * 1_000,
                 origin: i.origin,
+                stopped_machine: None,
                 was_lost: false,
                 fired_ms: None,
                 may_act_late: false,
@@ -315,6 +323,7 @@ impl Operations {
             origin,
             step,
             client,
+            stopped_machine,
         } = demand;
         let life_number = cx.roster.life_to_end(target);
         let now_s = cx.wall_s;
@@ -326,6 +335,7 @@ impl Operations {
         if let Some(fencing) = same {
             fencing.steps.extend(step);
             fencing.clients.extend(client);
+            fencing.stopped_machine = stopped_machine.or(fencing.stopped_machine.take());
             return;
         }
         self.last_intent += 1;
@@ -342,6 +352,7 @@ impl Operations {
             action,
             timeout_ms,
             origin: origin.to_owned(),
+            stopped_machine,
             was_lost: !cx.roster.may_return(target),
             fired_ms: None,
             may_act_late: false,

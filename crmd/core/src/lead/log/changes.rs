@@ -275,13 +275,16 @@ impl Lead<'_> {
         if next.change.action == "replace" && !is_restored {
             holds::keep(cib, &mut new);
         }
-        if let Some(unsupported) = crate::unsupported::added(cib, &new) {
+        if let Some(unsupported) =
+            crate::unsupported::added(cib, &new, self.local.facts.state.obstacle_to_remotes())
+        {
             return Err(Refusal {
                 kind: RefusalKind::Invalid,
                 text: unsupported.to_string(),
             });
         }
-        if let Some(text) = self.local.facts.quorum().obstacle_to_switch(cib, &new) {
+        let obstacle = self.local.facts.quorum().obstacle_to_switch(cib, &new);
+        if let Some(text) = obstacle.or_else(|| self.objection_to_connections(cib, &new)) {
             return Err(Refusal {
                 kind: RefusalKind::Invalid,
                 text,

@@ -14,6 +14,7 @@ use crate::{
     record::Record,
     request::{RefusalKind, Request, Response, refused},
 };
+use cib::remote::{IDS_ABOVE, TOKEN_MARK};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Number of answers kept for callers that did not receive theirs.
@@ -211,6 +212,10 @@ impl Lead<'_> {
             }
             Request::CancelFencing { target } => self.cancel_fencing(origin, target),
             Request::MakeToken { digest, valid_s } => {
+                let obstacle = self.local.facts.state.obstacle_to_remotes();
+                if let Some(text) = obstacle.filter(|_| digest.ends_with(TOKEN_MARK)) {
+                    return self.reply(&origin, refused(RefusalKind::Other, text));
+                }
                 let valid_s = i64::try_from(valid_s).unwrap_or(i64::MAX);
                 let expires_s = self.local.facts.now.wall_s.saturating_add(valid_s);
                 self.propose_for(origin, Entry::TokenMade { digest, expires_s });
@@ -296,7 +301,7 @@ impl Lead<'_> {
                 let Some(origin) = self.c.work.joining.remove(&member.node) else {
                     return;
                 };
-                let members = self.local.facts.members();
+                let members = self.local.facts.members_known_to(&member.node);
                 let member = member.clone();
                 self.reply(&origin, Response::Joined { member, members });
             }
@@ -502,7 +507,7 @@ impl Lead<'_> {
         timeout_ms: u64,
         who: &str,
     ) {
-        if !self.local.facts.state.members.contains_key(target) {
+        if !self.is_node(target) {
             self.reply(
                 &origin,
                 refused(
@@ -545,7 +550,7 @@ impl Lead<'_> {
 
     /// An operator declares a node to be down (safety.md, 24).
     fn confirm_down(&mut self, origin: Origin, target: &NodeName, who: &str) {
-        let Some(member) = self.local.facts.state.members.get(target) else {
+        if !self.is_node(target) {
             self.reply(
                 &origin,
                 refused(
@@ -554,7 +559,7 @@ impl Lead<'_> {
                 ),
             );
             return;
-        };
+        }
         if self.local.facts.is_present(target) {
             self.reply(
                 &origin,
@@ -573,7 +578,10 @@ impl Lead<'_> {
             );
             return self.reply(&origin, refused(RefusalKind::Other, text));
         }
-        let life_number = member.admitted.as_ref().map_or(0, |l| l.number);
+        let member = self.local.facts.state.members.get(target);
+        let life_number = member
+            .and_then(|m| m.admitted.as_ref())
+            .map_or(0, |l| l.number);
         let open = self
             .local
             .facts
@@ -692,7 +700,7 @@ impl Lead<'_> {
     /// Whether so many members besides this one are away that they could go on by themselves (safety.md, 33).
     fn is_majority_away(&self, besides: &NodeName) -> bool {
         // A node that has left and was switched off still counts as up until its silence is noticed.
-        let members = self.local.facts.state.members.iter();
+        let members = self.local.facts.state.full_members().iter();
         let away = members
             .filter(|(n, m)| *n != besides && (m.left || !self.local.facts.roster().may_return(n)));
         self.local.facts.quorum().may_be_left_out()
@@ -706,7 +714,10 @@ impl Lead<'_> {
     /// The other node of a pair, if this one has begun a generation without it. Its own log may say that it ran last (safety.md, 34).
     fn left_out_partner(&self) -> Option<&NodeName> {
         let state = &self.local.facts.state;
-        state.lineage.left_out().find(|_| state.members.len() == 2)
+        state
+            .lineage
+            .left_out()
+            .find(|_| state.full_members().len() == 2)
     }
 
     /// Makes a node a member. A token is good for one node with one key; a node that got no answer may retry with both.
@@ -738,10 +749,14 @@ impl Lead<'_> {
             );
             return self.reply(&origin, refused(RefusalKind::Exists, text));
         }
+        let is_remote = digest.ends_with(TOKEN_MARK);
+        if let Some(text) = self.objection_to_kind(&node, is_remote, witness) {
+            return self.reply(&origin, refused(RefusalKind::Exists, text));
+        }
         if let Some(known) = self.local.facts.state.members.get(&node) {
             if given == Some(known.member.raft_id) {
                 let member = known.member.clone();
-                let members = self.local.facts.members();
+                let members = self.local.facts.members_known_to(&node);
                 return self.reply(&origin, Response::Joined { member, members });
             }
             if known.is_active() || self.local.facts.is_present(&node) {
@@ -791,7 +806,10 @@ impl Lead<'_> {
                 ),
             );
         }
-        member.raft_id = self.local.facts.state.last_raft_id + 1;
+        member.raft_id = match is_remote {
+            true => IDS_ABOVE + self.local.facts.state.remote_ids + 1,
+            false => self.local.facts.state.last_raft_id + 1,
+        };
         if !self.c.work.joining.is_empty() {
             self.c.work.accepted.remove(&origin.request_id);
             return;
@@ -799,7 +817,10 @@ impl Lead<'_> {
         self.c.work.joining.insert(node.clone(), origin);
         self.log(
             Severity::Info,
-            format!("{node} joins as member {}", member.raft_id),
+            match is_remote {
+                true => format!("{node} joins as a remote node"),
+                false => format!("{node} joins as member {}", member.raft_id),
+            },
         );
         self.propose(Entry::TokenEnds {
             digest: digest.clone(),
@@ -860,7 +881,18 @@ impl Lead<'_> {
         // A witness runs nothing, so nothing has to prove that a lost one is down.
         let is_harmless =
             self.local.facts.is_witness(&node) && self.local.facts.roster().is_lost(&node);
-        if !is_harmless && (member.is_active() || self.local.facts.is_present(&node)) {
+        // A remote node runs its daemon also while it is not in use.
+        let is_running = self.local.facts.is_present(&node) && !member.is_remote();
+        if member.is_remote()
+            && self.local.facts.is_present(&node)
+            && self.c.proposals.is_being_admitted(&node)
+        {
+            return self.reply(
+                &origin,
+                refused(RefusalKind::Other, format!("{node} is just being admitted")),
+            );
+        }
+        if !is_harmless && (member.is_active() || is_running) {
             let text = match self.local.facts.roster().is_lost(&node) {
                 true => format!(
                     "{node} is lost and may still be running: first fence it, or confirm that it is down \
@@ -880,6 +912,12 @@ impl Lead<'_> {
             return self.reply(&origin, refused(RefusalKind::Other, text));
         }
         let id = member.member.raft_id;
+        match self.disconnect(&node) {
+            Ok(true) => {}
+            // The caller repeats its request.
+            Ok(false) => return self.forget_accepted(&origin.request_id),
+            Err(text) => return self.reply(&origin, refused(RefusalKind::Other, text)),
+        }
         let proposal = self.propose(Entry::MemberRemoved { node });
         self.remember(proposal, Purpose::Removal(origin, id));
     }

@@ -9,7 +9,9 @@ use crate::{
     evaluate, history,
     ids::{Life, NodeName, RequestId},
     lead::{Lead, cycle::planner::Planner, cycle::queries::Queries, log::proposals::Purpose},
-    member::{Facts, Outbox, fencing::watchdog, view_change::holds::Kind},
+    member::{
+        Facts, Outbox, cycle::remotes::is_connected, fencing::watchdog, view_change::holds::Kind,
+    },
     request::CibChange,
     state::MemberState,
     status::HeldStatus,
@@ -26,6 +28,11 @@ const SCORE: &str = "master-";
 pub(in crate::lead) struct Admissions {
     /// Machines that are back but not admitted yet, and since when.
     back: BTreeMap<NodeName, u64>,
+    /// Remote nodes that are not admitted yet, and since when they are connected.
+    connected: BTreeMap<NodeName, u64>,
+    /// Remote nodes that wait for a promotion in standby. They cannot wait for their admission, because the start of their
+    /// connection ends only with that, and holds up the next decision.
+    standing_by: BTreeSet<NodeName>,
     /// Nodes that are in standby because they keep being fenced.
     looping: BTreeSet<NodeName>,
     /// Nodes of which it was logged that they outlive their declared end.
@@ -38,9 +45,44 @@ impl Admissions {
         &self.back
     }
 
+    /// Puts the remote nodes that wait for a promotion into standby, in the document for a decision.
+    pub(in crate::lead) fn stand_by(&self, document: &mut Element) {
+        let states = document
+            .child_mut("status")
+            .into_iter()
+            .flat_map(Element::children_mut);
+        for state in states {
+            let Some(name) = state
+                .attr("uname")
+                .filter(|name| self.standing_by.contains(*name))
+            else {
+                continue;
+            };
+            let pair = Element::new("nvpair")
+                .with_attr("id", format!("status-{name}-awaits-promotion"))
+                .with_attr("name", "standby")
+                .with_attr("value", "on");
+            let transient = state.child_or_insert("transient_attributes");
+            transient.child_or_insert("instance_attributes").push(pair);
+        }
+    }
+
     /// Ends the wait of a node that is admitted or lost.
     pub(in crate::lead) fn forget(&mut self, node: &NodeName) {
         self.back.remove(node);
+        self.connected.remove(node);
+    }
+
+    /// Whether a remote node has answered a heartbeat since its connection began to start. A guest whose machine has just been
+    /// restarted still counts as up in its old life.
+    fn has_answered_connection(&mut self, facts: &Facts, node: &NodeName) -> bool {
+        if !is_connected(facts, node) {
+            self.connected.remove(node);
+            return false;
+        }
+        let since_ms = *self.connected.entry(node.clone()).or_insert(facts.ms());
+        let beat = facts.membership.peer(node).and_then(|p| p.beat.as_ref());
+        beat.is_some_and(|beat| beat.echo_ms >= Some(since_ms))
     }
 
     /// A machine that comes back brings empty instances. If one were present before a replacement for the lost promoted
@@ -178,7 +220,25 @@ impl Lead<'_> {
             };
             self.life_of(&name, &identity.life);
         }
+        self.end_standby_of_remotes();
         self.fence_loops();
+    }
+
+    fn waits_for_promotion(&mut self, name: &NodeName) -> bool {
+        let (c, facts) = (&mut *self.c, &self.local.facts);
+        c.admissions
+            .waits_for_promotion(facts, &c.planner, &c.queries, name)
+    }
+
+    fn end_standby_of_remotes(&mut self) {
+        for name in self.c.admissions.standing_by.clone() {
+            if !self.waits_for_promotion(&name) {
+                self.c.admissions.standing_by.remove(&name);
+                self.c.admissions.back.remove(&name);
+                self.c
+                    .dirty(&format!("{name} no longer waits for a promotion"));
+            }
+        }
     }
 
     fn life_of(&mut self, name: &NodeName, life: &Life) {
@@ -204,6 +264,14 @@ impl Lead<'_> {
         // A restored node takes another number as soon as it has the log, and would then be ignored (safety.md, 17).
         let is_taken = |old: &Life| old.id != life.id && old.number >= life.number;
         if member.admitted.as_ref().is_some_and(is_taken) {
+            return;
+        }
+        if member.is_remote()
+            && !self
+                .c
+                .admissions
+                .has_answered_connection(&self.local.facts, name)
+        {
             return;
         }
         if self.local.facts.state.intent_against(name).is_some()
@@ -235,15 +303,12 @@ impl Lead<'_> {
         {
             return;
         }
-        if member.ended > 0
-            && self.c.admissions.waits_for_promotion(
-                &self.local.facts,
-                &self.c.planner,
-                &self.c.queries,
-                name,
-            )
-        {
-            return;
+        let is_remote = member.is_remote();
+        if member.ended > 0 && self.waits_for_promotion(name) {
+            if !is_remote {
+                return;
+            }
+            self.c.admissions.standing_by.insert(name.clone());
         }
         if self.once(name, "admit") {
             self.log(Severity::Info, format!("{name} is admitted in life {life}"));
@@ -341,11 +406,10 @@ impl Lead<'_> {
     /// Members that are not listed, although they must be.
     pub(in crate::lead) fn unlisted_members(&self) -> Vec<NodeName> {
         let cib = &self.local.facts.state.cib;
-        let members = self.listable_members().map(|(name, _)| name);
-        members
-            .filter(|name| !evaluate::is_listed_as_member(cib, name))
-            .cloned()
-            .collect()
+        let members = self.listable_members();
+        let unlisted =
+            members.filter(|(name, m)| !evaluate::is_listed_as(cib, name, m.member.raft_id));
+        unlisted.map(|(name, _)| name.clone()).collect()
     }
 
     /// Lists new members under `<nodes>`, and removes witnesses from it.
@@ -358,7 +422,13 @@ impl Lead<'_> {
         for name in self.unlisted_members() {
             if self.once(&name, "node entry") {
                 let id = self.local.facts.node_id(&name);
+                let is_remote = self.local.facts.state.is_remote(&name);
                 let entry = match evaluate::listed(&self.local.facts.state.cib, &name) {
+                    Some(entry) if is_remote => entry
+                        .clone()
+                        .with_attr("uname", &name)
+                        .with_attr("type", "remote"),
+                    None if is_remote => evaluate::as_remote(Element::new("node"), &name),
                     Some(entry) => entry
                         .clone()
                         .with_attr("uname", &name)
@@ -373,14 +443,7 @@ impl Lead<'_> {
     /// Removes a node that is no longer a member from `<nodes>`.
     pub(in crate::lead) fn unlist(&mut self, name: &NodeName) {
         let element = cib::Element::new("node").with_attr("id", self.local.facts.node_id(name));
-        if self
-            .local
-            .facts
-            .state
-            .cib
-            .find_id(&self.local.facts.node_id(name))
-            .is_some()
-        {
+        if evaluate::listed(&self.local.facts.state.cib, name).is_some() {
             self.change_own(name, "nodes", "delete", &element);
         }
     }

@@ -26,7 +26,7 @@ pub(crate) struct FullStop {
 impl FullStop {
     /// Returns whether [`Self::ends_quorum`] has changed.
     pub(in crate::lead) fn step(&mut self, facts: &Facts) -> bool {
-        let members = &facts.state.members;
+        let members = facts.state.full_members();
         let keeps_votes = facts.quorum().keeps_votes();
         let ends_quorum = keeps_votes
             && (self.ends_quorum
@@ -73,7 +73,7 @@ impl FullStop {
 
     /// Whether a node that has left is still needed to commit that the others have.
     pub(in crate::lead) fn needs_votes(&self, facts: &Facts) -> bool {
-        let mut members = facts.state.members.iter();
+        let mut members = facts.state.full_members().iter();
         self.is_on(facts) && members.any(|(node, m)| m.is_active() && !facts.is_witness(node))
     }
 }

@@ -129,8 +129,9 @@ impl Lead<'_> {
                         && self.local.facts.is_present(node)
                         && !self.local.facts.is_witness(node)
                 };
-                let is_last =
-                    together && !concerned && !self.local.facts.state.members.keys().any(is_here);
+                let is_last = together
+                    && !concerned
+                    && !self.local.facts.state.full_members().keys().any(is_here);
                 self.local.facts.exiting |= alone || is_last;
             } else if !concerned {
                 self.dismiss(name);
@@ -139,7 +140,7 @@ impl Lead<'_> {
         }
         let must_hand_over = name == self.local.facts.me()
             && !alone
-            && !(together && self.local.facts.roster().is_last());
+            && !(together && self.local.facts.roster().is_last_member());
         if quiet && !must_hand_over && self.has_finished(name) {
             self.record_leave(name, "is leaving");
         }
@@ -155,7 +156,7 @@ impl Lead<'_> {
     }
 
     /// Commits that a member runs nothing that the cluster manages. `next` is what it does then, for people.
-    fn record_leave(&mut self, name: &NodeName, next: &str) {
+    pub(super) fn record_leave(&mut self, name: &NodeName, next: &str) {
         let member = self.local.facts.state.members.get(name);
         let Some(life) = member.and_then(|m| m.admitted.clone()) else {
             return;
@@ -177,12 +178,17 @@ impl Lead<'_> {
     }
 
     /// Whether everything on the node is known to be stopped, or left running on purpose.
-    fn has_finished(&self, name: &NodeName) -> bool {
+    pub(super) fn has_finished(&self, name: &NodeName) -> bool {
         let transition = self.c.planner.transition();
+        transition.is_some_and(|t| !t.unfinished_nodes().contains(&**name))
+            && self.runs_nothing_managed(name)
+    }
+
+    /// The same without regard to the actions that are planned there.
+    pub(super) fn runs_nothing_managed(&self, name: &NodeName) -> bool {
         let histories = self.local.facts.status_of(name).map(|k| k.resources.iter());
         let mut histories = histories.into_iter().flatten();
-        transition.is_some_and(|t| !t.unfinished_nodes().contains(&**name))
-            && self.is_ready(name)
+        self.is_ready(name)
             && self.local.facts.unseen_on(name).next().is_none()
             && self
                 .local

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 impl Lead<'_> {
     /// Exchanges the statuses of such pairs, and again every `order_resend_ms`, because a message may be lost.
     pub(in crate::lead) fn relay(&mut self) {
-        let members = &self.local.facts.state.members;
+        let members = self.local.facts.state.full_members();
         let ends = members.keys().filter(|n| self.local.facts.is_migrating(n));
         let pairs = ends.flat_map(|end| members.keys().map(move |other| (end, other)));
         let cut = pairs.filter(|(a, b)| self.misses(a, b) || self.misses(b, a));

@@ -75,7 +75,7 @@ impl Voters {
         if voters.is_empty() || !can_end {
             return;
         }
-        let follow = facts.state.members.iter().filter(|(name, m)| {
+        let follow = facts.state.full_members().iter().filter(|(name, m)| {
             !voters.contains(&m.member.raft_id)
                 && (!m.left || self.may_vote(facts, name, false) || asks(name))
         });
@@ -115,14 +115,14 @@ impl Voters {
         }
         let voters = self.whatever_their_rooms(facts, power);
         let state = &facts.state;
-        if voters.len() >= state.members.len() {
+        if voters.len() >= state.full_members().len() {
             return voters;
         }
         let named = cib::rooms::by_node(&state.cib);
         if named.is_empty() && (state.witnesses.is_empty() || voters.len() < VOTERS) {
             return voters;
         }
-        let members = state.members.iter().map(|(name, m)| {
+        let members = state.full_members().iter().map(|(name, m)| {
             let is_present = facts.is_present(name);
             let is_cut = self.lasting_cuts(facts).any(|ends| ends.contains(name));
             let stays = !facts.is_leaving(name) && self.may_vote(facts, name, m.is_active());
@@ -142,7 +142,7 @@ impl Voters {
 
     /// Every member keeps its vote. One that has none gets it once it runs, because it must catch up first.
     fn every_member(&self, facts: &Facts) -> BTreeSet<RaftId> {
-        let voters = facts.state.members.iter().filter(|(name, m)| {
+        let voters = facts.state.full_members().iter().filter(|(name, m)| {
             facts.raft.may_vote(m.member.raft_id)
                 || facts.is_present(name) && self.may_vote(facts, name, m.is_active())
         });
@@ -159,7 +159,7 @@ impl Voters {
         let own = facts.identity.member.raft_id;
         let mut eligible: Vec<RaftId> = facts
             .state
-            .members
+            .full_members()
             .iter()
             .filter(|(name, m)| **name == *facts.me() || self.may_vote(facts, name, m.is_active()))
             .filter(|(name, _)| !facts.roster().is_absent_witness(name))
@@ -193,7 +193,11 @@ impl Voters {
             return voters;
         }
         if voters.len().is_multiple_of(2) && (boots || !self.may_be_halved(facts, power, &voters)) {
-            let members = facts.state.members.values().map(|m| m.member.raft_id);
+            let members = facts
+                .state
+                .full_members()
+                .values()
+                .map(|m| m.member.raft_id);
             let mut away = members.filter(|id| !voters.contains(id) && facts.raft.may_vote(*id));
             match (away.next(), self.odd_one_out(facts, &voters)) {
                 (Some(id), _) => voters.extend([id]),
@@ -211,7 +215,7 @@ impl Voters {
             return facts.options.fencing;
         }
         // A watchdog's time counts only with a majority, and it resets a node that has none.
-        let mut members = facts.state.members.values();
+        let mut members = facts.state.full_members().values();
         !facts.fencing_policy().relies_on_watchdogs
             && members.all(|m| m.watchdog_ms.is_none())
             && voters.is_disjoint(&facts.state.witnesses)
@@ -279,7 +283,7 @@ impl Voters {
         let return_s = return_ms / 1_000;
         let now_s = facts.now.wall_s;
         let state = &facts.state;
-        let members = state.members.iter();
+        let members = state.full_members().iter();
         let mut away =
             members.filter(|(_, m)| !m.is_active() && facts.raft.may_vote(m.member.raft_id));
         away.any(|(name, _)| {

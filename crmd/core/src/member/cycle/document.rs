@@ -17,6 +17,8 @@ pub(crate) struct Shown<'a> {
     pub id: String,
     /// Its standing.
     pub standing: Standing,
+    /// It is a remote node.
+    pub is_remote: bool,
     /// Its status, if known.
     pub status: Option<Cow<'a, HeldStatus>>,
 }
@@ -40,9 +42,11 @@ pub(crate) enum Standing {
 }
 
 /// Builds the document: `cib` (the configuration, and any tickets) with `have-quorum`, `dc-uuid` and a status section.
+/// `unseen` are the states of remote nodes that have never been admitted.
 pub(crate) fn assemble(
     cib: &Element,
     nodes: &[Shown<'_>],
+    unseen: Vec<Element>,
     coordinator_id: Option<&str>,
     quorate: bool,
 ) -> Element {
@@ -64,15 +68,7 @@ pub(crate) fn assemble(
         }
         status.push(state);
     }
-    for id in remote_connections(cib).filter(|id| nodes.iter().all(|n| n.name != *id)) {
-        // This cluster has no connection to it and so no reason to fence it, but without an entry it would count as
-        // unclean.
-        let state = Element::new("node_state")
-            .with_attr("id", id)
-            .with_attr("uname", id)
-            .with_attr("remote_node", "true");
-        status.push(state);
-    }
+    unseen.into_iter().for_each(|state| status.push(state));
     let tickets = cib.child("status").and_then(|s| s.child("tickets"));
     tickets.into_iter().for_each(|t| status.push(t.clone()));
     document.retain_children(|c| c.name() != "status");
@@ -167,25 +163,6 @@ pub(crate) fn has_unfencing(document: &Element) -> bool {
     document.descendants().any(says)
 }
 
-fn remote_connections(cib: &Element) -> impl Iterator<Item = &str> {
-    let resources = cib
-        .child("configuration")
-        .and_then(|c| c.child("resources"));
-    let all = resources
-        .into_iter()
-        .flat_map(Element::children)
-        .flat_map(|top| {
-            let inner = (top.name() != "primitive").then(|| {
-                top.children()
-                    .flat_map(|part| once(part).chain(part.children()))
-            });
-            once(top).chain(inner.into_iter().flatten())
-        });
-    let remote =
-        all.filter(|e| e.attr("type") == Some("remote") && e.attr("provider") == Some("pacemaker"));
-    remote.filter_map(Element::id)
-}
-
 /// The attributes of `<node_state>` for a standing.
 pub(crate) fn standing_marks(
     standing: Standing,
@@ -216,6 +193,10 @@ fn node_state(node: &Shown<'_>) -> Element {
         state.set_attr(name, value);
     }
     state.set_attr("crm_feature_set", FEATURE_SET);
+    if node.is_remote {
+        state.set_attr("remote_node", "true");
+        state.set_attr(scheduler::HAS_HEARTBEAT, "true");
+    }
     if let Some(status) = &node.status {
         state.push(operations(&node.id, status));
         state.push(transient(&node.id, status, node.standing));
@@ -274,9 +255,16 @@ mod tests {
             name: "a",
             id: "1".into(),
             standing: Standing::Online,
+            is_remote: false,
             status: Some(Cow::Borrowed(&known)),
         };
-        let document = assemble(&empty_configuration(), &[shown], Some("1"), true);
+        let document = assemble(
+            &empty_configuration(),
+            &[shown],
+            Vec::new(),
+            Some("1"),
+            true,
+        );
         assert_eq!(document.attr("have-quorum"), Some("1"));
         assert_eq!(document.attr("dc-uuid"), Some("1"));
         assert!(document.find_id("r").is_some());
@@ -295,9 +283,10 @@ mod tests {
                 name: "a",
                 id: "1".into(),
                 standing,
+                is_remote: false,
                 status: Some(Cow::Borrowed(&known)),
             };
-            let document = assemble(&empty_configuration(), &[shown], None, true);
+            let document = assemble(&empty_configuration(), &[shown], Vec::new(), None, true);
             document.find_id("status-1-shutdown").is_some()
         };
         assert!(with(Standing::Online));
@@ -331,13 +320,14 @@ mod tests {
                 name,
                 id: id.into(),
                 standing,
+                is_remote: false,
                 status: Some(Cow::Borrowed(status)),
             };
             let nodes = [
                 shown("a", "1", Standing::Online, &here),
                 shown("b", "2", lost, &there),
             ];
-            let document = assemble(&cib, &nodes, Some("1"), true);
+            let document = assemble(&cib, &nodes, Vec::new(), Some("1"), true);
             let mut states = document.child("status").unwrap().children();
             let lost = states.find(|s| s.attr("uname") == Some("b")).unwrap();
             let histories = lost.descendants().filter(|e| e.name() == "lrm_resource");
@@ -351,31 +341,5 @@ mod tests {
             assert_eq!(after_a_refresh, ["net"]);
             assert_eq!(resources_on_lost("monitor", "7", lost), ["db", "net"]);
         }
-    }
-
-    /// Disabling the connection to a healthy remote node must not get it fenced.
-    #[test]
-    fn a_remote_node_that_nobody_connects_is_not_unclean() {
-        let mut cib = empty_configuration();
-        let remote = r#"<primitive id="far" class="ocf" provider="pacemaker" type="remote"><meta_attributes id="m">
-            <nvpair id="n" name="target-role" value="Stopped"/></meta_attributes></primitive>"#;
-        let device = r#"<primitive id="power" class="stonith" type="lab"/>"#;
-        let resources = cib
-            .child_or_insert("configuration")
-            .child_or_insert("resources");
-        resources.push(Element::parse(remote).unwrap());
-        resources.push(Element::parse(device).unwrap());
-        let nodes = cib
-            .child_or_insert("configuration")
-            .child_or_insert("nodes");
-        nodes.push(Element::parse(r#"<node id="1" uname="a"/>"#).unwrap());
-        let here = Shown {
-            name: "a",
-            id: "1".into(),
-            standing: Standing::Online,
-            status: None,
-        };
-        let decided = scheduler::schedule(&assemble(&cib, &[here], Some("1"), true), 1_800_000_000);
-        assert!(decided.fencing.is_empty(), "{:?}", decided.fencing);
     }
 }

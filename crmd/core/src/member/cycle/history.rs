@@ -49,6 +49,9 @@ pub(crate) fn status_code(status: ExecStatus) -> i32 {
 /// since the epoch.
 pub(crate) const LOCKED: &str = cib::options::cluster::SHUTDOWN_LOCK.name;
 
+/// Attribute of `<lrm_resource>`: the resource that this one is inside. It still links the two after they have been deleted.
+pub(crate) const MACHINE: &str = "container";
+
 /// Reads a history from a status, the journal or the log. `resource`: its name, if that is known apart from the text.
 ///
 /// One that cannot be read is not absent: the resource may be running. It becomes a failed probe, so that the resource is
@@ -125,6 +128,9 @@ pub(crate) fn recorded(history: Option<&Element>, run: &Execution<'_>, failed: b
     });
     // Any operation here ends the wait for this node.
     element.remove_attr(LOCKED);
+    if let Some(machine) = action.parameters.get("CRM_meta_container") {
+        element.set_attr(MACHINE, machine);
+    }
     if run.outcome.is_some() {
         // Only one operation runs at a time: any other pending one was interrupted, and this result replaces it.
         element.retain_children(|e| e.attr("op-status") != Some("-1"));

@@ -66,6 +66,11 @@ enum State {
 /// Sorts actions by start order: pseudo actions first, then by priority, then by id.
 type Rank = (Reverse<bool>, Reverse<i32>, u32);
 
+/// Whether an action only orders others. The fencing of a guest needs no device, but its end has to be committed.
+fn is_passed_at_once(action: &Action) -> bool {
+    action.kind == ActionKind::Pseudo && action.operation != "stonith"
+}
+
 /// The node whose `node-action-limit` an action counts against.
 fn room_for(action: &Action) -> Option<&str> {
     let node = action.node.as_deref().unwrap_or_default();
@@ -211,7 +216,7 @@ impl Transition {
             if let Some(ranks) = self.open.get_mut(&room_for(&action).map(str::to_owned)) {
                 ranks.remove(&rank);
             }
-            if action.kind == ActionKind::Pseudo {
+            if is_passed_at_once(&action) {
                 let passed = self.passed_as(action.id);
                 self.set(action.id, passed);
                 continue;
@@ -233,9 +238,8 @@ impl Transition {
             let there = busy.iter().filter(|a| room_for(a) == Some(node));
             !full && (self.node_limit == 0 || there.count() < self.node_limit)
         };
-        let may_begin = |a: &Action| {
-            a.kind == ActionKind::Pseudo || (!full && self.may_migrate(a, &busy) && gate(a))
-        };
+        let may_begin =
+            |a: &Action| is_passed_at_once(a) || (!full && self.may_migrate(a, &busy) && gate(a));
         let queues = self.open.iter();
         let queues = queues.filter(|(node, _)| node.as_deref().is_none_or(has_room));
         let firsts = queues.filter_map(|(_, ranks)| {

@@ -15,6 +15,7 @@ use std::collections::BTreeSet;
 pub fn lost(cib: &Element, node: &str, now_s: i64) -> Element {
     let options = Options::of(cib, now_s);
     let is_held = !options.fencing
+        && !cib::remote::is_guest(cib, node)
         && match options.no_quorum {
             NoQuorum::Ignore => false,
             NoQuorum::Freeze => true,
@@ -39,7 +40,7 @@ pub fn of_single_node(cib: Element) -> Element {
     let nodes = cib.child("configuration").and_then(|c| c.child("nodes"));
     let members = nodes.into_iter().flat_map(Element::children);
     let members = members.filter(|n| n.attr("type").is_none_or(|kind| kind == "member"));
-    match members.count() == 1 && !has_unfencing(&cib) {
+    match members.count() == 1 && cib::remote::connected(&cib).is_empty() && !has_unfencing(&cib) {
         true => without_fencing(cib),
         false => cib,
     }
@@ -69,7 +70,9 @@ fn runs_on(cib: &Element, policy: NoQuorum, node: &str, now_s: i64) -> bool {
 fn states(cib: &mut Element) -> impl Iterator<Item = &mut Element> {
     let status = cib.child_mut("status").into_iter();
     let states = status.flat_map(Element::children_mut);
-    states.filter(|s| s.name() == "node_state" && s.attr("remote_node").is_none())
+    let has_heartbeat =
+        |s: &Element| s.attr("remote_node").is_none() || s.attr(scheduler::HAS_HEARTBEAT).is_some();
+    states.filter(move |s| s.name() == "node_state" && has_heartbeat(s))
 }
 
 fn stand(state: &mut Element, standing: Standing) {

@@ -41,7 +41,8 @@ impl Facts {
             settings: &self.settings,
             now_ms: self.now.mono_ms,
             woke_ms: self.woke_ms,
-            members: &self.state.members,
+            members: self.state.full_members(),
+            nodes: &self.state.members,
             witnesses: &self.state.witnesses,
             membership: &self.membership,
             hearsay: &self.hearsay,
@@ -215,7 +216,7 @@ impl Facts {
 
     /// `is_gathered`: this node is ready to go on with those that it hears.
     pub(crate) fn for_view_change(&self, power: &Power, is_gathered: bool) -> Observation<'_> {
-        let (has_lease, mut members) = (self.has_lease(), self.state.members.keys());
+        let (has_lease, mut members) = (self.has_lease(), self.state.full_members().keys());
         let has_failing_disk = members.any(|node| self.storage_fails(node));
         let replaced_partner = || {
             let seen = self.for_regroup();

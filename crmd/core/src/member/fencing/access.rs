@@ -94,7 +94,7 @@ impl<'a> Access<'a> {
         if node == self.roster.me() && self.is_own_lost {
             return true;
         }
-        let ended = self.roster.members.get(node).map_or(0, |m| m.ended);
+        let ended = self.roster.nodes.get(node).map_or(0, |m| m.ended);
         self.cut_off_by(node).is_some()
             && self
                 .roster
@@ -122,7 +122,7 @@ impl<'a> Access<'a> {
 
     /// The nodes that wait for a person to reboot them, or to give them their access.
     pub(crate) fn lack_of_access(&self) -> impl Iterator<Item = Finding> {
-        let members = self.roster.members.iter();
+        let members = self.roster.nodes.iter();
         let found = members.filter_map(|(node, member)| match member.is_active() {
             true => self.needs_unfencing(node),
             false => self.needs_reboot(node).filter(|_| !member.left),
@@ -178,7 +178,7 @@ impl<'a> Access<'a> {
     /// Whether a node is left in standby until it is unfenced. Otherwise each attempt would stop the resources that prefer it.
     pub(crate) fn is_passed_over(&self, node: &NodeName) -> bool {
         let serves = |other| self.roster.is_present(other) && !self.is_yet_to_be_unfenced(other);
-        self.failed_unfencing(node).is_some() && self.roster.members.keys().any(serves)
+        self.failed_unfencing(node).is_some() && self.roster.nodes.keys().any(serves)
     }
 
     /// Whether such a node is not even probed for now. Its probes wait for its unfencing, and every start waits for the probes.

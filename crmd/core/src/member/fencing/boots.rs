@@ -53,7 +53,7 @@ impl Boots {
             return;
         };
         let is_reset = history.fences(intent);
-        let Some(member) = roster.members.get(target).filter(|_| is_reset) else {
+        let Some(member) = roster.nodes.get(target).filter(|_| is_reset) else {
             return;
         };
         let ends = (member.member.raft_id, *life_number);
@@ -73,7 +73,7 @@ impl Boots {
     /// How much longer a node may take to come back from a reset; 0 if it is not waited for.
     pub(crate) fn left_ms(&self, proofs: &Proofs<'_>, node: &NodeName) -> u64 {
         let roster = &proofs.roster;
-        let (Some(boot), Some(member)) = (self.0.get(node), roster.members.get(node)) else {
+        let (Some(boot), Some(member)) = (self.0.get(node), roster.nodes.get(node)) else {
             return 0;
         };
         let is_open = boot.ends == (member.member.raft_id, roster.life_to_end(node))

@@ -137,7 +137,7 @@ impl PauseEnds {
 impl Held {
     /// Whether the request still applies: its node has neither gone down nor booted since.
     pub(crate) fn is_wanted(&self, roster: &Roster<'_>) -> bool {
-        let member = roster.members.get(&self.target);
+        let member = roster.nodes.get(&self.target);
         member.is_some_and(|m| m.is_active())
             && roster.life_to_end(&self.target) == self.life_number
     }

@@ -496,7 +496,7 @@ impl<'a> Observed<'a> {
             Scope::Coordinator(coordinator) => coordinator == name,
             Scope::Everybody => true,
         };
-        let members = roster.members.iter().filter(|(name, m)| {
+        let members = roster.nodes.iter().filter(|(name, m)| {
             *name != roster.me() && m.is_active() && !roster.is_witness(name) && is_in_scope(name)
         });
         let members =

@@ -66,7 +66,7 @@ impl Messages {
     /// Notes an order. Returns the devices that it must leave out, each with the reason.
     pub(crate) fn send(&mut self, sbd: &Sbd<'_>, order: &FenceOrder) -> Vec<(String, String)> {
         // A node that has left stops sbd, which does not matter only as long as it runs nothing.
-        let member = sbd.roster.members.get(&order.target);
+        let member = sbd.roster.nodes.get(&order.target);
         let is_stopped =
             member.is_some_and(|m| m.left && (order.is_requested() || !m.detached.is_empty()));
         let daemon = sbd
@@ -166,7 +166,7 @@ impl Sbd<'_> {
     pub(crate) fn unlogged_sbd(&self, node: &NodeName) -> Option<Entry> {
         let is_admitted = self
             .roster
-            .members
+            .nodes
             .get(node)?
             .is_active_in(&self.statuses.of(node)?.stamp.life);
         let is_news = |said: &_| is_admitted && self.logged.0.get(node) != Some(said);
@@ -247,7 +247,7 @@ impl Sbd<'_> {
         }
         let members = self
             .roster
-            .members
+            .nodes
             .iter()
             .filter(|(node, m)| m.is_active() && !self.roster.is_witness(node));
         let found = members.flat_map(|(node, _)| {

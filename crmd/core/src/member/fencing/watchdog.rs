@@ -130,7 +130,7 @@ impl Watchdog {
 impl Observed<'_> {
     fn reason_to_starve(&self, may_run_here: impl FnOnce() -> bool) -> Option<&'static str> {
         let roster = &self.roster;
-        let promised_ms = roster.members.get(roster.me()).and_then(|m| m.watchdog_ms);
+        let promised_ms = roster.nodes.get(roster.me()).and_then(|m| m.watchdog_ms);
         let is_overdue = self.may_be_taken_for_reset && roster.ms() >= self.fed_until_ms;
         if self.is_declared_down {
             Some("it was declared down")

@@ -14,7 +14,8 @@ use scheduler::{NoQuorum, graph::Action};
 impl Facts {
     /// Whether this node could be in a minority with others, whose stops some constraint puts before its own.
     pub(super) fn may_await_stops(&self) -> bool {
-        self.state.members.len() > 3
+        self.state.full_members().len() > 3
+            && !self.is_remote()
             && self.quorum().keeps_votes()
             && !matches!(self.options.no_quorum, NoQuorum::Freeze | NoQuorum::Ignore)
             && section(&self.state.cib, "constraints").any(|c| c.name() == "rsc_order")
@@ -25,10 +26,14 @@ impl Facts {
         let beat = self.membership.peer(node).and_then(|p| p.beat.as_ref());
         let admitted = beat
             .zip(self.state.members.get(node))
-            .filter(|(beat, member)| member.is_active_in(&beat.stamp.life));
+            .filter(|(beat, member)| member.is_active_in(&beat.stamp.life) && !member.is_remote());
         admitted.is_some_and(|(beat, _)| {
-            let heard = beat.heard.iter().filter(|other| *other != node).count();
-            self.is_present(node) && 2 * (heard + 1) <= self.state.members.len()
+            let heard = beat
+                .heard
+                .iter()
+                .filter(|other| *other != node && !self.state.is_remote(other))
+                .count();
+            self.is_present(node) && 2 * (heard + 1) <= self.state.full_members().len()
         })
     }
 

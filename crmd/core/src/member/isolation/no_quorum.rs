@@ -228,7 +228,21 @@ impl Facts {
     pub(crate) fn may_run_on(&self) -> bool {
         self.quorum().votes_alone() && !self.own_life_ended()
             || self.half().is_some()
+            || self.waits_for_takeover()
+                && self
+                    .state
+                    .full_members()
+                    .keys()
+                    .any(|node| self.roster().may_return(node))
+                && !self.is_leaving(self.me())
+                && !self.own_life_ended()
             || self.runs_on_as_last() && self.own.status().published().says_it_runs_on()
+    }
+
+    /// Whether this is a remote node whose members may lack a quorum for long, and still go on. With fencing, nobody starts its
+    /// resources elsewhere meanwhile (safety.md, 20).
+    pub(super) fn waits_for_takeover(&self) -> bool {
+        self.is_remote() && self.options.fencing && self.state.full_members().len() <= 2
     }
 
     /// Whether this is the last node that can run resources: all others are known to be down, and only a witness or a
@@ -241,6 +255,7 @@ impl Facts {
             && !self.is_leaving(self.me())
             && !self.split_brain.is_refused(&self.roster());
         is_member
+            && !self.is_remote()
             && stays
             && !self.own_life_ended()
             && self.options.fencing
@@ -296,7 +311,7 @@ impl Facts {
             && admitted.number >= own.number
             && member.member.raft_id == self.identity.member.raft_id;
         let may_restart = || {
-            self.raft.has_started()
+            (self.raft.has_started() || self.is_briefed)
                 && !self.own_life_ended()
                 && !self.may_run_here()
                 && !self.is_leaving(self.me())
@@ -341,6 +356,10 @@ impl Facts {
         let arrives = unseen.filter(|by| by.operation == "stop");
         let found = arrives.map(|by| history::found(&by, self.me(), self.now.wall_s));
         document::tell_of(&mut cib, self.me(), found.collect());
+        if self.is_remote() {
+            // Its briefing has no fence device, and with fencing but no device the scheduler stops nothing.
+            return document::without_fencing(cib);
+        }
         match self.access().runs_on_cut_off(self.me()) {
             true => access::past_failed_stops(cib),
             false => cib,

@@ -53,7 +53,9 @@ impl Premises {
             is_admitted: facts.roster().is_admitted(),
             is_cut_off: facts.access().runs_on_cut_off(facts.me()),
             is_even: facts.raft.is_even(),
-            keeps_running: facts.may_be_in_half() || facts.runs_on_as_last(),
+            keeps_running: facts.may_be_in_half()
+                || facts.runs_on_as_last()
+                || facts.waits_for_takeover(),
             may_await_stops: facts.may_await_stops(),
             unseen_ms: facts.executor.unseen_ms(&facts.own),
         }
@@ -187,6 +189,7 @@ impl Facts {
         // With fencing, the wait for the stops on other nodes has no limit that could be told in advance.
         let waits = self.may_await_stops();
         let runs_on = self.may_be_in_half()
+            || self.waits_for_takeover()
             || waits && self.options.fencing
             || self.runs_on_as_last()
             || leaves_running(policy, decision, self.me(), &self.running());

@@ -152,17 +152,20 @@ pub(crate) fn keep_members_listed<'a>(
     members: impl Iterator<Item = (&'a NodeName, RaftId)>,
 ) {
     for (name, id) in members {
-        if is_listed_as_member(after, name) {
+        if is_listed_as(after, name, id) {
             continue;
         }
         let entry = listed(after, name).cloned();
         let mut entry = entry.unwrap_or_else(|| listed_again(before, after, name, id));
         entry.set_attr("uname", name);
         entry.remove_attr("type");
+        if cib::remote::is_id(id) {
+            entry = as_remote(entry, name);
+        }
         let nodes = after
             .child_or_insert("configuration")
             .child_or_insert("nodes");
-        nodes.retain_children(|n| n.id() != entry.id());
+        nodes.retain_children(|n| n.id() != entry.id() && n.attr("uname") != Some(name));
         nodes.push(entry);
     }
 }
@@ -211,9 +214,23 @@ pub(crate) fn listed<'a>(cib: &'a Element, name: &str) -> Option<&'a Element> {
     find(str::eq).or_else(|| find(str::eq_ignore_ascii_case))
 }
 
-/// Whether a node is listed in such a way that the scheduler reads its status as that of a member.
-pub(crate) fn is_listed_as_member(cib: &Element, name: &str) -> bool {
-    listed(cib, name).is_some_and(|n| n.attr("uname") == Some(name) && !is_remote(n))
+/// Whether the member with this id is listed in such a way that the scheduler reads its status.
+pub(crate) fn is_listed_as(cib: &Element, name: &str, id: RaftId) -> bool {
+    listed(cib, name)
+        .is_some_and(|n| n.attr("uname") == Some(name) && is_remote(n) == cib::remote::is_id(id))
+}
+
+/// Makes an entry that of a remote node, whose id is its name, like that of its connection.
+pub(crate) fn as_remote(entry: Element, name: &str) -> Element {
+    entry
+        .with_attr("id", name)
+        .with_attr("uname", name)
+        .with_attr("type", "remote")
+}
+
+/// The digest of any text.
+pub(crate) fn digest_of_text(text: &str) -> String {
+    digest(&Element::new("text").with_text(text))
 }
 
 /// Whether an entry under `<nodes>` is that of a remote node.

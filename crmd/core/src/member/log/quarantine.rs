@@ -73,7 +73,11 @@ impl Quarantine {
             let pulled_ms = self.pulls_ms.get(node);
             pulled_ms.is_some_and(|ms| facts.ms() < ms + PULL_COUNTS_MS)
         };
-        let mut others = facts.state.members.keys().filter(|n| *n != facts.me());
+        let mut others = facts
+            .state
+            .full_members()
+            .keys()
+            .filter(|n| *n != facts.me());
         facts.is_untrusted()
             && !facts.state.has_diverged()
             && facts.raft.leader.as_ref() == Some(facts.me())

@@ -3,10 +3,13 @@
 //! Every member computes the same state. A member that computes a different digest of the configuration reports it and
 //! is quarantined (safety.md, 11). Nothing here reads a clock or makes decisions.
 
+mod briefing;
 mod credentials;
 
 use super::records::Records;
 pub use crate::entry::FenceRecord;
+pub(crate) use briefing::RESOURCE_NAMES;
+
 use crate::{
     entry::{Entry, Grade, Member, Worth},
     evaluate, history,
@@ -80,6 +83,11 @@ impl MemberState {
                 .is_some_and(|l| l.number > self.ended)
     }
 
+    /// Whether it is a remote node: it runs resources, but has no log and no vote.
+    pub(crate) fn is_remote(&self) -> bool {
+        cib::remote::is_id(self.member.raft_id)
+    }
+
     /// Whether it is active in exactly this life.
     pub fn is_active_in(&self, life: &Life) -> bool {
         self.is_active() && self.admitted.as_ref() == Some(life)
@@ -122,10 +130,14 @@ pub struct Replicated {
     pub digest: String,
     /// Last applied index.
     pub applied: Index,
-    /// Members by name.
+    /// Members by name, including the remote nodes.
     pub members: BTreeMap<NodeName, MemberState>,
-    /// Highest Raft id ever assigned (safety.md, 17).
+    /// The members without the remote nodes, if there are any of those.
+    without_remotes: Option<BTreeMap<NodeName, MemberState>>,
+    /// Highest Raft id ever assigned (safety.md, 17), apart from those of remote nodes.
     pub last_raft_id: RaftId,
+    /// How many ids remote nodes have been given.
+    pub(crate) remote_ids: u64,
     /// Join tokens by digest.
     pub tokens: BTreeMap<String, Token>,
     /// The key that a node presenting a member's name must hold: SHA-256 of the public key, hexadecimal. Members that
@@ -184,6 +196,8 @@ pub struct Snapshot {
     applied: Index,
     members: Vec<MemberState>,
     last_raft_id: RaftId,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    remote_ids: Option<u64>,
     tokens: BTreeMap<String, Token>,
     #[serde(default)]
     keys: BTreeMap<NodeName, String>,
@@ -245,7 +259,9 @@ impl Default for Replicated {
             cib,
             applied: 0,
             members: BTreeMap::new(),
+            without_remotes: None,
             last_raft_id: 0,
+            remote_ids: 0,
             tokens: BTreeMap::new(),
             keys: BTreeMap::new(),
             renewals: BTreeMap::new(),
@@ -275,8 +291,10 @@ impl Default for Replicated {
 impl Replicated {
     /// Applies the next entry. Returns whether the configuration changed.
     pub fn apply(&mut self, index: Index, entry: &Entry) -> bool {
+        let is_of_remote = matches!(entry, Entry::MemberRemoved { node } if self.is_remote(node));
         let has_changed = self.apply_content(index, entry);
-        self.trace_lineage(entry);
+        self.sort_members();
+        self.trace_lineage(entry, is_of_remote);
         self.trace_quorum(entry);
         has_changed
     }
@@ -397,6 +415,30 @@ impl Replicated {
         false
     }
 
+    /// The members that have a log and may vote: all but the remote nodes. Only these count in majorities and halves.
+    pub(crate) fn full_members(&self) -> &BTreeMap<NodeName, MemberState> {
+        self.without_remotes.as_ref().unwrap_or(&self.members)
+    }
+
+    /// Whether a member is a remote node.
+    pub(crate) fn is_remote(&self, node: &str) -> bool {
+        self.without_remotes.is_some() && self.members.get(node).is_some_and(MemberState::is_remote)
+    }
+
+    /// The remote nodes.
+    pub(crate) fn remotes(&self) -> impl Iterator<Item = (&NodeName, &MemberState)> {
+        self.members.iter().filter(|(_, member)| member.is_remote())
+    }
+
+    fn sort_members(&mut self) {
+        let has_remotes = self.remotes().next().is_some();
+        self.without_remotes = has_remotes.then(|| {
+            let mut full = self.members.clone();
+            full.retain(|_, member| !member.is_remote());
+            full
+        });
+    }
+
     /// The cluster's feature level: every member supports it, and it is never lowered.
     #[must_use]
     pub fn level(&self) -> Level {
@@ -455,7 +497,10 @@ impl Replicated {
     }
 
     fn add_member(&mut self, member: &Member) {
-        self.last_raft_id = self.last_raft_id.max(member.raft_id);
+        match member.raft_id.checked_sub(cib::remote::IDS_ABOVE) {
+            Some(number) => self.remote_ids = self.remote_ids.max(number),
+            None => self.last_raft_id = self.last_raft_id.max(member.raft_id),
+        }
         match self.members.get_mut(&member.node) {
             Some(state) if state.member.raft_id == member.raft_id => state.member = member.clone(),
             // Another machine under the name of an older one: nothing known about the old one applies to it.
@@ -653,6 +698,7 @@ impl Replicated {
             applied: self.applied,
             members: self.members.values().cloned().collect(),
             last_raft_id: self.last_raft_id,
+            remote_ids: Some(self.remote_ids).filter(|count| *count > 0),
             tokens: self.tokens.clone(),
             keys: self.keys.clone(),
             renewals: self.renewals.clone(),
@@ -697,12 +743,14 @@ impl Replicated {
             let (index, named) = (s.applied, &s.digest);
             format!("the configuration digest is {digest} in the snapshot at log index {index}, but was {named}")
         });
-        Ok(Self {
+        let mut state = Self {
             cib,
             digest,
             applied: s.applied,
             members: members.map(|m| (m.member.node.clone(), m)).collect(),
+            without_remotes: None,
             last_raft_id: s.last_raft_id,
+            remote_ids: s.remote_ids.unwrap_or(0),
             tokens: s.tokens,
             keys: s.keys,
             renewals: s.renewals,
@@ -727,7 +775,9 @@ impl Replicated {
             cut_off: s.cut_off,
             fixed_positions: s.fixed_positions,
             plain_majority: s.plain_majority,
-        })
+        };
+        state.sort_members();
+        Ok(state)
     }
 }
 

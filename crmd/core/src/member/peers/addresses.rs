@@ -55,6 +55,11 @@ impl Greetings {
         self.changes
     }
 
+    /// Notes that the members have changed without an entry of the log.
+    pub(crate) fn note_change(&mut self) {
+        self.changes += 1;
+    }
+
     /// Handles a greeting. An older program names no `member`: it is where the log says. Returns whether a heartbeat
     /// is to be sent at once: if another daemon answers it, that daemon was alive after the greeting.
     pub(crate) fn greeted(
@@ -220,6 +225,7 @@ impl Facts {
     fn has_missed_join_of(&self, member: &Member) -> bool {
         let last = self.state.last_raft_id;
         (last == 0 || (self.identity.member.raft_id..member.raft_id).contains(&last))
+            && !cib::remote::is_id(member.raft_id)
             && !self.state.members.contains_key(&member.node)
     }
 

@@ -90,7 +90,10 @@ impl Facts {
 
     /// Whether the daemon of a node that has left in the log runs, and is admitted as soon as a majority is there.
     pub(crate) fn awaits_quorum(&self, node: &NodeName) -> bool {
-        self.quorum().keeps_votes() && self.is_present(node) && !self.is_leaving(node)
+        self.quorum().keeps_votes()
+            && !self.state.is_remote(node)
+            && self.is_present(node)
+            && !self.is_leaving(node)
     }
 
     /// Whether any member is waiting to leave. It may be waiting for this node to hand over the leadership first.

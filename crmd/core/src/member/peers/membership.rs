@@ -206,6 +206,11 @@ impl Membership {
         self.peers.iter()
     }
 
+    /// The peers that are no remote nodes.
+    pub(crate) fn full_peers(&self) -> impl Iterator<Item = (&NodeName, &Peer)> + Clone {
+        self.peers.iter().filter(|(_, peer)| !peer.is_remote())
+    }
+
     /// A peer by name.
     pub(crate) fn peer(&self, node: &str) -> Option<&Peer> {
         self.peers.get(node)
@@ -746,26 +751,33 @@ impl Membership {
     }
 
     /// Finds a node that should lead instead: it hears all members that this node no longer hears although others do.
+    ///
+    /// For the sake of remote nodes alone, it must also hear all that this node hears. Otherwise two nodes that each miss another
+    /// one would hand the leadership back and forth.
     pub(crate) fn better_placed(
         &self,
         now_ms: u64,
         candidates: impl FnOnce() -> BTreeSet<NodeName>,
     ) -> Option<NodeName> {
         let timeout_ms = self.settings.failure_timeout_ms;
-        let unheard: Vec<&NodeName> = self
+        let (remotes, members): (Vec<_>, Vec<_>) = self
             .peers
             .iter()
             .filter(|(_, p)| matches!(p.reach, Reach::Up | Reach::Unknown))
             .filter(|(_, p)| now_ms >= p.heard_ms + timeout_ms)
-            .map(|(name, _)| name)
-            .collect();
-        if unheard.is_empty() {
+            .partition(|(_, p)| p.is_remote());
+        if remotes.is_empty() && members.is_empty() {
             return None;
         }
         let (heard, candidates) = (self.heard(now_ms), candidates());
         let hears_them = |name: &NodeName| {
             let beat = self.peers.get(name).and_then(|p| p.beat.as_ref());
-            beat.is_some_and(|b| unheard.iter().all(|u| b.heard.contains(*u)))
+            let hears =
+                |node: &NodeName| node == name || beat.is_some_and(|b| b.heard.contains(node));
+            match members.is_empty() {
+                true => remotes.iter().any(|(node, _)| hears(node)) && heard.iter().all(hears),
+                false => members.iter().all(|(node, _)| hears(node)),
+            }
         };
         let mut able = heard.iter().filter(|n| candidates.contains(*n));
         able.find(|n| hears_them(n)).cloned()
@@ -773,7 +785,7 @@ impl Membership {
 
     /// Pairs of members that are both up but do not hear each other in at least one direction.
     pub(crate) fn broken_paths(&self, now_ms: u64) -> BTreeSet<[NodeName; 2]> {
-        let up = self.peers.iter().filter(|(_, p)| p.reach == Reach::Up);
+        let up = self.full_peers().filter(|(_, p)| p.reach == Reach::Up);
         let up = up.filter_map(|(name, p)| Some((name, p, &p.beat.as_ref()?.heard)));
         let mut broken = BTreeSet::new();
         for (one, peer, heard) in up.clone() {
@@ -788,6 +800,10 @@ impl Membership {
 }
 
 impl Peer {
+    fn is_remote(&self) -> bool {
+        cib::remote::is_id(self.raft_id)
+    }
+
     /// Whether the peer's kernel closed every connection and refuses new ones, so that nothing of Systole runs there.
     /// If silence came first and refusals only later, it may be a firewall.
     pub(crate) fn refuses(&self) -> bool {

@@ -12,13 +12,19 @@ use crate::{
 use cib::Element;
 use std::collections::BTreeMap;
 
+/// The first position of a remote node. A key has four hexadecimal digits for the position.
+const REMOTES_FROM: u64 = 0x8000;
+
 impl Replicated {
     /// The position of every member. Removed members leave gaps.
     pub(crate) fn positions(&self) -> BTreeMap<NodeName, u64> {
         let numbered = self.numbered_by_name();
         let position = |id: RaftId| {
             let by_name = numbered.iter().position(|known| *known == id);
-            by_name.map_or(id.saturating_sub(1), |at| at as u64)
+            let number = id
+                .checked_sub(cib::remote::IDS_ABOVE)
+                .map_or(id, |number| REMOTES_FROM + number);
+            by_name.map_or(number.saturating_sub(1), |at| at as u64)
         };
         let members = self.members.iter();
         members

@@ -22,8 +22,10 @@ pub(crate) struct Roster<'a> {
     pub(crate) now_ms: u64,
     /// When this node last woke from a pause longer than its lease, or started.
     pub(crate) woke_ms: u64,
-    /// The members as the log has them.
+    /// The full members as the log has them. They count in majorities and halves.
     pub(crate) members: &'a BTreeMap<NodeName, MemberState>,
+    /// The same with the remote nodes: all that may run resources, and be fenced.
+    pub(crate) nodes: &'a BTreeMap<NodeName, MemberState>,
     pub(crate) witnesses: &'a BTreeSet<RaftId>,
     /// What this node hears of them.
     pub(crate) membership: &'a Membership,
@@ -62,7 +64,7 @@ impl<'a> Roster<'a> {
 
     /// The last life of a node that fencing should end; a newer one must not be fenced.
     pub(crate) fn life_to_end(&self, node: &NodeName) -> u64 {
-        let member = self.members.get(node).filter(|m| m.is_active());
+        let member = self.nodes.get(node).filter(|m| m.is_active());
         match member.and_then(|m| m.admitted.as_ref()) {
             Some(life) => life.number,
             None => self.identity_of(node).map_or(0, |i| i.life.number),
@@ -71,14 +73,14 @@ impl<'a> Roster<'a> {
 
     /// The last life of a node that this one has heard of.
     pub(crate) fn last_life(&self, node: &NodeName) -> u64 {
-        let admitted = self.members.get(node).and_then(|m| m.admitted.as_ref());
+        let admitted = self.nodes.get(node).and_then(|m| m.admitted.as_ref());
         let heard = self.identity_of(node).map(|i| i.life.number);
         admitted.map(|life| life.number).max(heard).unwrap_or(0)
     }
 
     /// Whether a status is of a later life than the one in which its node may still be running resources.
     pub(crate) fn is_too_new(&self, node: &NodeName, stamp: &Stamp) -> bool {
-        let member = self.members.get(node).filter(|m| m.is_active());
+        let member = self.nodes.get(node).filter(|m| m.is_active());
         let admitted = member.and_then(|m| m.admitted.as_ref());
         admitted.is_some_and(|life| life.number < stamp.life.number)
     }
@@ -104,7 +106,7 @@ impl<'a> Roster<'a> {
     pub(crate) fn is_lost(&self, node: &NodeName) -> bool {
         let reach = self.membership.peer(node).map(|p| p.reach);
         matches!(reach, Some(Reach::Lost { .. }))
-            && self.members.get(node).is_some_and(|m| m.is_active())
+            && self.nodes.get(node).is_some_and(|m| m.is_active())
     }
 
     /// Whether a node was heard again after it was reported down: then it is still up, whatever a device says.
@@ -114,18 +116,18 @@ impl<'a> Roster<'a> {
 
     /// Whether the log has admitted the present life of this node, and has not ended it.
     pub(crate) fn is_admitted(&self) -> bool {
-        let me = self.members.get(self.me());
+        let me = self.nodes.get(self.me());
         me.is_some_and(|m| m.is_active_in(&self.identity.life))
     }
 
     /// Whether this node has not booted since it was last admitted.
     pub(crate) fn is_unbooted(&self) -> bool {
-        let me = self.members.get(self.me());
+        let me = self.nodes.get(self.me());
         me.is_some_and(|m| m.admitted.as_ref() == Some(&self.identity.life))
     }
 
     pub(crate) fn was_ever_admitted(&self, node: &NodeName) -> bool {
-        self.members.get(node).is_some_and(|m| m.admitted.is_some())
+        self.nodes.get(node).is_some_and(|m| m.admitted.is_some())
     }
 
     /// The life and the incarnation of this daemon.
@@ -142,12 +144,21 @@ impl<'a> Roster<'a> {
 
     /// Whether every other member that could run something has ended for certain.
     pub(crate) fn is_last(&self) -> bool {
-        let mut members = self.members.iter();
-        members.all(|(name, m)| name == self.me() || !m.is_active() || self.is_witness(name))
+        self.is_last_of(self.nodes)
+    }
+
+    /// The same among the full members.
+    pub(crate) fn is_last_member(&self) -> bool {
+        self.is_last_of(self.members)
+    }
+
+    fn is_last_of(&self, nodes: &BTreeMap<NodeName, MemberState>) -> bool {
+        let mut nodes = nodes.iter();
+        nodes.all(|(name, m)| name == self.me() || !m.is_active() || self.is_witness(name))
     }
 
     pub(crate) fn raft_id_of(&self, node: &NodeName) -> Option<RaftId> {
-        self.members.get(node).map(|m| m.member.raft_id)
+        self.nodes.get(node).map(|m| m.member.raft_id)
     }
 
     pub(crate) fn raft_ids_of(&self, nodes: &BTreeSet<NodeName>) -> BTreeSet<RaftId> {

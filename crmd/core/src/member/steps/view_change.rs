@@ -25,7 +25,7 @@ use std::ops::RangeInclusive;
 impl Local {
     /// Takes the next steps, if this node has a ground.
     pub(crate) fn view_change_step(&mut self) {
-        if self.unread_entries().is_some() {
+        if self.facts.is_remote() || self.unread_entries().is_some() {
             return;
         }
         let seen = self
@@ -87,6 +87,11 @@ impl Local {
     /// What will happen to this node if it has no quorum and hears no other voter, or only its half.
     pub(crate) fn alone_state(&self) -> Option<Alone> {
         let (facts, roster, quorum) = (&self.facts, self.facts.roster(), self.facts.quorum());
+        if facts.is_remote() {
+            let mut members = roster.members.keys();
+            return (!facts.has_lease() && members.all(|n| roster.is_gone(n)))
+                .then_some(Alone::ForOthers);
+        }
         if facts.split_brain.is_refused(&roster) && quorum.votes_alone() {
             return Some(Alone::Disowned);
         }
@@ -127,7 +132,7 @@ impl Local {
     /// What a person's takeover would do now. The tool asks before it switches anything off.
     pub(crate) fn takeover_view(&self) -> Option<TakeoverView> {
         let facts = &self.facts;
-        facts.is_stuck().then(|| match self.obstacle_to_takeover() {
+        (facts.is_stuck() && !facts.is_remote()).then(|| match self.obstacle_to_takeover() {
             Some(reason) => TakeoverView::Refused(reason),
             None => {
                 let gone = by_order::missing(&facts.roster(), facts.split_brain.distrusts_log());
@@ -319,6 +324,9 @@ impl Local {
     /// Takes a person's word that a node is down, if a change of view waits for that, because nobody could commit it. Returns
     /// whether no coordinator need hear it.
     pub(crate) fn takes_word(&mut self, node: &NodeName, who: &str) -> bool {
+        if !self.facts.state.full_members().contains_key(node) {
+            return false;
+        }
         let rivals = self
             .facts
             .parted_half()

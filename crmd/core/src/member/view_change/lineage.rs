@@ -122,8 +122,8 @@ impl Replicated {
             .word(quorum::chosen(&self.cib, LOST_VOTER_POLICY.name)?)
     }
 
-    /// Updates the lineage after an entry has been applied to everything else.
-    pub(crate) fn trace_lineage(&mut self, entry: &Entry) {
+    /// Updates the lineage after an entry has been applied to everything else. `is_of_remote`: it has removed a remote node.
+    pub(crate) fn trace_lineage(&mut self, entry: &Entry, is_of_remote: bool) {
         match entry {
             Entry::FeatureLevel { level } if self.last_raft_id == 0 => {
                 self.lineage.continues_by_default = *level >= Level::THREE;
@@ -137,8 +137,15 @@ impl Replicated {
             }
             _ => {}
         }
-        if matches!(entry, Entry::MemberRemoved { .. }) && self.lineage.may_continue {
-            for (node, _) in self.members.iter().filter(|(_, m)| !m.is_active()) {
+        if matches!(entry, Entry::MemberRemoved { .. })
+            && !is_of_remote
+            && self.lineage.may_continue
+        {
+            for (node, _) in self
+                .members
+                .iter()
+                .filter(|(_, m)| !m.is_active() && !m.is_remote())
+            {
                 *self
                     .lineage
                     .missed_removals
@@ -146,7 +153,7 @@ impl Replicated {
                     .or_default() += 1;
             }
         }
-        let is_one_away = self.members.values().any(|m| !m.is_active());
+        let is_one_away = self.full_members().values().any(|m| !m.is_active());
         self.lineage.may_continue = self.continues() || self.lineage.may_continue && is_one_away;
     }
 

@@ -95,7 +95,7 @@ impl Change {
     fn to(log: &Replicated, devices: &Devices, wall_s: i64, cib: &Element) -> Self {
         let (options, unmanaged) = (Options::of(cib, wall_s), Unmanaged::of(cib));
         let has_other_devices = Devices::of(cib).setup != devices.setup;
-        let spares = log.members.keys().filter_map(|node| {
+        let spares = log.full_members().keys().filter_map(|node| {
             let by_devices = has_other_devices.then_some(Spared::DevicesChange);
             let reason = by_devices.or_else(|| spared_by(cib, &options, unmanaged, node))?;
             Some((node.clone(), reason))

@@ -20,7 +20,8 @@ use transport::{
 pub(super) struct Node {
     pub(super) name: String,
     pub(super) raft_id: u64,
-    pub(super) is_witness: bool,
+    /// It is a witness or a remote node, and so never has the key of the CA.
+    pub(super) is_keyless: bool,
     /// Its keys in the log.
     pub(super) keys: Option<Keys>,
     /// What it presents.
@@ -39,7 +40,7 @@ impl Node {
         let node = Self {
             name: member.node.to_string(),
             raft_id: member.raft_id,
-            is_witness: member.witness,
+            is_keyless: member.witness || member.is_remote(),
             keys: None,
             in_use: Named::default(),
             has_authority_key: false,

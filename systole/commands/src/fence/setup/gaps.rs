@@ -67,7 +67,8 @@ fn proofs(target: &Target) -> impl Iterator<Item = Grade> {
 /// Whether the cluster needs a witness. When two nodes lose contact, one continues alone only if it has proven that the other
 /// is down, or has a majority.
 pub(in crate::fence) fn needs_witness(report: &Report, members: &[MemberView]) -> bool {
-    let is_alone = members.len() == 2 && members.iter().all(|m| !m.witness);
+    let mut full = members.iter().filter(|m| !m.is_remote());
+    let is_alone = full.clone().count() == 2 && full.all(|m| !m.witness);
     let mut targets = report.targets.iter();
     let is_only_ordered = |target: &Target| {
         let best = proofs(target).min();

@@ -27,7 +27,7 @@ impl Operations {
     fn watchdog_wait_ms(cx: &Context<'_>, node: &NodeName) -> Option<u64> {
         let option_ms =
             Some(cx.policy.watchdog_timeout_ms).filter(|_| cx.policy.relies_on_watchdogs)?;
-        let member = cx.roster.members.get(node);
+        let member = cx.roster.nodes.get(node);
         let promised_ms = member.filter(|m| m.is_active())?.watchdog_ms?;
         Some(match broken::is(Breakage::WatchdogIsNotAwaited) {
             true => cx.roster.settings.lease_ms,

@@ -115,7 +115,7 @@ impl<'a> Proofs<'a> {
     /// can be a member again. If this run of the daemon has never heard the node, the answer is no, because the end of
     /// the log may not have been replayed yet.
     pub(crate) fn is_over_in_log(&self, node: &NodeName) -> bool {
-        let member = self.roster.members.get(node);
+        let member = self.roster.nodes.get(node);
         let life = self.roster.identity_of(node).map(|i| i.life.number);
         member.is_some_and(|m| !m.is_active() && !m.left && life.is_some_and(|l| l <= m.ended))
     }

@@ -63,11 +63,18 @@ impl Membership {
         let Some(peer) = self.peers.get(to) else {
             return;
         };
+        // A remote node knows only the full members.
+        let is_known =
+            |name: &NodeName, other: &Peer| !peer.is_remote() || !other.is_remote() || name == to;
+        let heard = self
+            .peers
+            .iter()
+            .filter(|(name, other)| is_known(name, other) && self.hears(now_ms, other));
         let beat = Beat {
             term: content.term,
             coordinator: content.coordinator.clone(),
             stamp: content.stamp.clone(),
-            heard: self.heard(now_ms),
+            heard: heard.map(|(name, _)| name.clone()).collect(),
             sent_ms: now_ms,
             echo_ms: peer.beat.as_ref().map(|b| b.sent_ms),
             lease_ms: content.lease_ms,

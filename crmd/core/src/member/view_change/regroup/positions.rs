@@ -155,7 +155,7 @@ impl Positions {
             |since_ms| state.is_held_back || since_ms + roster.settings.lease_ms <= roster.ms();
         let asks = (quorum.may_be_left_out() || state.doubts_own_log)
             && self.stuck_since_ms.is_some_and(lasts);
-        let peers = roster.membership.peers().map(|(node, _)| node);
+        let peers = roster.membership.full_peers().map(|(node, _)| node);
         let asked = peers.filter(|node| asks && roster.is_present(node));
         let asking = self
             .all()

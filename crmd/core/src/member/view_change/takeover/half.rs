@@ -30,7 +30,7 @@ impl Half {
         }
         let mut sets = quorum.raft.voters.iter().chain(&quorum.raft.in_log);
         let are_pairs = sets.clone().all(|set| set.len() <= 2);
-        let peers = roster.membership.peers();
+        let peers = roster.membership.full_peers();
         let lost = peers
             .filter(|(_, p)| matches!(p.reach, Reach::Lost { .. }))
             .count();

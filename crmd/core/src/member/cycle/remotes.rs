@@ -1,0 +1,123 @@
+//! What the connections say about remote nodes, and how the document shows one that has never been admitted (safety.md, 46).
+
+use super::document::{Standing, standing_marks};
+use crate::{entry::FenceRecord, history, level::Level, member::Facts, state::Replicated};
+use cib::{Element, fencing::Action};
+use std::collections::BTreeSet;
+
+/// Whether a member is a remote node that has joined, but has never been admitted. Nobody knows what runs there.
+pub(crate) fn is_unseen(log: &Replicated, node: &str) -> bool {
+    log.is_remote(node)
+        && log
+            .members
+            .get(node)
+            .is_some_and(|member| member.admitted.is_none())
+}
+
+/// The histories of a node's connection on the members that may be running it.
+fn connections<'a>(facts: &'a Facts, node: &'a str) -> impl Iterator<Item = &'a Element> {
+    let hosts = facts
+        .state
+        .full_members()
+        .iter()
+        .filter(|(_, host)| host.is_active());
+    hosts.filter_map(move |(host, _)| facts.status_of(host)?.resources.get(node))
+}
+
+/// Whether a remote node's connection runs on a member, or is being started there.
+pub(crate) fn is_connected(facts: &Facts, node: &str) -> bool {
+    let is_coming =
+        |entry: &Element| matches!(entry.attr("operation"), Some("start" | "migrate_from"));
+    connections(facts, node).any(|found| {
+        scheduler::history::is_running(found) || history::pending(found).any(is_coming)
+    })
+}
+
+impl Facts {
+    /// The resource that a guest runs in. Once that is deleted, the history of the guest's connection names it.
+    pub(crate) fn machine_of<'a>(&'a self, node: &'a str) -> Option<&'a str> {
+        match self.connected.get(node) {
+            Some(machine) => machine.as_deref(),
+            None if self.state.is_remote(node) => {
+                connections(self, node).find_map(|found| found.attr(history::MACHINE))
+            }
+            None => None,
+        }
+    }
+}
+
+/// The `<node_state>` of a connected node that has never been admitted, or has been removed. Without one, the scheduler has the
+/// node fenced unless its connection starts.
+pub(crate) fn state_of_unseen(facts: &Facts, node: &str) -> Option<Element> {
+    let log = &facts.state;
+    if log.members.contains_key(node) && !is_unseen(log, node) {
+        return None;
+    }
+    let has_started = |found: &Element| {
+        let is_success = |entry: &Element| {
+            entry.attr("rc-code") == Some("0") && entry.attr("op-status") == Some("0")
+        };
+        scheduler::history::is_running(found)
+            && !found.children().any(history::is_last_failure)
+            && found.children().all(is_success)
+    };
+    // A start succeeds only for a node that is admitted, and a node is removed only if it runs nothing. A cluster that cannot
+    // have remote nodes yet does not fence a machine for which it has never been responsible.
+    if !log.members.contains_key(node) && connections(facts, node).any(has_started)
+        || log.level() < Level::FOUR
+    {
+        return Some(offline(node));
+    }
+    let has_ended_it = |record: &&FenceRecord| {
+        *record.target == *node
+            && Action::of(&record.action).fences()
+            && matches!(record.result, Some(Ok(grade)) if grade.frees_resources())
+    };
+    let record = log.fencing.iter().rev().find(has_ended_it)?;
+    Some(state(node).with_attr("node_fenced", record.at_s.max(1).to_string()))
+}
+
+/// The states of the nodes that are no members, and whose connections are deleted but still have a history. Without one, such a
+/// node would count as online while its connection runs, and everything would wait for its probes.
+pub(crate) fn states_of_removed(facts: &Facts) -> impl Iterator<Item = Element> {
+    let hosts = facts.state.full_members().keys();
+    let statuses = hosts
+        .filter(|_| facts.state.remote_ids > 0)
+        .filter_map(|host| facts.status_of(host));
+    let histories = statuses.flat_map(|status| status.resources.values());
+    let nodes = histories
+        .filter(|found| cib::remote::is_connection(found))
+        .filter_map(Element::id);
+    let is_gone = |node: &&str| {
+        !facts.state.members.contains_key(*node) && !facts.connected.contains_key(*node)
+    };
+    BTreeSet::from_iter(nodes.filter(is_gone))
+        .into_iter()
+        .map(offline)
+}
+
+fn state(node: &str) -> Element {
+    Element::new("node_state")
+        .with_attr("id", node)
+        .with_attr("uname", node)
+        .with_attr("remote_node", "true")
+}
+
+fn offline(node: &str) -> Element {
+    let marks = standing_marks(Standing::Offline).chain([(scheduler::HAS_HEARTBEAT, "true")]);
+    marks.fold(state(node), |state, (name, value)| {
+        state.with_attr(name, value)
+    })
+}
+
+/// Whether a machine that has never been admitted may be running resources, so that even the last member has a node to fence.
+pub(crate) fn any_is_unaccounted(facts: &Facts) -> bool {
+    let mut remotes = facts
+        .connected
+        .iter()
+        .filter(|(_, machine)| machine.is_none());
+    remotes.any(|(node, _)| {
+        let is_known = facts.state.members.contains_key(node) && !is_unseen(&facts.state, node);
+        !is_known && state_of_unseen(facts, node).is_none()
+    })
+}

@@ -1,0 +1,144 @@
+//! Remote nodes that exchange heartbeats with the members: their status says whether they are lost, and their connection does not.
+
+#![allow(clippy::unwrap_used)] // nothing here but tests
+
+use cib::Element;
+use scheduler::graph::Action;
+
+const ONLINE: &str = r#"in_ccm="true" crmd="online" join="member" expected="member""#;
+const LOST: &str = r#"in_ccm="false" crmd="offline" join="down" expected="member""#;
+const HELD: &str = r#"in_ccm="false" crmd="offline" join="down" expected="member" detached="true""#;
+const OFF: &str = r#"in_ccm="false" crmd="offline" join="down" expected="down""#;
+
+const CONNECTION: &str = r#"<primitive id="x" class="ocf" provider="pacemaker" type="remote"/>"#;
+const MACHINE: &str = r#"<primitive id="vm" class="ocf" provider="heartbeat" type="Dummy"><meta_attributes id="m">
+    <nvpair id="g" name="remote-node" value="x"/></meta_attributes></primitive>"#;
+
+fn started(resource: &str) -> String {
+    let agent = match resource {
+        "x" => r#"provider="pacemaker" type="remote""#,
+        _ => r#"provider="heartbeat" type="Dummy""#,
+    };
+    format!(
+        r#"<lrm_resource id="{resource}" class="ocf" {agent}><lrm_rsc_op id="{resource}_last_0" operation="start"
+        operation_key="{resource}_start_0" call-id="3" rc-code="0" op-status="0" interval="0" transition-key="1:1:0:u"
+        transition-magic="0:0;1:1:0:u" op-digest="f2317cad3d54cec5d7d7aa7d0bf35cf8"/></lrm_resource>"#
+    )
+}
+
+/// Member a coordinates, member b runs what connects x, and x runs r.
+fn document(connects: &str, of_b: &str, of_x: &str) -> Element {
+    let on_b = started("x")
+        + &if connects == MACHINE {
+            started("vm")
+        } else {
+            String::new()
+        };
+    let on_x = if of_x == OFF {
+        String::new()
+    } else {
+        started("r")
+    };
+    let text = format!(
+        r#"<cib have-quorum="1" dc-uuid="1"><configuration><crm_config><cluster_property_set id="o">
+        <nvpair id="p" name="enable-startup-probes" value="false"/></cluster_property_set></crm_config>
+        <nodes><node id="1" uname="a"/><node id="2" uname="b"/><node id="x" uname="x" type="remote"/></nodes>
+        <resources>{connects}<primitive id="r" class="ocf" provider="heartbeat" type="Dummy"/>
+        <primitive id="power" class="stonith" type="lab"/></resources>
+        <constraints><rsc_location id="l" rsc="r" node="x" score="200"/></constraints>
+        <rsc_defaults><meta_attributes id="d"><nvpair id="s" name="resource-stickiness" value="100"/></meta_attributes></rsc_defaults>
+        </configuration><status><node_state id="1" uname="a" {ONLINE}/>
+        <node_state id="2" uname="b" {of_b}><lrm id="2"><lrm_resources>{on_b}</lrm_resources></lrm></node_state>
+        <node_state id="x" uname="x" remote_node="true" heartbeat="true" {of_x}>
+        <lrm id="x"><lrm_resources>{on_x}</lrm_resources></lrm></node_state></status></cib>"#
+    );
+    Element::parse(&text).unwrap()
+}
+
+/// The nodes that are fenced, and the starts and stops that agents carry out, sorted.
+fn steps(document: &Element) -> Vec<String> {
+    let graph = scheduler::schedule(document, 1_800_000_000).graph;
+    let actions = graph.synapses.iter().flat_map(|s| &s.actions);
+    let step = |action: &Action| match &*action.operation {
+        "stonith" => Some(format!("fence {}", action.node.as_deref()?)),
+        _ if action.kind == scheduler::graph::ActionKind::Pseudo
+            || action.key.starts_with("power") =>
+        {
+            None
+        }
+        "start" | "stop" => Some(action.label()),
+        _ => None,
+    };
+    let mut steps: Vec<String> = actions.filter_map(step).collect();
+    steps.sort();
+    steps
+}
+
+#[test]
+fn a_node_that_is_heard_keeps_its_resources_when_its_connection_is_lost() {
+    assert_eq!(steps(&document(CONNECTION, ONLINE, ONLINE)), [""; 0]);
+    assert_eq!(
+        steps(&document(CONNECTION, LOST, ONLINE)),
+        ["fence b", "x_start_0 a"]
+    );
+}
+
+#[test]
+fn a_silent_node_is_fenced_although_its_connection_runs() {
+    assert_eq!(
+        steps(&document(CONNECTION, ONLINE, LOST)),
+        ["fence x", "r_start_0 a"]
+    );
+    assert_eq!(steps(&document(CONNECTION, ONLINE, OFF)), ["r_start_0 a"]);
+}
+
+#[test]
+fn the_resources_of_a_held_node_wait() {
+    for connects in [CONNECTION, MACHINE] {
+        let steps = steps(&document(connects, ONLINE, HELD));
+        assert!(
+            steps.iter().all(|step| !step.starts_with("r_")),
+            "{steps:?}"
+        );
+    }
+}
+
+#[test]
+fn a_silent_guest_is_fenced_by_the_stop_of_its_machine() {
+    let steps = steps(&document(MACHINE, ONLINE, LOST));
+    let has = |begin: &str| steps.iter().any(|step| step.starts_with(begin));
+    assert!(
+        has("vm_stop_0 b") && has("fence x") && has("vm_start") && has("r_start"),
+        "{steps:?}"
+    );
+    assert!(!has("fence b") && !has("r_stop"), "{steps:?}");
+}
+
+#[test]
+fn a_guest_ends_with_its_host() {
+    for of_x in [ONLINE, LOST] {
+        let steps = steps(&document(MACHINE, LOST, of_x));
+        assert_eq!(
+            steps,
+            [
+                "fence b",
+                "fence x",
+                "r_start_0 x",
+                "vm_start_0 a",
+                "x_start_0 a"
+            ]
+        );
+    }
+}
+
+#[test]
+fn a_machine_says_where_and_how_long_its_guest_is_invited() {
+    let options = r#"<nvpair id="ra" name="remote-addr" value="192.0.2.50"/><nvpair id="rp" name="remote-port" value="4000"/>
+        <nvpair id="rt" name="remote-connect-timeout" value="90s"/></meta_attributes>"#;
+    let machine = MACHINE.replace("</meta_attributes>", options);
+    let graph = scheduler::schedule(&document(&machine, OFF, OFF), 1_800_000_000).graph;
+    let mut actions = graph.synapses.iter().flat_map(|synapse| &synapse.actions);
+    let start = actions.find(|action| action.key == "x_start_0").unwrap();
+    let told = ["addr", "port", "CRM_meta_timeout"].map(|name| start.attributes[name].as_str());
+    assert_eq!(told, ["192.0.2.50", "4000", "90000"]);
+}
