@@ -122,14 +122,16 @@ pub struct Harness<'a> {
 }
 
 impl<'a> Harness<'a> {
-    /// Prepares a simulation with this seed and number of nodes, with its files under `base`. The cluster is created by
+    /// Prepares a simulation with this seed and number of members, perhaps a remote node, and its files under `base`. The cluster is created by
     /// [`Self::run`].
     ///
     /// # Errors
     /// Fails if files or keys cannot be created.
-    pub fn new(seed: u64, count: usize, base: &Path) -> Result<Self, Failure> {
+    pub fn new(seed: u64, members: usize, has_remote: bool, base: &Path) -> Result<Self, Failure> {
+        let count = members + usize::from(has_remote);
         let mut random = StdRng::seed_from_u64(seed);
         let world = World::new(random.random(), base, count);
+        world.lock().remote = has_remote.then_some(members);
         make_nodes(&world, base)?;
         let slowest = Duration::from_micros(random.random_range(1_000..12_000));
         let mut sim = turmoil::Builder::new()
@@ -154,7 +156,7 @@ impl<'a> Harness<'a> {
                 node::supervisor(of.clone(), machine)
             });
         }
-        world.lock().last_man_standing = seed.is_multiple_of(3);
+        world.lock().last_man_standing = seed.is_multiple_of(3) && !has_remote;
         let of = world.clone();
         let here: IpAddr = Ipv4Addr::new(10, 0, 2, 1).into();
         sim.host(here, move || users::all(of.clone()));
@@ -166,7 +168,7 @@ impl<'a> Harness<'a> {
             planned: 0,
             cuts: BTreeSet::new(),
             count,
-            loses_last_voter: count > 2 && seed.is_multiple_of(3),
+            loses_last_voter: count > 2 && seed.is_multiple_of(3) && !has_remote,
             damages: false,
             earlier: EarlierFiles::default(),
         })
@@ -476,8 +478,8 @@ impl<'a> Harness<'a> {
         let Some(views) = views.into_iter().collect::<Option<Vec<_>>>() else {
             return Some("a node does not answer".to_owned());
         };
-        let first = views.first()?;
-        for view in &views {
+        let (first, remote) = (views.first()?, self.world.lock().remote);
+        for (machine, view) in views.iter().enumerate() {
             let up = users::online(view);
             if !view.quorate || up != self.count {
                 return Some(format!("{} sees {up} online: {view:?}", view.node));
@@ -485,7 +487,7 @@ impl<'a> Harness<'a> {
             if view.coordinator.is_none() || view.coordinator != first.coordinator {
                 return Some(format!("{} follows {:?}", view.node, view.coordinator));
             }
-            if view.digest != first.digest {
+            if view.digest != first.digest && Some(machine) != remote {
                 return Some(format!("{} has a different configuration", view.node));
             }
         }
@@ -518,6 +520,7 @@ impl<'a> Harness<'a> {
             let clients = world
                 .machines
                 .iter()
+                .take(world.members())
                 .map(|m| (m.name.clone(), m.client.clone()));
             (world.acknowledged.clone(), clients.collect::<Vec<_>>())
         };
@@ -593,20 +596,23 @@ fn pairs(a: MachineId, b: MachineId) -> impl Iterator<Item = (IpAddr, IpAddr)> {
 fn make_nodes(world: &World, base: &Path) -> Result<(), Failure> {
     let authority = Authority::create("sim", "c1")?;
     let mut world = world.lock();
-    let everybody = world.machines.iter().enumerate().map(|(number, machine)| {
+    let remote = world.remote;
+    let members = world.machines.iter().take(world.members());
+    let everybody = members.enumerate().map(|(number, machine)| {
         let (name, id, address) = (&machine.name, number + 1, address(number));
         format!("[[members]]\nnode = \"{name}\"\nraft_id = {id}\naddresses = [\"{address}\"]\n")
     });
     let everybody: String = everybody.collect();
     for (number, machine) in world.machines.iter_mut().enumerate() {
         let (name, base) = (&machine.name, base.join(&machine.name));
+        let remote_id = (Some(number) == remote).then_some(cib::remote::IDS_ABOVE + 1);
         // The flight recorder has a real thread and reads the real clock.
         let text = format!(
             "[cluster]\nname = \"sim\"\nid = \"c1\"\n\
              [node]\nname = \"{name}\"\nraft_id = {}\naddresses = [\"{}\"]\n\
              [recorder]\nsize_mib = 0\n\
              [paths]\nidentity_dir = \"{base}/etc\"\nstate_dir = \"{base}/lib\"\nrun_dir = \"{base}/run\"\n",
-            number + 1,
+            remote_id.unwrap_or(number as u64 + 1),
             address(number),
             base = base.display()
         );
@@ -614,7 +620,10 @@ fn make_nodes(world: &World, base: &Path) -> Result<(), Failure> {
         let members = if number == 0 { "" } else { &*everybody };
         let config = Config::parse(&format!("{text}{members}"), Path::new("systole.toml"))?;
         let key = KeyRequest::new(name)?;
-        let certificate = authority.sign(&key.csr_pem, name)?;
+        let certificate = match remote_id {
+            Some(id) => authority.sign_member(&key.csr_pem, name, id)?,
+            None => authority.sign(&key.csr_pem, name)?,
+        };
         let authority = authority.certificate_pem();
         key.save(&config.paths.identity_dir, &certificate, authority)?;
         std::fs::create_dir_all(&config.paths.state_dir)?;

@@ -155,6 +155,8 @@ impl Agents {
 
     /// Starts the agent process. From the begin of a start the resource may be active.
     fn begin(&self, action: &AgentAction) -> u64 {
+        // Only a connection migrates, which is a stop on one member and a start on the other.
+        let starts = matches!(&*action.operation, "start" | "migrate_from");
         let (number, place) = {
             let mut world = self.world.lock();
             world.count("agents");
@@ -168,13 +170,13 @@ impl Agents {
                 orphaned: false,
             };
             machine.at_work.insert(number, work);
-            if action.operation == "start" {
+            if starts {
                 machine.active.insert(action.resource.clone());
             }
             (number, machine.place())
         };
         let resource = action.resource.clone();
-        if action.operation == "start" {
+        if starts {
             tracing::info!("harness: {resource} is being started on {}", place.0);
         }
         let operation = action.operation.clone();
@@ -183,7 +185,7 @@ impl Agents {
             resource: resource.clone(),
             operation,
         });
-        if action.operation == "start" {
+        if starts {
             let form = String::new();
             self.world.tell(&ActualEvent::Active {
                 place,
@@ -200,8 +202,8 @@ impl Agents {
         let resource = &action.resource;
         let well = fate == Fate::Well;
         let gone = match action.operation.as_str() {
-            "start" => !well && half_done,
-            "stop" => well || half_done,
+            "start" | "migrate_from" => !well && half_done,
+            "stop" | "migrate_to" => well || half_done,
             _ => false,
         };
         if gone {

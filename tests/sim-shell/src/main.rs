@@ -53,6 +53,9 @@ struct Arguments {
     /// Also flip bits in stored files, zero them and cut them short.
     #[arg(long)]
     damage: bool,
+    /// Add a remote node.
+    #[arg(long, conflicts_with_all = ["damage", "histories"])]
+    remote: bool,
     /// Let disks lose synced data, too. Succeeds if one of the runs detects it.
     #[arg(long)]
     lying_disks: bool,
@@ -147,8 +150,13 @@ fn in_its_universe(arguments: &Arguments) -> Result<Outcome, String> {
         disable_rules(arguments)?;
     }
     let text = |e: Failure| e.to_string();
-    let mut harness =
-        Harness::new(arguments.seed, count, std::path::Path::new(".")).map_err(text)?;
+    let mut harness = Harness::new(
+        arguments.seed,
+        count,
+        arguments.remote,
+        std::path::Path::new("."),
+    )
+    .map_err(text)?;
     if arguments.seed % 8 == 7 {
         harness.world().lock().wires.narrow(NARROW);
     }
@@ -236,7 +244,8 @@ fn all(arguments: &Arguments) -> ExitCode {
     for seed in &failed {
         let broken = broken.map(|b| format!(" {b}")).unwrap_or_default();
         let damage = if arguments.damage { " --damage" } else { "" };
-        println!("repeat: cargo xtask sim-shell --seed {seed} --show{damage}{broken}");
+        let remote = if arguments.remote { " --remote" } else { "" };
+        println!("repeat: cargo xtask sim-shell --seed {seed} --show{damage}{remote}{broken}");
     }
     match failed.is_empty() != broken.is_some() {
         true => ExitCode::SUCCESS,
@@ -282,6 +291,7 @@ fn start(arguments: &Arguments, seed: u64) -> std::io::Result<Child> {
         .args(["--faults-s", &arguments.faults_s.to_string()]);
     command.args(arguments.broken());
     command.args(arguments.damage.then_some("--damage"));
+    command.args(arguments.remote.then_some("--remote"));
     command.args(arguments.early_answers.then_some("--early-answers"));
     if let Some(dir) = &arguments.histories {
         command.arg("--histories").arg(dir);

@@ -53,6 +53,7 @@ pub(crate) async fn all(world: World) -> turmoil::Result {
 /// Creates the cluster: adds the other members by token, then loads the configuration.
 async fn administer(world: &World) {
     let count = world.lock().machines.len();
+    let members = world.lock().members();
     for machine in 1..count {
         let raft_id = join(world, machine).await;
         {
@@ -62,11 +63,12 @@ async fn administer(world: &World) {
             }
             world.orders.push_back(Order::Boot(machine));
         }
-        until_online(world, machine + 1).await;
+        // A remote node is online only once its connection can start.
+        until_online(world, members.min(machine + 1)).await;
     }
     let wiring = Wiring::draw(world, count);
     tracing::info!("harness: {wiring:?}");
-    for request in first_requests(count, &wiring)
+    for request in first_requests(count, members, &wiring)
         .into_iter()
         .chain(last_man_standing(world))
         .chain(bulk(world))
@@ -77,6 +79,9 @@ async fn administer(world: &World) {
         ) {
             sleep(AGAIN).await;
         }
+    }
+    if members < count {
+        until_online(world, count).await;
     }
     world.lock().formed = true;
 }
@@ -93,8 +98,8 @@ async fn clean_up(world: &World) -> turmoil::Result {
             node: None,
             failed_only: true,
         };
-        let machines = world.lock().machines.len();
-        for machine in 0..machines {
+        let members = world.lock().members();
+        for machine in 0..members {
             if ask(world, machine, everything.clone()).await.is_some() {
                 break;
             }
@@ -108,7 +113,13 @@ async fn join(world: &World, machine: MachineId) -> u64 {
         let name = world.machines[machine].name.clone();
         (name, crate::network::address(machine).to_string())
     };
-    let digest = format!("{machine:064x}");
+    let is_remote = world.lock().remote == Some(machine);
+    let mark = if is_remote {
+        cib::remote::TOKEN_MARK
+    } else {
+        ""
+    };
+    let digest = format!("{machine:064x}{mark}");
     loop {
         let token = Request::MakeToken {
             digest: digest.clone(),
@@ -177,6 +188,11 @@ async fn write(world: World, writer: u64) {
         let answer = ask(&world, machine, set(&id)).await;
         let mut world = world.lock();
         match answer {
+            Some(Response::Cib { .. }) if world.remote == Some(machine) => {
+                world
+                    .violations
+                    .push(format!("the remote node has written {id}"));
+            }
             Some(Response::Cib { .. }) => {
                 world.count("writes acknowledged");
                 world.acknowledged.insert(id);
@@ -207,7 +223,8 @@ async fn observe(world: World) {
             let seen = view(&world, machine).await;
             world.lock().views[machine].clone_from(&seen);
             // Without a quorum, the term may be of another generation than the log.
-            let Some(view) = seen.filter(|view| view.quorate) else {
+            let has_log = machine < world.lock().members();
+            let Some(view) = seen.filter(|view| view.quorate && has_log) else {
                 continue;
             };
             let known = digests
@@ -329,9 +346,11 @@ fn last_man_standing(world: &World) -> Option<Request> {
     is_wanted.then(|| change("modify", "crm_config", set))
 }
 
-fn first_requests(machines: usize, wiring: &Wiring) -> Vec<Request> {
+fn first_requests(machines: usize, members: usize, wiring: &Wiring) -> Vec<Request> {
     let names = RESOURCES.map(str::to_owned);
-    let resources = configuration::all(&wiring.devices(machines), &names);
+    let connection = |number| cib::remote::connection(&format!("node{number}")).to_xml_compact();
+    let connections: String = (members + 1..=machines).map(connection).collect();
+    let resources = configuration::all(&(wiring.devices(machines) + &connections), &names);
     vec![
         change("modify", "crm_config", configuration::options("stop")),
         change("replace", "resources", resources),

@@ -30,6 +30,8 @@ pub struct World(Arc<Mutex<Inner>>);
 pub struct Inner {
     /// The machines.
     pub machines: Vec<Machine>,
+    /// The last of them, if that is a remote node.
+    pub remote: Option<MachineId>,
     /// All connections.
     pub wires: Wires,
     /// Random numbers for agents, fencing and users.
@@ -163,6 +165,7 @@ impl World {
             .collect();
         Self(Arc::new(Mutex::new(Inner {
             machines,
+            remote: None,
             wires: Wires::default(),
             random,
             orders: VecDeque::new(),
@@ -227,6 +230,12 @@ impl World {
 }
 
 impl Inner {
+    /// Returns the number of full members.
+    #[must_use]
+    pub fn members(&self) -> usize {
+        self.remote.unwrap_or(self.machines.len())
+    }
+
     /// Increments a counter.
     pub fn count(&mut self, what: &'static str) {
         *self.statistics.entry(what).or_default() += 1;

@@ -120,6 +120,22 @@ pub enum ActualEvent {
     BlamedWrongly(NodeName),
     /// A device has verified, and reported to the coordinator, that this life of the node and all earlier ones have ended.
     ProvenDown(Place),
+    /// A guest has booted.
+    Inside {
+        /// The guest, in its new life.
+        place: Place,
+        /// The resource that it runs in.
+        machine: String,
+    },
+    /// A remote node does what only a full member may do, or is treated as one.
+    Oversteps {
+        /// The node.
+        node: NodeName,
+        /// What happens.
+        what: String,
+    },
+    /// From now on nothing happens but the loss of the member that runs this remote node's connection. `None` ends that.
+    ConnectionLost(Option<NodeName>),
     /// A daemon of this life is running, which proves that earlier lives have ended.
     Lives(Place),
     /// An executor has accepted an order.

@@ -136,7 +136,7 @@ impl World<'_> {
     /// Pauses fencing of all nodes or of one, as during work on the network or on the fence devices.
     pub(crate) fn pause_fencing(&mut self) {
         let one = self.rng.chance(300);
-        let node = self.rng.index(self.universe.nodes);
+        let node = self.rng.index(self.universe.machines());
         let request = Request::PauseFencing {
             node: one.then(|| self.hosts[node].name.clone()),
             for_ms: self.rng.range(20_000, 30_000),
@@ -158,7 +158,9 @@ impl World<'_> {
         }
         self.hosts.iter_mut().for_each(|h| h.purged = false);
         let all = self.members().filter(|n| !self.universe.is_witness(*n));
-        let awake = all.flat_map(|node| ["standby", "maintenance"].map(|name| (node, name)));
+        let awake = all
+            .chain(self.remotes())
+            .flat_map(|node| ["standby", "maintenance"].map(|name| (node, name)));
         let awake: Option<Vec<Request>> = awake
             .map(|(node, name)| self.attribute_of(node, name, false))
             .collect();
@@ -173,7 +175,7 @@ impl World<'_> {
             return;
         };
         self.repairs_due = false;
-        for node in Vec::from_iter(self.members()) {
+        for node in Vec::from_iter(self.members().chain(self.remotes())) {
             let is_lost = self.hosts[node].lost.is_some();
             let name = &self.hosts[node].name;
             if is_lost && (unsure || awaited.contains(name) || self.has_detached(name)) {
@@ -290,7 +292,11 @@ impl World<'_> {
                 // The node has been removed since this work was planned.
                 Step::Ask(Request::PauseFencing {
                     node: Some(name), ..
-                }) if self.hosts.iter().any(|h| h.name == name && !h.is_member()) => {
+                }) if self
+                    .hosts
+                    .iter()
+                    .any(|h| h.name == name && !h.is_member() && !h.is_remote()) =>
+                {
                     self.step_over()
                 }
                 Step::Ask(request) => return self.ask_for_step(None, request),
@@ -364,8 +370,10 @@ impl World<'_> {
 
     /// Of two machines that are cut off from each other for good, either may have gone on; the other one is lost.
     fn see_who_went_on(&mut self) {
-        let cut_off = self.hosts.iter().position(|h| h.lost == Some(Lost::CutOff));
-        let Some(lost) = cut_off.filter(|_| self.healed && self.hosts.len() == 2) else {
+        let mut full = self.hosts.iter().filter(|h| !h.is_remote());
+        let is_pair = full.clone().count() == 2;
+        let cut_off = full.position(|h| h.lost == Some(Lost::CutOff));
+        let Some(lost) = cut_off.filter(|_| self.healed && is_pair) else {
             return;
         };
         let leads = |host: &Host| {
@@ -377,6 +385,7 @@ impl World<'_> {
         };
         if leads(&self.hosts[lost]) && !leads(&self.hosts[1 - lost]) {
             self.hosts[1 - lost].lost = self.hosts[lost].lost.take();
+            self.move_remotes(1 - lost, lost);
         }
     }
 
@@ -402,7 +411,8 @@ impl World<'_> {
                 .any(|w| w.log().config().1.votes(h.member.raft_id))
         };
         let is_meant = |node: &usize| {
-            self.hosts[*node].lost.is_some() && (absent.is_some() || votes(&self.hosts[*node]))
+            let host = &self.hosts[*node];
+            host.lost.is_some() && !host.is_remote() && (absent.is_some() || votes(host))
         };
         let lost: Vec<usize> = (0..self.hosts.len()).filter(is_meant).collect();
         let is_at_it = |s: &Step| match s {
@@ -481,10 +491,12 @@ impl World<'_> {
         if let Some(Step::Restore(_)) = self.steps.front() {
             self.tell(ActualEvent::Overwritten);
         }
-        if let Response::Joined { member, .. } = response
+        if let Response::Joined { member, members } = response
             && let Some(Step::AskBeside(node, Request::Join { key, .. })) = self.steps.front()
         {
-            self.take_identity(*node, member.clone(), key.clone());
+            let node = *node;
+            self.take_identity(node, member.clone(), key.clone());
+            self.hosts[node].note_members(members);
         }
         self.step_over();
     }

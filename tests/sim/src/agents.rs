@@ -7,7 +7,7 @@ use crate::{
     actual_events::{ActualEvent, Place},
     clients::Purpose,
     host::Power,
-    wanted::{Kind, RELOADS},
+    wanted::{CONNECTS, Kind, RELOADS},
     world::{Event, World},
 };
 use crmd_core::{
@@ -60,6 +60,9 @@ const OCF_RUNNING_PROMOTED: i32 = 8;
 /// Time after its start within which a daemon learns what the others are running.
 const LEARNS_MS: u64 = 1_000;
 
+/// The pause between two looks of a connection at its node.
+const LOOKS_AGAIN_MS: u64 = 100;
+
 impl World<'_> {
     /// Starts an agent's action.
     pub(crate) fn run_agent(&mut self, node: usize, exec: ExecId, action: AgentAction) {
@@ -70,8 +73,9 @@ impl World<'_> {
         if self.is_alone(&action.resource) {
             self.begins(node, &action);
         }
-        if action.operation == "start" {
+        if action.operation == "start" && action.kind != CONNECTS {
             self.set_active(node, service(&action), true);
+            self.follow_machines();
         }
         self.score(node, &action);
         let starts = action.operation == "start" && self.is_alone(&action.resource);
@@ -234,10 +238,21 @@ impl World<'_> {
 
     /// Ends an agent's action.
     pub(crate) fn agent_ends(&mut self, node: usize, run: u64) {
-        let Some(running) = self.hosts[node].execs.remove(&run) else {
+        let Some(mut running) = self.hosts[node].execs.remove(&run) else {
             return;
         };
+        if self.is_connecting(node, &running) {
+            // The next daemon would end it.
+            let is_orphan = self.hosts[node].epoch() != Some(running.epoch);
+            if !is_orphan && self.now < running.began_ms + running.action.timeout_ms * 9 / 10 {
+                let boots = self.hosts[node].boots;
+                self.hosts[node].execs.insert(run, running);
+                return self.after(LOOKS_AGAIN_MS, Event::AgentEnds { node, boots, run });
+            }
+            running.end = End::Failing;
+        }
         let (rc, status) = self.effect(node, &running);
+        self.follow_machines();
         let Exec {
             exec,
             epoch,
@@ -271,6 +286,15 @@ impl World<'_> {
         if let Some(action) = observed {
             self.observe(node, &action, rc);
         }
+    }
+
+    /// Returns whether an action is the start of a connection that still waits for its node.
+    fn is_connecting(&mut self, node: usize, running: &Exec) -> bool {
+        let action = &running.action;
+        action.kind == CONNECTS
+            && action.operation == "start"
+            && running.end == End::Well
+            && !self.connects(node, action)
     }
 
     /// Reports the state of a copy after the same operations as crmd does for Redis.
@@ -311,7 +335,11 @@ impl World<'_> {
         let well = running.end == End::Well;
         let done = well || running.end != End::SentBack && self.rng.chance(500);
         let probes = action.operation == "monitor" && action.interval_ms == 0;
-        if probes && self.hosts[node].purged {
+        // A connection's agent is our own. A machine whose probe fails has failed, which is no routine work for its guest.
+        let is_purged = self.hosts[node].purged
+            && action.kind != CONNECTS
+            && !self.is_machine(&action.resource);
+        if probes && is_purged {
             return (OCF_NOT_INSTALLED, ExecStatus::Done);
         }
         let service = self.meant(node, action);
@@ -322,7 +350,11 @@ impl World<'_> {
             // As Debian's agent for PostgreSQL does if it is not told that it is promotable.
             return (OCF_NOT_RUNNING, ExecStatus::Done);
         }
+        // A connection is only a file on its member.
+        let is_file = action.kind == CONNECTS;
         match action.operation.as_str() {
+            "start" | "migrate_from" if is_file && well => self.set_active(node, service, true),
+            "migrate_to" if is_file && done => self.set_active(node, service, false),
             "start" if !done => self.set_active(node, service, false),
             "start" | "notify" => self.copy(node, &service),
             "stop" if done => {
@@ -389,7 +421,8 @@ impl World<'_> {
         let full = full.map(|(_, h)| h.name.clone());
         let lost_ms = self.hosts[node].lost_promotions.get(&service.0);
         let heard = self.hosts.iter().enumerate();
-        let heard = heard.filter(|(n, _)| self.net.both_ways(node, *n));
+        // A remote node gets no statuses, so it knows of no promotion elsewhere.
+        let heard = heard.filter(|(n, h)| !h.is_remote() && self.net.both_ways(node, *n));
         let mut daemons = heard.filter_map(|(_, h)| h.daemon.as_ref());
         // This counts only if a daemon is still running that knew about the promotion and can report it.
         let was_lost =
@@ -478,6 +511,7 @@ impl World<'_> {
         };
         self.set_active(node, service.clone(), false);
         self.set_active(there, service.clone(), true);
+        self.pause_migrated(&service.0);
         true
     }
 
@@ -489,7 +523,7 @@ impl World<'_> {
             let target = exec.action.parameters.get("CRM_meta_migrate_target");
             let comes =
                 exec.action.operation == "migrate_to" && target.is_some_and(|t| **t == *name);
-            if comes && self::service(&exec.action).0 == service.0 {
+            if comes && exec.action.kind != CONNECTS && self::service(&exec.action).0 == service.0 {
                 exec.end = End::SentBack;
             }
         }
@@ -542,12 +576,14 @@ impl World<'_> {
     /// Lets a resource fail by itself.
     pub(crate) fn crash_resource(&mut self, node: usize, service: Service) {
         self.set_active(node, service, false);
+        self.follow_machines();
     }
 
     /// Returns whether a resource may be active in one place only. Not for a fence device: its "start" only registers it.
+    /// Nor for a connection, which is only a file, and so does not wait for the fencing of its member.
     pub(crate) fn is_alone(&self, resource: &str) -> bool {
         let mut wanted = self.wanted.iter();
-        wanted.any(|r| r.id == resource && !r.kind.is_everywhere())
+        wanted.any(|r| r.id == resource && !r.kind.is_everywhere() && r.kind != Kind::Connection)
     }
 }
 

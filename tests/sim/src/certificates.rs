@@ -39,6 +39,9 @@ impl World<'_> {
         let Some(list) = list_of(host).filter(|list| !shows(list, other)) else {
             return Verdict::Accepted;
         };
+        if other.is_remote() {
+            return Verdict::Unrecorded;
+        }
         if !is_later(list, other) {
             return Verdict::Former;
         }
@@ -50,6 +53,7 @@ impl World<'_> {
         let is_current = since_ms.is_some_and(|ms| ms + CATCH_UP_MS <= self.now);
         let vouches = |(n, voucher): (usize, &Host)| {
             self.hears(node, n)
+                && !voucher.is_remote()
                 && shows(list, voucher)
                 && list_of(voucher).is_some_and(|its| shows(its, host) && shows(its, other))
         };
@@ -84,7 +88,11 @@ impl World<'_> {
 
 /// Returns whether a member has ever been removed or replaced.
 pub(crate) fn has_removals(list: &Replicated) -> bool {
-    list.last_raft_id > list.members.len() as u64
+    let full = list
+        .members
+        .values()
+        .filter(|m| !cib::remote::is_id(m.member.raft_id));
+    list.last_raft_id > full.count() as u64
 }
 
 /// Returns whether a list has this machine, with the key that it uses.

@@ -125,6 +125,18 @@ impl Twist {
         !matches!(self, Self::Unprobed | Self::Detached)
     }
 
+    /// Returns whether it is modelled for remote nodes.
+    pub fn allows_remotes(self) -> bool {
+        !matches!(
+            self,
+            Self::Miswired
+                | Self::SlowMachines
+                | Self::HungDisk
+                | Self::OtherDevices
+                | Self::Administrator
+        )
+    }
+
     fn of(course: Course, rng: &mut Rng) -> Self {
         match (course, rng.below(100)) {
             (Course::Days, 0..12) => Self::Unlisted,
@@ -186,6 +198,8 @@ pub struct Wish {
     pub twist: Option<Twist>,
     /// The value of `last-man-standing`.
     pub last_man_standing: Option<bool>,
+    /// Whether there are remote nodes, and perhaps guests.
+    pub remotes: bool,
 }
 
 /// Everything about a universe that is determined before it begins.
@@ -197,8 +211,12 @@ pub(crate) struct Universe {
     pub twist: Twist,
     /// Whether a script says what happens.
     pub is_scripted: bool,
-    /// Number of nodes at the start.
+    /// Number of full members at the start.
     pub nodes: usize,
+    /// Number of plain remote nodes. Their machines follow those of the members.
+    pub remotes: usize,
+    /// Number of guest nodes, which follow those.
+    pub guests: usize,
     /// Whether the last of three nodes is a witness, which only votes.
     pub witness: bool,
     /// Whether the cluster goes on without lost voters. Otherwise an earlier release has created it.
@@ -256,7 +274,8 @@ impl Universe {
         // These have their own random numbers, so that other universes stay as they were.
         let mut special = Rng::new(!seed);
         let twist = Twist::of(course, &mut special);
-        let twist = wish.twist.unwrap_or(twist);
+        let twist = Some(twist).filter(|twist| !wish.remotes || twist.allows_remotes());
+        let twist = wish.twist.or(twist).unwrap_or(Twist::Usual);
         let is_large = special.chance(if course == Course::Unfenced { 300 } else { 100 });
         let cuts = matches!(twist, Twist::CutStarts | Twist::Parted);
         let freezes = cuts && special.chance(500);
@@ -286,6 +305,10 @@ impl Universe {
             Twist::Halves => 6,
             Twist::Administrator if usual > 4 => special.range(2, 5) as usize,
             _ => usual,
+        };
+        let (usual, remotes, guests) = match wish.remotes {
+            true => sizes_with_remotes(seed, course, twist, usual),
+            false => (usual, 0, 0),
         };
         let nodes = wish.nodes.unwrap_or(usual);
         let calm = rng.chance(250)
@@ -358,14 +381,18 @@ impl Universe {
         let is_majority_usual = !matches!(twist, Twist::LastVoters | Twist::Halves)
             && !seed.is_multiple_of(7)
             && seed / 8 % 2 == 1;
-        let plain_majority = wish
-            .last_man_standing
-            .map_or(is_majority_usual, |is_on| !is_on);
+        // The cluster refuses remote nodes otherwise.
+        let plain_majority = wish.remotes
+            || wish
+                .last_man_standing
+                .map_or(is_majority_usual, |is_on| !is_on);
         Self {
             is_scripted: false,
             course,
             twist,
             nodes,
+            remotes,
+            guests,
             witness: nodes == 3
                 && seed % 5 == 2
                 && matches!(course, Course::Storm | Course::Lasting),
@@ -416,6 +443,11 @@ impl Universe {
             },
             long: hours > 0,
         }
+    }
+
+    /// Returns the number of members, remote nodes and guests.
+    pub(crate) fn machines(&self) -> usize {
+        self.nodes + self.remotes + self.guests
     }
 
     /// Returns whether this machine only votes and runs nothing.
@@ -469,6 +501,30 @@ impl Universe {
             false => settings,
         }
     }
+}
+
+/// Chooses the numbers of full members, plain remote nodes and guests, with random numbers of their own.
+fn sizes_with_remotes(
+    seed: u64,
+    course: Course,
+    twist: Twist,
+    usual: usize,
+) -> (usize, usize, usize) {
+    let mut rng = Rng::new(seed.rotate_left(32));
+    let nodes = match (twist, rng.below(100)) {
+        (Twist::Halves, _) => 4,
+        // Routine work on an only member would leave nobody to ask.
+        (Twist::Usual, 0..10) if course != Course::Days => 1,
+        (Twist::Usual, 10..30) => 2,
+        _ => usual.min(5),
+    };
+    let (remotes, guests) = (rng.range(1, 3) as usize, rng.index(3));
+    // Where every side runs everything, a guest would exist twice.
+    (
+        nodes,
+        remotes,
+        if twist == Twist::Ignored { 0 } else { guests },
+    )
 }
 
 /// The time after which a node answers every request, at the latest.

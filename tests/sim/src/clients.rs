@@ -51,6 +51,8 @@ pub(crate) enum Purpose {
     Record,
     /// The administrator waits for it.
     Call,
+    /// A connection makes the token with this number for a machine, or that machine joins with it.
+    Invitation(usize, u64),
 }
 
 impl World<'_> {
@@ -118,7 +120,7 @@ impl World<'_> {
     /// Changes the `clone-max` of a resource, if it has one.
     pub(crate) fn resized(&mut self, which: usize) -> Option<Request> {
         self.wanted[which].most?;
-        let most = 1 + self.rng.index(self.universe.nodes);
+        let most = 1 + self.rng.index(self.universe.machines());
         self.wanted[which].most = Some(most);
         self.wanted[which].resize()
     }
@@ -161,7 +163,7 @@ impl World<'_> {
     }
 
     fn standby(&mut self) {
-        let node = self.rng.index(self.universe.nodes);
+        let node = self.rng.index(self.universe.machines());
         let on = self.rng.chance(400);
         if let Some(request) = self.attribute_of(node, "standby", on) {
             self.ask(request, Purpose::Noise);
@@ -184,7 +186,8 @@ impl World<'_> {
         let name = &self.hosts[node].name;
         // A node that was away may still have the entry of a machine that has been replaced.
         let id = self.hosts[node].member.raft_id;
-        let mut daemons = self.hosts.iter().filter_map(|h| h.daemon.as_ref());
+        let members = self.hosts.iter().filter(|h| !h.is_remote());
+        let mut daemons = members.filter_map(|h| h.daemon.as_ref());
         let daemon = daemons
             .find(|d| !self.universe.has_chores() || d.core.replicated().name_of(id).is_some())?;
         let document = daemon.core.configuration();
@@ -195,7 +198,7 @@ impl World<'_> {
     }
 
     fn attribute(&mut self) {
-        let node = self.rng.index(self.universe.nodes);
+        let node = self.rng.index(self.universe.machines());
         let value = self.rng.below(100);
         let request = Request::Attribute {
             node: self.hosts[node].name.clone(),
@@ -207,7 +210,7 @@ impl World<'_> {
 
     /// Returns a request that makes a resource prefer another node, or removes the preference.
     pub(crate) fn moved(&mut self) -> Request {
-        let node = self.rng.index(self.universe.nodes);
+        let node = self.rng.index(self.universe.machines());
         let which = self.rng.index(self.wanted.len());
         let rsc = self.wanted[which].id.clone();
         let request = self.preferred(&rsc, node);
@@ -257,11 +260,11 @@ impl World<'_> {
         }
     }
 
-    /// Returns a random node with a running daemon, other than `but`.
+    /// Returns a random full member with a running daemon, other than `but`.
     pub(crate) fn any_running(&mut self, but: Option<usize>) -> Option<usize> {
         let running = (0..self.hosts.len())
             .filter(|n| Some(*n) != but && self.hosts[*n].daemon.is_some() && !self.hosts[*n].copy);
-        let running: Vec<usize> = running.collect();
+        let running: Vec<usize> = running.filter(|n| !self.hosts[*n].is_remote()).collect();
         self.rng.pick(&running).copied()
     }
 
@@ -342,8 +345,14 @@ impl World<'_> {
         let certain = matches!(
             kind,
             Some(RefusalKind::NotFound | RefusalKind::Exists | RefusalKind::Invalid)
-        );
+        ) || self.hosts[asked.node].is_remote();
         match asked.purpose {
+            Purpose::Write(_) if kind.is_none() && self.hosts[asked.node].is_remote() => {
+                self.oversteps(asked.node, "has changed the configuration".to_owned())
+            }
+            Purpose::Invitation(to, number) if kind.is_none() => {
+                self.go_on_inviting(asked.node, (to, number), response)
+            }
             Purpose::Write(write) if kind.is_none() => {
                 self.tell(ActualEvent::Acknowledged { write })
             }

@@ -18,7 +18,9 @@ impl World<'_> {
     pub(crate) fn next_work(&mut self) {
         let begun = self.steps.len();
         let usual = self.universe.twist == Twist::Usual || self.rng.chance(500);
+        let is_on_remotes = self.universe.remotes > 0 && self.rng.chance(400);
         match self.rng.below(100) {
+            _ if is_on_remotes => self.piece_on_remotes(),
             _ if !usual && self.universe.twist == Twist::Unlisted => self.unlist(),
             _ if !usual && self.universe.twist == Twist::Unprobed => self.refresh_the_movable(),
             _ if !usual => self.leave_running(),
@@ -37,7 +39,7 @@ impl World<'_> {
 
     /// Adds work that begins with switching something off and ends with switching it on again.
     fn frame(&mut self) {
-        let node = self.rng.index(self.universe.nodes);
+        let node = self.rng.index(self.universe.nodes + self.universe.remotes);
         if self.rng.chance(300) {
             self.readdress();
             self.wait();
@@ -145,7 +147,7 @@ impl World<'_> {
 
     /// Removes nodes from the configuration that are still members and run resources.
     fn unlist(&mut self) {
-        let node = self.rng.index(self.universe.nodes);
+        let node = self.rng.index(self.universe.machines());
         let step = match self.rng.below(4) {
             0 | 1 => Step::Unlist(node),
             which => Step::Restore(Backup {
@@ -180,7 +182,7 @@ impl World<'_> {
 
     /// Stops a node in maintenance, where it leaves its resources running, and ends maintenance before the node is back.
     fn leave_running(&mut self) {
-        let node = self.rng.index(self.universe.nodes);
+        let node = self.rng.index(self.universe.nodes + self.universe.remotes);
         let maintain = |on| Step::Ask(option("maintenance-mode", on));
         self.steps.push_back(maintain("true"));
         self.wait();
@@ -191,13 +193,13 @@ impl World<'_> {
         self.steps.push_back(Step::Do(Deed::Start(node)));
     }
 
-    fn wait(&mut self) {
+    pub(crate) fn wait(&mut self) {
         let ms = self.rng.range(PAUSE_MS.0, PAUSE_MS.1);
         self.steps.push_back(Step::Wait(ms));
     }
 
     /// Stops a node cleanly, and later starts it again.
-    fn stop(&mut self, node: usize) {
+    pub(crate) fn stop(&mut self, node: usize) {
         self.steps.push_back(Step::Do(Deed::KeepStopped(node)));
         self.steps.push_back(Step::AskAt(node, Request::Leave));
     }
@@ -252,7 +254,7 @@ impl World<'_> {
         self.steps.push_back(Step::Ask(again));
     }
 
-    fn stand_by(&mut self, node: usize) {
+    pub(crate) fn stand_by(&mut self, node: usize) {
         for on in [true, false] {
             self.steps.push_back(Step::Set(node, "standby", on));
             self.wait();

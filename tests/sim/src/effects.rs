@@ -69,6 +69,7 @@ impl World<'_> {
             assert_eq!(core.check_invariants(), Ok(()), "an invariant is broken");
         });
         self.read_ahead(node);
+        self.check_role(node);
         let host = &mut self.hosts[node];
         if host.daemon.as_ref().is_some_and(|d| !d.core.carries()) {
             host.carried = None;
@@ -144,6 +145,7 @@ impl World<'_> {
         {
             self.blamed(miswiring);
         }
+        self.check_command(node, &command);
         let now = self.now;
         let host = &mut self.hosts[node];
         let mute = host.mute;
@@ -253,6 +255,9 @@ impl World<'_> {
                     self.tell(ActualEvent::Unheard { node, what: text });
                 }
             }
+            Command::Changed {
+                configuration: true,
+            } => host.save_briefing(),
             Command::Changed { .. }
             | Command::Transition(_)
             | Command::DistrustLog
@@ -298,6 +303,9 @@ impl World<'_> {
     }
 
     fn raft_outputs(&mut self, node: usize) {
+        if self.hosts[node].is_remote() {
+            return;
+        }
         let Some(daemon) = self.hosts[node].daemon.as_mut() else {
             return;
         };
@@ -377,7 +385,13 @@ impl World<'_> {
             return payload;
         };
         self.hosts[node].flips = false;
-        if self.hosts.iter().filter(|h| h.daemon.is_some()).count() == 1 {
+        if self
+            .hosts
+            .iter()
+            .filter(|h| h.daemon.is_some() && !h.is_remote())
+            .count()
+            == 1
+        {
             // Nobody could give it the right configuration: it would rightly decide nothing until a person comes.
             return payload;
         }
@@ -452,6 +466,7 @@ impl World<'_> {
             return;
         };
         let core_ms = core_ms.map(|at| host.universe_ms(at).max(now));
+        let has_raft = !host.is_remote();
         let Some(daemon) = host.daemon.as_mut() else {
             return;
         };
@@ -464,7 +479,10 @@ impl World<'_> {
             daemon.wake_core_ms = Some(at);
             plans.push((at - now, Event::CoreDue { node, epoch }));
         }
-        if !daemon.is_disk_hung && daemon.wake_raft_ms.is_none_or(|planned| raft_ms < planned) {
+        if has_raft
+            && !daemon.is_disk_hung
+            && daemon.wake_raft_ms.is_none_or(|planned| raft_ms < planned)
+        {
             daemon.wake_raft_ms = Some(raft_ms);
             plans.push((raft_ms - now, Event::RaftDue { node, epoch }));
         }

@@ -79,12 +79,14 @@ impl World<'_> {
             let at_ms = self.rng.below(span_ms);
             self.after(at_ms, Event::LastingFault);
         }
+        self.plan_work_on_remotes();
     }
 
     /// Causes a permanent fault.
     pub(crate) fn lasting_fault(&mut self) {
         let victim = self.victim();
-        if self.hosts[victim].lost.is_some() || self.hosts[victim].copy {
+        let host = &self.hosts[victim];
+        if host.lost.is_some() || host.copy || host.is_guest() {
             return;
         }
         self.statistics.faults += 1;
@@ -235,12 +237,19 @@ impl World<'_> {
             Some(node),
             format_args!("all processes stop for {lasts_ms} ms"),
         );
+        for guest in self.guests_on(node) {
+            self.pause(guest, lasts_ms);
+        }
         self.hosts[node].paused = true;
         self.after(lasts_ms, Event::Undo(Undo::Resume(node)));
     }
 
     pub(crate) fn isolate(&mut self, node: usize, lasts_ms: u64) {
-        let ways = self.ways_of(node);
+        let guests = self.guests_on(node);
+        let mut ways = self.ways_of(node);
+        ways.extend(guests.iter().flat_map(|guest| self.ways_of(*guest)));
+        let is_inside = |n: &usize| *n == node || guests.contains(n);
+        ways.retain(|(from, to)| is_inside(from) != is_inside(to));
         self.note(Some(node), format_args!("is cut off for {lasts_ms} ms"));
         // Clients of that node do not know it yet.
         for _ in 0..3 {
@@ -280,6 +289,8 @@ impl World<'_> {
         while room.len() > count / 2 {
             room.remove(self.rng.index(room.len()));
         }
+        self.add_remotes(&mut room);
+        let count = self.universe.machines();
         for node in 0..count {
             let at_ms = self.rng.below(3_000);
             self.after(at_ms, Event::Write { node });

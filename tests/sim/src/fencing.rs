@@ -157,6 +157,7 @@ impl World<'_> {
             ms => ms,
         };
         let is_on = match self.universe.device {
+            _ if self.hosts[target].is_guest() => None,
             Device::Sure if !fails => Some(self.is_live(self.outlet_of(target))),
             Device::Agent if !fails => Some(self.is_listed_as_running(target)),
             // The device reaches nobody, and reports that as "off".
@@ -194,6 +195,9 @@ impl World<'_> {
             return self.fence_failed(&shot, "the device cannot be reached".to_owned());
         }
         match self.universe.device {
+            _ if self.hosts[shot.target].is_guest() => {
+                self.fence_failed(&shot, "a guest has no device".to_owned())
+            }
             Device::Missing => self.fence_failed(&shot, "nothing reaches its power".to_owned()),
             Device::Asks => self.ask_to_reboot(&shot),
             Device::Storage | Device::Message | Device::Evidence if shot.fails && !self.healed => {

@@ -77,9 +77,11 @@ impl World<'_> {
 
     fn turn(&mut self, rest: &[usize]) {
         let (count, fate) = (self.universe.nodes, self.rng.below(3));
-        let pairs = (0..count).flat_map(|a| (0..count).map(move |b| (a, b)));
+        let (machines, mut side) = (self.universe.machines(), rest.to_vec());
+        self.add_remotes(&mut side);
+        let pairs = (0..machines).flat_map(|a| (0..machines).map(move |b| (a, b)));
         let ways = pairs
-            .filter(|(a, b)| rest.contains(a) != rest.contains(b))
+            .filter(|(a, b)| side.contains(a) != side.contains(b))
             .collect();
         let lasts_ms = self.rng.range(10_000, 60_000);
         self.note(None, format_args!("{rest:?} are cut off for {lasts_ms} ms"));

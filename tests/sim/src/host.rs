@@ -6,6 +6,7 @@ use crate::{
     chores::Image,
     copies::Replica,
     raft::{Raft, Store},
+    remotes::Remote,
     world::Event,
 };
 use crmd_core::{
@@ -48,6 +49,8 @@ pub(crate) enum Lost {
 pub(crate) enum Standing {
     /// It has never tried to join.
     Spare,
+    /// It is to be a remote node, and waits for an invitation.
+    Uninvited,
     /// It has founded the cluster, or joined it.
     Member,
     /// Its disk is empty, and it asks for its former place.
@@ -67,6 +70,8 @@ pub(crate) struct Host {
     pub name: NodeName,
     /// Its identity as a cluster member.
     pub member: Member,
+    /// What it has as a remote or guest node.
+    pub remote: Option<Remote>,
     /// The Raft ids that its name has had before.
     pub former_ids: Vec<RaftId>,
     /// Its key.
@@ -193,6 +198,7 @@ impl Host {
         Self {
             name: member.node.clone(),
             member,
+            remote: None,
             former_ids: Vec::new(),
             credentials: Credentials::default(),
             standing: Standing::Member,
@@ -281,6 +287,9 @@ impl Host {
     /// Empties the run directory, so that the daemon no longer knows what it was doing.
     pub(crate) fn empty_run(&mut self) {
         self.journal = vec![JournalRecord::Life(self.life.clone())];
+        if let Some(remote) = &mut self.remote {
+            remote.briefing = None;
+        }
     }
 
     /// Replaces the disk: both the log and the boot counter are lost.
@@ -295,20 +304,22 @@ impl Host {
         self.daemon.as_ref().map_or(&self.store, |d| d.raft.store())
     }
 
-    /// Returns whether the administrator takes it for a member.
+    /// Returns whether the administrator takes it for a full member.
     pub(crate) fn is_member(&self) -> bool {
-        matches!(self.standing, Standing::Member | Standing::PerhapsRemoved) && !self.copy
+        matches!(self.standing, Standing::Member | Standing::PerhapsRemoved)
+            && !self.copy
+            && !self.is_remote()
     }
 
     /// Returns whether it has a key and an id, without which no daemon starts.
     pub(crate) fn has_identity(&self) -> bool {
         !matches!(
             self.standing,
-            Standing::Spare | Standing::Asking | Standing::Wiped
+            Standing::Spare | Standing::Uninvited | Standing::Asking | Standing::Wiped
         )
     }
 
-    /// Returns whether the cluster can rely on this machine after all repairs.
+    /// Returns whether the cluster can rely on this machine as a full member after all repairs.
     pub(crate) fn serves(&self) -> bool {
         self.lost.is_none() && !self.away && self.is_member()
     }

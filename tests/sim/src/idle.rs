@@ -52,7 +52,9 @@ impl World<'_> {
     }
 
     fn serving(&self) -> impl Iterator<Item = &Host> + Clone {
-        self.hosts.iter().filter(|h| h.serves())
+        self.hosts
+            .iter()
+            .filter(|h| h.serves() || self.is_in_use(h))
     }
 
     fn daemon_lacks(&self) -> Option<String> {
@@ -97,7 +99,7 @@ impl World<'_> {
                 member.node, member.state
             ));
         }
-        let nodes = self.members().count();
+        let nodes = self.members().count() + self.remotes().count();
         if !(nodes - self.given_up..=nodes).contains(&leader.members.len()) {
             return Some(format!(
                 "{coordinator} knows {} members",

@@ -28,6 +28,7 @@ mod omissions;
 mod power;
 mod raft;
 mod real_devices;
+mod remotes;
 mod rng;
 mod run;
 pub mod scripts;

@@ -43,6 +43,7 @@ sim: clusters of crmd's core under seeded faults
   --course NAME            what happens: Storm, Days, Lasting or Unfenced (default: from the seed)
   --twist NAME             what is special about it: see Twist in tests/sim/src/character.rs (default: from the seed)
   --last-man-standing BOOL the value of that option (default: from the seed; true for scripts)
+  --remotes                add one to three remote nodes and up to two guests to one to five members
   --hours N                simulated hours of each run (default: a minute or two)
   --jobs N                 number of threads (default: one per core)
   --trace                  print everything that happens (one seed)
@@ -190,6 +191,7 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Options, String>
                 ));
             }
             "--shorten" => options.shortens = true,
+            "--remotes" => options.wish.remotes = true,
             "--witness" => options.witness = true,
             "--majority" => options.wish.last_man_standing = Some(false),
             "--last-man-standing" => {
@@ -208,7 +210,16 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Options, String>
             _ => return Err(format!("{argument}: unknown option")),
         }
     }
-    Ok(options)
+    match options
+        .wish
+        .twist
+        .filter(|twist| options.wish.remotes && !twist.allows_remotes())
+    {
+        Some(twist) => Err(format!(
+            "--remotes: {twist:?} is not modelled with remote nodes"
+        )),
+        None => Ok(options),
+    }
 }
 
 fn number(option: &str, text: &str) -> Result<u64, String> {
@@ -365,6 +376,9 @@ impl Tally {
         for (verb, count) in &one.chores {
             *all.chores.entry(verb).or_default() += count;
         }
+        for (what, count) in &one.remotes {
+            *all.remotes.entry(what).or_default() += count;
+        }
         all.inputs += one.inputs;
         all.schedules += one.schedules;
         all.without_quorum += one.without_quorum;
@@ -391,6 +405,13 @@ impl Tally {
                 .iter()
                 .map(|(verb, count)| format!("{verb} {count}"));
             println!("completed chores: {}", Vec::from_iter(each).join(", "));
+        }
+        if !all.remotes.is_empty() {
+            let each = all
+                .remotes
+                .iter()
+                .map(|(what, count)| format!("{count} {what}"));
+            println!("{}", Vec::from_iter(each).join(", "));
         }
         if all.without_quorum > 0 {
             println!(
@@ -432,6 +453,7 @@ fn report(options: &Options, outcome: &Outcome) {
         hours,
         twist,
         last_man_standing,
+        remotes,
     } = options.wish;
     let wished = [
         nodes.map(|n| format!(" --nodes {n}")),
@@ -439,6 +461,7 @@ fn report(options: &Options, outcome: &Outcome) {
         hours.map(|h| format!(" --hours {h}")),
         last_man_standing.map(|is| format!(" --last-man-standing {is}")),
         twist.map(|t| format!(" --twist {t:?}")),
+        remotes.then(|| " --remotes".to_owned()),
     ];
     let wished: String = wished.into_iter().flatten().collect();
     println!(

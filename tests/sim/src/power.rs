@@ -21,6 +21,7 @@ impl World<'_> {
         let host = &self.hosts[node];
         if host.lost == Some(Lost::Dead)
             || matches!(host.standing, Standing::Spare | Standing::Wiped)
+            || host.lacks_machine()
         {
             return;
         }
@@ -47,6 +48,7 @@ impl World<'_> {
         host.mono_ahead_ms = ahead_ms;
         let number = host.life.number;
         self.note(Some(node), format_args!("boots into life {number}"));
+        self.tell_machine(node);
         if let Some(place) = reset {
             // Its watchdog would have ended that life by the time anybody relies on it.
             self.tell(ActualEvent::ProvenDown(place));
@@ -143,6 +145,7 @@ impl World<'_> {
         let place = self.hosts[node].place();
         self.tell(ActualEvent::Lives(place));
         self.shorten_pause(node);
+        self.restore_briefing(node);
         self.guarded(node, "recover", |core, _| core.recover(journal));
         if let Some(carried) = self.hosts[node].carried.clone() {
             self.guarded(node, "take along", |core, _| core.take_along(carried));
@@ -207,6 +210,7 @@ impl World<'_> {
         self.note(Some(node), format_args!("power is off ({why})"));
         self.hosts[node].power = Power::Off;
         self.hosts[node].boot = 0;
+        self.lose_guests(node);
         self.end_processes(node);
         self.end_daemon(node, false);
     }
@@ -235,5 +239,6 @@ impl World<'_> {
             }
         }
         self.tell(ActualEvent::Down(place));
+        self.follow_machines();
     }
 }

@@ -23,7 +23,7 @@ const QUIET_MS: u64 = 15_000;
 
 /// Time before the end of the faults from which nobody changes resources any more. Earlier requests are then done or have timed
 /// out when the administrator makes the repairs.
-const LAST_ORDERS_MS: u64 = 35_000;
+pub(crate) const LAST_ORDERS_MS: u64 = 35_000;
 
 /// A run that has lasted this much longer than twice its faults never ends.
 const OVERTIME_MS: u64 = 3_600_000;
@@ -99,6 +99,7 @@ impl World<'_> {
     /// Runs the universe. Returns how long the cluster took to come to rest after the faults, or after the slowest piece of work.
     fn live(&mut self) -> u64 {
         self.begin();
+        self.lose_connection();
         if self.violation.is_some() {
             return 0;
         }
@@ -223,7 +224,11 @@ impl World<'_> {
         if self.given_up > 0 || self.universe.has_chores() || self.goes_on_alone() {
             return false;
         }
-        let lost = self.hosts.iter().filter(|h| h.lost.is_some()).count();
+        let lost = self
+            .hosts
+            .iter()
+            .filter(|h| h.lost.is_some() && !h.is_remote())
+            .count();
         if self.universe.continues && 2 * lost < self.universe.nodes {
             return false;
         }
@@ -297,13 +302,16 @@ impl World<'_> {
             };
             let state = host.daemon.as_ref().map(|d| d.core.replicated());
             state.is_some_and(|s| {
-                let mut active = s.members.values().filter(|m| m.is_active());
+                let mut active = s
+                    .members
+                    .values()
+                    .filter(|m| m.is_active() && !cib::remote::is_id(m.member.raft_id));
                 active.all(|m| votes(&m.member.raft_id) || s.witnesses.contains(&m.member.raft_id))
             })
         };
         let mut members = self.hosts.iter().filter(|h| h.serves()).filter(is_member);
         // A node that receives nothing believes that all others are lost, and may be the one that continues.
-        let is_deaf = |h: &Host| h.lost == Some(Lost::Deaf);
+        let is_deaf = |h: &Host| h.lost == Some(Lost::Deaf) && !h.is_remote();
         let can_fence = !self.hosts.iter().any(is_deaf)
             && self.universe.is_fencing()
             && self.universe.device == Device::Sure;
@@ -332,7 +340,7 @@ impl World<'_> {
     }
 
     /// Continues until the cluster is idle or a checker reports a timeout.
-    fn until_rest(&mut self) {
+    pub(crate) fn until_rest(&mut self) {
         let mut restful = 0;
         while restful < REST_LOOKS && self.violation.is_none() {
             if self.step() {

@@ -56,7 +56,7 @@ impl World<'_> {
             true => tolerance_ms,
             false => self.rng.range(500, tolerance_ms),
         };
-        let (count, first) = (self.universe.nodes, self.victim());
+        let (count, first) = (self.universe.machines(), self.victim());
         let size = match self.rng.below(4) {
             0 => count,
             1 => 1 + self.rng.index(count),

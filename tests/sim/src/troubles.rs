@@ -74,7 +74,7 @@ impl World<'_> {
             if self.wanted[which].kind == Kind::Database {
                 continue;
             }
-            let any = self.rng.index(self.universe.nodes);
+            let any = self.rng.index(self.universe.machines());
             let node = leads.filter(|_| self.rng.chance(600)).unwrap_or(any);
             let id = self.wanted[which].id.clone();
             let request = self.preferred(&id, node);
@@ -109,7 +109,12 @@ impl World<'_> {
             _ => 1,
         };
         let size = self.rng.range(most.min(2) as u64, most as u64) as usize;
-        let away: Vec<usize> = (first..first + size).map(|n| n % count).collect();
+        let mut away: Vec<usize> = match first < count {
+            true => (first..first + size).map(|n| n % count).collect(),
+            false => vec![first],
+        };
+        self.add_remotes(&mut away);
+        let count = self.universe.machines();
         let pairs = (0..count).flat_map(|a| (0..count).map(move |b| (a, b)));
         let ways = pairs.filter(|(a, b)| away.contains(a) != away.contains(b));
         let ways = ways.collect();

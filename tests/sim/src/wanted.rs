@@ -17,6 +17,8 @@ pub(crate) enum Kind {
     Migrates,
     /// Active in one place, together with the others of its group.
     Member,
+    /// Active on one member, and lets the cluster use the remote node of the same name.
+    Connection,
     /// Active on every node.
     Clone,
     /// Active on every node and promoted on one of them. The others copy its data.
@@ -58,10 +60,18 @@ pub(crate) struct Resource {
     pub start: Start,
     /// `clone-max`, if it is configured.
     pub most: Option<usize>,
+    /// The remote node that it connects, or the guest whose machine it is.
+    pub node: Option<String>,
 }
 
 /// Name of the agent that can change the address of a running resource.
 pub(crate) const RELOADS: &str = "Reloads";
+
+/// Name of the agent of a connection.
+pub(crate) const CONNECTS: &str = "remote";
+
+/// Timeout for the start of a connection, in seconds. That is enough for a machine to boot.
+pub(crate) const CONNECT_S: u64 = 20;
 
 /// Number of different addresses for a resource.
 pub(crate) const ADDRESSES: u64 = 3;
@@ -75,6 +85,28 @@ impl Resource {
     /// Returns the request that sets its address.
     pub(crate) fn readdress(&self) -> Request {
         change("modify", "resources", self.pair())
+    }
+
+    /// Returns the request that disables or enables a connection or a machine.
+    pub(crate) fn switch(&self, is_on: bool) -> Request {
+        change("modify", "resources", self.role_pair(is_on))
+    }
+
+    fn role_pair(&self, is_on: bool) -> String {
+        let (id, role) = (&self.id, if is_on { "Started" } else { "Stopped" });
+        format!(r#"<nvpair id="{id}-role" name="target-role" value="{role}"/>"#)
+    }
+
+    /// Returns the meta attributes of a connection or a machine.
+    fn node_meta(&self, node: &str) -> String {
+        let (id, role) = (&self.id, self.role_pair(true));
+        let guest = match self.kind {
+            Kind::Connection => String::new(),
+            _ => format!(
+                r#"<nvpair id="{id}-guest" name="remote-node" value="{node}"/><nvpair id="{id}-connects" name="remote-connect-timeout" value="{CONNECT_S}s"/>"#
+            ),
+        };
+        format!(r#"<meta_attributes id="{id}-node">{role}{guest}</meta_attributes>"#)
     }
 
     /// Returns the request that sets `clone-max`, if it is configured.
@@ -102,7 +134,16 @@ impl Resource {
             ),
             _ => String::new(),
         };
-        let agent = if self.reloads { RELOADS } else { "Dummy" };
+        let node = self
+            .node
+            .as_ref()
+            .map(|node| self.node_meta(node))
+            .unwrap_or_default();
+        let (provider, agent) = match self.kind {
+            Kind::Connection => ("pacemaker", CONNECTS),
+            _ if self.reloads => ("heartbeat", RELOADS),
+            _ => ("heartbeat", "Dummy"),
+        };
         let promoted = match self.kind {
             Kind::Database => format!(
                 r#"<op id="{id}-promoted" name="monitor" interval="7s" timeout="4s" role="Promoted" on-fail="demote"/>"#
@@ -111,7 +152,7 @@ impl Resource {
         };
         let operations = operations(id, self.start, 6, &promoted);
         format!(
-            r#"<primitive id="{id}" class="ocf" provider="heartbeat" type="{agent}"><instance_attributes id="{id}-parameters">{pair}</instance_attributes>{migrates}{operations}</primitive>"#
+            r#"<primitive id="{id}" class="ocf" provider="{provider}" type="{agent}"><instance_attributes id="{id}-parameters">{pair}</instance_attributes>{migrates}{node}{operations}</primitive>"#
         )
     }
 }
@@ -137,7 +178,8 @@ pub(crate) fn resources(universe: &Universe, rng: &mut Rng) -> Vec<Resource> {
             reloads: rng.chance(300),
             present: true,
             start: universe.start,
-            most: (kind == Kind::Clone && universe.limits_clones).then_some(universe.nodes),
+            most: (kind == Kind::Clone && universe.limits_clones).then_some(universe.machines()),
+            node: None,
         }
     };
     (1..=universe.resources).map(one).collect()

@@ -267,7 +267,8 @@ impl World<'_> {
             self.hosts[to].backlog.push(waits);
             return;
         }
-        if self.universe.has_chores() {
+        if self.universe.has_chores() || self.hosts[from].is_remote() || self.hosts[to].is_remote()
+        {
             self.greet(from, to);
         }
         match parcel {

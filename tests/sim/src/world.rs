@@ -13,6 +13,7 @@ use crate::{
     network::Network,
     raft::{Config, Store, Wire},
     real_devices::Defects,
+    remotes::{self, Work},
     rng::Rng,
     trace::Trace,
     wanted::{self, Resource},
@@ -198,6 +199,8 @@ pub(crate) enum Event {
     Outage(Outage),
     /// Somebody asks to fence this node if its disk still hangs.
     FenceIfHung(usize),
+    /// Somebody works on remote nodes amid the faults.
+    Work(Work),
     /// A fault ends.
     Undo(Undo),
     /// A client sends a request.
@@ -235,6 +238,8 @@ pub struct Statistics {
     pub failovers: u64,
     /// Number of completed chores of each kind.
     pub chores: BTreeMap<&'static str, u64>,
+    /// What has happened to remote nodes and guests, and how often.
+    pub remotes: BTreeMap<&'static str, u64>,
     /// Simulated time.
     pub simulated_ms: u64,
     /// Time from the repairs until the cluster was at rest.
@@ -312,7 +317,8 @@ impl<'a> World<'a> {
     ) -> Self {
         let count = universe.nodes;
         let hosts = 0..count + usize::from(universe.has_chores());
-        let hosts = hosts.map(|i| machine(i, &universe, &mut rng)).collect();
+        let mut hosts: Vec<Host> = hosts.map(|i| machine(i, &universe, &mut rng)).collect();
+        hosts.extend(remotes::machines(&universe, &mut rng));
         let wanted = wanted::resources(&universe, &mut rng);
         let mut world = Self {
             now: 0,
@@ -320,7 +326,7 @@ impl<'a> World<'a> {
             queue: BTreeMap::new(),
             hosts,
             // One more place, for a copy of a machine or for the spare one.
-            net: Network::new(count + 1, universe.network.clone()),
+            net: Network::new(universe.machines() + 1, universe.network.clone()),
             shots: BTreeMap::new(),
             defects: Defects::default(),
             ended_lives: BTreeMap::new(),
@@ -362,6 +368,7 @@ impl<'a> World<'a> {
             world.boot_soon(node);
         }
         world.steps = world.configure();
+        world.set_up_remotes();
         world
     }
 
@@ -411,9 +418,9 @@ impl<'a> World<'a> {
             .or_else(|| hosts().position(|h| h.former_ids.contains(&id)))
     }
 
-    /// Returns the names of all machines.
+    /// Returns the names of all machines that have a fence device.
     pub(crate) fn names(&self) -> Vec<String> {
-        let originals = self.hosts.iter().filter(|h| !h.copy);
+        let originals = self.hosts.iter().filter(|h| !h.copy && !h.is_guest());
         originals.map(|h| h.name.to_string()).collect()
     }
 
@@ -439,12 +446,14 @@ impl<'a> World<'a> {
         {
             let before = self.last_place.insert(resource.clone(), place.0.clone());
             self.statistics.failovers += u64::from(before.is_some_and(|b| b != place.0));
+            self.count(&place.0, "starts on remotes", "starts on guests");
         }
         if let ActualEvent::Shot((name, _)) = &event {
             let works = self
                 .index(name)
                 .is_some_and(|node| !self.hosts[node].active.is_empty());
             self.statistics.shots += 1;
+            self.count(name, "remotes shot", "guests shot");
             self.statistics.casualties += u64::from(works);
         }
         for checker in &mut self.checkers {
@@ -521,6 +530,7 @@ impl<'a> World<'a> {
             Event::CutStart { node, lasts_ms } => self.part(node, lasts_ms),
             Event::Isolate { node, lasts_ms } => self.isolate(node, lasts_ms),
             Event::Meddle { fenced, work } => self.meddle(fenced, work),
+            Event::Work(work) => self.work_on_remotes(work),
             Event::Undo(undo) => self.undo(undo),
             Event::Client => self.next_client(),
             Event::Write { node } => self.write(Some(node)),

@@ -1,6 +1,7 @@
 //! The checkers. Each checks one guarantee; it is fed with what really happens and never inspects a node.
 
 mod acknowledged_lost;
+mod connection_costs;
 mod convergence;
 mod data_lost;
 mod growth;
@@ -11,6 +12,7 @@ mod no_panic;
 mod one_coordinator;
 mod one_history;
 mod overwritten;
+mod remote_rights;
 mod revoked;
 mod stall_costs;
 mod start_before_down;
@@ -89,6 +91,8 @@ pub(crate) fn all() -> Vec<Box<dyn Checker>> {
         Box::<data_lost::DataLost>::default(),
         Box::<overwritten::Overwritten>::default(),
         Box::<revoked::Revoked>::default(),
+        Box::<remote_rights::RemoteRights>::default(),
+        Box::<connection_costs::ConnectionCosts>::default(),
     ]
 }
 

@@ -1,5 +1,5 @@
 //! Checks that nothing starts before it is proven down in its old place: stopped successfully, found not running, its node fenced
-//! by a device that has verified it, or its node seen after a reboot.
+//! by a device that has verified it, or its node seen after a reboot. A guest is proven down when its machine is, in every place.
 
 use super::{ActualEvent, Checker};
 use crate::actual_events::Place;
@@ -10,6 +10,8 @@ pub(super) struct StartBeforeDown {
     /// The places where each resource may be active, as far as the cluster can know.
     open: BTreeMap<String, BTreeSet<Place>>,
     starting: BTreeSet<(String, Place)>,
+    /// The last life of the guest in each machine, until that is proven down.
+    guests: BTreeMap<String, Place>,
 }
 
 impl Checker for StartBeforeDown {
@@ -41,13 +43,31 @@ impl Checker for StartBeforeDown {
             }
             ActualEvent::ProvenDown((node, life)) => self.over(|(n, l)| n == node && l <= life),
             ActualEvent::Lives((node, life)) => self.over(|(n, l)| n == node && l < life),
+            ActualEvent::Inside { place, machine } => {
+                self.guests.insert(machine.clone(), place.clone());
+            }
             _ => {}
         }
+        self.end_guests();
         Ok(())
     }
 }
 
 impl StartBeforeDown {
+    fn end_guests(&mut self) {
+        for (machine, (guest, life)) in std::mem::take(&mut self.guests) {
+            if self
+                .open
+                .get(&machine)
+                .is_some_and(|places| !places.is_empty())
+            {
+                self.guests.insert(machine, (guest, life));
+                continue;
+            }
+            self.over(|(n, l)| *n == guest && *l <= life);
+        }
+    }
+
     fn starts(&mut self, place: &Place, resource: &str) -> Result<(), String> {
         let places = self.open.entry(resource.to_owned()).or_default();
         places.insert(place.clone());
@@ -129,6 +149,32 @@ mod tests {
             began("b", 1, "start"),
         ];
         assert_eq!(judge(StartBeforeDown::default(), &found_stopped), Ok(()));
+    }
+
+    #[test]
+    fn a_guest_is_down_when_its_machine_is_proven_to_be() {
+        let after = |event| {
+            [
+                ActualEvent::Began {
+                    place: place("a", 1),
+                    resource: "vm".to_owned(),
+                    operation: "start".to_owned(),
+                },
+                ActualEvent::Inside {
+                    place: place("g", 1),
+                    machine: "vm".to_owned(),
+                },
+                began("g", 1, "start"),
+                event,
+                began("b", 1, "start"),
+            ]
+        };
+        let (lost, fenced) = (
+            ActualEvent::Down(place("a", 1)),
+            ActualEvent::ProvenDown(place("a", 1)),
+        );
+        assert!(judge(StartBeforeDown::default(), &after(lost)).is_err());
+        assert_eq!(judge(StartBeforeDown::default(), &after(fenced)), Ok(()));
     }
 
     #[test]

@@ -52,7 +52,18 @@ impl World<'_> {
 
     /// Returns a new key for a machine, and the requests that make a token and join with it.
     pub(crate) fn join_requests(&mut self, node: usize) -> (String, [Request; 2]) {
-        let digest = format!("token-{}", self.fresh());
+        let number = self.fresh();
+        self.numbered_join(node, number)
+    }
+
+    /// Does the same for the token with this number.
+    pub(crate) fn numbered_join(&self, node: usize, number: u64) -> (String, [Request; 2]) {
+        let mark = if self.hosts[node].is_remote() {
+            cib::remote::TOKEN_MARK
+        } else {
+            ""
+        };
+        let digest = format!("token-{number}{mark}");
         let (old, key) = (&self.hosts[node].member, format!("key-{digest}"));
         let join = Request::Join {
             digest: digest.clone(),

@@ -369,6 +369,7 @@ fn resource(id: &str, keeping: Option<Keeping>) -> Resource {
         present: true,
         start: START,
         most: None,
+        node: None,
     }
 }
 

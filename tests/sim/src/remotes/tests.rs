@@ -1,0 +1,93 @@
+//! Universes with remote nodes: they pass, something happens in them, and the checkers notice a cluster that does not fence.
+
+use crate::{Keep, Manner, Outcome, Schedule, Wish, run};
+use cib::Element;
+use std::collections::BTreeMap;
+
+fn play(seed: u64, schedule: Schedule<'_>) -> Outcome {
+    let wish = Wish {
+        remotes: true,
+        ..Wish::default()
+    };
+    run(
+        seed,
+        schedule,
+        &Manner {
+            wish,
+            keep: Keep::Nothing,
+            broken: None,
+        },
+    )
+}
+
+#[test]
+fn remotes_and_guests_serve_and_are_fenced() {
+    let mut happened = BTreeMap::new();
+    for seed in 1..=24 {
+        let outcome = play(seed, &scheduler::schedule);
+        assert_eq!(outcome.violation, None, "--remotes --seed {seed}");
+        happened.extend(outcome.statistics.remotes);
+    }
+    for what in [
+        "starts on remotes",
+        "starts on guests",
+        "remotes shot",
+        "guests fenced",
+        "guests migrated",
+        "connections lost",
+    ] {
+        assert!(happened.contains_key(what), "no {what}: {happened:?}");
+    }
+}
+
+#[test]
+fn remotes_and_guests_come_through_rare_turns() {
+    for (seed, turn) in [
+        (
+            25,
+            "its machine restarts while its old life still counts as heard",
+        ),
+        (41, "its machine is deleted"),
+        (59, "it returns while a promotion is awaited"),
+        (152, "it is lost while members wait for their admission"),
+        (255, "it has obeyed a generation that gives way"),
+        (
+            351,
+            "an order, and no query, has brought it back from there",
+        ),
+    ] {
+        let outcome = play(seed, &scheduler::schedule);
+        assert_eq!(outcome.violation, None, "--remotes --seed {seed}: {turn}");
+    }
+}
+
+/// Shows the lost nodes whose names begin so as if they had left.
+fn without_fencing_of(initial: char, cib: &Element) -> Element {
+    let mut cib = cib.clone();
+    for state in cib
+        .child_mut("status")
+        .into_iter()
+        .flat_map(Element::children_mut)
+    {
+        if state.id().is_some_and(|id| id.starts_with(initial))
+            && !scheduler::is_in_membership(state)
+        {
+            state.set_attr("expected", "down");
+        }
+    }
+    cib
+}
+
+#[test]
+fn a_lost_remote_or_guest_that_counts_as_down_is_noticed() {
+    for initial in ['x', 'g'] {
+        let schedule =
+            |cib: &Element, now_s| scheduler::schedule(&without_fencing_of(initial, cib), now_s);
+        let mut violations = (1..=60).filter_map(|seed| play(seed, &schedule).violation);
+        let found = violations.find(|v| {
+            ["start-before-down", "never-active-twice"].contains(&v.checker)
+                && v.saw.contains(&format!("on {initial}"))
+        });
+        assert!(found.is_some(), "for {initial}");
+    }
+}
