@@ -33,6 +33,7 @@ mod orderly;
 mod prometheus;
 mod refusals;
 mod remains;
+mod remotes;
 mod resources;
 mod rolling;
 mod rollout;
