@@ -72,6 +72,11 @@ pub struct Identity {
 }
 
 impl Identity {
+    /// Whether this is a remote node.
+    pub(crate) fn is_remote(&self) -> bool {
+        cib::remote::is_id(self.member.raft_id)
+    }
+
     /// A number that differs between boots, even if a restored disk gives them the same life number.
     pub(crate) fn boot_digest(&self) -> u32 {
         let mix = |sum: u32, byte| sum.wrapping_mul(257).wrapping_add(u32::from(byte));

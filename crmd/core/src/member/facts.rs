@@ -173,11 +173,6 @@ impl Facts {
         &self.identity.node
     }
 
-    /// Whether this is a remote node.
-    pub(crate) fn is_remote(&self) -> bool {
-        cib::remote::is_id(self.identity.member.raft_id)
-    }
-
     /// Until when this node holds a quorum lease.
     pub(crate) fn lease_until(&self) -> Option<u64> {
         self.membership.lease_end()
@@ -248,7 +243,7 @@ impl Facts {
     /// other node is down. The last also holds for a half. Any voter that has booted may also have been left out of a generation.
     pub(crate) fn another_may_lead(&self) -> bool {
         let (quorum, split_brain) = (self.quorum(), &self.split_brain);
-        if self.is_remote() {
+        if self.identity.is_remote() {
             return false;
         }
         let has_others = self.state.full_members().len() > 1;

@@ -314,7 +314,7 @@ impl Local {
         if !self.concerns.take_due(&self.facts) {
             return;
         }
-        if self.facts.is_remote() {
+        if self.facts.identity.is_remote() {
             // The members report what concerns the cluster.
             let mut found = Vec::from_iter(self.facts.troubles_of_host(&self.watchdog));
             found.extend(copies::concerns(

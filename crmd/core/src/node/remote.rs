@@ -10,7 +10,7 @@ impl Node {
     /// Whether this is a remote node.
     #[must_use]
     pub fn is_remote(&self) -> bool {
-        self.local.facts.is_remote()
+        self.local.facts.identity.is_remote()
     }
 
     /// Makes a remote node exchange heartbeats with a full member, unless its briefing names that already. The shell calls this

@@ -20,6 +20,7 @@ fn with_remote() -> Stage {
     let mut stage = Stage::serving();
     stage.ask(options());
     stage.ask(device());
+    stage.ask(stage::option("last-man-standing", "false"));
     stage.apply(Entry::MemberAdded(member("x", REMOTE_ID)));
     stage.heard.insert("x");
     stage.pass(3_000);

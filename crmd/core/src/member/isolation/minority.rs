@@ -15,7 +15,7 @@ impl Facts {
     /// Whether this node could be in a minority with others, whose stops some constraint puts before its own.
     pub(super) fn may_await_stops(&self) -> bool {
         self.state.full_members().len() > 3
-            && !self.is_remote()
+            && !self.identity.is_remote()
             && self.quorum().keeps_votes()
             && !matches!(self.options.no_quorum, NoQuorum::Freeze | NoQuorum::Ignore)
             && section(&self.state.cib, "constraints").any(|c| c.name() == "rsc_order")

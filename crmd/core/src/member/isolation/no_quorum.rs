@@ -242,7 +242,7 @@ impl Facts {
     /// Whether this is a remote node whose members may lack a quorum for long, and still go on. With fencing, nobody starts its
     /// resources elsewhere meanwhile (safety.md, 20).
     pub(super) fn waits_for_takeover(&self) -> bool {
-        self.is_remote() && self.options.fencing && self.state.full_members().len() <= 2
+        self.identity.is_remote() && self.options.fencing && self.state.full_members().len() <= 2
     }
 
     /// Whether this is the last node that can run resources: all others are known to be down, and only a witness or a
@@ -255,7 +255,7 @@ impl Facts {
             && !self.is_leaving(self.me())
             && !self.split_brain.is_refused(&self.roster());
         is_member
-            && !self.is_remote()
+            && !self.identity.is_remote()
             && stays
             && !self.own_life_ended()
             && self.options.fencing
@@ -356,7 +356,7 @@ impl Facts {
         let arrives = unseen.filter(|by| by.operation == "stop");
         let found = arrives.map(|by| history::found(&by, self.me(), self.now.wall_s));
         document::tell_of(&mut cib, self.me(), found.collect());
-        if self.is_remote() {
+        if self.identity.is_remote() {
             // Its briefing has no fence device, and with fencing but no device the scheduler stops nothing.
             return document::without_fencing(cib);
         }

@@ -25,7 +25,7 @@ use std::ops::RangeInclusive;
 impl Local {
     /// Takes the next steps, if this node has a ground.
     pub(crate) fn view_change_step(&mut self) {
-        if self.facts.is_remote() || self.unread_entries().is_some() {
+        if self.facts.identity.is_remote() || self.unread_entries().is_some() {
             return;
         }
         let seen = self
@@ -87,7 +87,7 @@ impl Local {
     /// What will happen to this node if it has no quorum and hears no other voter, or only its half.
     pub(crate) fn alone_state(&self) -> Option<Alone> {
         let (facts, roster, quorum) = (&self.facts, self.facts.roster(), self.facts.quorum());
-        if facts.is_remote() {
+        if facts.identity.is_remote() {
             let mut members = roster.members.keys();
             return (!facts.has_lease() && members.all(|n| roster.is_gone(n)))
                 .then_some(Alone::ForOthers);
@@ -132,11 +132,14 @@ impl Local {
     /// What a person's takeover would do now. The tool asks before it switches anything off.
     pub(crate) fn takeover_view(&self) -> Option<TakeoverView> {
         let facts = &self.facts;
-        (facts.is_stuck() && !facts.is_remote()).then(|| match self.obstacle_to_takeover() {
-            Some(reason) => TakeoverView::Refused(reason),
-            None => {
-                let gone = by_order::missing(&facts.roster(), facts.split_brain.distrusts_log());
-                TakeoverView::Removes(gone.into_iter().map(|(node, _)| node).collect())
+        (facts.is_stuck() && !facts.identity.is_remote()).then(|| {
+            match self.obstacle_to_takeover() {
+                Some(reason) => TakeoverView::Refused(reason),
+                None => {
+                    let gone =
+                        by_order::missing(&facts.roster(), facts.split_brain.distrusts_log());
+                    TakeoverView::Removes(gone.into_iter().map(|(node, _)| node).collect())
+                }
             }
         })
     }

@@ -30,7 +30,8 @@ pub(crate) struct Alerts {
 impl Alerts {
     pub(crate) fn alert(&mut self, facts: &Facts, event: &Event, out: &mut Outbox) {
         // Every full member reports nodes and fencing, and a hundred remote nodes should not do so too.
-        if facts.is_remote() && matches!(event, Event::Node { .. } | Event::Fencing { .. }) {
+        if facts.identity.is_remote() && matches!(event, Event::Node { .. } | Event::Fencing { .. })
+        {
             return;
         }
         let teller = Teller {
