@@ -37,6 +37,9 @@ const BOUND_REQUEST_BYTES: usize = 4 * 1024 * 1024;
 /// document each time, and need not read a thousand changes in a second one by one.
 const DOCUMENTS_APART: Duration = Duration::from_millis(20);
 
+/// How often a tool that watches the status on a remote node gets it anew.
+const REMOTE_POLL: Duration = Duration::from_secs(2);
+
 /// The most events in one answer: they are collected in this daemon's memory.
 const MOST_EVENTS: usize = 50_000;
 
@@ -104,14 +107,6 @@ impl Client {
             self.members.wait_for_list().await;
         }
         self.published.borrow().clone()
-    }
-
-    /// Returns the document that tools are shown. A remote node that reaches no member shows its own part.
-    async fn whole(&self, own: Element) -> Element {
-        match self.is_remote {
-            true => crate::remote::fetch(self).await.unwrap_or(own),
-            false => own,
-        }
     }
 
     /// Returns what a caller may see of a document, or of a part of it. That may take long, so heartbeats do not wait for it.
@@ -337,7 +332,7 @@ impl Local for Client {
         let polls =
             futures::stream::repeat(published).take_while(move |_| std::future::ready(is_polled));
         let polls = polls.then(async |published| {
-            tokio::time::sleep(crate::remote::WATCH_EVERY).await;
+            tokio::time::sleep(REMOTE_POLL).await;
             published.borrow().clone()
         });
         let changes = futures::stream::select(changes, polls);

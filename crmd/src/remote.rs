@@ -16,9 +16,6 @@ use transport::{config::Config, durable};
 /// How long a member may take to send its document. The caller may be a monitor.
 const READ_LIMIT: Duration = Duration::from_secs(5);
 
-/// How often a tool that watches the status on a remote node gets it anew.
-pub(crate) const WATCH_EVERY: Duration = Duration::from_secs(2);
-
 /// Where a remote node keeps its briefing. A daemon that restarts without a coordinator needs it to stop the resources in order,
 /// and after a boot none run.
 pub(crate) fn briefing_file(config: &Config) -> PathBuf {
@@ -56,8 +53,18 @@ pub(crate) fn save(node: &Node, file: &Path) {
     }
 }
 
+impl Client {
+    /// Returns the document that tools are shown. A remote node that reaches no member shows its own part.
+    pub(crate) async fn whole(&self, own: Element) -> Element {
+        match self.is_remote {
+            true => fetch(self).await.unwrap_or(own),
+            false => own,
+        }
+    }
+}
+
 /// Returns the document of a member, for the tools of a remote node. The coordinator's has every attribute that was acknowledged.
-pub(crate) async fn fetch(client: &Client) -> Option<Element> {
+async fn fetch(client: &Client) -> Option<Element> {
     let view = client.view().await.ok()?;
     let here = view
         .members
