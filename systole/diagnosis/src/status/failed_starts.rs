@@ -12,6 +12,9 @@ use std::borrow::Cow;
 /// What the line of every failed operation in the record contains.
 const FAILED: &str = r#""failure":{"#;
 
+/// What a service's check returns once new starts on every node have not helped.
+const FAILS_EVERYWHERE: i32 = 190;
+
 /// The last start of a resource on a node, which has failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct FailedStart {
@@ -19,6 +22,8 @@ pub(super) struct FailedStart {
     node: String,
     at_ms: i64,
     reason: String,
+    /// It has since returned [`FAILS_EVERYWHERE`].
+    has_failed_everywhere: bool,
 }
 
 /// Reads them from this node's record. Without a record, none is known.
@@ -62,10 +67,20 @@ fn open(events: &[Occurrence]) -> Vec<FailedStart> {
                 if failure.is_some() || done.failure.is_none() && done.role.is_some() {
                     open.retain(|it| it.resource != done.resource || it.node != event.by);
                 }
+                // The cause lies outside the nodes, so what has failed on one says nothing about that node.
+                if done
+                    .failure
+                    .as_ref()
+                    .is_some_and(|it| it.rc == Some(FAILS_EVERYWHERE))
+                {
+                    let same = open.iter_mut().filter(|it| it.resource == done.resource);
+                    same.for_each(|it| it.has_failed_everywhere = true);
+                }
                 open.extend(failure.map(|failure| FailedStart {
                     resource: done.resource.clone(),
                     node: event.by.clone(),
                     at_ms: event.at_ms,
+                    has_failed_everywhere: false,
                     reason: match (failure.rc, failure.reason.as_str()) {
                         (Some(rc), "") => format!("exit code {rc}"),
                         (Some(rc), reason) => format!("exit code {rc}, '{reason}'"),
@@ -106,6 +121,8 @@ impl FailedStart {
         let parts = Vec::from_iter(parts);
         view.nodes.iter().any(|node| node.name == self.node)
             && parts.iter().any(|(_, r)| !r.removed && !is_device(r))
+            && !(self.has_failed_everywhere
+                && parts.iter().any(|(_, r)| r.agent == "ocf:systole:check"))
             && !parts.iter().any(|(at, r)| {
                 let mut failures = view.failures.iter();
                 r.running_on.iter().copied().any(is_there)
