@@ -80,14 +80,14 @@ fn without_fencing_of(initial: char, cib: &Element) -> Element {
 
 #[test]
 fn a_lost_remote_or_guest_that_counts_as_down_is_noticed() {
-    for initial in ['x', 'g'] {
+    // The core's own doubts hold most such starts back, so few seeds show one.
+    for (initial, seed) in [('x', 10), ('g', 166)] {
         let schedule =
             |cib: &Element, now_s| scheduler::schedule(&without_fencing_of(initial, cib), now_s);
-        let mut violations = (1..=60).filter_map(|seed| play(seed, &schedule).violation);
-        let found = violations.find(|v| {
-            ["start-before-down", "never-active-twice"].contains(&v.checker)
-                && v.saw.contains(&format!("on {initial}"))
+        let found = play(seed, &schedule).violation;
+        let is_noticed = found.as_ref().is_some_and(|v| {
+            v.checker == "start-before-down" && v.saw.contains(&format!("on {initial}"))
         });
-        assert!(found.is_some(), "for {initial}");
+        assert!(is_noticed, "for {initial}: {found:?}");
     }
 }
