@@ -23,6 +23,7 @@ mod simulate;
 mod value;
 pub mod view;
 
+pub use act::notify::UNANNOUNCED;
 pub use cib::dates::parse_moment;
 pub use memory::Memory;
 pub use model::{
@@ -31,6 +32,7 @@ pub use model::{
 };
 pub use plan::{
     lint::lint,
+    relations::{Family, Relations},
     report::{Planned, PlannedAction},
 };
 pub use read::status::{HAS_HEARTBEAT, PROBES_WAIT, is_in_membership};
@@ -111,13 +113,13 @@ pub fn schedule(cib: &Element, now_s: i64) -> Decision {
 /// which decide again and again on documents that share most of their memory.
 #[must_use]
 pub fn schedule_again(cib: &Element, now_s: i64, memory: &mut Memory) -> Decision {
-    schedule_with_causes(cib, now_s, memory).0
+    decision(run::run_again(cib, now_s, memory, |_| ()).0)
 }
 
 /// As [`schedule_again`], and also returns the causes.
 #[must_use]
 pub fn schedule_with_causes(cib: &Element, now_s: i64, memory: &mut Memory) -> (Decision, Causes) {
-    let (run, causes) = run::run_again(cib, now_s, memory);
+    let (run, causes) = run::run_again(cib, now_s, memory, run::causes);
     (decision(run), causes)
 }
 

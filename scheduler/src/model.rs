@@ -13,7 +13,7 @@ mod table;
 pub(crate) mod trace;
 
 use std::{
-    collections::{BTreeMap, VecDeque},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     rc::Rc,
     sync::Arc,
 };
@@ -519,7 +519,11 @@ pub(crate) struct Cluster<'a> {
     pub(crate) ticket_uses: Vec<TicketUse>,
     pub(crate) colocations: Vec<Colocation>,
     pub(crate) locations: Vec<Location>,
+    /// The node attributes in the location rules of each resource.
+    pub(crate) located_by: BTreeSet<(RscIx, String)>,
     pub(crate) orderings: Vec<Ordering>,
+    /// So many of the orderings, the first ones, come from constraints.
+    pub(crate) configured_orderings: usize,
     pub(crate) acts: Table<ActIx, Act>,
     pub(crate) singletons: BTreeMap<String, ActIx>,
     pub(crate) recheck: Recheck,
@@ -620,6 +624,14 @@ impl<'a> Cluster<'a> {
         self.nodes[node]
             .connection
             .is_some_and(|rsc| self.rscs[rsc].container.is_some())
+    }
+
+    /// Whether a guest with a heartbeat can run resources only after its machine has booted.
+    pub(crate) fn is_dead_guest(&self, node: NodeIx) -> bool {
+        let n = &self.nodes[node];
+        n.heard.is_some_and(|heard| {
+            (n.remote_requires_reset || heard == Heard::Off) && self.is_guest(node)
+        })
     }
 
     pub(crate) fn is_remote_node(&self, node: NodeIx) -> bool {

@@ -2,5 +2,6 @@
 
 pub(crate) mod lint;
 pub(crate) mod produce;
+pub(crate) mod relations;
 pub(crate) mod report;
 pub(crate) mod stuck;

@@ -13,6 +13,7 @@ use crate::{
     place::assign,
     plan::{
         produce,
+        relations::{self, Relations},
         report::{self, Planned},
         stuck::{self, Stuck},
     },
@@ -65,6 +66,8 @@ impl Run {
 pub struct Causes {
     /// The nodes that are to be fenced because of a failure, each with the resource that has failed.
     pub failed_resources: BTreeMap<String, String>,
+    /// Which actions wait for an unfinished operation of which resources.
+    pub relations: Relations,
 }
 
 /// What a run records in addition to its decision.
@@ -98,14 +101,19 @@ pub fn run_with(cib: &Element, now_s: i64, asked: RunOptions) -> Run {
     finish(read_for(cib, now_s, asked, None), asked).0
 }
 
-/// Runs the scheduler with the memory of an earlier run, and updates it for the next.
-pub(crate) fn run_again(cib: &Element, now_s: i64, memory: &mut Memory) -> (Run, Causes) {
+/// Runs the scheduler with the memory of an earlier run, and updates it for the next. `inspect` reads the finished tables.
+pub(crate) fn run_again<T>(
+    cib: &Element,
+    now_s: i64,
+    memory: &mut Memory,
+    inspect: impl FnOnce(&Cluster) -> T,
+) -> (Run, T) {
     let recall = Box::new(memory.recall(cib));
     let asked = RunOptions::default();
     let (run, mut c) = finish(read_for(cib, now_s, asked, Some(recall)), asked);
-    let causes = causes(&c);
+    let found = inspect(&c);
     memory.keep(&mut c);
-    (run, causes)
+    (run, found)
 }
 
 pub(crate) fn finish(c: Cluster, asked: RunOptions) -> (Run, Cluster) {
@@ -140,13 +148,14 @@ pub(crate) fn finish_with_trace(mut c: Cluster, asked: RunOptions) -> (Run, Trac
     (run, trace, c)
 }
 
-fn causes(c: &Cluster) -> Causes {
+pub(crate) fn causes(c: &Cluster) -> Causes {
     let failed = c
         .nodes
         .iter()
         .filter_map(|node| Some((node.name.clone(), c.rscs[node.fenced_for?].id.to_string())));
     Causes {
         failed_resources: failed.collect(),
+        relations: relations::find(c),
     }
 }
 
@@ -255,6 +264,7 @@ fn mark_dc(c: &mut Cluster) {
 /// Makes all decisions that the graph is built from.
 pub(crate) fn decide(c: &mut Cluster) {
     constraints::unpack(c);
+    c.configured_orderings = c.orderings.len();
     assign::apply_criteria(c);
     create::internal_constraints(c);
     changes::check(c);
@@ -296,7 +306,9 @@ impl<'a> Cluster<'a> {
             ticket_uses: Vec::new(),
             colocations: Vec::new(),
             locations: Vec::new(),
+            located_by: BTreeSet::new(),
             orderings: Vec::new(),
+            configured_orderings: 0,
             acts: Table::default(),
             singletons: BTreeMap::new(),
             recheck,

@@ -1,6 +1,10 @@
 //! Notifications: what the instances of a clone are told before and after each change.
 
+mod overdue;
+
 use std::collections::BTreeMap;
+
+pub use overdue::UNANNOUNCED;
 
 use crate::{
     ledger::{
@@ -132,6 +136,7 @@ pub(crate) fn create_all(c: &mut Cluster) {
             }
         }
     }
+    overdue::create_all(c);
 }
 
 /// Makes the notifications of a change required if the change itself turned out to be required.
@@ -157,24 +162,8 @@ fn collect(c: &Cluster, clone: RscIx) -> Lists {
     for rsc in c.primitives(clone) {
         let r = &c.rscs[rsc];
         let here = r.running_on.first().copied();
-        let list = match r.role {
-            Role::Stopped | Role::Unknown => "inactive",
-            Role::Started => "active",
-            Role::Unpromoted => "unpromoted",
-            Role::Promoted => "promoted",
-        };
         let name = shown_id(c, rsc);
-        if r.role > Role::Started {
-            // An instance with any of these roles is also active.
-            out.lists
-                .entry("active")
-                .or_default()
-                .push((name.clone(), here));
-        }
-        out.lists
-            .entry(list)
-            .or_default()
-            .push((name.clone(), here));
+        list_state(&mut out, name.clone(), r.role, here);
         for ix in &r.actions {
             let a = &c.acts[*ix];
             let list = match a.task {
@@ -200,6 +189,22 @@ fn collect(c: &Cluster, clone: RscIx) -> Lists {
         list.sort_by(|a, b| by_instance(&a.0, &b.0));
     }
     out
+}
+
+/// Adds an instance to the lists for its role.
+fn list_state(out: &mut Lists, name: String, role: Role, node: Option<NodeIx>) {
+    let list = match role {
+        Role::Stopped | Role::Unknown => "inactive",
+        Role::Started => "active",
+        Role::Unpromoted => "unpromoted",
+        Role::Promoted => "promoted",
+    };
+    if role > Role::Started {
+        // An instance with any of these roles is also active.
+        let active = out.lists.entry("active").or_default();
+        active.push((name.clone(), node));
+    }
+    out.lists.entry(list).or_default().push((name, node));
 }
 
 fn by_instance(a: &str, b: &str) -> std::cmp::Ordering {

@@ -8,7 +8,7 @@ use crate::{
         actions, fences,
         ordering::{Acts, find_actions, order_action_task, order_actions, order_tasks},
     },
-    model::{ActIx, Cluster, Discover, Kind, NodeIx, Relation, Role, RscIx, Task, ar},
+    model::{ActIx, Cluster, Discover, Heard, Kind, NodeIx, Relation, Role, RscIx, Task, ar},
     place::{colocation, instances},
     value::names,
 };
@@ -195,6 +195,11 @@ fn guest_settles_it(c: &mut Cluster, rsc: RscIx, node: NodeIx) -> bool {
         if r.assigned.is_some_and(|n| !r.known_on.contains(n)) {
             order_tasks(c, container, Task::Monitor, top, Task::Start, ar::ORDERED);
         }
+        return true;
+    }
+    let is_off = matches!(c.nodes[node].heard, Some(Heard::Off | Heard::Waiting));
+    if is_off && c.rscs[rsc].assigned != Some(node) {
+        // Like a member that is off, it is probed once it is admitted. No start elsewhere waits for its boot.
         return true;
     }
     let moves = r.assigned.is_some_and(|n| !r.running_on.contains(&n));

@@ -412,7 +412,7 @@ pub(crate) fn compare(c: &Cluster, out: &mut Explanation) {
         } else if score == best {
             let text = format!(
                 "{name} has the same score but was chosen because {}",
-                tie(c)
+                tie(c, &row.node)
             );
             Reason::new(Why::Tie, text)
         } else if out.blockers.is_empty() {
@@ -425,8 +425,13 @@ pub(crate) fn compare(c: &Cluster, out: &mut Explanation) {
     }
 }
 
-fn tie(c: &Cluster) -> &'static str {
+fn tie(c: &Cluster, loser: &str) -> &'static str {
+    let is_dead = c
+        .node_names
+        .get(loser)
+        .is_some_and(|node| c.is_dead_guest(*node));
     match c.options.placement {
+        _ if is_dead => "this guest would have to boot first",
         options::Placement::Balanced => {
             "it has more free capacity, or fewer resources, or comes first by name"
         }

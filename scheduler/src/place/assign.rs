@@ -421,7 +421,8 @@ fn best_node(c: &mut Cluster, rsc: RscIx, prefer: Option<NodeIx>, stop_if_fail: 
     let mut chosen = None;
     if let (Some(prefer), Some(first)) = (prefer, first) {
         let known = c.rscs[rsc].allowed.get(prefer).is_some();
-        let worse = score_of(c, prefer) < score_of(c, first);
+        let merit = |node| (score_of(c, node), !c.is_dead_guest(node));
+        let worse = merit(prefer) < merit(first);
         if known && !worse && available(c, rsc, prefer, true, false) {
             chosen = Some(prefer);
         }
@@ -435,6 +436,7 @@ fn best_node(c: &mut Cluster, rsc: RscIx, prefer: Option<NodeIx>, stop_if_fail: 
             chosen.filter(|best| !unique_instance && score_of(c, *best) > 0 && c.can_run(*best))
             && let Some(running) = c.current_node(rsc).filter(|n| c.can_run(*n))
             && score_of(c, running) == score_of(c, best)
+            && !c.is_dead_guest(running)
         {
             chosen = Some(running);
         }
@@ -514,6 +516,7 @@ fn key(
     let n = &c.nodes[node];
     (
         Reverse(sort_score(c, table, node)),
+        c.is_dead_guest(node),
         n.placed,
         active != Some(node),
         n.rank,
@@ -529,7 +532,7 @@ fn sort_score(c: &Cluster, table: &model::NodeTable, node: NodeIx) -> i32 {
     }
 }
 
-/// Sorts nodes by score, then by capacity and load, then by name.
+/// Sorts nodes by score, then the living before dead guests, then by capacity and load, then by name.
 pub(crate) fn sort_table(
     c: &Cluster,
     table: &model::NodeTable,
@@ -545,6 +548,7 @@ pub(crate) fn sort_table(
     let sorted = merge_sort::sort_by(nodes.to_vec(), &mut |a, b| {
         score(*b)
             .cmp(&score(*a))
+            .then_with(|| c.is_dead_guest(*a).cmp(&c.is_dead_guest(*b)))
             .then_with(|| by_load(c, *a, *b))
             .then_with(|| match active.filter(|_| balances) {
                 Some(active) if active == *a => std::cmp::Ordering::Less,

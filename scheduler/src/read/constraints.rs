@@ -1,6 +1,6 @@
 //! Reads the constraints: locations, colocations, orderings and tickets.
 
-use std::rc::Rc;
+use std::{iter::once, rc::Rc};
 
 use cib::{Element, pattern::Pattern, value};
 
@@ -13,6 +13,7 @@ use crate::{
     read::{histories, order_constraints},
     value::{
         document::section,
+        nvpairs::Ids,
         rules::{self, Context},
         score::{self, INFINITY},
     },
@@ -270,6 +271,10 @@ fn rule_location(
     };
     let fixed = rule.attr("score").and_then(value::score);
     let by_attribute = rule.attr("score-attribute").map(str::to_owned);
+    for name in attributes_in(&c.ids, rule) {
+        let name = rules::substitute(name, captures).into_owned();
+        c.located_by.insert((rsc, name));
+    }
     let meta = c.rscs[rsc].meta.clone();
     let mut nodes = Vec::new();
     for node in c.nodes.indices() {
@@ -302,6 +307,25 @@ fn rule_location(
     }
     let id = rule.id().map_or_else(|| id_of(xml), Rc::from);
     add(c, rsc, id, role, discover, nodes);
+}
+
+/// The node attributes on which a rule depends, or a set of values with rules.
+pub(crate) fn attributes_in<'e>(ids: &'e Ids, element: &'e Element) -> Vec<&'e str> {
+    let resolved = |it: &'e Element| {
+        let found = ids.resolve(it).into_iter();
+        found.flat_map(|it| once(it).chain(it.descendants()))
+    };
+    // A set may refer to another, and that one to a rule.
+    let parts = resolved(element).flat_map(|part| {
+        let referred = part.attr("id-ref").into_iter();
+        referred.flat_map(move |_| resolved(part)).chain([part])
+    });
+    let names = parts.filter_map(|part| match part.name() {
+        "rule" => part.attr("score-attribute"),
+        "expression" => part.attr("attribute"),
+        _ => None,
+    });
+    names.collect()
 }
 
 fn add(

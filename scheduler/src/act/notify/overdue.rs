@@ -1,0 +1,99 @@
+//! The notifications after an operation whose coordinator was replaced before it could send them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{Lists, add_keys, keys, list_state, shown_id};
+use crate::{
+    ledger::actions,
+    model::{Cluster, NodeIx, Role, RscIx, Task},
+    value::{names::base_name, score::INFINITY},
+};
+
+/// The element of `<status>` that names such an operation, by its attributes `resource`, `node` and `operation`.
+pub const UNANNOUNCED: &str = "unannounced";
+
+/// Tells the running instances of each clone about the operations that have succeeded without a notification.
+pub(super) fn create_all(c: &mut Cluster) {
+    let mut changes: BTreeMap<(RscIx, Task), BTreeSet<(RscIx, NodeIx)>> = BTreeMap::new();
+    let marks = c.cib.child("status").into_iter();
+    for mark in marks.flat_map(|status| status.children_named(UNANNOUNCED)) {
+        let text = |name: &str| mark.attr(name).unwrap_or_default();
+        let task = Task::parse(text("operation"));
+        if let Some(node) = c.node_names.get(text("node")).copied()
+            && let Some(rsc) = changed_instance(c, text("resource"), node, task)
+            && let Some(clone) = c.clone_of(rsc).filter(|it| c.rscs[*it].traits.notify)
+        {
+            let changed = changes.entry((clone, task)).or_default();
+            changed.insert((rsc, node));
+        }
+    }
+    for ((clone, task), changed) in changes {
+        announce(c, clone, task, &changed);
+    }
+}
+
+/// The instance that is in the state to which an operation on a node leads, if there is one.
+fn changed_instance(c: &Cluster, name: &str, node: NodeIx, task: Task) -> Option<RscIx> {
+    let is_named = |rsc: &RscIx| c.rscs[*rsc].id == name || base_name(&c.rscs[*rsc].id) == name;
+    let mut instances = c.rscs.indices().filter(is_named);
+    let mut all = c.rscs.indices().filter(is_named);
+    let here = all.find(|rsc| c.rscs[*rsc].running_on.contains(&node));
+    let is_in = |role: Role| move |rsc: &RscIx| c.rscs[*rsc].role == role;
+    let healthy = here.filter(|rsc| !c.rscs[*rsc].has_failed() && c.clean_online(node));
+    match task {
+        Task::Start => healthy,
+        Task::Promote => healthy.filter(is_in(Role::Promoted)),
+        Task::Demote => healthy.filter(is_in(Role::Unpromoted)),
+        Task::Stop if here.is_none() => instances.find(|rsc| c.rscs[*rsc].running_on.is_empty()),
+        _ => None,
+    }
+}
+
+fn announce(c: &mut Cluster, clone: RscIx, task: Task, changed: &BTreeSet<(RscIx, NodeIx)>) {
+    let name = task.text();
+    let mut values = keys(c, clone, &lists_before(c, clone, task, changed));
+    values.push(("notify_type", "post".to_owned()));
+    values.push(("notify_operation", name.to_owned()));
+    for rsc in c.primitives(clone) {
+        for node in c.rscs[rsc].running_on.clone() {
+            if !c.clean_online(node) || c.rscs[rsc].has_failed() {
+                continue;
+            }
+            // The same decision may have the usual notification after another change of this kind.
+            let key = format!("{}_overdue_post_notify_{name}_0", c.rscs[rsc].id);
+            let act = actions::keyed_action(c, rsc, Task::Notify, key, Some(node), false);
+            add_keys(c, act, &values);
+            (c.acts[act].priority, c.acts[act].is_overdue) = (INFINITY, true);
+        }
+    }
+}
+
+/// Agents work out the present state from the one before the change, and the change.
+fn lists_before(
+    c: &Cluster,
+    clone: RscIx,
+    task: Task,
+    changed: &BTreeSet<(RscIx, NodeIx)>,
+) -> Lists {
+    let role_before = match task {
+        Task::Start => Role::Stopped,
+        Task::Demote => Role::Promoted,
+        _ if c.rscs[clone].traits.promotable => Role::Unpromoted,
+        _ => Role::Started,
+    };
+    let mut lists = Lists::default();
+    for rsc in c.primitives(clone) {
+        let r = &c.rscs[rsc];
+        if changed.iter().all(|(instance, _)| *instance != rsc) {
+            let here = r.running_on.first().copied();
+            list_state(&mut lists, shown_id(c, rsc), r.role, here);
+        }
+    }
+    for (rsc, node) in changed {
+        let instance = (shown_id(c, *rsc), Some(*node));
+        list_state(&mut lists, instance.0.clone(), role_before, instance.1);
+        lists.lists.entry(task.text()).or_default().push(instance);
+    }
+    lists.lists.values_mut().for_each(|list| list.sort());
+    lists
+}
