@@ -34,8 +34,8 @@ pub(crate) struct Inputs {
     latest: Option<(RunId, Element)>,
     /// The next file number of each series.
     next: BTreeMap<&'static str, u32>,
-    /// The transition in progress and the file with its input.
-    under_way: Option<(u64, PathBuf)>,
+    /// The transitions in progress, and the files with their inputs.
+    under_way: BTreeMap<u64, PathBuf>,
 }
 
 /// An input to be written.
@@ -65,7 +65,7 @@ impl Inputs {
             writer,
             latest: None,
             next,
-            under_way: None,
+            under_way: BTreeMap::new(),
         }
     }
 
@@ -91,7 +91,9 @@ impl Inputs {
                     let file = file.display();
                     tracing::info!("crmd: Processing graph {transition} derived from {file}");
                 }
-                self.under_way = kept.map(|file| (*transition, file));
+                // The transitions of an earlier term have never ended.
+                self.under_way.retain(|earlier, _| earlier < transition);
+                self.under_way.extend(kept.map(|file| (*transition, file)));
             }
             Progress::Over {
                 transition,
@@ -99,7 +101,7 @@ impl Inputs {
                 failed,
                 left,
             } => {
-                let Some((_, file)) = self.under_way.take_if(|open| open.0 == *transition) else {
+                let Some(file) = self.under_way.remove(transition) else {
                     return;
                 };
                 let how = match (failed, left) {
@@ -288,7 +290,7 @@ mod tests {
         wait_for(&place.join("pe-input-0.bz2"), 8).await;
         inputs.decided(9, document(9));
         inputs.tell(&begins(9, Some(0)));
-        assert!(inputs.under_way.is_none(), "none is wanted");
+        assert!(inputs.under_way.is_empty(), "none is wanted");
     }
 
     #[tokio::test]
@@ -298,7 +300,7 @@ mod tests {
         inputs.decided(1, document(1));
         inputs.decided(2, document(2));
         inputs.tell(&begins(1, None));
-        assert!(inputs.under_way.is_none());
+        assert!(inputs.under_way.is_empty());
         inputs.tell(&begins(2, None));
         wait_for(&dir.path().join("pe-input-0.bz2"), 2).await;
     }

@@ -112,6 +112,10 @@ breakages! {
     PendingIsIgnored,
     /// A Raft call reaches whichever machine has the name now. The rule is the shell's, so the simulator leaves it out itself.
     CallsGoByName,
+    /// The coordinator decides nothing while an operation is in progress.
+    UnrelatedWait,
+    /// Actions do not wait for the starts and notifications of related resources that an earlier decision has ordered.
+    RelatedDoNotWait,
 }
 
 #[cfg(any(test, feature = "breakages"))]

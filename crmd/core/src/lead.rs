@@ -2,7 +2,7 @@
 //! scheduler, execute transitions and fencing, and serve requests.
 //!
 //! The coordinator is the Raft leader, and acts only while it has a quorum (safety.md, 7). Until every member has
-//! answered, is proven down or has left, it orders nothing but fencing (8).
+//! answered, is proven down or has left, it starts nothing (8).
 
 mod coordinator;
 mod cycle;
@@ -63,7 +63,7 @@ impl Lead<'_> {
         self.ask_due();
     }
 
-    /// Everything the coordinator does regularly. The stages before `decide` come first because they can make the last decision
+    /// Everything the coordinator does regularly. The stages before `dispatch` come first because they can make the last decision
     /// out of date, and no action of such a decision may begin.
     pub(crate) fn coordinate(&mut self) {
         // These two need no quorum: the members' answers are what makes one, and a new cluster has no member yet.
@@ -77,23 +77,26 @@ impl Lead<'_> {
         self.tend_members();
         self.tend_log();
         self.tend_running_work();
-        self.decide();
+        self.expire_decision();
         self.dispatch();
+        // Only now is it known which transitions have nothing left to do.
+        self.decide();
         // These depend on how far the transition has come, and `dispatch` may just have ended it or given new orders.
-        self.report_end_of_transition();
+        self.report_ends_of_transitions();
         self.tend_remotes();
         self.leavers();
         let doubts = self.c.doubts.publish(&self.local.facts);
         self.local.publish(Attribute::Doubts(doubts));
         let stopped = self.c.unproven.taken_for_stopped().clone();
         self.local.publish(Attribute::TakenForStopped(stopped));
+        self.tell_waits();
         // Fence times, the preference and waiting callers need a cluster that is at rest, which is known only now.
         self.commit_lessons();
         self.prefer();
         self.answer_waiters();
     }
 
-    /// Comes first, because only fencing is ordered until every member has answered or is down (safety.md, 8).
+    /// Comes first, because nothing is started until every member has answered or is down (safety.md, 8).
     fn await_answers(&mut self) {
         self.unanswering();
         self.local.ask_lost_hosts();

@@ -174,7 +174,8 @@ impl Node {
         }
     }
 
-    /// Takes the causes of a decision, before its [`Input::Scheduled`]. Without them, the reasons for fencing have fewer details.
+    /// Takes the causes of a decision, before its [`Input::Scheduled`]. Without them, the reasons for fencing have fewer details,
+    /// and all resources count as related.
     pub fn note_causes(&mut self, run: RunId, causes: scheduler::Causes) {
         if let Some(coordinator) = &mut self.coordinator {
             coordinator.note_causes(run, causes);

@@ -1,7 +1,10 @@
 //! The state a coordinator keeps during its term.
 
 use super::{
-    cycle::{doubts::DoubtTracker, orders::Orders, planner::Planner, queries::Queries},
+    cycle::{
+        announcements::Announcements, doubts::DoubtTracker, orders::Orders, planner::Planner,
+        queries::Queries,
+    },
     fencing::{mass_loss::MassLoss, operations::Operations, pauses::HeldFencing},
     isolation::Unproven,
     log::{proposals::Proposals, work::Work},
@@ -11,7 +14,7 @@ use super::{
 use crate::{
     command::RunId,
     invariant::{Checked, ensure},
-    member::{Facts, Local, cycle::transition::Transition},
+    member::{Facts, Local},
 };
 
 /// The parts that exist only while this node coordinates. `Lead` connects them.
@@ -24,6 +27,9 @@ pub(crate) struct Coordinator {
     pub(super) admissions: Admissions,
     pub(super) briefings: Briefings,
     pub(super) planner: Planner,
+    pub(super) announcements: Announcements,
+    /// When the members are next told what the resources wait for.
+    pub(super) waits_due_ms: Option<u64>,
     pub(super) unproven: Unproven,
     pub(super) orders: Orders,
     pub(super) doubts: DoubtTracker,
@@ -46,8 +52,7 @@ impl Coordinator {
     pub(crate) fn check(&self, facts: &Facts) -> Checked {
         self.queries.check()?;
         self.planner.check()?;
-        self.orders
-            .check(self.queries.is_settled(), facts.state.remote_ids > 0)?;
+        self.orders.check(self.queries.is_settled())?;
         self.voters.check()?;
         self.doubts.check(facts)?;
         let log = &facts.state;
@@ -69,7 +74,9 @@ impl Coordinator {
             full_stop: FullStop::default(),
             admissions: Admissions::default(),
             briefings: Briefings::default(),
-            planner: Planner::new(),
+            planner: Planner::new(local.facts.reported_relatives()),
+            announcements: Announcements::default(),
+            waits_due_ms: None,
             unproven: Unproven::default(),
             orders: Orders::default(),
             doubts: DoubtTracker::new(&local.facts),
@@ -125,10 +132,7 @@ impl Coordinator {
             self.voters.deadline().filter(future),
             self.proposals.deadlines().filter(future).min(),
             back.filter(future).min(),
-            self.planner
-                .transition()
-                .and_then(Transition::deadline)
-                .map(later),
+            self.planner.deadline(now_ms).map(later),
             local.facts.unfenced_deadline().map(later),
         ]
         .into_iter()

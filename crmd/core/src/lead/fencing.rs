@@ -216,8 +216,8 @@ impl Lead<'_> {
             return operations.call_off(cx, intent, text);
         }
         if broken::is(Breakage::StartBeforeFencing) {
-            for step in self.c.fencing.steps_of(intent) {
-                self.c.planner.end_step(*step, true);
+            for step in self.c.fencing.steps_of(intent).to_vec() {
+                self.end_step(step, true);
             }
         }
         if let Some(refused) = self.local.fire_shot(order, Record::Intent { deadline_ms }) {
@@ -241,7 +241,7 @@ impl Lead<'_> {
         let Some(fencing) = self.c.fencing.remove(intent) else {
             return;
         };
-        self.c.planner.fencing_over(&fencing.steps, false);
+        self.fencing_over(&fencing, false);
         for client in &fencing.clients {
             self.reply(client, refused(RefusalKind::Fencing, text.clone()));
         }
@@ -326,7 +326,7 @@ impl Lead<'_> {
         if frees && fencing.action == Action::On && has_access {
             self.note_unfenced(&fencing);
         }
-        self.c.planner.fencing_over(&fencing.steps, frees);
+        self.fencing_over(&fencing, frees);
         let response = work::fenced(result, device, by.clone(), &fencing.tried);
         for client in &fencing.clients {
             self.reply(client, response.clone());
@@ -339,6 +339,11 @@ impl Lead<'_> {
             let until_ms = self.local.facts.ms() + LONGEST_MS;
             self.local.backoff.hold_until(target, until_ms);
         }
+    }
+
+    fn fencing_over(&mut self, fencing: &Fencing, frees: bool) {
+        let (now_ms, planner) = (self.local.facts.ms(), &mut self.c.planner);
+        planner.fencing_over(now_ms, &fencing.target, &fencing.steps, frees);
     }
 
     /// Delays the next attempt against a node. `was_accepted`: a device has accepted the command and may still execute it, so
@@ -360,9 +365,7 @@ impl Lead<'_> {
     /// Records on a node that it was unfenced, and the device configuration at that time. It need not be unfenced again
     /// until it boots or a device changes.
     fn note_unfenced(&mut self, fencing: &Fencing) {
-        let transition = self.c.planner.transition();
-        let of_step =
-            |(id, action): &(u64, u32)| transition.filter(|t| t.id == *id)?.action(*action);
+        let of_step = |(id, action): &(u64, u32)| self.c.planner.transition(*id)?.action(*action);
         let action = fencing.steps.iter().find_map(of_step);
         let attribute = |name: &str| action.and_then(|a| a.attributes.get(name).cloned());
         let marks = [
@@ -381,7 +384,7 @@ impl Lead<'_> {
         let Some(fencing) = self.c.fencing.remove(intent) else {
             return;
         };
-        self.c.planner.fencing_over(&fencing.steps, false);
+        self.fencing_over(&fencing, false);
         let text = format!(
             "cannot fence {}: the intent was not committed: {error:?}",
             fencing.target

@@ -28,7 +28,7 @@ impl Coordinator {
         }
         if found.is_empty() && !self.queries.is_settled() {
             let what = format!(
-                "Not every member has answered {}: nothing is started or stopped",
+                "Not every member has answered {}: nothing is started",
                 local.facts.me()
             );
             found.push(finding(

@@ -8,7 +8,7 @@ use crate::{
     entry::SbdDaemon,
     ids::{Incarnation, Index, NodeName, RaftId, Stamp},
     level::Level,
-    view::Concern,
+    view::{Concern, Wait},
 };
 use cib::fencing::Action;
 use serde::{Serialize, de::DeserializeOwned};
@@ -47,6 +47,7 @@ const TOLERANCE: &str = "private:systole-tolerance";
 const UNFENCED: &str = "#node-unfenced";
 const UNHEARD: &str = "private:systole-unheard";
 const UNSEEN: &str = "private:systole-unseen";
+const WAITS: &str = "private:systole-waits";
 const WATCHDOG: &str = "private:systole-watchdog";
 const WITHOUT_QUORUM: &str = "private:systole-without-quorum";
 
@@ -124,6 +125,8 @@ pub(crate) enum Attribute {
     Unheard(Vec<NodeName>),
     /// The resources that may run on this node although no history shows them.
     Unseen(BTreeSet<String>),
+    /// What the resources wait for, if this node coordinates. The tools read this.
+    Waits(Vec<Wait>),
     /// This node's watchdog runs, so the node runs nothing any more this long after it was last heard.
     WatchdogMs(Option<u64>),
     /// What this node would do without a quorum, if it runs anything.
@@ -181,6 +184,7 @@ impl Attribute {
             Self::UnfencedAtS(at_s) => (UNFENCED, Some(text(at_s))),
             Self::Unheard(nodes) => (UNHEARD, list(nodes)),
             Self::Unseen(resources) => (UNSEEN, list(resources)),
+            Self::Waits(all) => (WAITS, (!all.is_empty()).then_some(all).and_then(json)),
             Self::WatchdogMs(ms) => (WATCHDOG, ms.map(text)),
             Self::WithoutQuorum(plan) => (
                 WITHOUT_QUORUM,
@@ -195,7 +199,7 @@ impl Attribute {
 
 /// Whether a change of this attribute is no news for an alert agent.
 pub(crate) fn is_routine(name: &str) -> bool {
-    [BRIEFING, CLOCK, COMMITTED, CONCERNS].contains(&name)
+    [BRIEFING, CLOCK, COMMITTED, CONCERNS, WAITS].contains(&name)
 }
 
 /// Whether an attribute says something about other nodes, or about the log. A remote node is not believed in that.
@@ -218,6 +222,7 @@ pub(crate) fn speaks_for_others(name: &str) -> bool {
         PAUSED,
         TAKEN_FOR_STOPPED,
         UNHEARD,
+        WAITS,
     ];
     of_log.contains(&name) || of_nodes.contains(&name) || name == crate::generation::FULL_STOP
 }
@@ -357,6 +362,10 @@ impl<'a> Published<'a> {
 
     pub(crate) fn unseen(self) -> impl Iterator<Item = &'a str> {
         words(self.get(UNSEEN))
+    }
+
+    pub(crate) fn waits(self) -> Vec<Wait> {
+        self.json(WAITS).unwrap_or_default()
     }
 
     pub(crate) fn has_watchdog(self) -> bool {

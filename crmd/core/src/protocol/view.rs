@@ -75,6 +75,55 @@ pub const MISSING_SECRETS: &str = "systole-missing-secrets";
 /// The private attribute, likewise, that a daemon sets while `last-man-standing` is false.
 pub const PLAIN_MAJORITY: &str = "systole-plain-majority";
 
+/// The private attribute, likewise, in which the coordinator lists the [`Wait`]s in JSON.
+pub const WAITS: &str = "systole-waits";
+
+/// Resources that the cluster is going to start, stop or move, and what it waits for first.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Wait {
+    /// What they wait for.
+    pub awaited: Awaited,
+    /// Their names, without instance numbers.
+    pub resources: BTreeSet<String>,
+}
+
+/// What an action waits for.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(tag = "kind", rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Awaited {
+    /// The end of an operation.
+    Operation {
+        /// Its name, such as `start`.
+        operation: String,
+        /// Its resource, without an instance number.
+        resource: String,
+        /// Where it runs.
+        node: String,
+    },
+    /// The end of a fencing or an unfencing.
+    Fencing {
+        /// Its target.
+        node: String,
+    },
+    /// A node that has yet to say what it runs, or to be proven down.
+    Node {
+        /// Its name.
+        node: String,
+    },
+    /// The end of any other operation, because as many are in progress as the limits allow.
+    Limit {
+        /// Where the action is to run.
+        node: String,
+    },
+    /// The end of a clean-up.
+    CleanUp,
+    /// Something that only a later version knows.
+    #[serde(other)]
+    Unknown,
+}
+
 /// The kind of the [`Concern`] of a node that runs with other addresses than the log has for it.
 pub const ADDRESSES_WAIT: &str = "addresses";
 

@@ -339,8 +339,8 @@ fn who_is_back_is_not_fenced_by_the_next_coordinator() {
     assert_eq!(stage.fenced, ["b"]);
 }
 
-/// 14: r was unmanaged at the last decision. It is managed again, but c's fence device delays the next decision, and b
-/// is stopped.
+/// 14: r was unmanaged when c's fencing was decided. It is managed again while the device is at work, and b is stopped
+/// before r is.
 #[test]
 fn nobody_leaves_by_a_decision_of_before() {
     let managed = |value: bool| {
@@ -360,6 +360,7 @@ fn nobody_leaves_by_a_decision_of_before() {
     assert_eq!(stage.fenced, ["c"]);
     stage.ask(managed(true));
     stage.pass(1_000);
+    stage.slow.insert("stop");
     stage.wishes_to_leave("b", true);
     stage.pass(5_000);
     let b = &stage.node.replicated().members["b"];

@@ -1,10 +1,15 @@
 //! Decides when to run the scheduler, and takes over its decision.
 //!
 //! Whatever makes the last decision out of date, such as a lost member (`event`), marks the coordinator dirty. `decide` then
-//! hands the document to the scheduler, `scheduled` receives the transition graph, and `dispatch` carries it out.
+//! hands the document to the scheduler, whatever is in progress. `scheduled` receives the transition graph, and `dispatch` carries out
+//! the part of it that is not related to unfinished work.
 
+use super::{
+    planner,
+    unfinished::{Source, Unfinished},
+};
 use crate::{
-    broken::{self, Breakage},
+    broken::{self, Breakage, Omission},
     command::{Command, Progress, RunId, Series, Severity},
     document::{self, Standing},
     history,
@@ -12,14 +17,13 @@ use crate::{
     lead::Lead,
     member::cycle::remotes,
     membership::Event,
-    transition::Transition,
+    transition::Load,
 };
 use cib::{Element, options::cluster};
 use scheduler::{
     Decision,
     graph::{Action, Graph},
 };
-use std::collections::BTreeMap;
 
 impl Lead<'_> {
     /// Whether the last decision is up to date and carried out.
@@ -66,23 +70,27 @@ impl Lead<'_> {
         }
     }
 
-    /// Notes when every member has answered for the first time in this term. Until then, only fencing is ordered.
+    /// Notes when every member has answered for the first time in this term. Until then, nothing is started. A lost guest is not
+    /// waited for, because it may be fenced only by the stop of its machine, or not at all: the doubts hold up what it may be running.
     pub(in crate::lead) fn settle(&mut self) {
         if self.c.queries.is_settled() {
             return;
         }
-        let open = self.c.queries.unanswered(&self.local.facts);
-        if !open.is_empty() {
-            return self.c.doubts.doubt_the_silent(&self.local.facts, &open);
+        let facts = &self.local.facts;
+        let open = self.c.queries.unanswered(facts);
+        self.c.doubts.doubt_the_silent(facts, &open);
+        let is_lost_guest = |node: &NodeName| {
+            facts.machine_of(node).is_some() && facts.standing(node) == Standing::Unclean
+        };
+        if open.iter().all(is_lost_guest) {
+            self.c.queries.settle();
+            self.c.planner.review(facts.ms());
+            self.c.doubts.doubt_the_lost(facts);
         }
-        self.c.queries.settle();
-        self.c
-            .dirty("every member has answered, is proven down or has left");
-        self.c.doubts.doubt_the_lost(&self.local.facts);
     }
 
-    /// Runs the scheduler when the last decision is out of date and nothing is under way.
-    pub(in crate::lead) fn decide(&mut self) {
+    /// Marks the last decision as out of date if time has made it so.
+    pub(in crate::lead) fn expire_decision(&mut self) {
         self.c.planner.recheck(self.local.facts.now.wall_s);
         if self
             .c
@@ -92,19 +100,21 @@ impl Lead<'_> {
             self.c
                 .dirty("a lost node must have stopped by now (unproven)");
         }
-        let over = |t: &Transition| t.is_over(&|action| self.may_begin(action));
-        if let Some(reason) = self.c.planner.follow_up(over) {
-            self.c.dirty(reason);
-        }
-        if !self.is_decision_due() {
+    }
+
+    /// Runs the scheduler when the last decision is out of date, or when work has ended that it could not plan beyond.
+    pub(in crate::lead) fn decide(&mut self) {
+        let (ms, gate) = (self.local.facts.ms(), &|a: &Action| self.may_begin(a));
+        let reason = self.c.planner.reason_to_decide(ms, gate);
+        let Some(reason) = reason.filter(|_| self.may_decide()).map(str::to_owned) else {
             return;
-        }
+        };
         self.expire_constraints();
         let me = self.local.facts.me().clone();
         let names: Vec<NodeName> = self.local.facts.state.members.keys().cloned().collect();
         let standings: Vec<(NodeName, Standing)> = names
             .iter()
-            .map(|n| (n.clone(), self.local.facts.standing(n)))
+            .map(|n| (n.clone(), self.c.admissions.standing(&self.local.facts, n)))
             .collect();
         let dc = self.local.facts.node_id(&me);
         let is_quorate = !self.c.full_stop.anticipates_loss(&self.local.facts);
@@ -124,19 +134,30 @@ impl Lead<'_> {
                 .all_loop(&self.local.facts.roster(), &standings);
         let is_needed =
             document::has_unfencing(&cib) || remotes::any_is_unaccounted(&self.local.facts);
-        let cib = match is_futile && !is_needed {
+        let mut cib = match is_futile && !is_needed {
             true => document::without_fencing(cib),
             false => cib,
         };
-        let awaited = self.unfinished();
+        let mut transitions = self.c.planner.lend();
+        for transition in &mut transitions {
+            transition.hand_over(&|action| self.may_begin(action));
+        }
+        self.c.planner.take_back(transitions);
+        let (foreign, load) = self.foreign_operations();
+        self.c.announcements.observe(&foreign);
+        let mut unfinished = self.unfinished(foreign);
+        unfinished.extend(self.c.announcements.mark(&mut cib));
+        if broken::omits(Omission::RelatedDoNotWait) {
+            unfinished.retain(|work| work.operation != "start" && work.operation != "notify");
+        }
         let id = self.local.schedule(cib);
-        let reason = self.c.planner.begin_run(id, awaited);
+        self.c.planner.begin_run(id, unfinished, load);
         self.log(Severity::Debug, format!("deciding: {reason}"));
     }
 
-    fn is_decision_due(&self) -> bool {
-        let over = |t: &Transition| t.is_over(&|action| self.may_begin(action));
-        if !self.c.planner.is_due(over) || self.life_is_open() {
+    fn may_decide(&self) -> bool {
+        let is_busy = || !self.c.orders.numbers(|sent| sent.step.is_some()).is_empty();
+        if self.life_is_open() || broken::omits(Omission::UnrelatedWait) && is_busy() {
             return false;
         }
         if self.lacks_holds() {
@@ -166,38 +187,44 @@ impl Lead<'_> {
         })
     }
 
-    /// Resources with operations in progress that an earlier coordinator ordered, or that this one has given up on.
-    /// True: they are only being started.
-    pub(in crate::lead) fn unfinished(&self) -> BTreeMap<String, bool> {
-        let mut unfinished = BTreeMap::new();
+    /// All unfinished work: the `foreign` operations, what the transitions have left, and their fencings.
+    pub(super) fn unfinished(&self, mut foreign: Vec<Unfinished>) -> Vec<Unfinished> {
+        foreign.extend(self.c.planner.work(&|action| self.may_begin(action)));
+        let fenced = self.c.fencing.decided_targets();
+        foreign.extend(fenced.map(|node| Unfinished::fencing(node)));
+        foreign
+    }
+
+    /// The operations in progress that an earlier coordinator has ordered, or that this one has given up on.
+    pub(super) fn foreign_operations(&self) -> (Vec<Unfinished>, Load) {
+        let (mut all, mut load) = (Vec::new(), Load::default());
         if broken::is(Breakage::DecideWithoutAnswer) {
-            return unfinished;
+            return (all, load);
         }
-        for node in self
-            .local
-            .facts
-            .state
-            .members
-            .keys()
-            .filter(|n| self.is_ready(n))
-        {
-            let histories = self
-                .local
-                .facts
-                .status_of(node)
-                .into_iter()
-                .flat_map(|k| k.resources.pending());
-            for (resource, history) in histories {
+        let facts = &self.local.facts;
+        let nodes = facts.state.members.keys();
+        for node in nodes.filter(|n| self.is_ready(n) || facts.standing(n) == Standing::Online) {
+            let status = facts.status_of(node).into_iter();
+            for (resource, history) in status.flat_map(|it| it.resources.pending()) {
                 for entry in history::pending(history) {
                     let key = entry.attr("transition-key").unwrap_or_default();
-                    if self.c.orders.with_key(node, key).is_none() {
-                        let starts = entry.attr("operation") == Some("start");
-                        *unfinished.entry(resource.clone()).or_insert(true) &= starts;
+                    if self.c.orders.with_key(node, key).is_some() {
+                        continue;
                     }
+                    let ends = ["migrate_source", "migrate_target"].into_iter();
+                    let mut ends = ends.filter_map(|end| entry.attr(end));
+                    load.add_pending(node, entry);
+                    all.push(Unfinished {
+                        resource: Some(resource.clone()),
+                        operation: entry.attr("operation").unwrap_or_default().to_owned(),
+                        node: node.to_string(),
+                        other_node: ends.find(|end| *end != &**node).map(str::to_owned),
+                        source: Source::Foreign,
+                    });
                 }
             }
         }
-        unfinished
+        (all, load)
     }
 
     /// Takes over a decision of the scheduler.
@@ -215,10 +242,9 @@ impl Lead<'_> {
             false => cluster::PE_WARN_SERIES_MAX,
         };
 
-        let actions = decision.graph.synapses.len();
         let unlocked = self.ends_of_waits(&decision.graph);
         let recovered = self.ends_of_failures(&decision.graph);
-        let Some(transition) = self.c.planner.accept(run, decision, latest_s) else {
+        let Some((transition, actions)) = self.c.planner.accept(run, decision, latest_s) else {
             return;
         };
         let id = transition.id;
@@ -227,6 +253,7 @@ impl Lead<'_> {
         transition.call_for_more_after(unlocked);
         transition.call_for_more_after(recovered);
 
+        self.c.announcements.planned();
         self.c
             .unproven
             .tell_unfenceable(&self.local.facts, &self.c.planner, &mut self.local.out);
@@ -274,13 +301,11 @@ impl Lead<'_> {
     }
 
     /// Reports once that a transition has ended.
-    pub(in crate::lead) fn report_end_of_transition(&mut self) {
-        let Some(mut transition) = self.c.planner.lend() else {
-            return;
-        };
-        let outcome = transition.outcome(&|action| self.may_begin(action));
-        self.c.planner.take_back(transition);
-        let command = outcome.map(Command::Transition);
-        self.local.out.extend(command);
+    pub(in crate::lead) fn report_ends_of_transitions(&mut self) {
+        let mut transitions = self.c.planner.lend();
+        let outcomes = planner::outcomes(&mut transitions, &|action| self.may_begin(action));
+        self.c.planner.take_back(transitions);
+        let commands = outcomes.into_iter().map(Command::Transition);
+        self.local.out.extend(commands);
     }
 }

@@ -10,9 +10,8 @@ use crate::{
     journal::JournalRecord,
     lead::Lead,
     message::{Message, OrderKind},
-    recovery_without_fencing::without_instance,
     request::PRIVATE,
-    transition::{agent_action, brings_up, fail_offset},
+    transition::{agent_action, fail_offset},
 };
 use cib::Element;
 use cib::fencing::Action as Fence;
@@ -25,173 +24,32 @@ const DEFAULT_FENCING_MS: u64 = 60_000;
 impl Lead<'_> {
     /// Starts every action that may start now.
     pub(in crate::lead) fn dispatch(&mut self) {
-        loop {
-            let Some(mut transition) = self.c.planner.lend() else {
-                return;
-            };
-            let begun = transition.begin(&|action| self.may_begin(action));
-            let id = transition.id;
-            self.c.planner.take_back(transition);
-            if begun.is_empty() {
-                return;
-            }
-            for action in begun {
-                self.carry_out(id, &action);
+        for at in 0..self.c.planner.transitions().len() {
+            while let Some((id, begun)) = self.begin_actions(at) {
+                for action in begun {
+                    self.carry_out(id, &action);
+                }
             }
         }
     }
 
-    pub(in crate::lead) fn may_begin(&self, action: &Action) -> bool {
-        if is_fencing(action) {
-            return self.may_fence(action);
-        }
-        if !self.c.queries.is_settled()
-            && (brings_up(&action.operation) || !self.awaits_only_lost_guests())
-        {
-            return false;
-        }
-        if let Some(machine) = self.machine_behind(action) {
-            return self.is_known_to_be_stopped(machine)
-                && action
-                    .node
-                    .as_deref()
-                    .is_some_and(|guest| self.local.backoff.allows(self.local.facts.ms(), guest));
-        }
-        let stopped = action
-            .resource
-            .as_ref()
-            .filter(|_| action.operation == "stop");
-        if stopped.is_some_and(|machine| self.awaits_leave_of_guest(&machine.id)) {
-            return false;
-        }
-        let Some(name) = action.node.as_deref().filter(|_| is_ordered(action)) else {
-            return true;
-        };
-        // Alone in an erased history, its result would prevent the probe that records the resource's parameters.
-        let recurs = action.operation == "monitor" && !action.key.ends_with("_0");
-        if recurs && self.c.work.is_erasing() {
-            return false;
-        }
-        let name: NodeName = name.into();
-        if matches!(&*action.operation, "delete" | "lrm_delete") && self.has_left(&name) {
-            return true;
-        }
-        let Some(identity) = self.local.facts.identity_of(&name) else {
-            return false;
-        };
-        let resource = action
-            .resource
-            .as_ref()
-            .filter(|_| brings_up(&action.operation));
-        if resource.is_some_and(|r| {
-            self.c
-                .doubts
-                .doubted_on(&self.local.facts, &r.id, Some(&name))
-                .is_some()
-        }) {
-            return false;
-        }
-        // What may run there already may have other parameters, and a start would bring up a second instance beside it.
-        let starts = resource.filter(|_| action.operation == "start");
-        if starts.is_some_and(|r| {
-            self.local
-                .facts
-                .may_run_unseen(&name, without_instance(&r.id))
-        }) {
-            return false;
-        }
-        if resource.is_some() && self.c.proposals.is_let_go(&name)
-            || self.c.planner.is_awaited(action)
-        {
-            return false;
-        }
-        let member = self.local.facts.state.members.get(&name);
-        self.is_ready(&name) && member.is_some_and(|m| m.is_active_in(&identity.life))
+    /// Returns the id of the transition at a position and the actions that begin there, if any do.
+    fn begin_actions(&mut self, at: usize) -> Option<(u64, Vec<Action>)> {
+        let transition = self.c.planner.transitions().get(at)?;
+        transition.open_actions().next()?;
+        let id = transition.id;
+        let others = self.c.planner.load_beside(id);
+        let mut transitions = self.c.planner.lend();
+        let transition = transitions.get_mut(at);
+        let begun = transition.map(|t| t.begin_beside(&others, &|action| self.may_begin(action)));
+        self.c.planner.take_back(transitions);
+        Some((id, begun.filter(|begun| !begun.is_empty())?))
     }
 
-    /// Whether all nodes have answered but for lost guests. Fencing those takes probes and stops on the others (safety.md, 47).
-    fn awaits_only_lost_guests(&self) -> bool {
-        let facts = &self.local.facts;
-        let open = self.c.queries.unanswered(facts);
-        let is_lost_guest = |node: &NodeName| {
-            facts.machine_of(node).is_some() && facts.standing(node) == Standing::Unclean
-        };
-        // Without fencing, a lost host counts as having answered, and what it may have started is worked out only later.
-        let mut hosts = facts.state.full_members().keys();
-        !open.is_empty()
-            && open.iter().all(is_lost_guest)
-            && hosts.all(|host| facts.standing(host) != Standing::Held)
-    }
-
-    /// The machine whose stop stands for this action, if that is the fencing of a guest that may be running resources.
-    fn machine_behind<'a>(&'a self, action: &'a Action) -> Option<&'a str> {
-        let is_implied = action.kind == ActionKind::Pseudo && action.operation == "stonith";
-        let guest = action.node.as_deref().filter(|_| is_implied)?;
-        let machine = self.local.facts.machine_of(guest);
-        machine.filter(|_| self.local.facts.state.may_run_on(guest))
-    }
-
-    /// Whether a machine runs nowhere, not even on a node that has yet to report or to be fenced (safety.md, 47).
-    fn is_known_to_be_stopped(&self, machine: &str) -> bool {
-        let facts = &self.local.facts;
-        let mut hosts = facts
-            .state
-            .full_members()
-            .keys()
-            .filter(|host| facts.state.may_run_on(host));
-        let runs_on = |host: &NodeName| {
-            let history = facts
-                .status_of(host)
-                .and_then(|status| status.resources.get(machine));
-            let is_taken_for_off = !facts.options.fencing && facts.is_taken_for_stopped(host);
-            !is_taken_for_off
-                && history
-                    .is_some_and(|h| scheduler::history::is_running(h) || history::is_pending(h))
-        };
-        // A machine never runs on a remote node. A lost guest is suspected of everything, even of its own machine.
-        let is_host = |node: &str| !facts.state.is_remote(node);
-        !hosts.any(runs_on)
-            && self
-                .c
-                .doubts
-                .doubted_among(facts, machine, is_host)
-                .is_none()
-    }
-
-    fn has_left(&self, node: &NodeName) -> bool {
-        self.local
-            .facts
-            .state
-            .members
-            .get(node)
-            .is_some_and(|m| m.left)
-    }
-
-    fn may_fence(&self, action: &Action) -> bool {
-        let ms = self.local.facts.ms();
-        let Some(target) = action.node.as_deref() else {
-            return false;
-        };
-
-        // No device is needed for a node that is known to be off.
-        let is_held = self
-            .local
-            .facts
-            .pauses()
-            .is_paused(target, Fence::of(action.fencing()))
-            && self
-                .local
-                .facts
-                .proofs()
-                .known_off(&target.into())
-                .is_none();
-        let is_booting = self
-            .local
-            .boots
-            .left_ms(&self.local.facts.proofs(), &target.into())
-            > 0;
-        let is_due = self.local.backoff.allows(ms, target) && self.c.mass_loss.until_ms() <= ms;
-        is_due && !is_held && !is_booting
+    /// Completes or fails an action.
+    pub(in crate::lead) fn end_step(&mut self, step: (u64, u32), is_done: bool) {
+        let now_ms = self.local.facts.ms();
+        self.c.planner.end_step(now_ms, step, is_done);
     }
 
     fn carry_out(&mut self, transition: u64, action: &Action) {
@@ -206,13 +64,13 @@ impl Lead<'_> {
             (ActionKind::Pseudo, "stonith") => match self.machine_behind(action).map(str::to_owned)
             {
                 Some(machine) => self.end_guest(step, &node, machine),
-                None => drop(self.c.planner.end_step((transition, action.id), true)),
+                None => self.end_step((transition, action.id), true),
             },
             (_, "stonith") => self.fence_step(step, action, &node),
             (_, "clear_failcount") => self.clear_failcount(transition, action.id, &node, &resource),
             (_, "delete" | "lrm_delete") if self.has_left(&node) => {
                 self.end_wait_for(&node, &resource);
-                self.c.planner.end_step((transition, action.id), true);
+                self.end_step((transition, action.id), true);
             }
             (_, "delete" | "lrm_delete") => {
                 self.order(
@@ -226,7 +84,7 @@ impl Lead<'_> {
             (_, "cancel") => self.cancel_step(step, action, &node, resource),
             (ActionKind::Resource, _) => self.run_step(transition, action, &node),
             _ => {
-                self.c.planner.end_step((transition, action.id), true);
+                self.end_step((transition, action.id), true);
             }
         }
     }
@@ -235,7 +93,7 @@ impl Lead<'_> {
         let timeout_ms = self
             .c
             .planner
-            .transition()
+            .current()
             .map_or(0, |t| t.graph().fencing_timeout_ms);
         let timeout_ms = if timeout_ms == 0 {
             DEFAULT_FENCING_MS
@@ -269,7 +127,7 @@ impl Lead<'_> {
             };
             self.order(node, kind, String::new(), None, None);
         }
-        self.c.planner.end_step((transition, action), true);
+        self.end_step((transition, action), true);
     }
 
     fn cancel_step(
@@ -306,7 +164,7 @@ impl Lead<'_> {
 
     fn run_step(&mut self, transition: u64, action: &Action, node: &NodeName) {
         let Some(agent) = agent_action(action) else {
-            self.c.planner.end_step((transition, action.id), true);
+            self.end_step((transition, action.id), true);
             return;
         };
         let mut agent = self.as_it_left(agent);
@@ -317,7 +175,7 @@ impl Lead<'_> {
                 .and_then(|v| v.parse::<i32>().ok())
         };
         let target_rc = number("CRM_meta_op_target_rc").unwrap_or(0);
-        let Some(t) = self.c.planner.transition() else {
+        let Some(t) = self.c.planner.transition(transition) else {
             return;
         };
         self.local.add_address_hints(t, action, &mut agent);
@@ -455,7 +313,7 @@ impl Lead<'_> {
             return;
         };
         if let Some(step) = sent.step {
-            self.c.planner.end_step(step, result.is_ok());
+            self.end_step(step, result.is_ok());
         }
         if let Err(reason) = result
             && sent.step.is_some()
@@ -490,15 +348,13 @@ impl Lead<'_> {
     /// after a new decision.
     pub(in crate::lead) fn overdue(&mut self) {
         let ms = self.local.facts.ms();
-        let Some(transition) = self.c.planner.transition() else {
-            return;
-        };
-        let id = transition.id;
-        let late = transition.overdue(ms).into_iter();
-        let late: Vec<Action> = late.filter_map(|a| transition.action(a).cloned()).collect();
-        for action in late {
+        let late = self.c.planner.transitions().iter().flat_map(|t| {
+            let ids = t.overdue(ms).into_iter();
+            ids.filter_map(|id| Some((t.id, t.action(id)?.clone())))
+        });
+        for (id, action) in Vec::from_iter(late) {
             self.log(Severity::Error, format!("{}: {NO_RESULT}", action.key));
-            self.c.planner.end_step((id, action.id), false);
+            self.end_step((id, action.id), false);
             for number in self.c.orders.numbers(|s| s.step == Some((id, action.id))) {
                 self.doubt_order(number);
                 self.c.orders.remove(number);
@@ -617,16 +473,6 @@ impl Lead<'_> {
         }
         true
     }
-}
-
-fn is_fencing(action: &Action) -> bool {
-    action.kind == ActionKind::Cluster && action.operation == "stonith"
-}
-
-/// Whether an action needs an order to its node.
-fn is_ordered(action: &Action) -> bool {
-    let ordered = ["delete", "lrm_delete", "cancel", "clear_failcount"];
-    action.kind == ActionKind::Resource || ordered.contains(&action.operation.as_str())
 }
 
 fn described(change: &JournalRecord) -> String {

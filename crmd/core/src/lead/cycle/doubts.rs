@@ -237,6 +237,7 @@ impl Local {
         if obeyed.is_some_and(|(_, coordinator)| coordinator != self.facts.me()) {
             self.publish(Attribute::Doubts(DoubtList::default()));
             self.publish(Attribute::TakenForStopped(BTreeSet::new()));
+            self.publish(Attribute::Waits(Vec::new()));
         }
     }
 }

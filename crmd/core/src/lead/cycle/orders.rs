@@ -45,17 +45,12 @@ impl Sent {
 
 impl Orders {
     /// What always holds.
-    pub(crate) fn check(&self, is_settled: bool, has_remotes: bool) -> Checked {
+    pub(crate) fn check(&self, is_settled: bool) -> Checked {
         let steps: Vec<_> = self.orders.values().filter_map(|s| s.step).collect();
         let holds = BTreeSet::from_iter(&steps).len() == steps.len();
         ensure(holds, "an action has one order at most")?;
-        // The fencing of a lost guest takes probes and stops.
-        let fences_guest = has_remotes && self.orders.values().all(|s| s.brings_up().is_none());
-        let holds = is_settled || steps.is_empty() || fences_guest;
-        ensure(
-            holds,
-            "no action is ordered before the members have answered",
-        )
+        let holds = is_settled || self.orders.values().all(|s| s.brings_up().is_none());
+        ensure(holds, "nothing is started before the members have answered")
     }
 
     pub(in crate::lead) fn next_number(&self) -> u64 {

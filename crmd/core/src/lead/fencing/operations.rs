@@ -202,6 +202,12 @@ impl Operations {
         self.fencing.values().any(|f| f.target == *node)
     }
 
+    /// The targets of the operations that transitions have asked for.
+    pub(crate) fn decided_targets(&self) -> impl Iterator<Item = &NodeName> {
+        let decided = self.fencing.values().filter(|f| !f.steps.is_empty());
+        decided.map(|f| &f.target)
+    }
+
     pub(crate) fn is_fired(&self, intent: &str) -> bool {
         self.fencing.get(intent).is_some_and(Fencing::is_fired)
     }

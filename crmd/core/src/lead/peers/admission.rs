@@ -10,12 +10,12 @@ use crate::{
     ids::{Life, NodeName, RequestId},
     lead::{Lead, cycle::planner::Planner, cycle::queries::Queries, log::proposals::Purpose},
     member::{
-        Facts, Outbox, cycle::remotes::is_connected, fencing::watchdog, view_change::holds::Kind,
+        Facts, Outbox, cycle::document::Standing, cycle::remotes::is_connected, fencing::watchdog,
+        view_change::holds::Kind,
     },
     request::CibChange,
     state::MemberState,
     status::HeldStatus,
-    transition::Transition,
 };
 use cib::Element;
 use std::collections::{BTreeMap, BTreeSet};
@@ -31,8 +31,11 @@ pub(in crate::lead) struct Admissions {
     /// Remote nodes that are not admitted yet, and since when they are connected.
     connected: BTreeMap<NodeName, u64>,
     /// Remote nodes that wait for a promotion in standby. They cannot wait for their admission, because the start of their
-    /// connection ends only with that, and holds up the next decision.
+    /// connection ends only with that.
     standing_by: BTreeSet<NodeName>,
+    /// Members that have waited for a promotion for some time. The scheduler takes them for off, because it would start nothing
+    /// that it cannot probe there.
+    kept_out: BTreeSet<NodeName>,
     /// Nodes that are in standby because they keep being fenced.
     looping: BTreeSet<NodeName>,
     /// Nodes of which it was logged that they outlive their declared end.
@@ -43,6 +46,14 @@ impl Admissions {
     /// The machines that wait for a promotion before they are admitted, and since when.
     pub(in crate::lead) fn waiting(&self) -> &BTreeMap<NodeName, u64> {
         &self.back
+    }
+
+    /// How a node stands in the document for a decision.
+    pub(in crate::lead) fn standing(&self, facts: &Facts, node: &NodeName) -> Standing {
+        match facts.standing(node) {
+            Standing::Joining if self.kept_out.contains(node) => Standing::Offline,
+            standing => standing,
+        }
     }
 
     /// Puts the remote nodes that wait for a promotion into standby, in the document for a decision.
@@ -71,6 +82,14 @@ impl Admissions {
     pub(in crate::lead) fn forget(&mut self, node: &NodeName) {
         self.back.remove(node);
         self.connected.remove(node);
+        self.kept_out.remove(node);
+    }
+
+    /// Notes that a member is still waiting for a promotion. Returns whether the scheduler takes it for off from now on.
+    fn keep_out(&mut self, facts: &Facts, node: &NodeName) -> bool {
+        let brief_ms = 4 * facts.settings.heartbeat_interval_ms;
+        let since_ms = self.back.get(node);
+        since_ms.is_some_and(|ms| ms + brief_ms <= facts.ms()) && self.kept_out.insert(node.clone())
     }
 
     /// Whether a remote node has answered a heartbeat since its connection began to start. A guest whose machine has just been
@@ -105,7 +124,7 @@ impl Admissions {
             return true;
         }
         let waited_ms = ms - *self.back.entry(name.clone()).or_insert(ms);
-        let goes_on = planner.promotes() || planner.is_to_decide();
+        let goes_on = planner.promotes() || planner.is_to_decide() || planner.is_provisional();
         let limit_ms = limit_ms * if goes_on { 3 } else { 1 };
         if waited_ms >= limit_ms {
             return false;
@@ -123,11 +142,7 @@ impl Admissions {
         let scored = known.iter().flat_map(|k| k.attributes.keys());
         let mut may_be = scored.filter_map(|name| name.strip_prefix(SCORE));
         let lost = known.iter().flat_map(|k| k.published().lost_promotions());
-        let planned = planner
-            .transition()
-            .into_iter()
-            .flat_map(Transition::promotions);
-        let awaited: BTreeSet<&str> = lost.chain(planned).collect();
+        let awaited: BTreeSet<&str> = lost.chain(planner.promotions()).collect();
         let is_served = |resource: &str| {
             is(resource, |history| {
                 scheduler::history::is_promoted(history) && history::open_failure(history).is_none()
@@ -306,6 +321,9 @@ impl Lead<'_> {
         let is_remote = member.is_remote();
         if member.ended > 0 && self.waits_for_promotion(name) {
             if !is_remote {
+                if self.c.admissions.keep_out(&self.local.facts, name) {
+                    self.c.dirty(&format!("{name} waits for a promotion"));
+                }
                 return;
             }
             self.c.admissions.standing_by.insert(name.clone());

@@ -10,22 +10,21 @@ use crate::{
     ids::{NodeName, RaftId},
     lead::{Lead, log::proposals::Purpose, peers::voters},
     member::cycle::renamed,
+    recovery_without_fencing::without_instance,
 };
+use cib::Element;
 
 impl Lead<'_> {
     /// Lets members leave once everything they ran is stopped.
     pub(in crate::lead) fn leavers(&mut self) {
         let now_ms = self.local.facts.ms();
-        let transition = self.c.planner.transition();
-        let whole = transition.is_some_and(|t| t.is_over(&|_| true) && t.aborted().is_none());
         // While another node cannot be fenced, no decision is ever complete: a member without resources may leave all
         // the same.
         let holds = self.local.backoff.ends_ms().any(|end_ms| end_ms > now_ms);
         let is_booting = |node| self.local.boots.left_ms(&self.local.facts.proofs(), node) > 0;
         let holds = holds || self.local.facts.state.members.keys().any(is_booting);
-        let fencing = self.c.queries.is_settled() && (!self.c.fencing.is_empty() || holds);
-        let quiet =
-            fencing || (self.c.queries.is_settled() && !self.c.planner.is_to_decide() && whole);
+        let fencing = (!self.c.fencing.is_empty() || holds) && self.has_heard_the_living();
+        let quiet = fencing || self.rests();
         let members = self.local.facts.state.members.keys();
         let leaving: Vec<NodeName> = members
             .filter(|n| self.local.facts.is_leaving(n))
@@ -35,7 +34,7 @@ impl Lead<'_> {
         for name in leaving {
             match ends_quorum {
                 true => self.last_leaver(&name, quiet),
-                false => self.leaver(&name, quiet),
+                false => self.leaver(&name, quiet || self.is_relieved(&name)),
             }
         }
         if ends_quorum && quiet {
@@ -43,6 +42,19 @@ impl Lead<'_> {
                 self.record_leave(&name, "waits for a quorum");
             }
         }
+    }
+
+    /// Whether all that is left to do is for resources that have never run on a node.
+    fn is_relieved(&self, name: &NodeName) -> bool {
+        if !self.c.queries.is_settled() || !self.c.planner.is_carried_out() {
+            return false;
+        }
+        let unfinished = self.c.planner.unfinished_resources();
+        let histories = self.local.facts.status_of(name).map(|k| k.resources.iter());
+        let is_probe = |entry: &Element| entry.attr("operation") == Some("monitor");
+        histories.into_iter().flatten().all(|(resource, history)| {
+            !unfinished.contains(without_instance(resource)) || history.children().all(is_probe)
+        })
     }
 
     /// Decides again, because the quorum is about to end, or no longer.
@@ -179,9 +191,7 @@ impl Lead<'_> {
 
     /// Whether everything on the node is known to be stopped, or left running on purpose.
     pub(super) fn has_finished(&self, name: &NodeName) -> bool {
-        let transition = self.c.planner.transition();
-        transition.is_some_and(|t| !t.unfinished_nodes().contains(&**name))
-            && self.runs_nothing_managed(name)
+        self.c.planner.has_finished_on(name) && self.runs_nothing_managed(name)
     }
 
     /// The same without regard to the actions that are planned there.

@@ -164,11 +164,14 @@ impl Lead<'_> {
         all.filter(move |node| self.local.facts.machine_of(node) == Some(machine))
     }
 
-    /// Whether the stop of a machine waits until its guest has left. Otherwise the guest would count as lost, and the machine's
-    /// next boot would be ended to fence it.
-    pub(in crate::lead) fn awaits_leave_of_guest(&self, machine: &str) -> bool {
+    /// The guest that has to leave before its machine stops. Otherwise it would count as lost, and the machine's next boot would be
+    /// ended to fence it.
+    pub(in crate::lead) fn leaving_guest_in<'s>(
+        &'s self,
+        machine: &'s str,
+    ) -> Option<&'s NodeName> {
         self.guests_in(machine)
-            .any(|guest| self.is_to_be_let_go(guest))
+            .find(|guest| self.is_to_be_let_go(guest))
     }
 
     /// Whether a name is that of a member, or of a remote node that has yet to join.

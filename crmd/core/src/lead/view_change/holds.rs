@@ -96,10 +96,10 @@ impl Coordinator {
     /// The resources for which nothing is to be decided or done.
     fn at_rest<'a>(&self, resources: &'a [Promotable]) -> BTreeSet<&'a str> {
         let is_decided = self.queries.is_settled() && !self.planner.is_to_decide();
-        let Some(transition) = self.planner.transition().filter(|_| is_decided) else {
+        if !is_decided {
             return BTreeSet::new();
-        };
-        let (busy, rests) = (transition.unfinished_resources(), self.planner.rests());
+        }
+        let (busy, rests) = (self.planner.unfinished_resources(), self.planner.rests());
         let idle = resources
             .iter()
             .filter(|r| rests || r.primitives.iter().all(|id| !busy.contains(&**id)));

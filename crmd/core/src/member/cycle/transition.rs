@@ -1,12 +1,16 @@
 //! Executes one transition graph: keeps track of which actions may start, are in progress or have ended.
 //!
 //! It never decides what the graph should contain. After an abort, it starts only actions that must not be left out
-//! (notifications of completed actions), and actions in progress are completed first.
+//! (notifications of completed actions), and actions in progress are completed.
+
+mod load;
 
 use crate::{
     broken::{self, Breakage},
     command::{AgentAction, Progress},
 };
+use cib::fencing::Action as Fence;
+pub(crate) use load::Load;
 use scheduler::graph::{Action, ActionKind, Graph, Synapse};
 use std::{
     cmp::Reverse,
@@ -58,6 +62,8 @@ struct Step {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
     Waiting,
+    /// It is left to a later transition, and nothing that waits for it begins.
+    Withheld,
     UnderWay,
     Done,
     Failed,
@@ -69,6 +75,11 @@ type Rank = (Reverse<bool>, Reverse<i32>, u32);
 /// Whether an action only orders others. The fencing of a guest needs no device, but its end has to be committed.
 fn is_passed_at_once(action: &Action) -> bool {
     action.kind == ActionKind::Pseudo && action.operation != "stonith"
+}
+
+/// Whether an action has a device fence or unfence a node.
+pub(crate) fn is_fencing(action: &Action) -> bool {
+    action.kind == ActionKind::Cluster && action.operation == "stonith"
 }
 
 /// The node whose `node-action-limit` an action counts against.
@@ -207,11 +218,32 @@ impl Transition {
         &self.graph
     }
 
+    /// Leaves actions to a later transition. Returns how many remain.
+    pub(crate) fn withhold(&mut self, is_withheld: impl Fn(u32) -> bool) -> usize {
+        let mut remaining = 0;
+        for (id, step) in &mut self.steps {
+            match is_withheld(*id) {
+                true => step.state = State::Withheld,
+                false => remaining += 1,
+            }
+        }
+        for ranks in self.open.values_mut() {
+            ranks.retain(|(_, _, id)| !is_withheld(*id));
+        }
+        self.end_reported = remaining == 0;
+        remaining
+    }
+
     /// Returns all actions that may start now, highest priority first, and marks them as in progress. Pseudo actions
     /// are completed immediately.
     pub(crate) fn begin(&mut self, gate: Gate<'_>) -> Vec<Action> {
+        self.begin_beside(&Load::default(), gate)
+    }
+
+    /// The same while operations that are not of this transition count against its limits.
+    pub(crate) fn begin_beside(&mut self, others: &Load, gate: Gate<'_>) -> Vec<Action> {
         let mut begun = Vec::new();
-        while let Some((rank, action)) = self.next(gate) {
+        while let Some((rank, action)) = self.next(others, gate) {
             let action = action.clone();
             if let Some(ranks) = self.open.get_mut(&room_for(&action).map(str::to_owned)) {
                 ranks.remove(&rank);
@@ -229,17 +261,22 @@ impl Transition {
     }
 
     /// The action that starts next.
-    fn next(&self, gate: Gate<'_>) -> Option<(Rank, &Action)> {
+    fn next(&self, others: &Load, gate: Gate<'_>) -> Option<(Rank, &Action)> {
+        if self.open.values().all(BTreeSet::is_empty) {
+            return None;
+        }
         let limit = self.graph.batch_limit as usize;
         // Calculated once: there are few of them, but thousands may be waiting.
         let busy: Vec<&Action> = self.under_way().collect();
-        let full = limit > 0 && busy.len() >= limit;
+        let full = limit > 0 && busy.len() + others.total() >= limit;
         let has_room = |node: &str| {
             let there = busy.iter().filter(|a| room_for(a) == Some(node));
-            !full && (self.node_limit == 0 || there.count() < self.node_limit)
+            !full && (self.node_limit == 0 || there.count() + others.on(node) < self.node_limit)
         };
-        let may_begin =
-            |a: &Action| is_passed_at_once(a) || (!full && self.may_migrate(a, &busy) && gate(a));
+        let is_within_limits = |a: &Action| !full && self.may_migrate(a, &busy, others);
+        let may_begin = |a: &Action| {
+            is_passed_at_once(a) || ((a.operation == "stonith" || is_within_limits(a)) && gate(a))
+        };
         let queues = self.open.iter();
         let queues = queues.filter(|(node, _)| node.as_deref().is_none_or(has_room));
         let firsts = queues.filter_map(|(_, ranks)| {
@@ -309,7 +346,7 @@ impl Transition {
     }
 
     /// Whether `migration-limit` allows an action.
-    fn may_migrate(&self, action: &Action, busy: &[&Action]) -> bool {
+    fn may_migrate(&self, action: &Action, busy: &[&Action], others: &Load) -> bool {
         let most = usize::try_from(self.graph.migration_limit).unwrap_or(0);
         if most == 0 {
             // As in Pacemaker: no limit.
@@ -320,7 +357,7 @@ impl Transition {
         !is_migration(action)
             || ends.iter().all(|node| {
                 let here = moving.clone().filter(|a| migration_ends(a).contains(node));
-                here.count() < most
+                here.count() + others.migrations_on(node) < most
             })
     }
 
@@ -341,10 +378,9 @@ impl Transition {
         self.more.extend(ids);
     }
 
-    /// Whether its completed actions require another decision, even though everything succeeded.
-    pub(crate) fn calls_for_more(&self) -> bool {
-        let mut ids = self.more.iter();
-        ids.any(|id| self.is_done(*id))
+    /// Whether an action is complete and requires another decision, even though everything succeeded.
+    pub(crate) fn calls_for_more(&self, id: u32) -> bool {
+        self.more.contains(&id) && self.is_done(id)
     }
 
     /// Marks an action as failed: those that wait for it never start.
@@ -385,6 +421,68 @@ impl Transition {
         self.under_way.keys().filter_map(|id| self.action(*id))
     }
 
+    /// The actions that can begin once the limits and the gate let them.
+    pub(crate) fn open_actions(&self) -> impl Iterator<Item = &Action> {
+        let ranks = self.open.values().flatten();
+        ranks.filter_map(|(_, _, id)| self.action(*id))
+    }
+
+    /// All its actions.
+    pub(crate) fn actions(&self) -> impl Iterator<Item = &Action> {
+        self.graph.synapses.iter().flat_map(|s| &s.actions)
+    }
+
+    /// The actions in progress, and those that will still begin if these succeed. The gate counts only after an abort.
+    pub(crate) fn remaining(&self, gate: Gate<'_>) -> Vec<&Action> {
+        let may_begin = |a: &&Action| self.aborted.is_none() || is_passed_at_once(a) || gate(a);
+        let open = self.open_actions().filter(may_begin);
+        let mut remaining = Vec::from_iter(self.under_way().chain(open));
+        let mut passed: BTreeMap<usize, usize> = BTreeMap::new();
+        let mut at = 0;
+        while let Some(step) = remaining.get(at).and_then(|a| self.steps.get(&a.id)) {
+            at += 1;
+            for place in &step.next {
+                let inputs = passed.entry(*place).or_default();
+                *inputs += 1;
+                let synapse = self.graph.synapses.get(*place);
+                let synapse = synapse.filter(|s| self.is_wanted(s.priority));
+                let synapse = synapse.filter(|_| self.missing.get(*place) == Some(&*inputs));
+                let actions = synapse.into_iter().flat_map(|s| &s.actions);
+                remaining.extend(actions.filter(|a| self.is_waiting(a.id)));
+            }
+        }
+        remaining
+    }
+
+    /// Whether an action has neither begun nor been withheld.
+    pub(crate) fn is_waiting(&self, id: u32) -> bool {
+        let step = self.steps.get(&id);
+        step.is_some_and(|s| s.state == State::Waiting)
+    }
+
+    pub(crate) fn is_withheld(&self, id: u32) -> bool {
+        let step = self.steps.get(&id);
+        step.is_some_and(|s| s.state == State::Withheld)
+    }
+
+    /// After an abort, gives up what the next transition must not meet: the notifications for nodes that are missing, and a fencing
+    /// that nothing here waits for. That fencing goes on, and the next transition waits for it instead.
+    pub(crate) fn hand_over(&mut self, gate: Gate<'_>) {
+        if self.aborted.is_none() {
+            return;
+        }
+        let gated = self.open_actions();
+        let gated = gated.filter(|a| !is_passed_at_once(a) && !gate(a));
+        let gated = BTreeSet::from_iter(gated.map(|a| a.id));
+        for ranks in self.open.values_mut() {
+            ranks.retain(|(_, _, id)| !gated.contains(id));
+        }
+        let fences = |a: &&Action| is_fencing(a) && Fence::of(a.fencing()).fences();
+        if self.remaining(gate).iter().all(fences) {
+            self.under_way.clear();
+        }
+    }
+
     /// An action by id.
     pub(crate) fn action(&self, id: u32) -> Option<&Action> {
         let (synapse, place) = self.steps.get(&id)?.at;
@@ -419,7 +517,7 @@ impl Transition {
         } else {
             whatever
         };
-        self.under_way.is_empty() && self.next(gate).is_none()
+        self.under_way.is_empty() && self.next(&Load::default(), gate).is_none()
     }
 
     /// Returns the outcome once the transition has ended; only the first time.
@@ -444,11 +542,6 @@ impl Transition {
             failed,
             left,
         })
-    }
-
-    /// Whether it still has something to promote.
-    pub(crate) fn promotes(&self) -> bool {
-        self.promotions().next().is_some()
     }
 
     /// The resources that it still has to promote.
@@ -533,247 +626,19 @@ pub fn fail_offset<'g>(graph: &'g Graph, action: &Action) -> &'g str {
 }
 
 fn is_migration(action: &Action) -> bool {
-    ["migrate_to", "migrate_from"].contains(&action.operation.as_str())
+    migrates(&action.operation)
+}
+
+fn migrates(operation: &str) -> bool {
+    ["migrate_to", "migrate_from"].contains(&operation)
 }
 
 /// The source and the target of a live migration.
-fn migration_ends(action: &Action) -> Vec<&str> {
+pub(crate) fn migration_ends(action: &Action) -> Vec<&str> {
     let ends = ["CRM_meta_migrate_source", "CRM_meta_migrate_target"];
     let named = ends.iter().filter_map(|name| action.attributes.get(*name));
     named.map(String::as_str).collect()
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use scheduler::graph::Synapse;
-
-    fn graph(spec: &[(u32, ActionKind, i32, &[u32])]) -> Graph {
-        let synapse = |(id, kind, priority, inputs): &(u32, ActionKind, i32, &[u32])| Synapse {
-            id: *id,
-            priority: *priority,
-            actions: vec![Action {
-                id: *id,
-                kind: *kind,
-                ..Action::default()
-            }],
-            inputs: inputs.to_vec(),
-        };
-        Graph {
-            synapses: spec.iter().map(synapse).collect(),
-            ..Graph::default()
-        }
-    }
-
-    fn ids(actions: &[Action]) -> Vec<u32> {
-        actions.iter().map(|a| a.id).collect()
-    }
-
-    #[test]
-    fn order_priority_and_pseudo_events() {
-        use ActionKind::{Pseudo, Resource};
-        let mut t = Transition::new(
-            1,
-            graph(&[
-                (1, Resource, 0, &[]),
-                (2, Resource, 10, &[]),
-                (3, Pseudo, 0, &[1, 2]),
-                (4, Resource, 0, &[3]),
-            ]),
-        );
-        assert_eq!(ids(&t.begin(&|_| true)), [2, 1]);
-        assert!(t.begin(&|_| true).is_empty());
-        assert!(t.complete(1) && !t.complete(1));
-        t.complete(2);
-        assert_eq!(ids(&t.begin(&|_| true)), [4]);
-        assert_eq!(t.outcome(&|_| true), None);
-        t.fail(4);
-        let over = Progress::Over {
-            transition: 1,
-            done: 2,
-            failed: 1,
-            left: 0,
-        };
-        assert_eq!(t.outcome(&|_| true), Some(over));
-        assert_eq!(t.outcome(&|_| true), None, "it is reported once");
-    }
-
-    #[test]
-    fn nothing_is_promoted_while_it_is_looked_for_elsewhere() {
-        let action = |id, operation: &str, instance: &str, inputs: &[u32]| Synapse {
-            id,
-            priority: 0,
-            inputs: inputs.to_vec(),
-            actions: vec![Action {
-                id,
-                kind: ActionKind::Resource,
-                operation: operation.to_owned(),
-                resource: Some(scheduler::graph::ResourceRef {
-                    id: instance.to_owned(),
-                    ..Default::default()
-                }),
-                ..Action::default()
-            }],
-        };
-        let mut recurring = action(4, "monitor", "db:0", &[]);
-        let interval = ("CRM_meta_interval".to_owned(), "10000".to_owned());
-        recurring.actions[0].attributes.extend([interval]);
-        let graph = Graph {
-            synapses: vec![
-                action(1, "monitor", "db:1", &[]),
-                action(2, "monitor", "web", &[]),
-                action(3, "promote", "db:0", &[]),
-                recurring,
-                action(5, "monitor", "db:2", &[3]),
-            ],
-            ..Graph::default()
-        };
-        let mut t = Transition::new(1, graph);
-        assert_eq!(ids(&t.begin(&|_| true)), [1, 2, 4]);
-        t.complete(2);
-        assert!(t.begin(&|_| true).is_empty());
-        t.complete(1);
-        assert_eq!(ids(&t.begin(&|_| true)), [3], "db:1 does not run there");
-    }
-
-    /// `on-fail=demote`: the monitor that found the failure is cancelled by the demotion.
-    #[test]
-    fn what_is_demoted_and_promoted_again_has_lost_its_monitors() {
-        let renewed = |node: &str| {
-            let mut g = graph(&[
-                (1, ActionKind::Resource, 0, &[]),
-                (2, ActionKind::Resource, 0, &[1]),
-            ]);
-            for (synapse, (operation, on)) in g
-                .synapses
-                .iter_mut()
-                .zip([("demote", "a"), ("promote", node)])
-            {
-                for action in &mut synapse.actions {
-                    action.operation = operation.to_owned();
-                    action.node = Some(on.to_owned());
-                    action.resource = Some(scheduler::graph::ResourceRef::default());
-                }
-            }
-            let mut t = Transition::new(1, g);
-            t.begin(&|_| true);
-            t.complete(1);
-            assert!(!t.calls_for_more());
-            t.begin(&|_| true);
-            t.complete(2);
-            t.calls_for_more()
-        };
-        assert!(renewed("a"));
-        assert!(!renewed("b"), "the role has moved");
-    }
-
-    #[test]
-    fn the_events_of_a_clone_call_for_nothing() {
-        let events = [
-            (1, ActionKind::Pseudo, 0, &[][..]),
-            (2, ActionKind::Pseudo, 0, &[1]),
-        ];
-        let mut g = graph(&events);
-        for (synapse, operation) in g.synapses.iter_mut().zip(["demote", "promote"]) {
-            synapse
-                .actions
-                .iter_mut()
-                .for_each(|a| a.operation = operation.to_owned());
-        }
-        let mut t = Transition::new(1, g);
-        t.begin(&|_| true);
-        assert!(!t.calls_for_more());
-    }
-
-    #[test]
-    fn failures_abort_and_limits_hold() {
-        use ActionKind::Resource;
-        let mut g = graph(&[
-            (1, Resource, 0, &[]),
-            (2, Resource, 0, &[]),
-            (3, Resource, 0, &[1]),
-        ]);
-        g.batch_limit = 1;
-        let mut t = Transition::new(1, g);
-        assert_eq!(ids(&t.begin(&|_| true)), [1]);
-        t.set_deadline(1, 50);
-        assert_eq!((t.overdue(49), t.overdue(50)), (vec![], vec![1]));
-        t.fail(1);
-        assert_eq!(ids(&t.begin(&|a| a.id != 2)), [0u32; 0], "gated");
-        assert!(!t.is_over(&|_| true), "2 may still begin");
-        t.abort("why");
-        assert!(t.is_over(&|_| true));
-        assert!(t.begin(&|_| true).is_empty());
-    }
-
-    #[test]
-    fn who_was_told_before_a_promotion_is_told_after_it_whatever_changes() {
-        use ActionKind::Resource;
-        let mut t = Transition::new(
-            1,
-            graph(&[
-                (1, Resource, 0, &[]),
-                (2, Resource, NEVER_LEFT_OUT, &[1]),
-                (3, Resource, 0, &[1]),
-            ]),
-        );
-        assert_eq!(ids(&t.begin(&|_| true)), [1]);
-        t.abort("the promotion changed the configuration");
-        t.complete(1);
-        assert!(!t.is_over(&|_| true));
-        assert!(t.is_over(&|_| false), "its node is gone");
-        assert_eq!(ids(&t.begin(&|_| true)), [2]);
-    }
-
-    #[test]
-    fn who_was_told_before_a_promotion_is_told_that_it_is_over_though_it_failed() {
-        use ActionKind::{Pseudo, Resource};
-        let mut g = graph(&[
-            (1, Resource, 0, &[]),
-            (2, Pseudo, NEVER_LEFT_OUT, &[1]),
-            (3, Resource, NEVER_LEFT_OUT, &[2]),
-            (4, Resource, NEVER_LEFT_OUT, &[2]),
-        ]);
-        g.synapses[2].actions[0].operation = "notify".to_owned();
-        g.synapses[3].actions[0].operation = "start".to_owned();
-        let mut t = Transition::new(1, g);
-        assert_eq!(ids(&t.begin(&|_| true)), [1]);
-        t.fail(1);
-        t.abort("a promotion failed");
-        let begun = ids(&t.begin(&|_| true));
-        assert_eq!(
-            begun,
-            [3],
-            "an action that depends on a failed one does not start"
-        );
-        t.complete(3);
-        assert!(t.is_over(&|_| true));
-    }
-
-    #[test]
-    fn a_node_does_only_so_much_at_once() {
-        use ActionKind::Resource;
-        let mut t = Transition::new(1, graph(&[(1, Resource, 0, &[]), (2, Resource, 0, &[])]));
-        t.node_limit = 1;
-        assert_eq!(ids(&t.begin(&|_| true)), [1]);
-        t.complete(1);
-        assert_eq!(ids(&t.begin(&|_| true)), [2]);
-        let mut g = graph(&[(1, Resource, 0, &[]), (2, Resource, 0, &[])]);
-        g.migration_limit = 1;
-        for action in g.synapses.iter_mut().flat_map(|s| &mut s.actions) {
-            action.operation = "migrate_to".to_owned();
-            let ends = [
-                ("source", "a".to_owned()),
-                ("target", format!("b{}", action.id)),
-            ];
-            let ends = ends.map(|(end, node)| (format!("CRM_meta_migrate_{end}"), node));
-            action.attributes = ends.into();
-        }
-        let mut t = Transition::new(1, g);
-        assert_eq!(
-            ids(&t.begin(&|_| true)),
-            [1],
-            "one migration away from a at a time"
-        );
-    }
-}
+mod tests;
