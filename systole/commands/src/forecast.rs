@@ -2,9 +2,10 @@
 
 use crate::{
     configuration as config, instances,
-    parts::{self, IDLE_LOOKS, LASTING, PAUSE},
+    parts::{self, IDLE_LOOKS, LASTING},
     progress::Progress,
     report::Report,
+    scope::Scope,
 };
 use cib::Element;
 use client::{Failure, exit, source::Source, time};
@@ -18,7 +19,6 @@ use scheduler::{
 use serde_json::json;
 use std::{
     collections::BTreeSet,
-    thread,
     time::{Duration, Instant},
 };
 
@@ -43,6 +43,7 @@ pub(crate) struct Forecast {
     pub(crate) demotes: BTreeSet<String>,
     /// The state afterwards; `None` if it is not known.
     pub(crate) end: Option<View>,
+    scope: Scope,
 }
 
 /// A line of a forecast.
@@ -74,7 +75,7 @@ impl Action {
 
 impl Forecast {
     pub(crate) fn of(before: &Element, after: &Element) -> Self {
-        let now_s = time::now_s();
+        let (now_s, edited_document) = (time::now_s(), after);
         let (end, view) = (status::settled(after, now_s), View::of(before, now_s));
         let later = end
             .as_ref()
@@ -91,7 +92,9 @@ impl Forecast {
         let edited = |child| instances::edited(&view, before, after, child);
         let mut changes = diagnosis::explain::new_changes(before, after, now_s);
         correct_roles(&mut changes, &view);
+        let affected = changes.iter().map(|change| change.subject.clone());
         Self {
+            scope: Scope::of_change(before, edited_document, &view, affected),
             actions: changes.into_iter().map(Action::of).collect(),
             stops: stops.unwrap_or_default(),
             starts: started.map(|(name, _)| name).collect(),
@@ -127,6 +130,7 @@ impl Forecast {
         };
         Self {
             actions: names.iter().map(action).map(Action::plain).collect(),
+            scope: Scope::of(names.clone()),
             starts: names,
             demotes: Self::of(document, stopped).demotes,
             ..Self::of(document, document)
@@ -170,7 +174,7 @@ impl Forecast {
         failures
     }
 
-    /// Waits until the cluster is idle and the `goal` is no longer [`Goal::Near`]. Returns the document and the state then.
+    /// Waits until the resources that the change concerns are at rest, and the `goal` is no longer [`Goal::Near`]. Returns the document and the state then.
     ///
     /// # Errors
     /// The time is over, or something does not run that should.
@@ -185,11 +189,11 @@ impl Forecast {
         let (began, mut idle_looks) = (Instant::now(), 0);
         let mut hopeful = began;
         loop {
-            let is_idle = config::is_idle(source, PAUSE)?;
-            let document = source.document()?;
-            let view = View::of(&document, time::now_s());
-            let (missing, goal) = (&expected - &in_service(&view), goal(&view));
-            if !self.waits_for_a_person(&document) {
+            let look = self.scope.look(source)?;
+            let (is_idle, view) = (look.rests, &look.view);
+            let (mut missing, goal) = (&expected - &in_service(view), goal(view));
+            missing.retain(|name| look.covers(primitive_in(name)));
+            if !self.waits_for_a_person(&look.document) {
                 hopeful = Instant::now();
             }
             let is_near = goal == Goal::Near && hopeful.elapsed() < LASTING;
@@ -199,16 +203,16 @@ impl Forecast {
             };
             let is_done = is_idle && goal == Goal::Reached;
             if missing.is_empty() && (is_done || idle_looks > IDLE_LOOKS) {
-                return Ok((document, view));
+                return Ok((look.document, look.view));
             }
             if idle_looks > IDLE_LOOKS {
-                return Err(not_in_service(&view, &missing));
+                return Err(not_in_service(view, &missing));
             }
-            let restless = self.restless(&view);
+            let restless = self.restless(view);
             if !restless.is_empty() {
-                return Err(not_in_service(&view, &restless));
+                return Err(not_in_service(view, &restless));
             }
-            let doing = parts::doing(&view, view.top.iter().copied());
+            let doing = parts::doing(view, view.top.iter().copied());
             if began.elapsed() >= limit {
                 let doing = doing.map(|doing| format!(" ({doing})")).unwrap_or_default();
                 let text = format!(
@@ -217,7 +221,7 @@ impl Forecast {
                 return Err(Failure::new(exit::TIMEOUT, text));
             }
             doing.into_iter().for_each(|doing| progress.now(doing));
-            thread::sleep(PAUSE);
+            look.pause();
         }
     }
 
@@ -305,8 +309,13 @@ pub(crate) fn primary(name: &str) -> String {
     format!("{name} (promoted)")
 }
 
+/// The primitive that an item of what is in service names.
+fn primitive_in(name: &str) -> &str {
+    name.split(' ').next().unwrap_or(name)
+}
+
 pub(crate) fn not_in_service(view: &View, missing: &BTreeSet<String>) -> Failure {
-    let names = missing.iter().filter_map(|name| name.split(' ').next());
+    let names = missing.iter().map(|name| primitive_in(name));
     let tops = names.filter_map(|name| view.resources.get(view.top_of(view.find(name)?)));
     let tops: Vec<String> = tops.map(|top| top.id.clone()).collect();
     let text = format!(

@@ -31,6 +31,7 @@ mod progress;
 mod removal;
 mod report;
 mod rolling;
+mod scope;
 pub mod service;
 mod table;
 mod task_process;

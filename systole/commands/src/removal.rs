@@ -2,20 +2,18 @@
 
 use crate::{
     configuration as config,
-    parts::{self, IDLE_LOOKS, PAUSE},
+    parts::{self, IDLE_LOOKS},
     progress::Progress,
+    scope::Scope,
 };
 use cib::{Element, options::resource::TARGET_ROLE};
 use client::{
     Failure, exit, nodes,
     source::{Source, of_daemon},
-    time,
 };
 use crmd_core::request::Request;
-use scheduler::view::View;
 use std::{
     collections::BTreeSet,
-    thread,
     time::{Duration, Instant},
 };
 
@@ -115,24 +113,25 @@ pub(crate) fn stop(source: &mut Source, tops: &[String], limit: Duration) -> Res
             .for_each(disable);
     })?;
     let (until, mut idle_looks) = (Instant::now() + limit, 0);
+    let scope = Scope::of(tops.to_vec());
     loop {
-        let is_idle = config::is_idle(source, PAUSE)?;
-        let view = View::of(&source.document()?, time::now_s());
-        let mut parts = parts::of(&view, tops).into_iter();
+        let look = scope.look(source)?;
+        let (is_idle, view) = (look.rests, &look.view);
+        let mut parts = parts::of(view, tops).into_iter();
         let active = parts.find(|part| !part.running_on.is_empty() || part.is_pending);
         idle_looks = if is_idle { idle_looks + 1 } else { 0 };
         let gives_up = idle_looks > IDLE_LOOKS || Instant::now() >= until;
         match active {
             None if is_idle || gives_up => return Ok(()),
             Some(part) if gives_up => {
-                let (name, why) = (&part.name, parts::failures(&view, tops));
+                let (name, why) = (&part.name, parts::failures(view, tops));
                 let text = format!(
                     "{name} has not stopped, so nothing was removed; it is still told to stop{why}\n\
                      To see why: systole explain {name}"
                 );
                 return Err(Failure::new(exit::UNSATISFIED, text));
             }
-            _ => thread::sleep(PAUSE),
+            _ => look.pause(),
         }
     }
 }

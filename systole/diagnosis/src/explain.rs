@@ -23,6 +23,7 @@ use crate::{
     history,
     next_start::NextStarts,
     no_primary, status,
+    waiting::Waits,
     what_if::{Edit, status::NodeChange},
 };
 use client::{
@@ -137,11 +138,18 @@ impl Tool for Arguments {
         if let Some(file) = &self.save_input {
             source::write_document(file, &supposed)?;
         }
+        let source = self.live().filter(|_| edits.is_empty());
+        let waits = source.map(|mut source| Waits::ask(&mut source, live.as_ref()));
+        let waits = waits.unwrap_or_default();
+        let name_waits = |all: &mut [Explanation]| {
+            reasons::add_waits(&cib, now_s, &waits, all);
+        };
         let Some(resource) = &self.resource else {
             if !edits.is_empty() && !self.json {
                 tell_changes(&cib, &supposed, now_s, output);
             }
-            let all = reasons::idle(&supposed, now_s, edits.is_empty());
+            let mut all = reasons::idle(&supposed, now_s, edits.is_empty());
+            name_waits(&mut all);
             let seen = reasons::only_last_seen(&supposed, now_s);
             let code = match all.is_empty() && !seen.is_empty() && !self.json {
                 // It is unknown whether they still run.
@@ -176,7 +184,8 @@ impl Tool for Arguments {
             let deleted = (!is_there).then(|| self.deleted(resource)).flatten();
             deleted.unwrap_or(failure)
         })?;
-        let answer = Answer { edits, ..answer };
+        let mut answer = Answer { edits, ..answer };
+        name_waits(std::slice::from_mut(&mut answer.explanation));
         if output.is_xml() {
             output.element(render::xml(&answer, &supposed));
         } else if self.json {

@@ -20,5 +20,6 @@ mod settled_state;
 pub mod status;
 pub mod verification;
 pub mod view;
+pub mod waiting;
 pub mod waiver;
 pub mod what_if;

@@ -33,6 +33,7 @@ use crate::{
         Lookup,
         in_service::{self, Change},
     },
+    waiting,
 };
 use cib::{Element, marks};
 use clap::Parser;
@@ -42,7 +43,7 @@ use client::{
     source::{self, Source},
 };
 use crmd_core::record::Record;
-use crmd_core::view::{Alone, NodeView, PauseView, Waits};
+use crmd_core::view::{Alone, Awaited, NodeView, PauseView, Waits};
 use failed_starts::FailedStart;
 use fencing::Fencing;
 pub use fencing::{Fenceable, Now, cost_of_losing, loss_costs, wiring};
@@ -51,6 +52,7 @@ pub use loss::LossCost;
 pub use loss::proves_too_little;
 pub use lost_voters::has_plain_majority;
 pub use network::is_cut;
+pub(crate) use network::private_attributes;
 use network::{Cut, DownLink, Link};
 pub(crate) use problems::can_fence;
 pub use problems::{Problem, of_drill, problem, starts_nothing};
@@ -271,6 +273,7 @@ struct Asked {
     revisions: Vec<Record>,
     /// The starts that have failed according to the flight recorder.
     failed_starts: Vec<FailedStart>,
+    waits: waiting::Waits,
     /// This node's addresses and ports according to `systole.toml`.
     in_file: Vec<IpAddr>,
     ports_in_file: Option<transport::config::Ports>,
@@ -433,6 +436,9 @@ struct ResourceState {
     /// Where it runs. Nodes on which it is only starting or stopping are in `changes`.
     nodes: Vec<String>,
     changes: Vec<Change>,
+    /// What its next start, stop or move waits for.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    waits_for: Option<Awaited>,
     /// It is in service.
     serves: bool,
     /// It is unknown whether it runs, because its node is offline.
@@ -488,6 +494,7 @@ impl Answer {
                 Some(_) if !is_limited => failed_starts::read(source.live()?),
                 _ => Vec::new(),
             },
+            waits: waiting::Waits::ask(&mut source, live.as_ref().filter(|_| !is_limited)),
             in_file: match live {
                 Some(_) => source.live()?.config().node.addresses.clone(),
                 None => Vec::new(),
@@ -540,6 +547,7 @@ impl Answer {
             fencing,
             revisions,
             failed_starts,
+            waits,
             in_file,
             ports_in_file,
         } = asked;
@@ -704,7 +712,7 @@ impl Answer {
             at_once: loss.as_ref().and(live).and_then(|_| votes.at_once()),
             loss,
             rooms,
-            resources: resources(view, &reported, now_s),
+            resources: resources(view, &reported, &waits, now_s),
             cuts,
             problems,
             notes,
@@ -885,6 +893,9 @@ impl ResourceState {
         if self.disabled {
             words.push_str(" (as configured)");
         }
+        if let Some(awaited) = &self.waits_for {
+            words.push_str(&format!("; waits for {}", waiting::words(awaited)));
+        }
         words
     }
 }
@@ -903,9 +914,14 @@ fn node_state(node: &Node) -> &'static str {
 }
 
 /// Primitives, members of groups, and clones and bundles as a whole, in the order of the configuration.
-fn resources(view: &View, copies: &[crate::copies::Copy], now_s: i64) -> Vec<ResourceState> {
+fn resources(
+    view: &View,
+    copies: &[crate::copies::Copy],
+    waits: &waiting::Waits,
+    now_s: i64,
+) -> Vec<ResourceState> {
     let (all, lookup) = (in_service::configured(view), Lookup::of(view));
-    all.filter_map(|place| resource(&lookup, place, copies, now_s))
+    all.filter_map(|place| resource(&lookup, place, copies, waits, now_s))
         .filter(|resource| !marks::is_of(marks::ROLLING, &resource.id))
         .collect()
 }
@@ -914,6 +930,7 @@ fn resource(
     lookup: &Lookup,
     place: ResourceIndex,
     copies: &[crate::copies::Copy],
+    waits: &waiting::Waits,
     now_s: i64,
 ) -> Option<ResourceState> {
     let view = lookup.view;
@@ -951,6 +968,7 @@ fn resource(
         role,
         nodes,
         changes: in_service::changes(view, place, now_s),
+        waits_for: waits.of_resource(view, place).cloned(),
         serves: match r.promotable && !by_hand::is_kept_unpromoted(r) {
             true => in_service::role(view, place) == Some(Role::Promoted),
             false => in_service::serves(view, place),

@@ -48,4 +48,5 @@ mod templates;
 mod tools;
 mod two_nodes;
 mod units;
+mod unrelated;
 mod xml_output;

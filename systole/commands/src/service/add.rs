@@ -13,9 +13,10 @@ use crate::{
     configuration as config,
     forecast::Goal,
     order::{Manner, Order},
-    parts::{self, IDLE_LOOKS, PAUSE},
+    parts::{self, IDLE_LOOKS},
     progress::Progress,
     report::Report,
+    scope::Scope,
 };
 use cib::{
     Element,
@@ -27,10 +28,7 @@ use diagnosis::explain;
 use ocf_agents::postgresql;
 use scheduler::view::View;
 use serde_json::json;
-use std::{
-    thread,
-    time::{Duration, Instant},
-};
+use std::time::{Duration, Instant};
 
 /// Make a service from a template or from any agents, check it on every node, and start it.
 ///
@@ -249,11 +247,13 @@ fn check_nodes(
 fn wait(source: &mut Source, name: &str, limit: Duration) -> Result<(), Failure> {
     let progress = Progress::begin(format!("Starting {name}"));
     let (until, mut idle_looks) = (Instant::now() + limit, 0);
+    let document = source.document()?;
+    let view = View::of(&document, time::now_s());
+    let scope = Scope::of(Service::of(name, &document, &view).resources);
     loop {
-        let is_idle = config::is_idle(source, PAUSE)?;
-        let document = source.document()?;
-        let view = View::of(&document, time::now_s());
-        let service = Service::of(name, &document, &view);
+        let look = scope.look(source)?;
+        let (is_idle, document, view) = (look.rests, &look.document, &look.view);
+        let service = Service::of(name, document, view);
         let is_late = Instant::now() >= until;
         if service.runs && (is_idle || is_late) {
             return Ok(());
@@ -261,17 +261,17 @@ fn wait(source: &mut Source, name: &str, limit: Duration) -> Result<(), Failure>
         // An agent needs a few monitors to choose a primary, and the cluster is idle in between.
         let elects = !service.runs
             && service.has_standbys()
-            && parts::failures(&view, &service.resources).is_empty();
+            && parts::failures(view, &service.resources).is_empty();
         idle_looks = if is_idle && !elects {
             idle_looks + 1
         } else {
             0
         };
         if is_late || idle_looks > IDLE_LOOKS {
-            return Err(does_not_run(&document, &view, &service, is_late));
+            return Err(does_not_run(document, view, &service, is_late));
         }
-        progress.now(doing(&view, &service, elects));
-        thread::sleep(PAUSE);
+        progress.now(doing(view, &service, elects));
+        look.pause();
     }
 }
 

@@ -5,6 +5,7 @@ use crate::{
     parts::{LASTING, PAUSE},
     progress::Progress,
     report::Report,
+    scope::Scope,
 };
 use cib::Element;
 use client::{Failure, exit, source::Source, time};
@@ -160,7 +161,7 @@ impl<'r> Restart<'r> {
         format!("cli-restart-{}", self.name)
     }
 
-    /// Waits until the cluster is idle, the service has a primary, and its copies are as wanted.
+    /// Waits until the service is at rest and has a primary, and its copies are as wanted.
     fn wait(
         &self,
         source: &mut Source,
@@ -169,9 +170,11 @@ impl<'r> Restart<'r> {
     ) -> Result<Vec<Copy>, Failure> {
         let (name, mut untroubled) = (self.name, Instant::now());
         let _progress = Progress::begin(format!("Waiting for {what}"));
+        let scope = Scope::of([name.to_owned()]);
         loop {
-            let is_idle = config::is_idle(source, PAUSE)?;
-            let all = copies_of(&source.document()?, name).unwrap_or_default();
+            let look = scope.look(source)?;
+            let (is_idle, all) = (look.rests, copies_of(&look.document, name));
+            let all = all.unwrap_or_default();
             if is_idle && !all.is_empty() && is_done(&all) {
                 return Ok(all);
             }

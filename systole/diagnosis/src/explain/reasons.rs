@@ -8,7 +8,11 @@ use scheduler::{
     view::{Failure, Node, ResourceIndex, Role, View},
 };
 
-use crate::view::{self, Lookup, in_service};
+use crate::{
+    view::{self, Lookup, in_service},
+    waiting::{self, Waits},
+};
+use crmd_core::view::Awaited;
 use scheduler::base_name;
 use std::collections::BTreeSet;
 
@@ -43,6 +47,32 @@ pub(super) fn idle(cib: &Element, now_s: i64, now: bool) -> Vec<Explanation> {
         complete(cib, now_s, &lookup, &mut reading, explanation);
     }
     all
+}
+
+/// Adds what the coordinator says that the resources wait for.
+pub(super) fn add_waits(cib: &Element, now_s: i64, waits: &Waits, all: &mut [Explanation]) {
+    if waits.is_empty() {
+        return;
+    }
+    let view = View::of(cib, now_s);
+    let lookup = Lookup::of(&view);
+    for explanation in all {
+        let at = lookup.find(&explanation.resource);
+        let Some(awaited) = at.and_then(|at| waits.of_resource(&view, at)) else {
+            continue;
+        };
+        let (why, about) = match awaited {
+            Awaited::Operation { resource, .. } => (Why::Ordering, Some(resource.as_str())),
+            Awaited::Fencing { node } => (Why::Fencing, Some(node.as_str())),
+            Awaited::Node { node } => (Why::Pending, Some(node.as_str())),
+            _ => (Why::Ordering, None),
+        };
+        let is_known = |it: &Reason| it.why == Why::Fencing && why == Why::Fencing;
+        if !explanation.waits.iter().any(is_known) {
+            let text = format!("it waits for {}", waiting::words(awaited));
+            explanation.waits.push(reason(why, about, &text));
+        }
+    }
 }
 
 /// Returns resources in maintenance that were running when last seen and are not monitored.

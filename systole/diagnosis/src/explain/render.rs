@@ -75,8 +75,10 @@ fn not_serving(e: &Explanation, reason: &Reason) -> String {
         true => String::new(),
         false => format!(" It will run on {}.", places(&e.decided)),
     };
+    let waits = e.waits.iter().filter(|it| !reasons::is_current_state(it));
+    let waits = String::from_iter(waits.map(|it| format!(" But {}.", it.text)));
     format!(
-        "{} is not available yet: {}.{then}",
+        "{} is not available yet: {}.{then}{waits}",
         e.resource, reason.text
     )
 }

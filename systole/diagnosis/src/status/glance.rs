@@ -5,6 +5,7 @@ use super::{
     node_state, resources, settled_state,
 };
 use crate::view::in_service;
+use crate::waiting::Waits;
 use cib::Element;
 use client::source::Source;
 use crmd_core::view::NodeView;
@@ -78,6 +79,7 @@ impl Watcher {
             links: self.blocked.clone(),
             down_links: network::reported_down_links(source),
             has_plain_majority: super::lost_voters::has_plain_majority(source),
+            waits: Waits::ask(source, Some(&live)),
             ..Asked::of_view(live)
         };
         of(document, asked, now_s)
@@ -98,7 +100,13 @@ pub fn settled(document: &Element, now_s: i64) -> Option<Picture> {
     });
     Some(Picture {
         nodes: nodes.map(|state| node(&state, "")).collect(),
-        resources: rows(document, &view, &resources(&view, &[], now_s), false, now_s),
+        resources: rows(
+            document,
+            &view,
+            &resources(&view, &[], &Waits::default(), now_s),
+            false,
+            now_s,
+        ),
         ..Picture::default()
     })
 }

@@ -195,7 +195,7 @@ pub(super) fn reported_down_links(source: &mut Source) -> Vec<DownLink> {
 }
 
 /// The private attributes of all nodes: node, name and value. `None` for a file, and if the daemon does not tell.
-pub(super) fn private_attributes(source: &mut Source) -> Option<Vec<(NodeName, String, String)>> {
+pub(crate) fn private_attributes(source: &mut Source) -> Option<Vec<(NodeName, String, String)>> {
     if source.is_file() {
         return None;
     }

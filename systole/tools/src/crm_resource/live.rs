@@ -15,7 +15,7 @@ use client::{
     source::{self, Source},
 };
 use crmd_core::request::{Refusal, RefusalKind, Request};
-use diagnosis::view;
+use diagnosis::{view, waiting};
 use nix::sys::{
     signal::{SigSet, Signal},
     signalfd::{SfdFlags, SignalFd},
@@ -25,8 +25,8 @@ use std::time::{Duration, Instant};
 
 /// The default time limit of --restart.
 const RESTART_LIMIT: Duration = Duration::from_secs(10 * 60);
-/// How often a wait looks whether it was interrupted.
-const SIGNAL_CHECK: Duration = Duration::from_secs(1);
+/// How often a restart looks whether it was interrupted, and whether only other resources are still busy.
+const LOOK: Duration = Duration::from_millis(250);
 
 /// Returns `--timeout` as a duration.
 ///
@@ -48,15 +48,17 @@ fn limit(arguments: &Arguments) -> Result<Option<Duration>, Failure> {
 /// The cluster was still busy when the time was over.
 pub(super) fn wait(source: &mut Source, arguments: &Arguments) -> Result<u8, Failure> {
     let limit = limit(arguments)?;
-    rest(source, limit, None)?;
+    rest(source, limit, None, None)?;
     Ok(exit::OK)
 }
 
 /// Waits until the cluster is idle. Repeats the request, because the daemon limits each one to `request_timeout_ms`,
-/// and a database may take longer to start. Ends early if one of the `signals` arrives.
+/// and a database may take longer to start. Ends early if one of the `signals` arrives, or if the cluster is busy only with
+/// resources that are unrelated to `own`.
 fn rest(
     source: &mut Source,
     limit: Option<Duration>,
+    own: Option<&str>,
     signals: Option<&HeldSignals>,
 ) -> Result<(), Failure> {
     let until = limit.map(|limit| Instant::now() + limit);
@@ -64,7 +66,7 @@ fn rest(
         let left = until.map(|until| until.saturating_duration_since(Instant::now()));
         // The daemon takes 0 for its own limit.
         let left = left.map(|left| left.max(Duration::from_millis(1)));
-        let look = signals.map(|_| SIGNAL_CHECK);
+        let look = own.map(|_| LOOK);
         let answer = source
             .live()?
             .call(&Request::WaitIdle, left.into_iter().chain(look).min());
@@ -77,6 +79,13 @@ fn rest(
         let goes_on = |r: &Refusal| r.kind == RefusalKind::TimedOut && !is_over;
         if !matches!(&answer, Err(DaemonError::Refused(refusal)) if goes_on(refusal)) {
             return answer.map(drop).map_err(source::of_daemon);
+        }
+        if let Some(own) = own {
+            let (state, ids) = (State::read(source)?, [own.to_owned()].into());
+            let now_s = client::time::now_s();
+            if waiting::rest_beside_others(&state.document, &state.view, &ids, now_s).is_some() {
+                return Ok(());
+            }
         }
     }
 }
@@ -182,8 +191,8 @@ pub(super) fn restart(
             TemporaryStop::target_role(&definition)
         }
     };
-    let stopped = stop.carry_out(source, left(until))?;
-    rest(source, Some(left(until)), None)?;
+    let stopped = stop.carry_out(source, resource, left(until))?;
+    rest(source, Some(left(until)), Some(resource), None)?;
     if let Some(part) = active(&stopped, resource, node).next() {
         let name = &part.name;
         let text = format!(
@@ -297,11 +306,16 @@ struct TemporaryStop {
 impl TemporaryStop {
     /// Makes the edit, waits for its effect and undoes it, also after Ctrl-C or when the terminal is gone. Returns the
     /// state in between.
-    fn carry_out(&self, source: &mut Source, limit: Duration) -> Result<State, Failure> {
+    fn carry_out(
+        &self,
+        source: &mut Source,
+        resource: &str,
+        limit: Duration,
+    ) -> Result<State, Failure> {
         let signals = HeldSignals::new();
         source.apply(&self.set)?;
-        let stopped =
-            rest(source, Some(limit), signals.as_ref()).and_then(|()| State::read(source));
+        let stopped = rest(source, Some(limit), Some(resource), signals.as_ref())
+            .and_then(|()| State::read(source));
         source.apply(&self.release)?;
         stopped
     }

@@ -1,0 +1,55 @@
+//! Tests on a running cluster that a service is recovered and administered while an unrelated one is starting, and that the tools
+//! say what a related one waits for.
+
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // nothing here but tests
+
+use tests::{
+    cluster::{Cluster, NODES, eventually},
+    executable,
+};
+
+/// It takes a moment to start, until its `op_sleep` is set.
+const DATABASE: &str = r#"<primitive id="db" class="ocf" provider="systole" type="Dummy"><operations><op id="db-start" name="start" interval="0" timeout="10min"/></operations></primitive>"#;
+const CONSTRAINTS: &str = r#"<rsc_location id="db-home" rsc="db" node="alpha" score="INFINITY"/>
+    <rsc_location id="app-home" rsc="app" node="alpha" score="INFINITY"/>
+    <rsc_location id="web-home" rsc="web" node="gamma" score="100"/>
+    <rsc_order id="db-app" first="db" then="app"/>"#;
+const WAITS: &str = "waits for the start of db on alpha";
+
+fn audited(id: &str) -> String {
+    format!(r#"<primitive id="{id}" class="ocf" provider="systole" type="Audited"/>"#)
+}
+
+#[test]
+#[ignore = "needs a lab"]
+fn a_start_that_takes_minutes_holds_up_only_what_is_related() {
+    let Some(program) = executable("unrelated services") else {
+        return;
+    };
+    let resources = format!("{DATABASE}{}{}", audited("app"), audited("web"));
+    let cluster = Cluster::with(&program, &[], &resources, CONSTRAINTS);
+    cluster.run("crm_resource -r db --meta -p target-role -v Stopped && crm_resource --wait");
+    cluster.run("crm_resource -r db -p op_sleep -v 500");
+    cluster.run("crm_resource -r db --meta -d target-role");
+    for command in ["systole status", "systole explain app"] {
+        eventually(&format!("'{command}' names the start"), || {
+            cluster.lab.sh(NODES[0], command).text.contains(WAITS)
+        });
+    }
+
+    assert_eq!(cluster.place("web"), "gamma");
+    cluster.fail_over("web");
+    assert_eq!(cluster.fenced(), 1);
+    cluster.wait_all_online("alpha");
+    cluster.run("timeout 60 systole service move web gamma");
+    assert_eq!(cluster.place("web"), "gamma");
+
+    assert!(!cluster.places().contains_key("app"));
+    assert!(
+        cluster
+            .lab
+            .sh(NODES[0], "systole status")
+            .text
+            .contains(WAITS)
+    );
+}
