@@ -124,6 +124,12 @@ fn simulated(mut tally: Tally) -> Tally {
         };
         tally = simulate::sim(&scripts, Simulators::Tested, tally);
     }
+    let slow = SimArgs {
+        runs: Some(16),
+        twist: Some("SlowOperations".to_owned()),
+        ..SimArgs::default()
+    };
+    tally = simulate::sim(&slow, Simulators::Tested, tally);
     let cores = SimArgs {
         runs: Some(200),
         ..SimArgs::default()

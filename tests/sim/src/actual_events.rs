@@ -6,6 +6,51 @@ use std::collections::BTreeSet;
 /// A place where a resource can be active: a machine and one of its boots, whatever the machine's daemon calls them.
 pub type Place = (NodeName, u64);
 
+/// A call of an agent.
+#[derive(Clone, Debug)]
+pub struct Call {
+    /// Where.
+    pub place: Place,
+    /// The resource.
+    pub resource: String,
+    /// `start`, `stop`, …; for a notification `pre-start`, `post-promote`, ….
+    pub operation: String,
+}
+
+/// The state of an instance.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Role {
+    /// It does not run.
+    Stopped,
+    /// It runs, and is not promoted.
+    Started,
+    /// It is promoted.
+    Promoted,
+}
+
+/// What the constraints demand of two resources.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Relation {
+    /// One starts after the other, and stops before it.
+    After {
+        /// The one that starts first.
+        first: &'static str,
+        /// The other.
+        then: &'static str,
+        /// They are on the same node.
+        is_local: bool,
+    },
+    /// A resource runs beside the promoted instance of a clone with notifications, after its promotion.
+    WithPrimary {
+        /// The clone's primitive.
+        clone: &'static str,
+        /// The resource.
+        then: &'static str,
+    },
+    /// They are never on the same node.
+    Apart(&'static str, &'static str),
+}
+
 /// An event.
 #[derive(Clone, Debug)]
 pub enum ActualEvent {
@@ -29,6 +74,34 @@ pub enum ActualEvent {
         /// OCF exit code, or `None` if the agent did not finish or no daemon was running to receive the result.
         rc: Option<i32>,
     },
+    /// An agent of the slow site is called, for anything but a recurring monitor.
+    Called(Call),
+    /// That agent has returned.
+    Returned {
+        /// The call.
+        call: Call,
+        /// The state in which it has left its instance.
+        role: Role,
+        /// It has succeeded, and a coordinator is in office that knows of the call.
+        is_noticed: bool,
+    },
+    /// An instance of the slow site has ended by itself.
+    Crashed {
+        /// Where.
+        place: Place,
+        /// The resource.
+        resource: String,
+    },
+    /// A machine of the slow site fails, or its daemon does.
+    Fails(NodeName),
+    /// The coordinator of the slow site is another one than before, or there is none.
+    CoordinatorChanged,
+    /// From now on two resources are related.
+    Related(Relation),
+    /// Somebody deletes the constraint behind a relation.
+    NoLongerRelated(Relation),
+    /// From now on this resource is to run, and is related to no other.
+    Unrelated(&'static str),
     /// A resource is now active.
     Active {
         /// Where.

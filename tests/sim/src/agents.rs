@@ -69,7 +69,11 @@ impl World<'_> {
         let Some(epoch) = self.hosts[node].epoch() else {
             return;
         };
-        let (end, took_ms) = self.fate(&action);
+        let (end, took_ms) = match self.slow_ms(&action) {
+            Some(took_ms) => (End::Well, took_ms),
+            None => self.fate(&action),
+        };
+        self.tell_call(node, &action, None);
         if self.is_alone(&action.resource) {
             self.begins(node, &action);
         }
@@ -261,6 +265,7 @@ impl World<'_> {
             ..
         } = running;
         let heard = self.hosts[node].epoch() == Some(epoch);
+        self.tell_call(node, &action, Some(heard && rc == 0));
         let observed = (heard && self.is_in_memory(&action.resource)).then(|| action.clone());
         if self.is_alone(&action.resource) {
             let place = self.hosts[node].place();

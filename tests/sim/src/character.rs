@@ -4,7 +4,7 @@ use crate::{
     configuration::{START_S, Start},
     network,
     rng::Rng,
-    watchdog,
+    slow, watchdog,
 };
 use crmd_core::settings::Settings;
 
@@ -77,6 +77,8 @@ pub enum Twist {
     OtherDevices,
     /// An administrator joins, removes and reinstalls machines, renews keys and restores disks, while others are away or cut off.
     Administrator,
+    /// Operations take minutes beside services that are related to nothing, and orders and reports are delayed. No seed chooses it.
+    SlowOperations,
 }
 
 impl Twist {
@@ -101,6 +103,7 @@ impl Twist {
         Self::Ignored,
         Self::OtherDevices,
         Self::Administrator,
+        Self::SlowOperations,
     ];
 
     /// Returns the course in which it happens, or `None` if in all.
@@ -114,7 +117,7 @@ impl Twist {
             Self::Miswired | Self::SlowMachines | Self::LastVoters | Self::HungDisk => {
                 Some(Course::Storm)
             }
-            Self::Administrator => Some(Course::Storm),
+            Self::Administrator | Self::SlowOperations => Some(Course::Storm),
             Self::Ignored => Some(Course::Unfenced),
             Self::CutStarts | Self::Parted | Self::Twice | Self::Disabled => Some(Course::Unfenced),
         }
@@ -283,7 +286,7 @@ impl Universe {
         let is_slow = cuts && special.chance(500);
         let on_fail = match special.below(10) {
             // Removed programs would be a reason, too.
-            _ if course == Course::Days => "restart",
+            _ if course == Course::Days || twist == Twist::SlowOperations => "restart",
             0 | 1 => "block",
             2 | 3 if course != Course::Unfenced => "fence",
             _ => "restart",
@@ -303,6 +306,7 @@ impl Universe {
             Twist::HungDisk | Twist::Ignored if usual > 3 => 2,
             Twist::Halves if usual < 6 && usual != 2 => 4,
             Twist::Halves => 6,
+            Twist::SlowOperations => 3 + usize::from(usual == 4 || usual > 5),
             Twist::Administrator if usual > 4 => special.range(2, 5) as usize,
             _ => usual,
         };
@@ -315,7 +319,7 @@ impl Universe {
             || matches!(course, Course::Days | Course::Unfenced)
             || matches!(
                 twist,
-                Twist::SlowFencing | Twist::Miswired | Twist::HungDisk
+                Twist::SlowFencing | Twist::Miswired | Twist::HungDisk | Twist::SlowOperations
             );
         let mut permille = |most: u64| {
             let drawn = rng.below(most + 1);
@@ -335,7 +339,13 @@ impl Universe {
             _ if matches!(twist, Twist::SlowFencing | Twist::Halves | Twist::Miswired) => {
                 Device::Sure
             }
-            _ if matches!(twist, Twist::HungDisk | Twist::Administrator) => Device::Sure,
+            _ if matches!(
+                twist,
+                Twist::HungDisk | Twist::Administrator | Twist::SlowOperations
+            ) =>
+            {
+                Device::Sure
+            }
             (_, 0..45) if twist == Twist::OtherDevices => Device::Storage,
             (_, 45..85) if twist == Twist::OtherDevices => Device::Message,
             _ if twist == Twist::OtherDevices => Device::Evidence,
@@ -356,7 +366,7 @@ impl Universe {
         };
         let number = match twist {
             Twist::SlowFencing | Twist::SlowMachines => special.below(3),
-            Twist::Miswired => 0,
+            Twist::Miswired | Twist::SlowOperations => 0,
             Twist::LastVoters | Twist::HungDisk if special.chance(400) => 0,
             _ => number,
         };
@@ -366,6 +376,12 @@ impl Universe {
                 Twist::Administrator => 90_000,
                 _ => 0,
             };
+        let is_slow_site = twist == Twist::SlowOperations;
+        let minute_ms = if is_slow_site {
+            slow::LASTS_MS
+        } else {
+            minute_ms
+        };
         let hours = wish.hours.unwrap_or(0);
         let resources = rng.range(3, 5) as usize;
         let agent_slow_permille = if rng.chance(300) { 250 } else { 0 };
@@ -373,16 +389,17 @@ impl Universe {
         let (restart_ms, snapshot_every) = (rng.range(100, 1_500), rng.range(8, 60));
         let client_every_ms = rng.range(800, 4_000);
         let no_quorum_policy = policy(course, rng);
-        let no_quorum_policy = if twist == Twist::Ignored {
-            "ignore"
-        } else {
-            no_quorum_policy
+        let no_quorum_policy = match twist {
+            Twist::Ignored => "ignore",
+            Twist::SlowOperations => "stop",
+            _ => no_quorum_policy,
         };
         let is_majority_usual = !matches!(twist, Twist::LastVoters | Twist::Halves)
             && !seed.is_multiple_of(7)
             && seed / 8 % 2 == 1;
         // The cluster refuses remote nodes otherwise.
         let plain_majority = wish.remotes
+            || is_slow_site
             || wish
                 .last_man_standing
                 .map_or(is_majority_usual, |is_on| !is_on);
@@ -395,6 +412,7 @@ impl Universe {
             guests,
             witness: nodes == 3
                 && seed % 5 == 2
+                && !is_slow_site
                 && matches!(course, Course::Storm | Course::Lasting),
             continues: matches!(
                 twist,
@@ -402,7 +420,7 @@ impl Universe {
             ) || plain_majority
                 || !seed.is_multiple_of(7),
             plain_majority,
-            follows_tolerance: twist == Twist::Stalls || seed % 3 == 1,
+            follows_tolerance: twist == Twist::Stalls || seed % 3 == 1 && !is_slow_site,
             resources: if is_large {
                 special.range(10, 30) as usize
             } else {
@@ -419,6 +437,8 @@ impl Universe {
             agent_hangs_permille,
             agent_slow_permille: if is_slow || twist == Twist::SlowFencing {
                 500
+            } else if is_slow_site {
+                0
             } else {
                 agent_slow_permille
             },

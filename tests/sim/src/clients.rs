@@ -70,7 +70,7 @@ impl World<'_> {
         }
         match self.rng.below(12) {
             // On ordinary days only the administrator makes such requests.
-            _ if self.universe.course == Course::Days => {
+            _ if self.universe.course == Course::Days || self.has_slow_site() => {
                 let node = self.any_running(None);
                 self.write(node);
             }

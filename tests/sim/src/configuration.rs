@@ -88,10 +88,18 @@ pub(crate) fn operations(id: &str, start: Start, monitor_s: u64, more: &str) -> 
             r#"<op id="{id}-{name}-{interval_s}" name="{name}" interval="{interval_s}s" timeout="{timeout_s}s"{on_fail}/>"#
         )
     };
+    let is_slow = start.timeout_s == crate::slow::TIMEOUT_S;
+    let probe = is_slow.then(|| op("monitor", 0, start.timeout_s, "restart"));
     let list = [
         op("start", 0, start.timeout_s, start.on_fail),
-        op("stop", 0, 5, "restart"),
+        op(
+            "stop",
+            0,
+            if is_slow { start.timeout_s } else { 5 },
+            "restart",
+        ),
         op("monitor", monitor_s, 4, "restart"),
+        probe.unwrap_or_default(),
     ];
     format!("<operations>{}{more}</operations>", list.concat())
 }

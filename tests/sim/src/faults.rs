@@ -36,6 +36,9 @@ impl World<'_> {
     /// Plans all faults: at least three, over a minute or more. If some are permanent, there are only a few of them, and the
     /// surviving nodes that run resources remain a majority.
     pub(crate) fn plan_faults(&mut self) {
+        if self.has_slow_site() {
+            return self.plan_incidents();
+        }
         let span_ms = self.universe.faults_ms.saturating_sub(8_000);
         let others = self.universe.nodes as u64 - 1;
         // If the remaining nodes can prove that the lost ones are down, they can lose them one after another.
@@ -409,6 +412,9 @@ impl World<'_> {
     pub(crate) fn heal(&mut self) {
         self.healed = true;
         self.cuts_start_ms = None;
+        if self.has_slow_site() {
+            self.hurry_agents();
+        }
         self.net.character.loss_permille = 0;
         let places = 0..self.net.places();
         for (from, to) in places

@@ -32,6 +32,7 @@ mod remotes;
 mod rng;
 mod run;
 pub mod scripts;
+mod slow;
 mod stalls;
 mod trace;
 mod troubles;

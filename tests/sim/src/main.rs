@@ -260,11 +260,18 @@ fn many(options: &Options) -> ExitCode {
 fn mutations(mut options: Options) -> ExitCode {
     let (mut missed, wished) = (0, options.wish.course);
     for omission in Omission::ALL {
-        let found = scripted::noticing(*omission);
+        let found = match checkers::twist_without(*omission) {
+            Some(twist) => {
+                (options.omitted, options.wish.twist) = (Some(*omission), Some(twist));
+                first_violation(&options)
+            }
+            None => scripted::noticing(*omission),
+        };
+        options.omitted = None;
         missed += u32::from(found.is_none());
         match found {
             Some(found) => println!("{omission:?}: noticed: {found}"),
-            None => println!("{omission:?}: MISSED by all scripts"),
+            None => println!("{omission:?}: MISSED by all scripts and seeds"),
         }
     }
     for breakage in Breakage::ALL {
@@ -272,16 +279,8 @@ fn mutations(mut options: Options) -> ExitCode {
         options.wish.course = wished.or_else(|| checkers::provoking(*breakage));
         options.wish.nodes = checkers::node_count_for(*breakage);
         options.wish.twist = checkers::twist_for(*breakage);
-        let noticed = side_by_side(&options, |outcomes, stop| {
-            let found = outcomes.into_iter().find(|o| o.violation.is_some());
-            stop.store(true, Ordering::Relaxed);
-            found
-        });
-        match noticed.and_then(|o| Some((o.seed, o.violation?))) {
-            Some((seed, v)) => println!(
-                "{breakage:?}: noticed: seed {seed}: {}: {}",
-                v.checker, v.saw
-            ),
+        match first_violation(&options) {
+            Some(found) => println!("{breakage:?}: noticed: {found}"),
             None => {
                 missed += 1;
                 println!("{breakage:?}: MISSED in {} runs", options.runs);
@@ -289,6 +288,17 @@ fn mutations(mut options: Options) -> ExitCode {
         }
     }
     ExitCode::from(u8::from(missed > 0))
+}
+
+/// Describes a run that fails, if any does.
+fn first_violation(options: &Options) -> Option<String> {
+    let outcome = side_by_side(options, |outcomes, stop| {
+        let found = outcomes.into_iter().find(|o| o.violation.is_some());
+        stop.store(true, Ordering::Relaxed);
+        found
+    })?;
+    let v = outcome.violation?;
+    Some(format!("seed {}: {}: {}", outcome.seed, v.checker, v.saw))
 }
 
 /// Runs all seeds on all threads and passes on their outcomes as they arrive.

@@ -38,6 +38,8 @@ struct Way<T> {
     cuts: u32,
     cut_since_ms: u64,
     slow_ms: u64,
+    /// By how much, and until when, everything between the cores but heartbeats is delayed.
+    held_back_ms: (u64, u64),
     beats: Line<T>,
     deliver: Line<T>,
 }
@@ -68,6 +70,7 @@ impl<T> Network<T> {
             cuts: 0,
             cut_since_ms: 0,
             slow_ms: 0,
+            held_back_ms: (0, 0),
             beats: line(),
             deliver: line(),
         };
@@ -142,6 +145,11 @@ impl<T> Network<T> {
         self.way_mut(from, to).slow_ms = by_ms;
     }
 
+    /// Delays the orders and reports in one direction for a while.
+    pub(crate) fn hold_back(&mut self, from: usize, to: usize, by_ms: u64, until_ms: u64) {
+        self.way_mut(from, to).held_back_ms = (by_ms, until_ms);
+    }
+
     /// Drops messages that wait at a node that has lost its memory.
     pub(crate) fn forget(&mut self, node: usize) {
         for to in 0..self.nodes {
@@ -175,6 +183,10 @@ impl<T> Network<T> {
             again_ms *= 2;
         }
         let way = self.way_mut(from, to);
+        let (by_ms, until_ms) = way.held_back_ms;
+        if lane == Lane::Deliver && now_ms < until_ms {
+            delay_ms += by_ms;
+        }
         let line = match lane {
             Lane::Beats => &mut way.beats,
             _ => &mut way.deliver,

@@ -101,9 +101,14 @@ impl World<'_> {
     /// Returns the connection of a remote node, or the machine of a guest.
     fn resource_for(&mut self, node: usize) -> Resource {
         let host = &self.hosts[node];
+        let timeout_s = match self.has_slow_site() {
+            true => crate::slow::TIMEOUT_S,
+            false => START.timeout_s,
+        };
+        let boot = Start { timeout_s, ..START };
         let (id, kind, start) = match host.machine() {
-            Some(machine) if self.rng.chance(600) => (machine, Kind::Migrates, START),
-            Some(machine) => (machine, Kind::Single, START),
+            Some(machine) if self.rng.chance(600) => (machine, Kind::Migrates, boot),
+            Some(machine) => (machine, Kind::Single, boot),
             None => (
                 &*host.name,
                 Kind::Connection,

@@ -146,7 +146,7 @@ impl World<'_> {
             self.settled_from_ms = self.now + lasts_ms - LAST_ORDERS_MS;
         }
         self.plan_faults();
-        if self.universe.course == Course::Storm && self.rng.chance(600) {
+        if self.universe.course == Course::Storm && !self.has_slow_site() && self.rng.chance(600) {
             self.pause_fencing();
         }
         let pass = match self.universe.has_chores() {
@@ -373,6 +373,9 @@ impl World<'_> {
         self.after(STEP_EVERY_MS, Event::Look);
         self.next_step();
         self.look_at_devices();
+        if self.has_slow_site() {
+            self.look_at_office();
+        }
         if self.healed {
             let lacks = self.step_lacks().or_else(|| self.lacking(false));
             if let Some(what) = lacks {

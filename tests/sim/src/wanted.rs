@@ -2,9 +2,10 @@
 
 use crate::{
     character::Device,
-    character::Universe,
+    character::{Twist, Universe},
     configuration::{START_S, Start, change, device, operations},
     rng::Rng,
+    slow,
 };
 use crmd_core::request::Request;
 
@@ -159,6 +160,9 @@ impl Resource {
 
 /// Returns the resources of a universe.
 pub(crate) fn resources(universe: &Universe, rng: &mut Rng) -> Vec<Resource> {
+    if universe.twist == Twist::SlowOperations {
+        return slow::resources();
+    }
     let group = rng.chance(300) || universe.start.timeout_s > START_S;
     let kind = |nth: usize, rng: &mut Rng| match (nth, rng.below(100)) {
         (1, 0..25) => Kind::Migrates,

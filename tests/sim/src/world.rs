@@ -15,6 +15,7 @@ use crate::{
     real_devices::Defects,
     remotes::{self, Work},
     rng::Rng,
+    slow::{Incident, Office},
     trace::Trace,
     wanted::{self, Resource},
     wires::Way,
@@ -201,6 +202,8 @@ pub(crate) enum Event {
     FenceIfHung(usize),
     /// Somebody works on remote nodes amid the faults.
     Work(Work),
+    /// Something happens to the slow site.
+    Incident(Incident),
     /// A fault ends.
     Undo(Undo),
     /// A client sends a request.
@@ -298,6 +301,8 @@ pub(crate) struct World<'a> {
     pub(crate) healed: bool,
     /// Whether any wall clock has been set.
     pub(crate) clock_was_set: bool,
+    /// Who coordinates the slow site.
+    pub(crate) office: Office,
     pub(crate) schedule: Schedule<'a>,
     pub(crate) trace: Trace,
     pub(crate) statistics: Statistics,
@@ -346,6 +351,7 @@ impl<'a> World<'a> {
             often: None,
             healed: true,
             clock_was_set: false,
+            office: Office::default(),
             schedule,
             trace,
             statistics: Statistics::default(),
@@ -369,6 +375,7 @@ impl<'a> World<'a> {
         }
         world.steps = world.configure();
         world.set_up_remotes();
+        world.set_up_slow_site();
         world
     }
 
@@ -531,6 +538,7 @@ impl<'a> World<'a> {
             Event::Isolate { node, lasts_ms } => self.isolate(node, lasts_ms),
             Event::Meddle { fenced, work } => self.meddle(fenced, work),
             Event::Work(work) => self.work_on_remotes(work),
+            Event::Incident(incident) => self.incident(incident),
             Event::Undo(undo) => self.undo(undo),
             Event::Client => self.next_client(),
             Event::Write { node } => self.write(Some(node)),

@@ -5,12 +5,14 @@ mod connection_costs;
 mod convergence;
 mod data_lost;
 mod growth;
+mod held_up;
 mod loop_of_shots;
 mod needless_fencing;
 mod never_active_twice;
 mod no_panic;
 mod one_coordinator;
 mod one_history;
+mod out_of_order;
 mod overwritten;
 mod remote_rights;
 mod revoked;
@@ -27,7 +29,7 @@ use crate::{
     character::{Course, Twist},
     faults::{FORGETS, LONG_CUT},
 };
-use crmd_core::broken::Breakage;
+use crmd_core::broken::{Breakage, Omission};
 use std::fmt;
 
 /// Checks one guarantee.
@@ -93,6 +95,8 @@ pub(crate) fn all() -> Vec<Box<dyn Checker>> {
         Box::<revoked::Revoked>::default(),
         Box::<remote_rights::RemoteRights>::default(),
         Box::<connection_costs::ConnectionCosts>::default(),
+        Box::<held_up::HeldUp>::default(),
+        Box::<out_of_order::OutOfOrder>::default(),
     ]
 }
 
@@ -172,6 +176,16 @@ pub fn twist_for(breakage: Breakage) -> Option<Twist> {
         }
         _ => None,
     }
+}
+
+/// Returns the twist that reveals a rule which is left out, or `None` if that takes a script.
+#[must_use]
+pub fn twist_without(omission: Omission) -> Option<Twist> {
+    matches!(
+        omission,
+        Omission::UnrelatedWait | Omission::RelatedDoNotWait
+    )
+    .then_some(Twist::SlowOperations)
 }
 
 /// Returns the number of nodes that reveals the missing rule soonest, or `None` for the seed's.

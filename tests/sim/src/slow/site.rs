@@ -1,0 +1,124 @@
+//! The resources and constraints of the slow site, and what the checkers expect of them.
+
+use crate::{
+    actual_events::{ActualEvent, Relation},
+    configuration::{START, Start, change},
+    wanted::{Kind, Resource},
+};
+use crmd_core::{ids::NodeName, request::Request};
+
+/// The timeout of a slow resource's operations, in seconds.
+pub(crate) const TIMEOUT_S: u64 = 180;
+
+/// The resources that are related to nothing, and never slow.
+pub(super) const QUICK: [&str; 2] = ["quick1", "quick2"];
+
+/// The first ones prefer the remote nodes, if there are any.
+const SLOW: [(&str, Kind); 9] = [
+    ("front", Kind::Single),
+    ("user", Kind::Single),
+    ("rival", Kind::Single),
+    ("disk", Kind::Member),
+    ("server", Kind::Member),
+    ("net", Kind::Clone),
+    ("db", Kind::Database),
+    ("address", Kind::Single),
+    ("mover", Kind::Migrates),
+];
+
+const CONSTRAINTS: &str = r#"
+    <rsc_order id="group-front" first="group" then="front"/>
+    <rsc_order id="net-user" first="net-clone" then="user"/>
+    <rsc_colocation id="user-with-net" rsc="user" with-rsc="net-clone" score="INFINITY"/>
+    <rsc_order id="address-after-db" first="db-clone" first-action="promote" then="address" then-action="start"/>
+    <rsc_colocation id="address-with-db" rsc="address" with-rsc="db-clone" with-rsc-role="Promoted" score="INFINITY"/>
+    <rsc_colocation id="rival-apart" rsc="rival" with-rsc="mover" score="-INFINITY"/>"#;
+
+pub(crate) fn resources() -> Vec<Resource> {
+    let patient = Start {
+        timeout_s: TIMEOUT_S,
+        ..START
+    };
+    let slow = SLOW.map(|(id, kind)| (id, kind, patient));
+    let quick = QUICK.map(|id| (id, Kind::Single, START));
+    let all = slow.into_iter().chain(quick);
+    let resource = |(id, kind, start): (&str, _, _)| Resource {
+        id: id.to_owned(),
+        kind,
+        keeping: None,
+        address: 1,
+        reloads: false,
+        present: true,
+        start,
+        most: None,
+        node: None,
+    };
+    all.map(resource).collect()
+}
+
+pub(super) fn is_slow(resource: &Resource) -> bool {
+    resource.start.timeout_s == TIMEOUT_S
+}
+
+/// What runs on a guest waits for its machine, so the quick resources keep off the guests.
+pub(super) fn configuration(guests: &[NodeName]) -> [Request; 2] {
+    let bans = guests.iter().flat_map(|guest| {
+        QUICK.map(|id| {
+            format!(r#"<rsc_location id="{id}-not-{guest}" rsc="{id}" node="{guest}" score="-INFINITY"/>"#)
+        })
+    });
+    let constraints = format!(
+        "<constraints>{CONSTRAINTS}{}</constraints>",
+        String::from_iter(bans)
+    );
+    let timeout = format!(
+        r#"<op_defaults><meta_attributes id="op-options"><nvpair id="op-timeout" name="timeout" value="{TIMEOUT_S}s"/></meta_attributes></op_defaults>"#
+    );
+    [
+        change("replace", "constraints", constraints),
+        change("replace", "op_defaults", timeout),
+    ]
+}
+
+fn front_after_server() -> Relation {
+    Relation::After {
+        first: "server",
+        then: "front",
+        is_local: false,
+    }
+}
+
+/// What the constraints mean.
+pub(super) fn promises() -> impl Iterator<Item = ActualEvent> {
+    let beside = |first, then| Relation::After {
+        first,
+        then,
+        is_local: true,
+    };
+    let relations = [
+        beside("disk", "server"),
+        front_after_server(),
+        beside("net", "user"),
+        Relation::WithPrimary {
+            clone: "db",
+            then: "address",
+        },
+        Relation::Apart("rival", "mover"),
+    ];
+    let related = relations.into_iter().map(ActualEvent::Related);
+    related.chain(QUICK.map(ActualEvent::Unrelated))
+}
+
+/// Deletes an ordering.
+pub(super) fn deletion() -> (ActualEvent, Request) {
+    let xml = r#"<rsc_order id="group-front"/>"#.to_owned();
+    let event = ActualEvent::NoLongerRelated(front_after_server());
+    (event, change("delete", "constraints", xml))
+}
+
+pub(super) fn prefer_primary(node: &str) -> Request {
+    let xml = format!(
+        r#"<rsc_location id="primary" rsc="db-clone" role="Promoted" node="{node}" score="5000"/>"#
+    );
+    change("modify", "constraints", xml)
+}
