@@ -4,8 +4,10 @@
 //! Each has three nodes in a lab and one service, which only notes when it is started and stopped. A stall is ridden out if
 //! there is no such note and nobody is fenced. A failover lasts from the lab's record of the fault to the start on another node.
 
+mod busy;
 mod idle;
 
+pub(crate) use busy::busy;
 pub(crate) use idle::idle;
 
 use super::side::{Kind, NODES, Setup, Side, wait};
@@ -34,7 +36,7 @@ note() { echo "$1 $node ${EPOCHREALTIME/./}" >>/run/lab/told/stamps; }
 case $1 in
 start) note start; : >/run/stamp ;;
 stop) [ -e /run/stamp ] && note stop; rm -f /run/stamp ;;
-monitor) [ -e /run/stamp ] || exit 7 ;;
+monitor) [ -e /run/stamp ] || { echo ${EPOCHREALTIME/./} >>/run/lab/told/missed; exit 7; } ;;
 meta-data) echo '<resource-agent name="Stamp" version="1"><version>1.0</version><parameters/><actions/></resource-agent>' ;;
 *) exit 3 ;;
 esac
@@ -176,6 +178,17 @@ fn measure(
     Ok(longest)
 }
 
+/// The median of some times, the best and the worst.
+fn summary(mut times_ms: Vec<u64>) -> String {
+    times_ms.sort_unstable();
+    let seconds = |at: usize| times_ms.get(at).map_or(0.0, |ms| *ms as f64 / 1e3);
+    let (median, worst) = (
+        seconds(times_ms.len() / 2),
+        seconds(times_ms.len().saturating_sub(1)),
+    );
+    format!("{median:.2} s ({:.2} to {worst:.2})", seconds(0))
+}
+
 struct Cluster {
     contender: Contender,
     side: Side,
@@ -215,7 +228,6 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// The median of the failovers, the best and the worst.
     fn failovers(&self, command: &str, event: &str, runs: u32) -> Result<String, String> {
         let mut times_ms = Vec::new();
         for run in 0..runs {
@@ -224,13 +236,7 @@ impl Cluster {
             }
             times_ms.push(self.failover_ms(command, event)?);
         }
-        times_ms.sort_unstable();
-        let seconds = |at: usize| times_ms.get(at).map_or(0.0, |ms| *ms as f64 / 1e3);
-        let (median, worst) = (
-            seconds(times_ms.len() / 2),
-            seconds(times_ms.len().saturating_sub(1)),
-        );
-        Ok(format!("{median:.2} s ({:.2} to {worst:.2})", seconds(0)))
+        Ok(summary(times_ms))
     }
 
     fn rides_out(&self, fault: Fault, ms: u64) -> Result<bool, String> {

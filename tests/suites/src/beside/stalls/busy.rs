@@ -1,0 +1,208 @@
+//! `bench busy`: how long a service takes to come back or to move while an unrelated resource takes a minute for an operation.
+//!
+//! Neither runs on the coordinator. A time ends when the service starts, and begins with the loss of power, with the monitor that finds
+//! the crash, or with the command that moves it.
+
+use super::{CALM, Cluster, Contender, LIMIT, NODES, configuration, program, summary, wait};
+use crate::beside::{now_ms, sequence::Item};
+use std::{
+    env, fs,
+    path::Path,
+    process::{self, ExitCode},
+    thread::{self, sleep},
+    time::Duration,
+};
+
+/// The unrelated resource. The operation that has a file takes 60 s, or until the file is removed.
+const SLOW: &str = r#"#!/bin/bash
+operation=$1; [ "$1 ${OCF_RESKEY_CRM_meta_interval:-0}" = "monitor 0" ] && operation=probe
+file=/run/lab/told/slow.$operation
+if [ -e $file ]; then
+	echo begun >$file
+	while [ -e $file ] && [ $SECONDS -lt 60 ]; do sleep 0.5; done
+	rm -f $file
+fi
+case $1 in
+start) : >/run/slow ;;
+stop) rm -f /run/slow ;;
+monitor) [ -e /run/slow ] || exit 7 ;;
+meta-data) echo '<resource-agent name="Slow" version="1"><version>1.0</version><parameters/><actions/></resource-agent>' ;;
+*) exit 3 ;;
+esac
+"#;
+
+/// The slow operation, if there is one.
+const NEIGHBOURS: [Option<&str>; 4] = [None, Some("start"), Some("stop"), Some("probe")];
+
+#[derive(Clone, Copy)]
+enum Event {
+    PowerLoss,
+    Crash,
+    Move,
+}
+
+const EVENTS: [(&str, Event); 3] = [
+    ("power loss", Event::PowerLoss),
+    ("crash", Event::Crash),
+    ("move", Event::Move),
+];
+
+/// Prints the rows whose names contain `only`. Pacemaker has a lab for each column, because it waits for the whole minute.
+pub(crate) fn busy(runs: u32, only: &str) -> ExitCode {
+    let Some(program) = program() else {
+        return ExitCode::FAILURE;
+    };
+    println!(
+        "| | | idle | beside a start | beside a stop | beside a probe |\n|---|---|---|---|---|---|"
+    );
+    let mut code = ExitCode::SUCCESS;
+    for (row, event) in EVENTS.into_iter().filter(|(row, _)| row.contains(only)) {
+        let measure = |contender, name: &str, neighbours: &[Option<&str>]| {
+            let dir = env::temp_dir().join(format!("systole-busy-{}-{name}", process::id()));
+            cells(contender, &program, &dir, event, neighbours, runs)
+        };
+        let (ours, peer) = thread::scope(|scope| {
+            let peers = NEIGHBOURS.map(|it| {
+                scope
+                    .spawn(move || measure(Contender::Pacemaker(None), it.unwrap_or("idle"), &[it]))
+            });
+            let ours = measure(Contender::Systole(None), "ours", &NEIGHBOURS);
+            let peers = peers.map(|it| it.join().unwrap_or_else(|_| Err("it panicked".to_owned())));
+            let peer: Result<Vec<_>, _> = peers.into_iter().collect();
+            (ours, peer.map(|cells| cells.concat()))
+        });
+        for (name, cells) in [("Systole", ours), ("Pacemaker", peer)] {
+            let cells = cells.unwrap_or_else(|error| {
+                code = ExitCode::FAILURE;
+                vec![format!("FAILED: {error}")]
+            });
+            println!("| {row} | {name} | {} |", cells.join(" | "));
+        }
+    }
+    code
+}
+
+/// Measures beside each neighbour in turn, so that all meet the same load.
+fn cells(
+    contender: Contender,
+    program: &Path,
+    dir: &Path,
+    event: Event,
+    neighbours: &[Option<&str>],
+    runs: u32,
+) -> Result<Vec<String>, String> {
+    let cluster = Cluster::up(contender, program, dir)?;
+    cluster.side.add_agent("Slow", SLOW)?;
+    let mut times_ms = vec![Vec::new(); neighbours.len()];
+    for _ in 0..runs {
+        for (neighbour, times_ms) in neighbours.iter().zip(&mut times_ms) {
+            times_ms.push(cluster.time_beside(event, *neighbour)?);
+        }
+    }
+    Ok(times_ms.into_iter().map(summary).collect())
+}
+
+impl Cluster {
+    fn time_beside(&self, event: Event, neighbour: Option<&str>) -> Result<u64, String> {
+        let said = self.side.run(NODES[0], "crmadmin -D").text;
+        let (leads, others): (Vec<_>, Vec<_>) = NODES.into_iter().partition(|it| said.contains(it));
+        let (&[coordinator], &[one, other]) = (&*leads, &*others) else {
+            return Err(format!("no coordinator: {said}"));
+        };
+        let load =
+            |service, is_slow_started| self.side.load(&site(service, other, is_slow_started));
+        load(one, neighbour != Some("start"))?;
+        self.side.rest()?;
+        let file = self.side.exchange_dir();
+        let file = file.join(format!("slow.{}", neighbour.unwrap_or("nothing")));
+        if let Some(operation) = neighbour {
+            fs::write(&file, "").map_err(|e| format!("{}: {e}", file.display()))?;
+            match operation {
+                "probe" => drop(self.side.run(
+                    coordinator,
+                    &format!("crm_resource --refresh -r slow -N {other}"),
+                )),
+                _ => load(one, operation == "start")?,
+            }
+            if !wait(LIMIT, || fs::metadata(&file).is_ok_and(|it| it.len() > 0)) {
+                return Err(format!("the slow {operation} did not begin"));
+            }
+        }
+        sleep(Duration::from_millis(500));
+        let time_ms = match event {
+            Event::PowerLoss => self.failover_ms("off --keep", "fence-request")?,
+            Event::Crash => self.crash_ms(one)?,
+            Event::Move => self.move_ms(coordinator)?,
+        };
+        // The operation may have removed it.
+        let _ = fs::remove_file(&file);
+        if matches!(event, Event::PowerLoss) {
+            self.recover()?;
+        }
+        self.side
+            .run(coordinator, "crm_resource --cleanup -r service");
+        self.side.rest()?;
+        sleep(CALM / 6);
+        Ok(time_ms)
+    }
+
+    fn crash_ms(&self, node: &str) -> Result<u64, String> {
+        let (known, missed) = (self.stamps().len(), self.side.exchange_dir().join("missed"));
+        let state = self.side.run_of(node).join("stamp");
+        let crashed = fs::write(&missed, "").and_then(|()| fs::remove_file(&state));
+        crashed.map_err(|e| format!("{}: {e}", state.display()))?;
+        let started_ms = self.next_start_ms(known)?;
+        let missed = fs::read_to_string(&missed).unwrap_or_default();
+        let found_us: Option<u64> = missed.lines().next().and_then(|it| it.parse().ok());
+        Ok(started_ms.saturating_sub(found_us.ok_or("no monitor has failed")? / 1_000))
+    }
+
+    fn move_ms(&self, to: &str) -> Result<u64, String> {
+        let (known, began_ms) = (self.stamps().len(), now_ms());
+        let command = format!("crm_resource --move -r service -N {to}");
+        self.side.run(to, &command).output(&command)?;
+        Ok(self.next_start_ms(known)?.saturating_sub(began_ms))
+    }
+
+    /// When the service starts after so many of its notes.
+    fn next_start_ms(&self, known: usize) -> Result<u64, String> {
+        let start = || self.stamps().into_iter().skip(known).find(|it| it.starts);
+        wait(LIMIT, || start().is_some());
+        Ok(start().ok_or("the service did not start")?.at_ms)
+    }
+}
+
+/// The configuration of `bench stalls` with the slow resource, and with a node for each.
+fn site(service: &str, slow: &str, is_slow_started: bool) -> Vec<Item> {
+    let role = if is_slow_started {
+        "Started"
+    } else {
+        "Stopped"
+    };
+    let prefers = |resource: &str, node: &str| {
+        let xml = format!(
+            r#"<rsc_location id="{resource}-home" rsc="{resource}" node="{node}" score="1000"/>"#
+        );
+        ("constraints", xml)
+    };
+    let primitive = format!(
+        r#"<primitive id="slow" class="ocf" provider="beside" type="Slow"><meta_attributes id="slow-meta"><nvpair id="slow-role" name="target-role" value="{role}"/></meta_attributes></primitive>"#
+    );
+    let timeout = r#"<meta_attributes id="patient"><nvpair id="timeout" name="timeout" value="120s"/></meta_attributes>"#;
+    let more = [
+        ("resources", primitive),
+        ("op_defaults", timeout.to_owned()),
+        prefers("service", service),
+        prefers("slow", slow),
+    ];
+    let mut items = configuration(None);
+    for item in &mut items {
+        item.xml = item.xml.replace(r#"interval="10s""#, r#"interval="1s""#);
+    }
+    items.extend(more.map(|(section, xml)| Item {
+        section,
+        id: String::new(),
+        xml,
+    }));
+    items
+}
