@@ -4,22 +4,31 @@ use crate::call::Call;
 use cib::{
     Element,
     edit::{Action, Operation},
+    options::resource::REMOTE_NODE,
 };
 use client::{
     nodes::{Kind, Node},
     source::{ChangeError, Source},
 };
 use crmd_core::{
-    copies::{self, Report},
+    copies::{self, Advice, Report, State},
     request::Request,
 };
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+/// The promotion score of a copy that must not be promoted. No constraint outweighs it.
+pub(crate) const NEVER: &str = "-INFINITY";
 
 /// A cluster without a quorum does not answer a change, and the agent must not keep a demotion waiting.
 const LIMIT: Duration = Duration::from_secs(2);
 
 /// The whole document of a large cluster would be too much for every monitor.
 const PARTS: &str = "/cib/configuration/crm_config | /cib/configuration/nodes | /cib/status/node_state/transient_attributes";
+/// What makes a node a remote or a guest node.
+const CONNECTIONS: &str = "/cib/configuration/resources//primitive[@type='remote'] | /cib/configuration/resources//nvpair[@name='remote-node']";
 
 /// The cluster as it was at the last [`Cluster::refresh`].
 #[derive(Debug)]
@@ -54,7 +63,7 @@ impl Cluster {
 
     pub(crate) fn refresh(&mut self) -> Result<(), String> {
         let parts = format!(
-            "{PARTS} | /cib/configuration/resources/*[primitive/@id='{}']",
+            "{PARTS} | {CONNECTIONS} | /cib/configuration/resources/*[primitive/@id='{}']",
             self.id
         );
         self.parts = match &mut self.source {
@@ -91,12 +100,44 @@ impl Cluster {
         self.names().into_values().map(str::to_owned).collect()
     }
 
+    /// The remote and guest nodes. They cannot change the configuration, so they cannot record a promotion (safety.md, 45).
+    pub(crate) fn remotes(&self) -> BTreeSet<String> {
+        let names = self.parts.descendants().filter_map(|e| match e.name() {
+            "primitive" if cib::remote::is_connection(e) => e.id(),
+            "nvpair" if e.attr("name") == Some(REMOTE_NODE.name) => e.attr("value"),
+            "node" if e.attr("type") == Some("remote") => e.attr("uname"),
+            _ => None,
+        });
+        names.map(str::to_owned).collect()
+    }
+
+    pub(crate) fn is_remote(&self, node: &str) -> bool {
+        self.remotes().contains(node)
+    }
+
+    /// The note of a copy on a remote node.
+    pub(crate) fn never_promoted_here(&self) -> Advice {
+        let (service, me) = (self.service(), &self.me);
+        Advice::new(
+            format!(
+                "The copy of {service} on {me} is no spare, because a copy on a remote node is never promoted"
+            ),
+            "keep a copy on at least two members",
+        )
+    }
+
     /// The addresses at which the cluster reaches a node, one for each link.
     pub(crate) fn addresses(&mut self, node: &str) -> Vec<String> {
+        self.all_addresses().remove(node).unwrap_or_default()
+    }
+
+    /// The same for every node.
+    pub(crate) fn all_addresses(&mut self) -> BTreeMap<String, Vec<String>> {
         let state = self.source.live().ok().and_then(|it| it.state().ok());
         let members = state.into_iter().flat_map(|state| state.members);
-        let meant = members.filter(|member| *member.node == *node);
-        meant.flat_map(|member| member.addresses).collect()
+        members
+            .map(|it| (it.node.to_string(), it.addresses))
+            .collect()
     }
 
     /// The value that each node has for a transient attribute.
@@ -106,7 +147,10 @@ impl Cluster {
         let sets = sets.filter(|e| e.name() == "transient_attributes");
         sets.filter_map(|set| {
             let pair = set.descendants().find(|e| e.attr("name") == Some(name))?;
-            Some((*names.get(set.id()?)?, pair.attr("value")?))
+            // The id of a remote node is its name, and it need not be among the nodes of the configuration.
+            let id = set.id()?;
+            let remote = || self.is_remote(id).then_some(id);
+            Some((names.get(id).copied().or_else(remote)?, pair.attr("value")?))
         })
         .collect()
     }
@@ -118,6 +162,26 @@ impl Cluster {
         values
             .filter_map(|(node, value)| Some((node.to_owned(), Report::read(&name, value)?.1)))
             .collect()
+    }
+
+    /// The nodes that say that their copy is the primary.
+    pub(crate) fn primaries(&self) -> Vec<String> {
+        let mut reports = self.reports();
+        reports.retain(|_, report| report.state == State::Primary);
+        reports.into_keys().collect()
+    }
+
+    /// The promotion score of each node that has one.
+    pub(crate) fn scores(&self) -> BTreeMap<&str, &str> {
+        self.attribute(&self.score_attribute())
+    }
+
+    pub(crate) fn set_score(&mut self, node: &str, score: Option<&str>) -> Result<(), String> {
+        self.set_on(node, &self.score_attribute(), score)
+    }
+
+    fn score_attribute(&self) -> String {
+        format!("master-{}", self.id)
     }
 
     pub(crate) fn report(&mut self, report: Option<&Report>) -> Result<(), String> {

@@ -24,7 +24,7 @@ pub(crate) fn report(kind: &str, call: &Call) -> Result<OcfCode, Failure> {
         let report = match kind {
             "drbd" => drbd::look(call),
             "pgsql" => pgsql::look(call),
-            "redis" => redis::look(call),
+            "redis" => redis::look(call, &mut cluster),
             _ => None,
         };
         cluster.refresh()?;

@@ -1,11 +1,17 @@
-//! The agent `ocf:systole:redis`: has `ocf:heartbeat:redis` do the work, and steps in when the server hangs.
+//! The agent `ocf:systole:redis`: has `ocf:heartbeat:redis` do the work, keeps old copies from being promoted, and steps in when the server hangs.
 //!
 //! Every action of that agent begins with a question to the server, so each would wait for its whole timeout, and the stop would get
 //! the node fenced. This one must never kill a server that has the only current copy.
 
 pub(crate) mod client;
+pub(crate) mod info;
+mod neighbours;
+pub(crate) mod rules;
+pub(crate) mod settings;
+pub(crate) mod succession;
 
-use self::client::Client;
+pub use self::settings::directives;
+use self::{client::Client, settings::Settings, succession::Succession};
 use crate::{
     call::{Call, Failure},
     cluster::Cluster,
@@ -31,6 +37,14 @@ pub const AGENT: &str = "ocf:systole:redis";
 /// The agent that does the work.
 pub const INNER_AGENT: &str = "ocf:heartbeat:redis";
 
+/// What follows the id of the primitive in the name of the cluster property that says that the record of the last primary accounts
+/// for remote nodes. Earlier releases promoted a copy there without recording it.
+pub const CHECKED: &str = "-primary-checked";
+
+/// What precedes the id of the primitive in the names of the node attributes with a copy's bar and with its position.
+const BAR: &str = "#barred-";
+const POSITION: &str = "#position-";
+
 const SILENT: &str = "Redis does not answer";
 /// The host that the inner agent gives a replica while there is no primary.
 const NO_PRIMARY: &str = "no-such-master";
@@ -49,6 +63,7 @@ struct Silence {
 
 struct Instance<'c> {
     call: &'c Call,
+    settings: Settings,
     hang_timeout: Duration,
 }
 
@@ -59,27 +74,107 @@ pub(crate) fn run(action: &str, call: &Call) -> Result<OcfCode, Failure> {
     };
     let instance = Instance {
         call,
+        settings: Settings::of_call(call),
         hang_timeout: hang_timeout.unwrap_or(Duration::from_secs(hang::USUAL_TIMEOUT_S)),
     };
-    if action == "reload-agent" {
-        return Ok(OcfCode::Success);
-    }
-    if let Some(code) = instance.delegate(action)? {
-        return Ok(code);
-    }
     match action {
-        "monitor" => Err(instance.verdict()),
-        "notify" => Ok(OcfCode::Success),
-        "demote" => instance.end().map(|()| OcfCode::Success),
-        "stop" => {
-            instance.end()?;
-            instance.delegate(action)?.ok_or(SILENT.to_owned().into())
+        "reload-agent" => Ok(OcfCode::Success),
+        "validate-all" => {
+            neighbours::check(call, &instance.settings, true)?;
+            instance.supervise(action)
         }
-        _ => Err(SILENT.to_owned().into()),
+        _ => match instance.occupant() {
+            Some(other) => instance.keep_off(action, &other),
+            None if call.meta("promoted_max").is_some() => instance.replicate(action),
+            None => instance.supervise(action),
+        },
     }
 }
 
 impl Instance<'_> {
+    /// Runs an action of an instance in a promotable clone, and sees to it that only a current copy can be promoted.
+    fn replicate(&self, action: &str) -> Result<OcfCode, Failure> {
+        let call = self.call;
+        let succession = || Succession::of(call, &self.settings);
+        let event = call.meta("notify_type").zip(call.meta("notify_operation"));
+        let event = event.filter(|_| action == "notify");
+        let names_me = |list: &str| {
+            let mut nodes = call.meta(list).unwrap_or_default().split_whitespace();
+            nodes.any(|node| Some(node) == call.meta("on_node"))
+        };
+        match action {
+            "start" => {
+                neighbours::check(call, &self.settings, false)?;
+                succession()?.before_start()?;
+            }
+            "promote" => succession()?.claim()?,
+            _ => {}
+        }
+        let code = self.supervise(action)?;
+        if self.is_silent() {
+            return Ok(code);
+        }
+        let tend = |mut it: Succession| match (action, event, code) {
+            ("stop", ..) => it.forget(),
+            ("promote", _, OcfCode::Success) => it.after_promotion(),
+            ("monitor", _, OcfCode::RunningPromoted) if self.is_monitor_of_primary() => it.lead(),
+            ("monitor", _, OcfCode::Success) => it.follow(false),
+            ("start", _, OcfCode::Success) | (_, Some(("post", "promote")), _) => it.follow(true),
+            (_, Some(("pre", "promote")), _) => {
+                it.before_promotion(names_me("notify_promote_uname"))
+            }
+            (_, Some(("pre", "demote")), _) if names_me("notify_demote_uname") => {
+                it.before_demotion()
+            }
+            _ => Ok(()),
+        };
+        // A cluster that does not answer is no fault of the server.
+        let tended = succession().and_then(tend);
+        tended.unwrap_or_else(|text| eprintln!("{text}"));
+        Ok(code)
+    }
+
+    /// Returns the other resource whose server answers in place of this one's.
+    fn occupant(&self) -> Option<String> {
+        (!self.is_silent()).then(|| neighbours::occupant(self.call, &self.settings))?
+    }
+
+    /// The result of an action that must not touch the server of that other resource.
+    fn keep_off(&self, action: &str, other: &str) -> Result<OcfCode, Failure> {
+        match action {
+            "monitor" => Ok(OcfCode::NotRunning),
+            "notify" | "demote" => Ok(OcfCode::Success),
+            "stop" => {
+                let withdraw = |mut it: Cluster| it.set_score(&it.me.clone(), None);
+                let withdrawn = Cluster::connect(self.call).and_then(withdraw);
+                withdrawn.unwrap_or_else(|text| eprintln!("{text}"));
+                Ok(OcfCode::Success)
+            }
+            _ => {
+                let socket = self.settings.socket.display();
+                let text = format!("{other} uses {socket} too: give each its own parameter rundir");
+                Err(Failure::new(OcfCode::ErrArgs, text))
+            }
+        }
+    }
+
+    /// Has the inner agent do an action, and finishes it if the server hangs.
+    fn supervise(&self, action: &str) -> Result<OcfCode, Failure> {
+        if let Some(code) = self.delegate(action)? {
+            return Ok(code);
+        }
+        match action {
+            "monitor" => Err(self.verdict()),
+            "notify" => Ok(OcfCode::Success),
+            "demote" => self.end().map(|()| OcfCode::Success),
+            "stop" => {
+                self.end()?;
+                self.delegate(action)?.ok_or(SILENT.to_owned().into())
+            }
+            _ => Err(SILENT.to_owned().into()),
+        }
+    }
+
     /// Runs an action of the inner agent. Returns `None` if the server hangs, or stays busy for most of the action's time.
     fn delegate(&self, action: &str) -> Result<Option<OcfCode>, Failure> {
         // A server that starts may load its data for as long as the timeout allows.
@@ -88,7 +183,7 @@ impl Instance<'_> {
             return Ok(None);
         }
         loop {
-            let Some(mut child) = spawn(action)? else {
+            let Some(mut child) = spawn(action, self.settings.port)? else {
                 return Ok(Some(OcfCode::Success));
             };
             let ended = match action {
@@ -156,22 +251,18 @@ impl Instance<'_> {
 
     /// Returns the host that a replica has been told to follow, if nothing answers there.
     fn silent_primary(&self) -> Option<String> {
-        let client = Client::of(self.call);
+        let client = self.client();
         // The inner agent pauses all clients for 2 s at a time.
-        let info = client.ask(&["info", "replication"], in_seconds(5)).ok()?;
-        let field = |name: &str| {
-            let value = info.lines().find_map(|line| line.strip_prefix(name));
-            value.map(str::trim)
-        };
-        let host = field("master_host:").filter(|host| *host != NO_PRIMARY)?;
-        let place = ["-h", host, "-p", field("master_port:")?];
+        let upstream = client.info(in_seconds(5))?.upstream;
+        let (host, port) = upstream.filter(|(host, _)| host != NO_PRIMARY)?;
+        let place = ["-h", &host, "-p", &port.to_string()];
         let is_silent = match client.ask_at(&place, &["ping"], in_seconds(1)) {
             Err(Mishap::Late) => true,
             // A primary that wants TLS accepts the connection, and then ends it.
             Err(Mishap::Failed(text)) => text.contains("Could not connect"),
             Ok(_) => false,
         };
-        is_silent.then(|| host.to_owned())
+        is_silent.then_some(host)
     }
 
     /// Whether an earlier action has given the server up or found it standing still, and nothing has changed since.
@@ -186,7 +277,7 @@ impl Instance<'_> {
 
     /// A server that refuses the connection does not keep anybody waiting either.
     fn answers(&self) -> bool {
-        match Client::of(self.call).ask(&["ping"], Instant::now() + 2 * LOOK) {
+        match self.client().ask(&["ping"], Instant::now() + 2 * LOOK) {
             Ok(text) | Err(Mishap::Failed(text)) => !text.starts_with("BUSY "),
             Err(Mishap::Late) => false,
         }
@@ -204,10 +295,14 @@ impl Instance<'_> {
         }
     }
 
+    fn is_monitor_of_primary(&self) -> bool {
+        self.call.is_recurring() && matches!(self.call.meta("role"), Some("Promoted" | "Master"))
+    }
+
     /// A probe is not told the role.
     fn is_primary(&self) -> bool {
         if self.call.is_recurring() {
-            return matches!(self.call.meta("role"), Some("Promoted" | "Master"));
+            return self.is_monitor_of_primary();
         }
         let own = |cluster: Cluster| cluster.reports().remove(&cluster.me);
         let report = Cluster::connect(self.call).ok().and_then(own);
@@ -255,8 +350,8 @@ impl Instance<'_> {
 
     /// The process in the server's file, unless its id is that of another program by now.
     fn server(&self) -> Option<Process> {
-        let file = self::client::run_file(self.call, "pidfile_name", "redis-server.pid");
-        let pid: i32 = cib::store::read_text(&file).ok()?.trim().parse().ok()?;
+        let text = cib::store::read_text(&self.settings.pid_file).ok()?;
+        let pid: i32 = text.trim().parse().ok()?;
         let program =
             Path::new(self.call.parameter("bin").unwrap_or("redis-server")).file_name()?;
         let expected = program.as_encoded_bytes().iter().take(NAME_BYTES);
@@ -273,6 +368,15 @@ impl Instance<'_> {
         self.call.scratch_dir.join(name)
     }
 
+    fn client(&self) -> Client<'_> {
+        Client::of(self.call, &self.settings)
+    }
+
+    /// Whether the server has not answered the last action that asked it.
+    fn is_silent(&self) -> bool {
+        self.file().exists()
+    }
+
     fn silence(&self) -> Silence {
         serde_json::from_slice(&fs::read(self.file()).unwrap_or_default()).unwrap_or_default()
     }
@@ -287,10 +391,13 @@ impl Instance<'_> {
 }
 
 /// Starts the inner agent. Returns `None` for a stop on a node that lacks it, because nothing can have been started there.
-fn spawn(action: &str) -> Result<Option<Child>, Failure> {
+fn spawn(action: &str, port: u16) -> Result<Option<Child>, Failure> {
     let root = env::var_os("OCF_ROOT").unwrap_or("/usr/lib/ocf".into());
     let script = Path::new(&root).join("resource.d/heartbeat/redis");
-    match Command::new(&script).arg(action).spawn() {
+    let mut inner = Command::new(&script);
+    // It would have the replicas follow the usual port, whatever the configuration says.
+    inner.env("OCF_RESKEY_port", port.to_string());
+    match inner.arg(action).spawn() {
         Ok(child) => Ok(Some(child)),
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
             Err(format!("cannot run {}: {error}", script.display()).into())

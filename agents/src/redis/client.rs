@@ -1,33 +1,35 @@
-//! Asks a Redis server with `redis-cli`, and finds its files from the parameters of `ocf:heartbeat:redis`.
+//! Asks a Redis server with `redis-cli`.
 
+use super::{info::Info, settings::Settings};
 use crate::{
     call::Call,
     programs::{self, Mishap},
 };
-use std::{
-    path::{Path, PathBuf},
-    process::Command,
-    time::Instant,
-};
-
-/// Where the agent looks for the configuration.
-const CONFIGS: [&str; 2] = ["/etc/redis.conf", "/etc/redis/redis.conf"];
+use std::{path::Path, process::Command, time::Instant};
 
 pub(crate) struct Client<'c> {
     call: &'c Call,
+    socket: &'c Path,
     password: Option<String>,
 }
 
 impl<'c> Client<'c> {
-    pub(crate) fn of(call: &'c Call) -> Self {
-        let password = password(call);
-        Self { call, password }
+    pub(crate) fn of(call: &'c Call, settings: &'c Settings) -> Self {
+        Self {
+            call,
+            socket: &settings.socket,
+            password: password(&settings.config),
+        }
+    }
+
+    /// What the server on this node says about itself, if it answers.
+    pub(crate) fn info(&self, until: Instant) -> Option<Info> {
+        Info::read(&self.ask(&["info"], until).ok()?)
     }
 
     /// Asks the server on this node.
     pub(crate) fn ask(&self, words: &[&str], until: Instant) -> Result<String, Mishap> {
-        let socket = run_file(self.call, "socket_name", "redis.sock");
-        self.ask_at(&["-s", &socket.to_string_lossy()], words, until)
+        self.ask_at(&["-s", &self.socket.to_string_lossy()], words, until)
     }
 
     /// Asks the server that the options in `place` name.
@@ -44,15 +46,8 @@ impl<'c> Client<'c> {
     }
 }
 
-/// The file in the server's `rundir` whose name is in this parameter.
-pub(super) fn run_file(call: &Call, parameter: &str, usual: &str) -> PathBuf {
-    let folder = call.parameter("rundir").unwrap_or("/var/run/redis");
-    Path::new(folder).join(call.parameter(parameter).unwrap_or(usual))
-}
-
-fn password(call: &Call) -> Option<String> {
-    let mut files = call.parameter("config").into_iter().chain(CONFIGS);
-    let text = files.find_map(|file| cib::store::read_text(Path::new(file)).ok())?;
+fn password(config: &Path) -> Option<String> {
+    let text = cib::store::read_text(config).ok()?;
     let mut lines = text.lines().rev();
     let word = lines.find_map(|line| line.trim().strip_prefix("requirepass"))?;
     Some(word.trim().trim_matches(['"', '\'']).to_owned())

@@ -1,7 +1,7 @@
 //! Finds the resources that replicate with the agent `ocf:heartbeat:redis`, directly or through ours, and reads the settings that decide
 //! what becomes of their data.
 //!
-//! That agent never compares the copies, and every replica replaces its data with that of whichever instance is promoted.
+//! The former never compares the copies, and every replica replaces its data with that of whichever instance is promoted.
 
 use cib::{
     Element,
@@ -70,6 +70,15 @@ impl Server<'_> {
     /// The node attribute that the agent sets once an instance may be promoted.
     pub(crate) fn score_attribute(&self) -> String {
         format!("master-{}", self.id)
+    }
+
+    /// Whether a node has the score with which our agent forbids the promotion of its copy.
+    pub(crate) fn has_barred_copy(&self, document: &Element) -> bool {
+        let name = self.score_attribute();
+        let mut pairs = document
+            .children_named("status")
+            .flat_map(Element::descendants);
+        pairs.any(|it| it.attr("name") == Some(&name) && it.attr("value") == Some("-INFINITY"))
     }
 
     /// Whether a constraint adds to the promotion score of a node. That gets an instance promoted even if it has no score of its own.

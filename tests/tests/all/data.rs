@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // nothing here but tests
 
 mod postgresql;
+mod redis_copies;
 
 use crate::checks::assert_noticed;
 use std::{ops::RangeInclusive, path::Path, time::Duration};
@@ -36,6 +37,11 @@ impl Site {
     }
 
     fn with_links(test: &str, needs: [&str; 2], links: &str) -> Option<Cluster> {
+        Self::with_lab(test, needs, &["--links", links])
+    }
+
+    /// `lab` has further options of `systole lab up`.
+    fn with_lab(test: &str, needs: [&str; 2], lab: &[&str]) -> Option<Cluster> {
         let program = executable(test)?;
         if !is_root() || !needs.iter().all(|file| Path::new(file).exists()) {
             println!("skipped: {test}: needs root and {needs:?}");
@@ -43,7 +49,7 @@ impl Site {
         }
         Some(Cluster::with(
             &program,
-            &["--guests", "1", "--links", links],
+            &[&["--guests", "1"], lab].concat(),
             "",
             "",
         ))
@@ -101,6 +107,10 @@ struct Redis(Site);
 impl Redis {
     fn up(test: &str, settings: &str, options: &str) -> Option<Self> {
         let cluster = Site::empty(test, [REDIS, "/usr/lib/ocf/resource.d/heartbeat/redis"])?;
+        Some(Self::on(cluster, settings, options))
+    }
+
+    fn on(cluster: Cluster, settings: &str, options: &str) -> Self {
         let settings = format!(
             "bind 0.0.0.0\nprotected-mode no\ndir /run/node/redis\nrepl-diskless-sync-delay 0\n{settings}\n"
         );
@@ -112,7 +122,7 @@ impl Redis {
         let server = format!("--template redis --config {config} -p bin=/run/lab/redis-server");
         let redis = Self(Site::add(cluster, &format!("{server} {options}")));
         redis.wait_for_replicas(2);
-        Some(redis)
+        redis
     }
 
     fn ask(&self, command: &str) -> String {

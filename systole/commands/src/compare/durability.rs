@@ -4,10 +4,9 @@
 
 use super::inventory::Remark;
 use cib::Element;
+use ocf_agents::redis::directives;
 use std::path::{Path, PathBuf};
 
-/// Redis's `include` lines are followed this deep, since they may form a loop.
-const MOST_INCLUDES: usize = 4;
 /// A snapshot without keys has only a few fields about the server, and is shorter than this.
 const EMPTY_SNAPSHOT_BYTES: usize = 256;
 
@@ -21,7 +20,7 @@ pub(super) fn warning(what: impl Into<String>, next: impl Into<String>) -> Remar
 
 /// Judges Redis's configuration file. `read` returns the text of a file.
 pub(super) fn redis(file: &Path, read: impl Fn(&Path) -> Option<String>) -> Vec<Remark> {
-    let Some(directives) = redis_directives(file, &read, MOST_INCLUDES) else {
+    let Some(directives) = directives(file, read) else {
         return Vec::new();
     };
     let is = |name: &str, value: &str| {
@@ -50,7 +49,7 @@ pub(super) fn redis_data(
     file: &Path,
     read: impl Fn(&Path) -> Option<String>,
 ) -> Option<[PathBuf; 3]> {
-    let directives = redis_directives(file, &read, MOST_INCLUDES)?;
+    let directives = directives(file, read)?;
     let value = |name: &str| {
         directives
             .iter()
@@ -74,32 +73,6 @@ pub(super) fn has_keys(beginning: &[u8]) -> bool {
         // The manifest of the append-only files only lists them.
         None => !beginning.is_empty() && !beginning.starts_with(b"file "),
     }
-}
-
-/// Returns the name and the first argument of each directive in order, or `None` if a file cannot be read.
-fn redis_directives(
-    file: &Path,
-    read: &impl Fn(&Path) -> Option<String>,
-    depth: usize,
-) -> Option<Vec<(String, String)>> {
-    let mut all = Vec::new();
-    for line in read(file)?.lines() {
-        let mut words = line
-            .split_whitespace()
-            .map(|word| word.trim_matches(['"', '\'']));
-        match words.next().zip(words.next()) {
-            Some((name, included)) if name.eq_ignore_ascii_case("include") => {
-                all.extend(redis_directives(
-                    Path::new(included),
-                    read,
-                    depth.checked_sub(1)?,
-                )?);
-            }
-            Some((name, value)) => all.push((name.to_owned(), value.to_owned())),
-            None => {}
-        }
-    }
-    Some(all)
 }
 
 /// Judges PostgreSQL's configuration. `setting` returns the value that the server would use.

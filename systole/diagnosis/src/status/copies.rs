@@ -12,7 +12,7 @@ use crmd_core::{
     copies::{Advice, State},
     generation::is_hold,
 };
-use scheduler::view::{NodeIndex, Role, View};
+use scheduler::view::{NodeIndex, NodeKind, Role, View};
 
 /// The ways in which the configuration would lose data.
 pub(super) fn risks(cib: &Element) -> impl Iterator<Item = Problem> {
@@ -108,7 +108,7 @@ fn of_advice(advice: &Advice) -> Problem {
 /// The services that get no primary until the node with the newest data runs them again. `settled`: the state once the cluster is idle.
 pub(super) fn awaited(cib: &Element, settled: &View, now_s: i64) -> impl Iterator<Item = Problem> {
     let servers = redis::servers(cib, now_s).into_iter();
-    let waiting = servers.filter(|server| server.waits_for_last_primary);
+    let waiting = servers.filter(|it| it.waits_for_last_primary || it.has_barred_copy(cib));
     waiting.filter_map(|server| without_last_primary(&server, server.last_primary(cib)?, settled))
 }
 
@@ -130,6 +130,17 @@ fn without_last_primary(server: &Server, last: &str, view: &View) -> Option<Prob
         "crm_attribute --name {} --update NODE",
         server.last_primary_property()
     );
+    let is_remote = |n: &scheduler::view::Node| n.name == last && n.kind != NodeKind::Member;
+    if view.nodes.iter().any(is_remote) {
+        return Some(problem(
+            format!(
+                "{name} has no primary: its last one was on the remote node {last}, which is not promoted again, and the data on the members may be older."
+            ),
+            format!(
+                "stop {name}, and copy the data files of {last} to a member NODE. Then choose that NODE, which loses any writes that it lacks: {choose}"
+            ),
+        ));
+    }
     if !nodes.contains(&last) {
         return Some(problem(
             format!(

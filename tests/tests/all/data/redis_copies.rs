@@ -1,0 +1,106 @@
+//! Tests which copies of Redis may take over, and that two services keep to their own.
+
+use super::{EVERY_WRITE_ON_DISK, REDIS, Redis, WAIT};
+use tests::{
+    assert_has,
+    cluster::{NODES, other},
+};
+
+#[test]
+#[ignore = "needs a lab"]
+fn a_replica_that_did_not_follow_is_promoted_only_by_a_person() {
+    let Some(redis) = Redis::up("Redis with an old replica", EVERY_WRITE_ON_DISK, "") else {
+        return;
+    };
+    let (site, first) = (&redis.0, redis.0.primary());
+    // Of two replicas with the same score, the cluster would choose this one.
+    let old = other(first);
+    redis.write(1..=100, 2);
+    let lock_out = "redis-cli config set masterauth wrong && redis-cli client kill type master";
+    site.cluster.on(old, lock_out);
+    redis.write(101..=200, 1);
+    let standby = |node: &str| site.cluster.run(&format!("crm_standby -N {node} -v on"));
+    standby(first);
+    WAIT.until("the address has moved", || site.primary() != first);
+    assert_eq!(redis.count(), 200);
+
+    let second = site.primary();
+    standby(second);
+    let waits = format!("db waits for {second}");
+    WAIT.until_or_show(
+        &waits,
+        || site.status(old).contains(&waits),
+        || site.status(old),
+    );
+    assert_has(&site.cluster.on(old, "redis-cli role"), "slave");
+    site.cluster.run(&format!(
+        "crm_attribute --name db-server_REPL_INFO --update {old}"
+    ));
+    assert_eq!(redis.count(), 100);
+}
+
+#[test]
+#[ignore = "needs a lab"]
+fn a_second_service_has_its_own_server_and_replicas() {
+    let Some(redis) = Redis::up("two services of Redis", EVERY_WRITE_ON_DISK, "") else {
+        return;
+    };
+    let cluster = &redis.0.cluster;
+    redis.write(1..=100, 2);
+    for node in NODES {
+        cluster.on(node, "install -d -o redis -g redis /run/node/queue");
+    }
+    let add = |port: u16| {
+        let settings = format!(
+            "bind 0.0.0.0\nprotected-mode no\ndir /run/node/queue\nrepl-diskless-sync-delay 0\nport {port}\n"
+        );
+        let config = cluster.lab.share("queue.conf", &settings);
+        format!(
+            "systole service add queue --template redis --address 192.0.2.101 --config {config} -p bin=/run/lab/redis-server --yes --hold 0"
+        )
+    };
+    assert_has(
+        &cluster.refused(&add(6379), 78),
+        "db-server has the port 6379",
+    );
+    cluster.run(&add(6380));
+    let write = "printf 'set job 1\\nwait 2 20000\\n' | redis-cli -h 192.0.2.101 -p 6380";
+    assert_eq!(redis.0.client(write).trim(), "OK\n2");
+    for node in NODES {
+        assert_eq!(cluster.on(node, "redis-cli -p 6380 keys '*'").trim(), "job");
+    }
+    cluster.run("systole service remove queue --yes");
+    assert_eq!(redis.count(), 100);
+}
+
+#[test]
+#[ignore = "needs a lab"]
+fn a_copy_on_a_remote_node_is_not_promoted() {
+    let needs = [REDIS, "/usr/lib/ocf/resource.d/heartbeat/redis"];
+    let lab = ["--remotes", "1"];
+    let Some(cluster) = super::Site::with_lab("Redis beside a remote node", needs, &lab) else {
+        return;
+    };
+    cluster.add(r#"<primitive id="remote1" class="ocf" provider="pacemaker" type="remote"/>"#);
+    cluster.on("remote1", "install -d -o redis -g redis /run/node/redis");
+    let redis = Redis::on(cluster, EVERY_WRITE_ON_DISK, "");
+    let (site, first) = (&redis.0, redis.0.primary());
+    assert!(!redis.runs_on("remote1"));
+
+    // The service of an earlier release lacks this constraint.
+    site.cluster
+        .run(r#"cibadmin --delete -X '<rsc_location id="db-only-on-members"/>'"#);
+    redis.wait_for_replicas(3);
+    for node in NODES.into_iter().filter(|node| *node != first) {
+        site.cluster.run(&format!("crm_standby -N {node} -v on"));
+    }
+    redis.wait_for_replicas(1);
+    assert_has(
+        &site.status(first),
+        &format!("NOT everything survives the loss of {first}"),
+    );
+    site.cluster.run(&format!(
+        "crm_standby -N {first} -v on && crm_resource --wait"
+    ));
+    assert_has(&site.cluster.on("remote1", "redis-cli role"), "slave");
+}
