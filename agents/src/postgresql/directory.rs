@@ -18,6 +18,7 @@ use std::{
     io::{self, Write as _},
     os::unix::fs::{MetadataExt as _, OpenOptionsExt as _},
     path::{Path, PathBuf},
+    time::Duration,
 };
 
 /// The last record that the agent has seen with this copy. A new copy and a rewound one have the primary's.
@@ -160,6 +161,24 @@ impl<'s> Directory<'s> {
             .owner
             .run(|| fs::read_link(self.path.join("pg_wal")));
         Some(self.path.join(link.ok()?))
+    }
+
+    /// Fails if the folder of a tablespace is missing, as when its disk is not mounted. PostgreSQL would create it anew as it replays,
+    /// and then answer with a part of the rows.
+    pub(super) fn check_tablespaces(self) -> Result<(), String> {
+        let version = self.text("PG_VERSION");
+        let look = || {
+            let missing = || missing_tablespace(self.path, version.trim());
+            // A tablespace that is being dropped loses its folder just before its link.
+            Ok(missing().and_then(|_| {
+                std::thread::sleep(Duration::from_millis(200));
+                missing()
+            }))
+        };
+        match self.settings.owner.run(look).ok().flatten() {
+            Some(place) => Err(format!("the tablespace in {} is missing", place.display())),
+            None => Ok(()),
+        }
     }
 
     /// The files that the archiver has yet to take, each with the seconds for which it has waited.
@@ -389,6 +408,20 @@ fn list(folder: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(fs::read_dir(folder)?.flatten().map(|e| e.path()).collect())
 }
 
+/// Returns the place of a tablespace that has no folder for this major version.
+fn missing_tablespace(data: &Path, version: &str) -> Option<PathBuf> {
+    let start = format!("PG_{version}_");
+    let is_own = |entry: &PathBuf| {
+        let name = entry.file_name().unwrap_or_default();
+        name.to_string_lossy().starts_with(&start) && entry.is_dir()
+    };
+    let mut links = list(&data.join("pg_tblspc")).ok()?.into_iter();
+    links.find_map(|link| {
+        let place = fs::read_link(&link).ok()?;
+        (!list(&link).is_ok_and(|all| all.iter().any(is_own))).then_some(place)
+    })
+}
+
 /// Returns the free bytes of the file system that has this path.
 pub(super) fn room(path: &Path) -> Option<u64> {
     let about = rustix::fs::statvfs(path).ok()?;
@@ -484,6 +517,21 @@ mod tests {
         let line = String::from_utf8(overridden(b"", &[("x", Some(value))])).unwrap();
         assert_eq!(value_in(&line[1..]), value);
         assert_eq!(value_in(" 500GB # for the consumer"), "500GB");
+    }
+
+    #[test]
+    fn a_tablespace_needs_the_folder_of_this_version() {
+        let top = tempfile::tempdir().unwrap();
+        let (data, place) = (top.path().join("data"), top.path().join("disk"));
+        fs::create_dir_all(data.join("pg_tblspc")).unwrap();
+        let missing = || missing_tablespace(&data, "15");
+        assert_eq!(missing(), None);
+        std::os::unix::fs::symlink(&place, data.join("pg_tblspc/16384")).unwrap();
+        assert_eq!(missing().as_ref(), Some(&place));
+        fs::create_dir_all(place.join("PG_14_202107181")).unwrap();
+        assert_eq!(missing().as_ref(), Some(&place));
+        fs::create_dir(place.join("PG_15_202209061")).unwrap();
+        assert_eq!(missing(), None);
     }
 
     #[test]

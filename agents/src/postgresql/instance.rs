@@ -18,16 +18,13 @@ use super::{
 };
 use crate::{
     call::{self, Call, Failure},
-    cluster::Cluster,
+    cluster::{Cluster, NEVER},
     hang::{self, Activity},
     programs::{Mishap, Owner, in_seconds},
 };
 use crmd_core::copies::{self, Advice, Report};
 use ocf_runner::OcfCode;
 use std::time::{Duration, Instant};
-
-/// The promotion score of a copy that must not be promoted. No constraint outweighs it.
-pub(super) const NEVER: &str = "-INFINITY";
 
 /// With less room than this, the server may be unable to begin the next file of its log.
 const LEAST_ROOM_BYTES: u64 = 32 << 20;
@@ -58,8 +55,10 @@ pub(super) struct Look {
     pub(super) replay: Option<Replay>,
     /// The copy has no server, because its promotion will start that as a primary.
     pub(super) resumes: bool,
-    /// It is the last primary, and another copy has more of its log.
+    /// Another copy has more of the log, and this one may lack acknowledged commits for that reason.
     pub(super) is_overtaken: bool,
+    /// Another standby that can be promoted has more of the log.
+    pub(super) is_outrun: bool,
 }
 
 /// Needs nothing but the path of the data, and leaves no process, because a stop that fails gets the node fenced.
@@ -103,13 +102,9 @@ fn clean_until(call: &Call, has_failed: bool) -> Instant {
 }
 
 fn withdraw(cluster: &mut Cluster, call: &Call) -> Result<(), String> {
-    cluster.set(&score_attribute(call), None)?;
+    cluster.set_score(&cluster.me.clone(), None)?;
     cluster.set(&format!("{}{READABLE}", call.id), None)?;
     cluster.report(None)
-}
-
-fn score_attribute(call: &Call) -> String {
-    format!("master-{}", call.id)
 }
 
 pub(super) fn monitor(call: &Call) -> Result<OcfCode, Failure> {
@@ -306,12 +301,7 @@ impl<'c> Instance<'c> {
                 self.lead(&stopped, Duration::ZERO)?;
             }
             (("pre", "promote"), false) if self.server.postmaster().is_some() => {
-                // The last primary is promoted only if it has all that this copy has.
-                let heir = call.meta("notify_promote_uname").map(str::trim);
-                if self.record()?.is_some_and(|it| Some(&*it.primary) == heir) {
-                    self.settle(call.after_percent(70));
-                    self.follow(false, Duration::ZERO)?;
-                }
+                self.show_position(call.meta("notify_promote_uname").unwrap_or_default())?;
             }
             (("post", "promote"), true) => self.lead(&nobody, patience)?,
             (("post", "promote"), false) if self.is_alive() => {
@@ -348,6 +338,16 @@ impl<'c> Instance<'c> {
         Ok(self.cluster()?.me.clone())
     }
 
+    pub(super) fn is_on_remote_node(&mut self) -> Result<bool, String> {
+        let cluster = self.cluster()?;
+        Ok(cluster.is_remote(&cluster.me))
+    }
+
+    /// The nodes whose standbys no commit waits for, because they are not promoted.
+    pub(super) fn asynchronous(&mut self) -> Result<Nodes, String> {
+        Ok(&self.cluster()?.remotes() | &self.server.settings.asynchronous)
+    }
+
     /// Fails if the server runs and does not answer at all.
     pub(super) fn look(&mut self) -> Result<Look, String> {
         let facts = match self.facts_unless_hung() {
@@ -371,6 +371,7 @@ impl<'c> Instance<'c> {
             replay,
             resumes: false,
             is_overtaken: false,
+            is_outrun: false,
         })
     }
 
@@ -404,6 +405,9 @@ impl<'c> Instance<'c> {
         let is_primary = self.is_primary();
         let cluster = self.cluster()?;
         let stored: Option<Record> = cluster.property(&name).and_then(|text| text.parse().ok());
+        if cluster.is_remote(&cluster.me) {
+            return Ok(stored);
+        }
         let serves = |node: &str| {
             let report = cluster.reports().remove(node);
             report.is_some_and(|report| report.state == copies::State::Primary)
@@ -452,10 +456,16 @@ impl<'c> Instance<'c> {
         hints: &Hints,
     ) -> Result<(), String> {
         let (call, me, service) = (self.call, self.me()?, self.cluster()?.service());
+        let is_remote = self.is_on_remote_node()?;
         let hints = Hints {
             server: self.server_name()?,
+            is_remote,
             ..hints.clone()
         };
+        if is_remote {
+            let note = self.cluster()?.never_promoted_here();
+            self.notes.push(note);
+        }
         if hints != Hints::default() {
             report.for_agents = serde_json::to_value(hints).unwrap_or_default();
         }
@@ -503,7 +513,8 @@ impl<'c> Instance<'c> {
                 .is_some_and(|it| it.status == "ready");
         let readable = readers::score(&report, score != NEVER).filter(|_| is_open);
         let cluster = self.cluster()?;
-        cluster.set(&score_attribute(call), Some(score))?;
+        let serves = report.state == copies::State::Primary;
+        cluster.set_score(&me, Some(if is_remote && !serves { NEVER } else { score }))?;
         cluster.set(&format!("{}{READABLE}", call.id), readable)?;
         cluster.report(Some(&report))
     }

@@ -2,7 +2,7 @@
 
 use super::{
     control::Control,
-    instance::{Instance, Look, NEVER},
+    instance::{Instance, Look},
     rules::{
         advice::Hints,
         copy,
@@ -16,6 +16,7 @@ use super::{
 };
 use crate::{
     call::Failure,
+    cluster::NEVER,
     hang::{self, Activity},
     programs::{self, MOMENT, in_seconds},
 };
@@ -43,6 +44,12 @@ struct Progress {
 
 impl Instance<'_> {
     pub(super) fn promote(&mut self) -> Result<(), Failure> {
+        if self.is_on_remote_node()? {
+            self.follow(false, Duration::ZERO)?;
+            let me = self.me()?;
+            return Err(format!("{me} is a remote node, which cannot record a promotion").into());
+        }
+        self.directory().check_tablespaces()?;
         let resumes = self.server.postmaster().is_none();
         match resumes {
             true => {
@@ -213,7 +220,8 @@ impl Instance<'_> {
             };
             let mut present = self.cluster()?.reports();
             present.retain(|_, report| {
-                report.state != State::Waiting || Hints::of(report).is_candidate
+                let hints = Hints::of(report);
+                !hints.is_remote && (report.state != State::Waiting || hints.is_candidate)
             });
             let present = present.into_keys().collect();
             let new = copy::claim(&me, &old, copy, &present, port).at(wall_ms());
@@ -316,7 +324,7 @@ impl Instance<'_> {
                 .replay_waits
                 .overdue(&sight, &facts.waiting_commits, now_ms()),
         );
-        let unwanted = &lost | &self.server.settings.asynchronous;
+        let unwanted = &lost | &self.asynchronous()?;
         sight.lost = &unwanted;
         let step = synchronous::next(&sight);
         let required = required.iter().flatten();
@@ -462,7 +470,7 @@ impl Instance<'_> {
         hints.archived = self.lead_archive(&record, look)?;
         self.lead_logical_slots(&record, facts, &mut hints)?;
         self.tell_pending(look, &mut hints)?;
-        let (standbys, asynchronous) = (record.standbys, self.server.settings.asynchronous.clone());
+        let (standbys, asynchronous) = (record.standbys, self.asynchronous()?);
         let has_others = self
             .cluster()?
             .nodes()
@@ -492,6 +500,12 @@ impl Instance<'_> {
                     "The primary of {service} on {me} cannot reload its configuration, so COMMITS MAY WAIT for a standby that is gone: {mistake}"
                 ),
                 "correct that; the agent then goes on by itself",
+            ));
+        }
+        if let Err(text) = self.directory().check_tablespaces() {
+            report.problem = Some(Advice::new(
+                format!("The primary of {service} on {me} LACKS DATA: {text}"),
+                format!("mount its disk, or run: systole service move {service}"),
             ));
         }
         if let Some(effect) = self.stuck {

@@ -1,13 +1,24 @@
-//! Keeps the last primary without a server until its promotion, and then starts it as a primary.
+//! Compares a copy with the others before a promotion. Keeps the last primary without a server until then, and starts it as a primary.
 
 use super::{
     instance::{Instance, Look},
-    rules::{advice::Hints, record::Record, replay::Wait, resumption},
+    rules::{
+        advice::Hints,
+        comparison::{self, Rank},
+        record::Record,
+        replay::Wait,
+        resumption,
+    },
     server::Facts,
     state::{Phase, now_ms},
 };
 use crate::programs::{MOMENT, in_seconds};
-use std::{collections::BTreeMap, thread, time::Instant};
+use crmd_core::copies::State;
+use std::{
+    collections::BTreeMap,
+    thread,
+    time::{Duration, Instant},
+};
 
 /// A longer recovery from a crash goes on after the promotion, for as long as it makes progress.
 const START_S: u64 = 10;
@@ -15,7 +26,7 @@ const START_S: u64 = 10;
 const FAILURE_LASTS_MS: u64 = 30_000;
 
 impl Instance<'_> {
-    /// Finds out whether the copy waits to be started as the primary, and whether another one shows that it lacks a part of its own log.
+    /// Finds out whether the copy waits to be started as the primary, and whether another one has more of the log.
     pub(super) fn judge_resumption(
         &mut self,
         record: &Record,
@@ -27,11 +38,42 @@ impl Instance<'_> {
             .map(|(node, report)| (node, Hints::of(&report)))
             .collect();
         self.judge_log(record, look, &others)?;
-        look.is_overtaken = look
-            .copy
-            .as_ref()
-            .is_some_and(|copy| resumption::is_overtaken(&me, record, copy, &others));
+        let Some(copy) = &look.copy else {
+            return Ok(());
+        };
+        let own = (copy.timeline, self.received(look).unwrap_or(copy.position));
+        let rank = comparison::rank(&me, record, own, self.state.has_followed, &others);
+        look.is_overtaken =
+            rank == Rank::Doubtful || resumption::is_overtaken(&me, record, copy, &others);
+        look.is_outrun = rank == Rank::Outrun;
         Ok(())
+    }
+
+    /// The end of the last whole record that a standby has received, if it has not replayed that yet.
+    pub(super) fn received(&self, look: &Look) -> Option<u64> {
+        let (copy, facts) = (look.copy.as_ref()?, look.facts.as_ref().ok()?);
+        let end = self
+            .state
+            .replay
+            .confirmed(copy.timeline)
+            .min(facts.received);
+        (end > copy.position).then_some(end)
+    }
+
+    /// Reports how much of the log this standby has, before the copy on the node `heir` is promoted. A new report makes the cluster
+    /// decide anew, so the heir compares itself with all others in the end.
+    pub(super) fn show_position(&mut self, heir: &str) -> Result<(), String> {
+        let (me, reports) = (self.me()?, self.cluster()?.reports());
+        let waiting = |node: &str| reports.get(node).filter(|it| it.state == State::Waiting);
+        let is_heir_new = waiting(heir).is_some_and(|it| !Hints::of(it).has_followed);
+        let is_last_primary = self.record()?.is_some_and(|it| it.primary == heir);
+        // A server that has been started knows how much it has only at the end of its replay.
+        if is_last_primary || is_heir_new && !self.state.has_followed {
+            self.settle(self.call.after_percent(70));
+        } else if me != heir && waiting(&me).is_some() {
+            return Ok(());
+        }
+        self.follow(false, Duration::ZERO)
     }
 
     /// Lets a standby without a primary come to the end of its log, so that its report says how much it has.

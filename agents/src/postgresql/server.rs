@@ -132,6 +132,12 @@ pub(crate) struct Facts {
 }
 
 impl Facts {
+    /// Whether a standby streams, and has all that its primary had when it last said so.
+    pub(super) fn has_received_all(&self) -> bool {
+        let written = self.receiver.as_ref().map(|(_, written)| *written);
+        written.is_some_and(|written| self.received.max(self.position) >= written)
+    }
+
     /// How far a standby that streams has yet to replay.
     pub(crate) fn lag_bytes(&self) -> Option<u64> {
         let (_, written) = self.receiver.as_ref()?;
@@ -350,6 +356,7 @@ impl Server {
         let Settings {
             data, owner, log, ..
         } = &self.settings;
+        Directory::of(&self.settings).check_tablespaces()?;
         // After a crash, the id in the file may be that of another process by now.
         kill_all(data, self.settings.only_user(), in_seconds(10))?;
         self.check_no_doomed_process()?;

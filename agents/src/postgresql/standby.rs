@@ -3,7 +3,7 @@
 use super::{
     control::Control,
     directory::TARGETS,
-    instance::{Instance, Look, NEVER},
+    instance::{Instance, Look},
     repair,
     rules::{
         advice::{self, Hints},
@@ -17,7 +17,10 @@ use super::{
     slots::AWAITED_SLOTS,
     state::{Phase, now_ms},
 };
-use crate::programs::{MOMENT, in_seconds};
+use crate::{
+    cluster::NEVER,
+    programs::{MOMENT, in_seconds},
+};
 use crmd_core::copies::{Advice, Report, State};
 use std::{
     collections::BTreeMap,
@@ -30,6 +33,7 @@ use std::{
 const LAST_PRIMARY: &str = "200";
 const SILENT: &str = "60";
 const AFTER_CRASH: &str = "50";
+const OUTRUN: &str = "12";
 const RECOVERING: &str = "10";
 
 /// After this time without streaming or progress, a standby has used up the log that it can get.
@@ -89,6 +93,11 @@ impl Instance<'_> {
                 .as_ref()
                 .map(|r| copy::standing(&me, r, look.copy.as_ref()));
             let primary = self.primary(record.as_ref())?;
+            if standing == Some(Standing::Related)
+                && let Err(text) = self.directory().check_tablespaces()
+            {
+                return self.keep_down(&text, primary.is_some(), may_act);
+            }
             if let (Some(record), Some(Standing::Related), true) = (&record, standing, may_act) {
                 self.directory().remember(record)?;
                 if !look.resumes && self.run(record, primary.as_ref(), &look)? {
@@ -136,6 +145,31 @@ impl Instance<'_> {
             thread::sleep(3 * MOMENT);
             self.cluster()?.refresh()?;
         }
+    }
+
+    /// Keeps a copy that lacks a tablespace without a server, and reports that.
+    fn keep_down(&mut self, why: &str, has_primary: bool, may_act: bool) -> Result<(), String> {
+        let (service, me) = (self.cluster()?.service(), self.me()?);
+        let state = match has_primary {
+            true => State::Disconnected,
+            false => State::Waiting,
+        };
+        let data = self.server.settings.data.display();
+        let problem = Advice::new(
+            format!("The copy of {service} on {me} is not started, because {why}"),
+            format!(
+                "mount its disk; the copy then starts by itself. If that data is lost, move {data} away, and the node gets a new copy"
+            ),
+        );
+        self.state.has_followed = false;
+        if may_act && self.server.postmaster().is_some() {
+            self.stop_for_restart()?;
+        }
+        self.publish(
+            NEVER,
+            Report::of(state).with_problem(problem),
+            &Hints::default(),
+        )
     }
 
     fn tell_of_log_place(&mut self, primary: &Primary) -> Result<(), String> {
@@ -379,10 +413,11 @@ impl Instance<'_> {
         let state = &mut self.state;
         (state.has_crashed, state.is_on_trial) = (false, false);
         (state.stalled, state.setback) = (None, None);
+        state.has_followed |= look.facts.as_ref().is_ok_and(Facts::has_received_all);
         let me = self.me()?;
         let state = match look.is_complete(&me, record) {
             true => State::Synchronous,
-            false if self.server.settings.asynchronous.contains(&me) => State::Asynchronous,
+            false if self.asynchronous()?.contains(&me) => State::Asynchronous,
             false => State::CatchingUp,
         };
         let lag = look.facts.as_ref().ok().and_then(|facts| facts.lag_bytes());
@@ -478,6 +513,10 @@ impl Instance<'_> {
 
     /// The record must not name a copy that changes. It is written in any case, because the primary may be about to add this one.
     fn leave(&mut self, judged: &Record, me: &str) -> Result<(), String> {
+        // A remote node cannot write the record, and is not promoted whatever that says.
+        if self.is_on_remote_node()? {
+            return Ok(());
+        }
         let (mut record, until) = (judged.clone(), in_seconds(1));
         loop {
             let others = &record.standbys - &Nodes::from([me.to_owned()]);
@@ -542,6 +581,7 @@ impl Instance<'_> {
         let score = match (status.as_deref(), look.replay) {
             _ if !look.is_complete(me, record) => NEVER,
             _ if self.server.settings.asynchronous.contains(me) && record.primary != me => NEVER,
+            (Some("ready" | "standby"), _) if look.is_outrun => OUTRUN,
             (Some("ready" | "standby"), _) if self.state.has_crashed => AFTER_CRASH,
             (Some("ready" | "standby"), _) if record.primary == me => LAST_PRIMARY,
             (Some("ready"), Some(replay)) => return replay.score().to_string(),
@@ -573,20 +613,27 @@ impl Instance<'_> {
             .as_ref()
             .ok()
             .and_then(|f| f.last_commit.as_deref());
-        let is_candidate = score != NEVER || is_replaying && record.is_some_and(|r| r.holds(&me));
+        let is_remote = self.is_on_remote_node()?;
+        let is_candidate =
+            !is_remote && (score != NEVER || is_replaying && record.is_some_and(|r| r.holds(&me)));
         let remembered = self.directory().remembered().filter(|_| record.is_none());
         let own = Hints {
             is_candidate,
+            is_remote,
+            has_followed: self.state.has_followed,
+            received: self.received(look),
             remembered: remembered.map(|last| (last.serial, last.primary == me)),
             reached: look
                 .copy
                 .as_ref()
                 .filter(|_| standing == Some(Standing::Related))
                 .map(|it| (it.timeline, it.position)),
-            data: database.filter(|_| !is_candidate).map(|(copy, control)| {
-                let time = last_commit.unwrap_or(control.checkpoint_time());
-                (copy.timeline, copy.position, time.to_owned())
-            }),
+            data: database
+                .filter(|_| !is_candidate && !is_remote)
+                .map(|(copy, control)| {
+                    let time = last_commit.unwrap_or(control.checkpoint_time());
+                    (copy.timeline, copy.position, time.to_owned())
+                }),
             ..Hints::default()
         };
         let reports = self.cluster()?.reports().into_iter();
@@ -594,8 +641,9 @@ impl Instance<'_> {
             .map(|(node, report)| {
                 let mut hints = Hints::of(&report);
                 // It has not noticed yet that the primary is gone, or is that primary.
-                hints.is_candidate |=
-                    report.state.is_current() && record.is_some_and(|r| r.holds(&node));
+                hints.is_candidate |= !hints.is_remote
+                    && report.state.is_current()
+                    && record.is_some_and(|r| r.holds(&node));
                 (node, hints)
             })
             .collect();

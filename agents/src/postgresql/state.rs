@@ -39,6 +39,8 @@ pub(super) struct State {
     pub(super) has_crashed: bool,
     /// The server was told to become the primary, which it may do at any moment.
     pub(super) is_promoting: bool,
+    /// The standby has had all that a primary had since the instance was started, so its data has not been replaced with older data.
+    pub(super) has_followed: bool,
     pub(super) waits: Waits,
     pub(super) replay_waits: ReplayWaits,
     /// What is known of a standby's replay. It outlasts a stop, but not a repair.

@@ -27,6 +27,15 @@ pub(crate) struct Hints {
     /// Of a related copy without a primary: its timeline, and a position that it has reached.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) reached: Option<(u32, u64)>,
+    /// Of a standby without a primary: the position up to which it has received the log, if that is beyond its replay.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) received: Option<u64>,
+    /// Of a standby without a primary: it has caught up with one since its instance was started.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_followed: bool,
+    /// The copy is on a remote node, so it is never promoted.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_remote: bool,
     /// Of a primary that archives: the position before which the archive has the whole log.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) archived: Option<u64>,
@@ -80,19 +89,42 @@ pub(crate) fn without_primary(
         ),
         Some(record) => {
             let complete = [&record.primary].into_iter().chain(&record.standbys);
+            let is_remote = |node: &&String| present.get(*node).is_some_and(|it| it.is_remote);
+            let remote = complete.clone().find(is_remote);
             let absent = complete.filter(|node| !present.contains_key(*node));
-            match Vec::from_iter(absent.map(String::as_str)).join(" or ") {
-                none if none.is_empty() => (
+            match (
+                Vec::from_iter(absent.map(String::as_str)).join(" or "),
+                remote,
+            ) {
+                (none, Some(remote)) if none.is_empty() => (
+                    format!(
+                        "only the remote node {remote} is known to have every acknowledged commit, and it cannot be promoted"
+                    ),
+                    format!(
+                        "stop {service}, copy the data directory of {remote} to a member, and choose that member"
+                    ),
+                ),
+                (none, None) if none.is_empty() => (
                     "the data that had every acknowledged commit is gone or has been replaced"
                         .to_owned(),
                     format!("put that data back on {}", record.primary),
                 ),
-                nodes => (
+                (nodes, _) => (
                     format!("only {nodes} is known to have every acknowledged commit"),
                     format!("let {service} run on {nodes} again"),
                 ),
             }
         }
+    };
+    let own = newest.map(|((timeline, position, _), _)| (*timeline, *position));
+    let ahead = present
+        .iter()
+        .find(|(_, it)| it.is_remote && own.is_some() && it.reached > own);
+    let why = match ahead {
+        Some((remote, _)) => {
+            format!("{why}. The remote node {remote} has newer data than any member that runs")
+        }
+        None => why,
     };
     Some(match newest {
         None => Advice::new(
@@ -164,6 +196,31 @@ mod tests {
             let next = without_primary("db", None, &present).unwrap().next;
             assert!(next.ends_with(&format!("promote db {newest}")), "{next}");
         }
+    }
+
+    #[test]
+    fn a_newer_copy_on_a_remote_node_is_named_but_not_offered() {
+        let member = Hints {
+            data: Some((1, 100, String::new())),
+            ..Hints::default()
+        };
+        let remote = Hints {
+            is_remote: true,
+            reached: Some((1, 200)),
+            ..Hints::default()
+        };
+        let present = BTreeMap::from([("a".to_owned(), member), ("b".to_owned(), remote)]);
+        let record = record().with_standbys(nodes("b"));
+        let advice = without_primary("db", Some(&record), &present).unwrap();
+        assert!(
+            advice.what.contains("remote node b has newer data"),
+            "{advice:?}"
+        );
+        assert!(
+            advice.next.contains("copy the data directory of b"),
+            "{advice:?}"
+        );
+        assert!(advice.next.ends_with("promote db a"), "{advice:?}");
     }
 
     #[test]

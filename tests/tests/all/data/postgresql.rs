@@ -7,6 +7,7 @@ mod manual;
 mod privileges;
 mod replay;
 mod restarts;
+mod short_copies;
 mod sickness;
 
 use super::{ADDRESS, Site, WAIT};
