@@ -113,7 +113,9 @@ impl Coordinator {
             && (facts.quorum().is_one_of_two_away() || may_be_left_out(facts));
         let has_replacements =
             facts.state.lineage.has_replacements() && facts.state.level() >= Level::THREE;
+        let led_remotely = led_remotely(facts);
         if !is_needed
+            && led_remotely.is_empty()
             && !has_replacements
             && !is_exposed
             && holds.all.is_empty()
@@ -153,10 +155,25 @@ impl Coordinator {
             generation: facts.state.lineage.generation(),
             members: members.collect(),
             is_exposed,
+            led_remotely,
             has_replacements,
             at_rest: self.at_rest(&holds.promotables),
         })
     }
+}
+
+/// The resources with Redis whose primary is on a remote node. Its agent cannot note that in the configuration.
+fn led_remotely(facts: &Facts) -> BTreeSet<&str> {
+    let with_redis = facts
+        .holds
+        .promotables
+        .iter()
+        .filter(|it| it.redis.is_some());
+    let led = with_redis.filter(|resource| {
+        let mut remotes = facts.connected.keys();
+        remotes.any(|node| role(facts, resource, node) == Some(Role::Primary))
+    });
+    led.map(|resource| &*resource.id).collect()
 }
 
 /// Whether the members that serve could be left out of a later generation, or have left others out of theirs.

@@ -131,6 +131,9 @@ impl Holds {
                     == [Some(id), Some("-INFINITY"), None]
                     && ban.id().is_some_and(|id| !id.starts_with("cli-"))
             });
+            let mut all = section(cib, "constraints");
+            let remotes = all.any(|ban| ban.attr("rsc") == Some(id) && bans_remote_nodes(ban));
+            let remotes = remotes.then(|| cib::remote::connected(cib).into_keys());
             Some(Promotable {
                 id: id.to_owned(),
                 redis: resource
@@ -141,7 +144,9 @@ impl Holds {
                     .filter_map(|e| Some(e.id()?.to_owned()))
                     .collect(),
                 banned: bans
-                    .filter_map(|ban| Some(ban.attr("node")?.into()))
+                    .filter_map(|ban| ban.attr("node"))
+                    .chain(remotes.into_iter().flatten())
+                    .map(NodeName::from)
                     .collect(),
             })
         });
@@ -238,6 +243,22 @@ impl Holds {
         );
         (hold.nodes.len() > before).then_some(Hold { kind, ..hold })
     }
+}
+
+/// Whether a constraint keeps its resource off every node that is no full member.
+fn bans_remote_nodes(constraint: &Element) -> bool {
+    constraint.children_named("rule").any(|rule| {
+        let is_meant = |condition: &Element| {
+            ["attribute", "operation", "value"].map(|name| condition.attr(name))
+                == ["#kind", "ne", "cluster"].map(Some)
+        };
+        [
+            rule.attr("score"),
+            rule.attr("role"),
+            constraint.attr("role"),
+        ] == [Some("-INFINITY"), None, None]
+            && rule.children().all(is_meant)
+    })
 }
 
 /// Writes a hold into a configuration. One that names nobody is removed.
@@ -346,6 +367,20 @@ pub(crate) mod tests {
             write(&mut cib, &hold);
             assert_eq!(Holds::of(&cib).all, [hold]);
             assert_eq!(widened(&Holds::of(&cib)), None);
+        }
+    }
+
+    #[test]
+    fn a_resource_that_keeps_off_remote_nodes_has_no_copy_there_to_hold() {
+        let ban = r##"<rsc_location id="members" rsc="db-clone"><rule id="r" score="-INFINITY">
+            <expression id="e" attribute="#kind" operation="ne" value="cluster"/></rule></rsc_location>"##;
+        for (constraints, banned) in [(ban, 1), ("", 0)] {
+            let mut cib = configuration("", constraints);
+            let resources = cib
+                .child_or_insert("configuration")
+                .child_or_insert("resources");
+            resources.push(cib::remote::connection("far"));
+            assert_eq!(Holds::of(&cib).promotables[0].banned.len(), banned);
         }
     }
 

@@ -21,6 +21,8 @@ pub(super) struct Cluster<'a> {
     pub(super) members: BTreeMap<NodeName, Member<'a>>,
     /// One of two nodes is away; or those that serve could be left out of a later generation, or have left others out.
     pub(super) is_exposed: bool,
+    /// The resources whose primary is on a remote node, which cannot record that. They are exposed in any cluster.
+    pub(super) led_remotely: BTreeSet<&'a str>,
     /// A member has been reinstalled, and is not admitted yet.
     pub(super) has_replacements: bool,
     /// The resources for which everything that was decided is done, so every instance has been started and monitored.
@@ -231,8 +233,9 @@ impl Cluster<'_> {
             |node: &NodeName| self.members.contains_key(node) && self.role(id, node).is_none();
         let stopped = self.members.keys().filter(|node| is_stopped(node));
         let wider = holds.widened(resource, Kind::Outdates, self.generation, stopped);
+        let is_exposed = self.is_exposed || self.led_remotely.contains(&**id);
         if let Some(hold) =
-            wider.filter(|_| self.is_exposed && !broken::omits(Omission::CopiesAreNotOutdated))
+            wider.filter(|_| is_exposed && !broken::omits(Omission::CopiesAreNotOutdated))
         {
             return holds::write(self.edit(draft), &hold);
         }
@@ -323,6 +326,7 @@ mod tests {
             generation,
             members,
             is_exposed,
+            led_remotely: BTreeSet::new(),
             has_replacements: false,
             at_rest: rests.then_some(DB).into_iter().collect(),
         };
@@ -376,6 +380,23 @@ mod tests {
     }
 
     #[test]
+    fn a_primary_on_a_remote_node_outdates_the_copies_that_do_not_run() {
+        let roles = [None, Some(Role::Replica), Some(Role::Primary)];
+        for (led_remotely, outdated) in [(Some(DB), "a"), (None, "")] {
+            let cib = after(&configuration("", ""), (0, false, true), roles, None, |c| {
+                let cluster = Cluster {
+                    members: c.members.clone(),
+                    at_rest: c.at_rest.clone(),
+                    led_remotely: led_remotely.into_iter().collect(),
+                    ..*c
+                };
+                cluster.followed()
+            });
+            assert_eq!(named(&cib, Kind::Outdates), outdated);
+        }
+    }
+
+    #[test]
     fn a_copy_stays_outdated_until_it_has_the_data() {
         let roles = [Role::Replica, Role::Replica, Role::Primary].map(Some);
         let cib = after(&served_alone(0), (0, false, true), roles, None, |c| {
@@ -388,6 +409,7 @@ mod tests {
             Cluster {
                 members,
                 at_rest,
+                led_remotely: BTreeSet::new(),
                 ..*c
             }
             .followed()
@@ -441,6 +463,7 @@ mod tests {
                 generation: 0,
                 members: [("d".into(), new)].into(),
                 is_exposed: false,
+                led_remotely: BTreeSet::new(),
                 has_replacements,
                 at_rest: BTreeSet::new(),
             };
