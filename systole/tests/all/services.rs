@@ -193,6 +193,29 @@ fn a_redis_that_an_earlier_release_has_added_is_unchanged() {
 }
 
 #[test]
+fn a_new_database_keeps_off_remote_nodes_and_an_existing_one_is_unchanged() {
+    let place = Place::new();
+    let add = "service add cache --template redis --address 192.0.2.100 --force";
+    place.expect(add, 0, "cache does not run on remote nodes");
+    let constraint = "//rsc_location[@id='cache-only-on-members']";
+    place.expect(&format!("cibadmin --delete --xpath {constraint}"), 0, "");
+    assert!(!place.cib().contains("#kind"));
+    place.expect_no_change(add, 0, "cache is unchanged");
+}
+
+#[test]
+fn a_second_redis_gets_its_own_socket_and_the_first_is_unchanged() {
+    let place = Place::new();
+    let first = "service add cache --template redis --address 192.0.2.100 --force";
+    let second = "service add queue --template redis --address 192.0.2.101 --config /q --force";
+    assert!(!place.expect(first, 0, "").contains("rundir"));
+    place.expect(second, 0, "rundir = /run/redis-queue");
+    for add in [first, second] {
+        place.expect_no_change(add, 0, "is unchanged");
+    }
+}
+
+#[test]
 fn what_was_made_in_xml_is_listed_and_changed() {
     let place = Place::new();
     place.expect(

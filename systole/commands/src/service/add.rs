@@ -168,7 +168,7 @@ impl Add {
                 report.line("No node was named with --from, so the first primary is left to 'systole service promote'.");
                 return Ok(false);
             }
-            node => node?.name,
+            node => super::promote::on_member(node?)?,
         };
         report.line(&format!(
             "The database is that of {node}, and the other nodes get a copy."
@@ -197,7 +197,8 @@ fn is_present(document: &Element, new: &Element) -> bool {
         element
     };
     new.children().all(|section| {
-        section.children().all(|wanted| {
+        let is_due = |it: &&Element| !it.id().is_some_and(|id| id.ends_with(template::ON_MEMBERS));
+        section.children().filter(is_due).all(|wanted| {
             let mut present = config::section(document, section.name());
             present.any(|element| element.id() == wanted.id() && plain(element) == plain(wanted))
         })

@@ -67,6 +67,9 @@ fn headline(element: &Element) -> String {
         "rsc_location" if id.ends_with("-only-readable") => {
             format!("{} runs only beside a copy that can be read", of("rsc"))
         }
+        "rsc_location" if id.ends_with(super::template::ON_MEMBERS) => {
+            format!("{} does not run on remote nodes", of("rsc"))
+        }
         "rsc_order" => format!(
             "first {} {}, then {} {}",
             of("first-action"),

@@ -8,7 +8,7 @@ use crate::{
 };
 use cib::Element;
 use clap::Args;
-use client::{Failure, exit, source::Source, time};
+use client::{Failure, exit, nodes::Node, source::Source, time};
 use diagnosis::copies;
 use ocf_agents::postgresql::{self, AGENT, RECORD};
 use scheduler::view::View;
@@ -25,13 +25,27 @@ pub(super) struct Promote {
     manner: Manner,
 }
 
+/// Returns the name of a node whose copy is to become the primary.
+///
+/// # Errors
+/// It is a remote node.
+pub(super) fn on_member(node: Node) -> Result<String, Failure> {
+    match node.is_remote() {
+        true => Err(Failure::usage(format!(
+            "{} is a remote node, whose copy cannot be promoted: copy its data directory to a member, and name that member",
+            node.name
+        ))),
+        false => Ok(node.name),
+    }
+}
+
 impl Promote {
     pub(super) fn run(&self, report: &mut Report) -> Result<u8, Failure> {
         report.set("changed", json!(false));
         let (mut source, name) = (Source::from_environment()?, &self.name);
         let document = source.document()?;
         let subject = Subject::find(&document, name)?;
-        let node = source.meant_node(&document, Some(&self.node))?.name;
+        let node = on_member(source.meant_node(&document, Some(&self.node))?)?;
         let id = self.server(&document)?;
         let view = View::of(&document, time::now_s());
         let property = format!("{id}{RECORD}");

@@ -47,6 +47,9 @@ const REDIS_NOTIFY_S: u64 = 10;
 /// The end of the id of the address that leads readers to a standby.
 pub(super) const READ_ADDRESS: &str = "read-address";
 
+/// The end of the id of the constraint that keeps a database off remote nodes. Services of earlier releases lack it.
+pub(super) const ON_MEMBERS: &str = "-only-on-members";
+
 /// Which form of the templates is meant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Edition {
@@ -107,6 +110,9 @@ pub(super) fn make(
             maker.for_each_address(|id| maker.around_primary(id)),
         ),
     };
+    if matches!(template, Template::Redis | Template::Postgresql) {
+        constraints.push(maker.on_members());
+    }
     if wish.read_address.is_some() {
         constraints.extend(maker.among_readable());
     }
@@ -412,7 +418,7 @@ impl Maker<'_> {
             .with_all(self.wish)
     }
 
-    /// The agent does not compare the copies. Once all have stopped, only the last primary is known to have every write.
+    /// A restart can make Redis forget its position. So once all have stopped, only the last primary is known to have every write.
     fn redis(&self) -> Part {
         let agent = match self.edition {
             Edition::Present => redis::AGENT,
@@ -425,7 +431,31 @@ impl Maker<'_> {
         server
             .with("config", self.config_or("/etc/redis/redis.conf"))
             .with("wait_last_known_master", "true")
+            .with_any("rundir", self.redis_folder().as_deref())
             .with_all(self.wish)
+    }
+
+    /// The folder for the socket and the pid file of a Redis that is not the first. A service that exists keeps what it has.
+    fn redis_folder(&self) -> Option<String> {
+        let (folder, id) = (format!("/run/redis-{}", self.name), self.id("server"));
+        let all = || config::section(self.document, "resources").flat_map(config::with_descendants);
+        let is_needed = match all().find(|it| it.id() == Some(&id)) {
+            Some(own) => config::parameter(own, "rundir") == Some(&folder),
+            None => all().any(|it| it.attr("type") == Some(config::agent_parts(redis::AGENT).2)),
+        };
+        is_needed.then_some(folder)
+    }
+
+    /// A remote node cannot store the record of a promotion, so its copy could never take over.
+    fn on_members(&self) -> Element {
+        let id = format!("{}{ON_MEMBERS}", self.name);
+        let condition = config::element("expression", &format!("{id}-if"))
+            .with_attr("attribute", "#kind")
+            .with_attr("operation", "ne")
+            .with_attr("value", "cluster");
+        let rule = config::element("rule", &format!("{id}-rule")).with_attr("score", "-INFINITY");
+        let location = config::element("rsc_location", &id).with_attr("rsc", self.name);
+        location.with_child(rule.with_child(condition))
     }
 
     fn postgresql(&self) -> Result<Vec<Element>, Failure> {
