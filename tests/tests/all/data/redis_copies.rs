@@ -26,6 +26,7 @@ fn a_replica_that_did_not_follow_is_promoted_only_by_a_person() {
 
     let second = site.primary();
     standby(second);
+    site.cluster.run("crm_resource --wait");
     let waits = format!("db waits for {second}");
     WAIT.until_or_show(
         &waits,
@@ -100,7 +101,7 @@ fn a_copy_on_a_remote_node_is_not_promoted() {
         &format!("NOT everything survives the loss of {first}"),
     );
     site.cluster.run(&format!(
-        "crm_standby -N {first} -v on && crm_resource --wait"
+        "crm_resource --ban -r db -N {first} && crm_resource --wait"
     ));
     assert_has(&site.cluster.on("remote1", "redis-cli role"), "slave");
 }

@@ -1,6 +1,6 @@
 //! Tests standbys that the record names, and whose disks lack a part of the data.
 
-use super::{DATA, Database};
+use super::{DATA, Database, WAIT};
 use tests::cluster::NODES;
 
 #[test]
@@ -14,13 +14,18 @@ fn a_standby_that_returns_from_a_snapshot_yields_to_one_that_has_more() {
     let snapshot = format!("cp -a {DATA} {DATA}-snapshot");
     database.site.cluster.on("beta", &snapshot);
     database.write();
-    database.site.switch_off(&["alpha", "beta"]);
-    let disk = database
-        .site
-        .cluster
-        .lab
-        .dir()
-        .join("nodes/beta/postgresql");
+    let lab = &database.site.cluster.lab;
+    for node in ["alpha", "beta"] {
+        lab.must("pause", &[node]);
+    }
+    for node in ["alpha", "beta"] {
+        lab.must("off", &[node, "--keep"]);
+    }
+    // A standby that still ran would be promoted before a returning node is admitted.
+    WAIT.until("gamma has stopped for lack of a quorum", || {
+        lab.sh("gamma", "pgrep -x postgres").text.is_empty()
+    });
+    let disk = lab.dir().join("nodes/beta/postgresql");
     std::fs::rename(disk.join("data"), disk.join("lost")).unwrap();
     std::fs::rename(disk.join("data-snapshot"), disk.join("data")).unwrap();
     database.site.switch_on(&["beta"]);
