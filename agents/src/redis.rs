@@ -110,7 +110,11 @@ impl Instance<'_> {
             "promote" => succession()?.claim()?,
             _ => {}
         }
-        let code = self.supervise(action)?;
+        let code = match event {
+            // The inner agent does nothing then, and a failover waits for several of these.
+            Some(("pre", "promote")) => OcfCode::Success,
+            _ => self.supervise(action)?,
+        };
         if self.is_silent() {
             return Ok(code);
         }

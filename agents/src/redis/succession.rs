@@ -362,8 +362,12 @@ impl<'c> Succession<'c> {
         if self.is_record_checked() || self.cluster.remotes().is_empty() {
             return Ok(());
         }
-        self.cluster
-            .swap_property(&format!("{}{CHECKED}", self.call.id), "true")
+        let name = format!("{}{CHECKED}", self.call.id);
+        match self.cluster.swap_property(&name, "true") {
+            // Another member has just done the same.
+            Err(_) if self.is_record_checked() => Ok(()),
+            stored => stored,
+        }
     }
 
     fn me(&self) -> String {
