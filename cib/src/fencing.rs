@@ -1,6 +1,6 @@
-//! The words that both daemons use for fencing, as types. They are stored and sent as text.
+//! What both daemons need for fencing: its words as types, which are stored and sent as text, and how a device's settings are read.
 
-use crate::value;
+use crate::{Element, options::fencing, value};
 use std::{collections::BTreeMap, fmt};
 
 /// What is to happen to a node.
@@ -238,6 +238,67 @@ impl Purpose {
             id.starts_with(before) && id.ends_with(after)
         })
     }
+}
+
+/// The parameter with which an agent waits by itself before it fences.
+pub const AGENTS_DELAY: &str = "delay";
+
+/// The shortest and the longest time for which the cluster waits before a device fences a node: `pcmk_delay_base`, and a random time
+/// up to `pcmk_delay_max`. The second is never below the first.
+#[must_use]
+pub fn delay_ms(parameters: &BTreeMap<String, String>, target: &str) -> (u64, u64) {
+    let of_target = |text| value::duration_ms(value::host_map(text).0.get(target)?);
+    let base = fencing::DELAY_BASE.text(parameters);
+    let base_ms = base.and_then(|text| value::duration_ms(text).or_else(|| of_target(text)));
+    let base_ms = base_ms.unwrap_or(0);
+    (base_ms, base_ms.max(fencing::DELAY_MAX.ms(parameters)))
+}
+
+/// Returns the pairs of all blocks with this name, a primitive's own before its template's. The first value of a name counts.
+#[must_use]
+pub fn settings_of(
+    cib: &Element,
+    block: &str,
+    primitive: &Element,
+    template: Option<&Element>,
+) -> BTreeMap<String, String> {
+    let mut pairs = BTreeMap::new();
+    for holder in std::iter::once(primitive).chain(template) {
+        for (name, value) in pairs_of(cib, holder, block) {
+            pairs.entry(name).or_insert(value);
+        }
+    }
+    pairs
+}
+
+/// Returns the pairs of an element's blocks with this name. Blocks with a higher score go first, and those with a rule are skipped.
+#[must_use]
+pub fn pairs_of(cib: &Element, holder: &Element, block: &str) -> Vec<(String, String)> {
+    let mut blocks: Vec<&Element> = holder
+        .children_named(block)
+        .map(|b| resolve(cib, b))
+        .filter(|b| b.child("rule").is_none())
+        .collect();
+    blocks.sort_by_key(|b| {
+        std::cmp::Reverse(b.attr("score").and_then(value::score).unwrap_or_default())
+    });
+    let pairs = blocks
+        .iter()
+        .flat_map(|b| b.children_named("nvpair"))
+        .map(|pair| {
+            let target = resolve(cib, pair);
+            let name = pair.attr("name").or_else(|| target.attr("name"));
+            (name, target.attr("value"))
+        })
+        .filter_map(|(name, value)| Some((name?.to_owned(), value?.to_owned())));
+    pairs.collect()
+}
+
+fn resolve<'a>(cib: &'a Element, element: &'a Element) -> &'a Element {
+    element
+        .attr("id-ref")
+        .and_then(|id| cib.find_id(id))
+        .unwrap_or(element)
 }
 
 #[cfg(test)]

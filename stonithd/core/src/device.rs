@@ -507,12 +507,8 @@ impl Device {
 
     /// Returns `pcmk_delay_base` plus a random part, `pcmk_delay_max` at most.
     pub(crate) fn delay_ms(&self, target: &str, random: u64) -> u64 {
-        let base = self.delay_base_ms(target);
-        let most = fencing::DELAY_MAX.ms(&self.parameters);
-        match most.checked_sub(base) {
-            Some(room) if room > 0 => base + random % (room + 1),
-            _ => base,
-        }
+        let (least, most) = cib::fencing::delay_ms(&self.parameters, target);
+        least + random % (most - least).saturating_add(1)
     }
 
     /// Builds a call of this device.
@@ -541,16 +537,6 @@ impl Device {
             (target.to_owned(), port.to_owned())
         });
         targets.collect()
-    }
-
-    fn delay_base_ms(&self, target: &str) -> u64 {
-        let Some(text) = fencing::DELAY_BASE.text(&self.parameters) else {
-            return 0;
-        };
-        let of_target = || value::duration_ms(host_map(text).0.get(target)?);
-        value::duration_ms(text)
-            .or_else(of_target)
-            .unwrap_or_default()
     }
 
     fn setting(&self, verbs: &[Verb], what: &str) -> Option<&str> {

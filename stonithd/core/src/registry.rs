@@ -7,6 +7,7 @@ use crate::{
 };
 use cib::{
     Element,
+    fencing::{pairs_of, settings_of},
     options::{cluster, resource},
     pattern::Pattern,
     value,
@@ -71,7 +72,7 @@ impl Registry {
 pub(crate) fn fencing_timeout_ms(cib: &Element) -> Option<u64> {
     let options = cib.child("configuration")?.child("crm_config")?;
     // The first value of a name counts.
-    let pairs = block_pairs(cib, options, "cluster_property_set").into_iter();
+    let pairs = pairs_of(cib, options, "cluster_property_set").into_iter();
     let pairs: BTreeMap<String, String> = pairs.rev().collect();
     value::duration_ms(cluster::FENCING_TIMEOUT.text(&pairs)?).filter(|ms| *ms > 0)
 }
@@ -100,11 +101,11 @@ fn devices(
         if attr("class") != Some("stonith") {
             continue;
         }
-        let meta = nvpairs(cib, "meta_attributes", primitive, template);
+        let meta = settings_of(cib, "meta_attributes", primitive, template);
         if resource::TARGET_ROLE.word(&meta) == "Stopped" {
             continue;
         }
-        let parameters = nvpairs(cib, "instance_attributes", primitive, template);
+        let parameters = settings_of(cib, "instance_attributes", primitive, template);
         let id = primitive.id().unwrap_or_default();
         let kind = attr("type").unwrap_or_default();
         let (mut device, wrong) = Device::new(id, kind, parameters, &meta);
@@ -123,51 +124,6 @@ fn problem(element: &Element, text: String) -> Problem {
     }
 }
 
-/// Returns the pairs of all blocks with this name, a primitive's own before its template's. Blocks with a higher score go
-/// first, and the first value of a name counts.
-fn nvpairs(
-    cib: &Element,
-    block: &str,
-    primitive: &Element,
-    template: Option<&Element>,
-) -> BTreeMap<String, String> {
-    let mut pairs = BTreeMap::new();
-    for holder in std::iter::once(primitive).chain(template) {
-        for (name, value) in block_pairs(cib, holder, block) {
-            pairs.entry(name).or_insert(value);
-        }
-    }
-    pairs
-}
-
-fn block_pairs(cib: &Element, holder: &Element, block: &str) -> Vec<(String, String)> {
-    let mut blocks: Vec<&Element> = holder
-        .children_named(block)
-        .map(|b| resolve(cib, b))
-        .filter(|b| b.child("rule").is_none())
-        .collect();
-    blocks.sort_by_key(|b| {
-        std::cmp::Reverse(b.attr("score").and_then(value::score).unwrap_or_default())
-    });
-    let pairs = blocks
-        .iter()
-        .flat_map(|b| b.children_named("nvpair"))
-        .map(|pair| {
-            let target = resolve(cib, pair);
-            let name = pair.attr("name").or_else(|| target.attr("name"));
-            (name, target.attr("value"))
-        })
-        .filter_map(|(name, value)| Some((name?.to_owned(), value?.to_owned())));
-    pairs.collect()
-}
-
-fn resolve<'a>(cib: &'a Element, element: &'a Element) -> &'a Element {
-    element
-        .attr("id-ref")
-        .and_then(|id| cib.find_id(id))
-        .unwrap_or(element)
-}
-
 fn node_attributes(
     configuration: &Element,
     cib: &Element,
@@ -177,7 +133,7 @@ fn node_attributes(
         .flat_map(|nodes| nodes.children_named("node"))
         .filter_map(|node| {
             let name = node.attr("uname").or_else(|| node.id())?;
-            let pairs = block_pairs(cib, node, "instance_attributes");
+            let pairs = pairs_of(cib, node, "instance_attributes");
             Some((name.to_owned(), pairs.into_iter().collect()))
         })
         .collect()

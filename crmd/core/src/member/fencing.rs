@@ -7,6 +7,7 @@
 pub(crate) mod access;
 pub(crate) mod backoff;
 pub(crate) mod boots;
+pub(crate) mod delays;
 pub(super) mod devices;
 pub(crate) mod evidence;
 pub(super) mod fence_loop;

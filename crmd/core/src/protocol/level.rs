@@ -27,8 +27,11 @@ impl Level {
     pub const THREE: Self = Self(3);
     /// Members can keep their votes while they are away (`last-man-standing=false`), and remote nodes can join.
     pub const FOUR: Self = Self(4);
+    /// The delays of the fence devices choose the preferred node of a pair, and a node that a takeover has removed returns with its
+    /// copies held.
+    pub const FIVE: Self = Self(5);
     /// The highest level that this program supports.
-    pub const SUPPORTED: Self = Self::FOUR;
+    pub const SUPPORTED: Self = Self::FIVE;
 
     /// Its number.
     #[must_use]

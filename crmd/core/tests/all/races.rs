@@ -577,3 +577,72 @@ fn devices_that_stay_silent_cause_one_fencing_alert() {
         stage.alerts
     );
 }
+
+/// Gives the device these parameters, and lets both nodes learn the preference that follows.
+fn set_device(stage: &mut Stage, parameters: &[(&str, &str)]) {
+    let pairs = parameters.iter().map(|(name, value)| {
+        format!(r#"<nvpair id="power-{name}" name="{name}" value="{value}"/>"#)
+    });
+    let xml = format!(
+        r#"<primitive id="power" class="stonith" type="lab"><instance_attributes id="power-i">{}</instance_attributes></primitive>"#,
+        pairs.collect::<String>()
+    );
+    stage.ask(stage::change("replace", "resources", &xml));
+    stage.pass(130_000);
+    agree(stage, &["b"]);
+}
+
+/// How much later than a preferred node this one fences after a cut. r runs on `home`.
+fn wait_with_delay(home: &str, delay: &str, prepare: impl Fn(&mut Stage)) -> u64 {
+    let mut stage = pair(home);
+    set_device(&mut stage, &[("pcmk_delay_base", delay)]);
+    prepare(&mut stage);
+    let cut_ms = stage.now_ms;
+    stage.lose_b();
+    fires_at(&mut stage, cut_ms).saturating_sub(fires_unplugged("a", None))
+}
+
+#[test]
+fn the_node_whose_fencing_is_delayed_longer_has_that_head_start() {
+    let wait_s = |home, delay| wait_with_delay(home, delay, |_| {}).div_ceil(500) / 2;
+    assert_eq!(wait_s("b", "a:40s;b:10s"), 0, "although b runs more");
+    assert_eq!(wait_s("a", "a:10s;b:40s"), 33);
+    assert_eq!(wait_s("a", "b:1s"), 10, "the usual wait is not shortened");
+    assert_eq!([wait_s("a", "30s"), wait_s("b", "30s")], [0, 10]);
+}
+
+#[test]
+fn priorities_and_a_lost_link_count_for_more_than_a_delay() {
+    let by_priority = |stage: &mut Stage| {
+        stage.ask(stage::option("priority-fencing-delay", "15s"));
+        stage.pass(5_000);
+        agree(stage, &["b"]);
+    };
+    assert!(wait_with_delay("a", "b:30s", by_priority) < 500);
+    assert!(wait_with_delay("b", "a:30s", by_priority) >= 30_000);
+
+    let healthy_ms = wait_with_delay("a", "b:30s", |_| {});
+    let unplugged_ms = wait_with_delay("a", "a:30s", |stage| stage.lacks_carriers(&["eth0"]));
+    assert!(unplugged_ms >= healthy_ms + 30_000, "{unplugged_ms}");
+}
+
+#[test]
+fn a_delay_counts_only_once_both_nodes_support_it() {
+    let mut stage = Stage::new();
+    stage.node.support_only(crmd_core::level::Level::FOUR);
+    (stage.obey, stage.power) = (true, Some(("ipmi", true)));
+    stage.heard.remove("c");
+    stage.apply(Entry::MemberRemoved { node: "c".into() });
+    stage.lead(stage::TERM);
+    stage.pass(1_000);
+    for request in [options(), device(), resource(), prefers("a")] {
+        stage.ask(request);
+    }
+    set_device(&mut stage, &[("pcmk_delay_base", "b:30s")]);
+    let preferred = |stage: &Stage| stage.node.replicated().preferred.clone().unwrap().node;
+    assert_eq!(&*preferred(&stage), "a");
+    let level = crmd_core::level::Level::FIVE;
+    stage.apply(Entry::FeatureLevel { level });
+    stage.pass(3_000);
+    assert_eq!(&*preferred(&stage), "b");
+}

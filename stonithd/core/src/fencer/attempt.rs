@@ -16,8 +16,6 @@ use cib::fencing::{Action, Kind};
 /// The time for a list that an order can do without, while the target may be waiting for its turn to fence this node. The
 /// shortest turn has 3 s to spare.
 const HURRIED_LIST_MS: u64 = 2_000;
-/// The parameter with which an agent waits before it fences.
-const AGENTS_DELAY: &str = "delay";
 
 impl Fencer {
     /// A deadline of the operation has passed.
@@ -298,7 +296,7 @@ impl Fencer {
         let mut call = device.call(verb, &op.request.target, timeout_ms);
         if op.request.at_once {
             // The halves have agreed on their turns, and a delay could make them fence at the same moment.
-            call.parameters.remove(AGENTS_DELAY);
+            call.parameters.remove(cib::fencing::AGENTS_DELAY);
         }
         let run = self.calls.queue(call);
         op.step = self.calling(now, run, timeout_ms);

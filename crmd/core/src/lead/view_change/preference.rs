@@ -9,12 +9,14 @@ impl Lead<'_> {
         if !self.rests() {
             return;
         }
-        if let Some(entry) = self
-            .local
-            .view_change
-            .takeover
-            .weighing
-            .new_preference(&self.local.facts.quorum(), self.local.facts.statuses())
+        let (facts, takeover) = (&self.local.facts, &mut self.local.view_change.takeover);
+        let entry = takeover.weighing.new_preference(
+            &facts.quorum(),
+            facts.statuses(),
+            &facts.devices.delays,
+            facts.options.priority_fencing_delay_ms > 0,
+        );
+        if let Some(entry) = entry
             && self.once("", "preference")
         {
             self.propose(entry);

@@ -1,10 +1,12 @@
 //! What the core needs to know of the configured fence devices. Which one serves which node is stonithd's business.
 
+use super::delays::Delays;
 use crate::entry::Grade;
 use cib::{
     Element, dates,
     fencing::{Kind, Mode},
     options::{OUT_OF_SERVICE_UNTIL, fencing::HOST_LIST},
+    secrets,
 };
 use std::collections::BTreeMap;
 
@@ -14,11 +16,15 @@ pub(crate) struct Devices {
     by_id: BTreeMap<String, Device>,
     /// Changes whenever a device or a level is added, removed or changed.
     pub(crate) setup: String,
+    /// The same, but a password or key is no change.
+    pub(crate) setup_without_secrets: String,
+    pub(crate) delays: Delays,
 }
 
 #[derive(Clone, Debug)]
 struct Device {
     setup: String,
+    setup_without_secrets: String,
     kind: Kind,
     mode: Mode,
     parameters: BTreeMap<String, String>,
@@ -44,9 +50,17 @@ impl Devices {
         let levels = cib.child("configuration");
         let levels = levels.and_then(|c| c.child("fencing-topology"));
         let levels = levels.into_iter().flat_map(Element::children);
-        let devices = by_id.iter().map(|(id, d)| (&**id, &*d.setup));
-        let setup = digest(devices.chain(levels.flat_map(Element::attrs)));
-        Self { by_id, setup }
+        let levels: Vec<(&str, &str)> = levels.flat_map(Element::attrs).collect();
+        let of_all = |setup: fn(&Device) -> &str| {
+            let devices = by_id.iter().map(|(id, d)| (&**id, setup(d)));
+            digest(devices.chain(levels.iter().copied()))
+        };
+        Self {
+            setup: of_all(|d| &d.setup),
+            setup_without_secrets: of_all(|d| &d.setup_without_secrets),
+            delays: Delays::of(cib),
+            by_id,
+        }
     }
 
     pub(crate) fn ids(&self) -> impl Iterator<Item = &str> {
@@ -166,13 +180,11 @@ impl Device {
         let kind = kind.unwrap_or_default();
         let parameters: BTreeMap<String, String> = pairs("instance_attributes").collect();
         let until = meta.get(OUT_OF_SERVICE_UNTIL);
+        let all = parameters.iter().map(|(name, value)| (&**name, &**value));
+        let all = all.chain([("", kind)]);
         Self {
-            setup: digest(
-                parameters
-                    .iter()
-                    .map(|(name, value)| (&**name, &**value))
-                    .chain([("", kind)]),
-            ),
+            setup: digest(all.clone()),
+            setup_without_secrets: digest(all.filter(|(name, _)| !secrets::is_sensitive(name))),
             kind: Kind::of(kind, &parameters, &meta),
             mode: Mode::of(kind, &parameters, &meta),
             provides_unfencing: meta.get("provides").is_some_and(|what| what == "unfencing"),

@@ -12,7 +12,7 @@ use crate::{
     member::peers::roster::Roster,
     message::Beat,
 };
-use cib::fencing::Action;
+use cib::{Element, fencing::Action};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -41,6 +41,20 @@ impl FenceTimes {
                 self.agreed.remove(node);
             }
             _ => {}
+        }
+    }
+
+    /// Keeps the times through a change of the configuration that gives the devices only other passwords or keys.
+    pub(crate) fn follow_secrets(&mut self, old: &Element, new: &Element) {
+        if self.is_empty() {
+            return;
+        }
+        let (old, new) = (Devices::of(old), Devices::of(new));
+        if old.setup_without_secrets == new.setup_without_secrets {
+            let times = self.latest.values_mut().chain(self.agreed.values_mut());
+            for time in times.filter(|time| time.setup == old.setup) {
+                time.setup.clone_from(&new.setup);
+            }
         }
     }
 

@@ -16,7 +16,10 @@ use crate::{
     ids::{Index, Life, NodeName, RaftId, RequestId},
     level::Level,
     member::{
-        fencing::{access::CutOff, fence_times::FenceTimes, sbd::SbdDaemons, wiring::Blamed},
+        fencing::{
+            access::CutOff, delays::Delays, fence_times::FenceTimes, sbd::SbdDaemons,
+            wiring::Blamed,
+        },
         view_change::lineage::Lineage,
     },
     pauses::Pauses,
@@ -165,6 +168,8 @@ pub struct Replicated {
     pub(crate) blamed: Blamed,
     /// How long it takes to fence each node.
     pub(crate) fence_times: FenceTimes,
+    /// The delays of the fence devices at the last preference entry. Nodes that agree on that entry agree on these.
+    pub(crate) delays: Delays,
     /// Requests already carried out, oldest first.
     recent: Recent<()>,
     /// Why this member's state can no longer be trusted, if so.
@@ -222,6 +227,8 @@ pub struct Snapshot {
     blamed: Blamed,
     #[serde(default, skip_serializing_if = "FenceTimes::is_empty")]
     fence_times: FenceTimes,
+    #[serde(default, skip_serializing_if = "Delays::is_empty")]
+    delays: Delays,
     recent: VecDeque<RequestId>,
     quarantined: Option<String>,
     #[serde(default)]
@@ -275,6 +282,7 @@ impl Default for Replicated {
             preferred: None,
             blamed: Blamed::default(),
             fence_times: FenceTimes::default(),
+            delays: Delays::default(),
             recent: Recent::new(RECENT_REQUESTS),
             quarantined: None,
             level: Level::ONE,
@@ -401,6 +409,9 @@ impl Replicated {
                     worth: worth.clone(),
                     index,
                 });
+                if self.level >= Level::FIVE {
+                    self.delays = Delays::of(&self.cib);
+                }
             }
             Entry::Watchdog {
                 node,
@@ -476,6 +487,9 @@ impl Replicated {
             .map(|cib| (evaluate::digest(&cib), cib))
         {
             Ok((own, cib)) if own == digest => {
+                if self.level >= Level::FIVE {
+                    self.fence_times.follow_secrets(&self.cib, &cib);
+                }
                 (self.digest, self.cib) = (own, cib);
                 if evaluate::is_whole(patch) && !self.has_diverged() {
                     self.quarantined = None;
@@ -713,6 +727,7 @@ impl Replicated {
             preferred: self.preferred.clone(),
             blamed: self.blamed.clone(),
             fence_times: self.fence_times.clone(),
+            delays: self.delays.clone(),
             recent: self.recent.requests().cloned().collect(),
             quarantined: self.quarantined.clone(),
             level: self.level,
@@ -766,6 +781,7 @@ impl Replicated {
             preferred: s.preferred,
             blamed: s.blamed,
             fence_times: s.fence_times,
+            delays: s.delays,
             recent,
             quarantined: s.quarantined.or(damage),
             level: s.level,

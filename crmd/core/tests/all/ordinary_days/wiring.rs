@@ -284,6 +284,20 @@ fn the_time_is_known_for_as_long_as_the_devices_stay_the_same() {
     answer(&mut stage, intent);
     stage.pass(5_000);
     assert!(matches!(time_ms(&stage), Some(15_000..=15_200)));
+    for password in ["first", "second"] {
+        let same = format!(
+            r#"<primitive id="power"><instance_attributes id="i"><nvpair id="pw" name="password" value="{password}"/></instance_attributes></primitive>"#
+        );
+        stage.ask(change("modify", "resources", &same));
+        assert!(
+            stage
+                .node
+                .configuration()
+                .to_xml_compact()
+                .contains(password)
+        );
+        assert!(time_ms(&stage).is_some(), "only the password is another");
+    }
     let other = r#"<primitive id="power" class="stonith" type="ipmi"/>"#;
     stage.ask(change("replace", "resources", other));
     assert_eq!(time_ms(&stage), None, "that was another device");

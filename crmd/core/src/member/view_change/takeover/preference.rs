@@ -3,7 +3,11 @@
 use crate::{
     entry::{Entry, Worth},
     ids::{NodeName, Stamp},
-    member::{fencing::own_orders::AGAIN_MS, quorum::Quorum},
+    level::Level,
+    member::{
+        fencing::{delays::Delays, own_orders::AGAIN_MS},
+        quorum::Quorum,
+    },
     status::{HeldStatus, Statuses},
 };
 use std::{cmp::Reverse, collections::BTreeMap};
@@ -25,11 +29,14 @@ impl Weighing {
         self.slowest_ms = self.slowest_ms.max(took_ms);
     }
 
-    /// The entry that states what the voters run and the slowest device, if the log does not say so yet.
+    /// The entry that states what the voters run and the slowest device, if the log does not say so yet. In a pair, the `delays` of
+    /// the present devices choose the node, unless `priority-fencing-delay` is set.
     pub(crate) fn new_preference(
         &mut self,
         quorum: &Quorum<'_>,
         statuses: Statuses<'_>,
+        delays: &Delays,
+        has_priority_delay: bool,
     ) -> Option<Entry> {
         if quorum.raft.voters.len() != 1 || !quorum.raft.is_even() {
             return None;
@@ -39,7 +46,12 @@ impl Weighing {
         let best = all
             .iter()
             .max_by_key(|(n, worth)| (**worth, Reverse(quorum.roster.raft_id_of(n))));
-        let node = best?.0.clone();
+        let delays = Some(delays).filter(|_| quorum.log.level() >= Level::FIVE);
+        let delayed = match (delays, Vec::from_iter(all.keys()).as_slice()) {
+            (Some(delays), [one, other]) if !has_priority_delay => delays.head_start(one, other),
+            _ => None,
+        };
+        let node = delayed.map_or(best?.0, |(node, _)| node).clone();
         // Of two voters, it only matters which one runs more.
         let worth = Some(all)
             .filter(|all| all.len() > 2)
@@ -52,6 +64,7 @@ impl Weighing {
         let times = &quorum.log.fence_times;
         let changes = is_slower
             || !times.are_agreed()
+            || delays.is_some_and(|delays| *delays != quorum.log.delays)
             || known.is_none_or(|p| p.node != node || p.worth != worth);
         changes.then_some(Entry::Preferred {
             node,

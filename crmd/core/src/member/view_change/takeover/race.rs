@@ -154,7 +154,30 @@ impl Race<'_> {
             _ => self.roster.settings.takeover_delay_ms,
         };
         let preferred = self.quorum.log.preferred.as_ref();
-        delay_ms.max(preferred.map_or(0, |p| 2 * p.slowest_ms))
+        let measured_ms = preferred.map_or(0, |p| 2 * p.slowest_ms);
+        delay_ms.max(measured_ms).max(self.least_turn_ms())
+    }
+
+    /// By how much the configured delays of a pair's devices differ. That says how much time the devices need.
+    fn head_start_ms(&self) -> u64 {
+        let rival = self.half.rivals.first();
+        let rival = rival.filter(|_| self.half.with.is_empty());
+        let start = rival.and_then(|n| self.quorum.log.delays.head_start(self.roster.me(), n));
+        start.map_or(0, |(_, ms)| ms)
+    }
+
+    /// The shortest turn that leaves the preferred node its head start.
+    fn least_turn_ms(&self) -> u64 {
+        match self.head_start_ms() {
+            0 => 0,
+            ms => ms + MARGIN_MS,
+        }
+    }
+
+    /// How late the preferred half may still fence in its turn.
+    pub(super) fn leeway_ms(&self) -> u64 {
+        let turn_ms = self.agreed_turn_ms();
+        (turn_ms / 2).min(turn_ms - self.head_start_ms())
     }
 
     /// Whether the log prefers this half: it runs more, or as much and has the preferred node.
@@ -200,7 +223,8 @@ impl Race<'_> {
                 // The preferred node fires only when its device has answered, which may be after the loss.
                 let lost_ms = self.roster.membership.failure_timeout_ms();
                 let asks_ms = settings.power_timeout_ms.saturating_sub(lost_ms);
-                whole_ms.min(2 * preferred.slowest_ms + MARGIN_MS + asks_ms)
+                let needed_ms = 2 * preferred.slowest_ms + MARGIN_MS + asks_ms;
+                whole_ms.min(needed_ms.max(self.least_turn_ms()))
             }
             _ => whole_ms,
         }

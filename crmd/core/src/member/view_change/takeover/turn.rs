@@ -69,7 +69,7 @@ impl Takeover {
         let stalled_ms = race.lost_while_stalled_ms().filter(|_| shot.is_none());
         let expected_ms = stalled_ms.map(|ms| ms.max(paused_ms));
         let expected_ms = expected_ms.or(has_waited.then_some(began_ms));
-        let has_passed = |ms: u64| due_ms.max(race.roster.ms()) > ms + race.agreed_turn_ms() / 2;
+        let has_passed = |ms: u64| due_ms.max(race.roster.ms()) > ms + race.leeway_ms();
         let is_late = turn_ms == 0 && expected_ms.is_some_and(has_passed);
         Some(match is_late && !race.is_out() {
             true => due_ms.max(began_ms + 2 * one_turn_ms),
