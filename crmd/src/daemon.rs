@@ -30,6 +30,7 @@ use crate::{
     recovery::Recovery,
     saved_inputs::Inputs,
     search, set_aside,
+    sides::{self, Sides},
     state_machine::Raft,
     state_machine::StateMachine,
     storage_watch,
@@ -173,6 +174,7 @@ impl Daemon {
         let (events, queue) = mpsc::unbounded_channel();
         let members = Members::of(config);
         let start = Start {
+            sides: Sides::new(events.clone(), members.clone()),
             machine,
             config,
             life: &life,
@@ -341,6 +343,7 @@ struct Start<'a> {
     identity: Identity,
     events: Events,
     members: Members,
+    sides: Sides,
 }
 
 impl Start<'_> {
@@ -357,6 +360,8 @@ impl Start<'_> {
         if let Some(carried) = crate::carried::read(&log) {
             node.take_along(carried);
         }
+        let memory = sides::read_memory(&self.config.paths);
+        node.recall_sides(memory.clone());
         let wire = self.wire(self.members.clone())?;
         let links = self.links(wire.clone());
         let control = RaftControl::new(self.events.clone(), self.rhythm());
@@ -377,6 +382,7 @@ impl Start<'_> {
             raft: control.clone(),
             voters: voters.clone(),
             members: self.members.clone(),
+            sides: self.sides.clone(),
             catch_up_ms: self.config.timing.catch_up_ms,
             journal,
             agents: Agents::new(
@@ -426,6 +432,13 @@ impl Start<'_> {
         let calls = client.calls.clone();
         let telling = join::tell_key(named, self.members.clone(), calls);
         servers.push(tokio::spawn(telling));
+        servers.push(tokio::spawn(self.sides.clone().keep_asking(wire.clone())));
+        let paths = self.config.paths.clone();
+        let storing = self
+            .sides
+            .clone()
+            .keep_memory(memory, paths, self.machine.work);
+        servers.push(tokio::spawn(storing));
         let searching = search::run(
             self.config.clone(),
             self.members.clone(),
@@ -554,6 +567,7 @@ impl Start<'_> {
             &own,
             hardware,
             members,
+            self.sides.clone(),
             greet,
         ))
     }
@@ -596,6 +610,7 @@ impl Start<'_> {
                 paths: config.paths.clone(),
                 work: self.machine.work,
                 client: client.clone(),
+                sides: self.sides.clone(),
             },
             self.events.clone(),
             self.members.clone(),

@@ -22,6 +22,7 @@ use crate::{
     raft_net::RaftNets,
     saved_inputs::Inputs,
     schedule,
+    sides::Sides,
     voter_changes::VoterChanges,
     watchdog::Watchdog,
 };
@@ -50,6 +51,8 @@ pub(crate) struct Effects {
     pub(crate) voters: Arc<VoterChanges>,
     /// Who may talk to this node.
     pub(crate) members: Members,
+    /// The exchange with the other side of a takeover.
+    pub(crate) sides: Sides,
     /// After having had a quorum for this long, the member list is current.
     pub(crate) catch_up_ms: u64,
     /// The journal, which survives `kill -9`.
@@ -192,6 +195,9 @@ impl Driver {
             .raft
             .generations()
             .support(self.node.supported_founder());
+        if self.recovered {
+            self.effects.sides.follow(&self.node);
+        }
         if address_changes != self.node.address_changes() {
             self.publish_members();
         }
@@ -261,11 +267,18 @@ impl Driver {
             Event::Successor { successor, reply } => {
                 answer(reply, self.node.successor_asks(self.now(), successor));
             }
+            Event::Side { from, report } => {
+                if self.node.hear_side(self.now(), &from, report) {
+                    self.handle(Input::Tick);
+                }
+            }
+            Event::MayRejoin { reply } => answer(reply, self.node.may_rejoin()),
             Event::Snapshot { reply } => answer(reply, self.node.snapshot()),
             Event::View { reply } => answer(reply, self.node.view(self.now())),
             Event::Figures { reply } => answer(reply, self.node.figures(self.now())),
             Event::Recovered => {
                 self.recovered = true;
+                self.effects.sides.follow(&self.node);
                 self.publish_members();
             }
             Event::Stop(ending) => {

@@ -8,6 +8,7 @@ use crmd_core::{
     input::{ClientId, Input},
     metrics::Figures,
     request::{Request, Response},
+    sides::{Report, Speaker},
     view::NodeView,
 };
 use scheduler::Decision;
@@ -56,6 +57,18 @@ pub(crate) enum Event {
     Successor {
         /// What is known about it.
         successor: Successor,
+        /// Where the answer goes.
+        reply: oneshot::Sender<Result<(), String>>,
+    },
+    /// What another node has said about its side of a takeover.
+    Side {
+        /// Who.
+        from: Speaker,
+        /// What.
+        report: Report,
+    },
+    /// Asks whether this node may join the other side of a takeover.
+    MayRejoin {
         /// Where the answer goes.
         reply: oneshot::Sender<Result<(), String>>,
     },

@@ -41,6 +41,7 @@ mod raft_types;
 mod realtime;
 mod recovery;
 mod rejection;
+mod rejoin;
 #[cfg(test)]
 mod releases;
 mod remains;
@@ -51,6 +52,7 @@ mod schedule;
 mod search;
 mod secret_status;
 mod set_aside;
+mod sides;
 mod state_machine;
 mod storage_watch;
 mod takeover;

@@ -11,6 +11,8 @@ use crate::{
     raft_forms::{self, AppendReply, HasForm},
     raft_net::{self, MAX_MESSAGE_BYTES},
     raft_types::{Snapshot, SnapshotMeta, TypeConfig, Vote},
+    rejoin,
+    sides::Sides,
     state_machine::Raft,
     takeover,
     tasks::TaskRunner,
@@ -139,6 +141,7 @@ pub(crate) struct Host {
     pub(crate) work: Work,
     /// What remote nodes read.
     pub(crate) client: Client,
+    pub(crate) sides: Sides,
 }
 
 /// Returns the services.
@@ -305,6 +308,36 @@ fn greeting(from: &str, request: &Request<Hello>) -> Input {
 }
 
 impl PeerCalls {
+    /// Answers the greeting with which a member begins a connection.
+    fn accept(&self, request: &Request<Hello>) -> Result<Hello, Status> {
+        let peer = tls::peer(request.extensions())?;
+        let node = &peer.named.node;
+        let admitted = self.gate.members.admit(&peer.named);
+        if admitted.is_err() && self.may_have_joined_since(&peer.named, request) {
+            // It gets nothing, but shows the core that its log may be old (safety.md, 34).
+            let _ = self.events.send(Event::Input(greeting(node, request)));
+        }
+        admitted?;
+        // The daemon of every release states its level.
+        let level = match request.get_ref().feature_level {
+            0 => 0,
+            _ => self.gate.members.feature_level(),
+        };
+        if let Err(refusal) = hello::check(&self.host.hello, request.get_ref(), node, level) {
+            // It calls again and again.
+            if self.gate.log.allows(&refusal.to_string()) {
+                tracing::warn!(peer = node, "refused: {refusal}");
+            }
+            return Err(refusal.into());
+        }
+        self.gate.greeted(peer);
+        self.remember_hardware(request);
+        self.links.called_by(node, peer.ending.clone());
+        // A closed queue means that the daemon is stopping.
+        let _ = self.events.send(Event::Input(greeting(node, request)));
+        Ok(self.host.hello.clone())
+    }
+
     /// Returns whether a caller names a later Raft id than this node's list has, while that list may be out of date.
     fn may_have_joined_since(&self, caller: &Named, greeting: &Request<Hello>) -> bool {
         let said = wire::caller_of(greeting).map(|member| member.raft_id);
@@ -338,33 +371,30 @@ impl PeerCalls {
 #[tonic::async_trait]
 impl Peer for PeerCalls {
     async fn greet(&self, request: Request<Hello>) -> Result<Response<Hello>, Status> {
-        let peer = tls::peer(request.extensions())?;
-        let node = &peer.named.node;
+        let caller = &tls::peer(request.extensions())?.named;
         self.gate.members.wait_for_list().await;
-        let admitted = self.gate.members.admit(&peer.named);
-        if admitted.is_err() && self.may_have_joined_since(&peer.named, &request) {
-            // It gets nothing, but shows the core that its log may be old (safety.md, 34).
-            let _ = self.events.send(Event::Input(greeting(node, &request)));
-        }
-        admitted?;
-        // The daemon of every release states its level.
-        let level = match request.get_ref().feature_level {
-            0 => 0,
-            _ => self.gate.members.feature_level(),
-        };
-        if let Err(refusal) = hello::check(&self.host.hello, request.get_ref(), node, level) {
-            // It calls again and again.
-            if self.gate.log.allows(&refusal.to_string()) {
-                tracing::warn!(peer = node, "refused: {refusal}");
+        self.host.sides.hear(caller, request.metadata());
+        let answer = match *request.get_ref() == Hello::default() {
+            true => {
+                let (host, headers) = (&self.host, request.metadata());
+                let done = rejoin::serve(
+                    &host.client,
+                    &host.paths,
+                    host.work,
+                    &host.hello.node,
+                    caller,
+                    headers,
+                );
+                done.await.map(|()| Hello::default())
             }
-            return Err(refusal.into());
-        }
-        self.gate.greeted(peer);
-        self.remember_hardware(&request);
-        self.links.called_by(node, peer.ending.clone());
-        // A closed queue means that the daemon is stopping.
-        let _ = self.events.send(Event::Input(greeting(node, &request)));
-        Ok(Response::new(self.host.hello.clone()))
+            false => self.accept(&request),
+        };
+        let mut answer = answer.map(Response::new);
+        self.host.sides.tell(match &mut answer {
+            Ok(response) => response.metadata_mut(),
+            Err(refusal) => refusal.metadata_mut(),
+        });
+        answer
     }
 
     type BeatsStream = Answers<Envelope>;

@@ -52,6 +52,14 @@ pub(crate) fn add_to(view: &mut NodeView, peer: &str, reason: &str) {
     }
     let own = &view.node;
     view.takeover = Some(TakeoverView::Refused(of_takeover(peer).text));
+    if view
+        .concerns
+        .iter()
+        .any(|c| c.kind == REJECTED && *c.node == **own)
+    {
+        // The core knows of a takeover, and says more.
+        return;
+    }
     view.concerns.push(Concern {
         kind: REJECTED.to_owned(),
         node: own.as_str().into(),
@@ -69,5 +77,13 @@ pub(crate) fn of_takeover(peer: &str) -> Refusal {
             "{peer} is running and does not accept this node as a member, so a takeover would switch off a live cluster: run \
              `systole cluster leave` here and join again, or stop {peer} first"
         ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_tools_take_the_concern_of_the_core_for_a_rejection() {
+        assert_eq!(crmd_core::view::REJECTED, super::REJECTED);
     }
 }

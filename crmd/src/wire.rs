@@ -1,11 +1,12 @@
 //! Opens connections to other members, including the greeting.
 
+use crate::sides::Sides;
 use crmd_core::entry::Member;
 use proto::peer::{Hello, peer_client::PeerClient};
 use std::{net::IpAddr, sync::Arc, time::Duration};
 use tokio::time::timeout;
 use tonic::{
-    Code, Request,
+    Code, Request, Response, Status,
     metadata::{AsciiMetadataValue, BinaryMetadataValue},
 };
 use transport::{
@@ -46,6 +47,7 @@ pub(crate) struct Wire {
     own: BinaryMetadataValue,
     hardware: Option<AsciiMetadataValue>,
     members: Members,
+    sides: Sides,
     greet_timeout: Duration,
 }
 
@@ -93,6 +95,7 @@ impl Wire {
         own: &Member,
         hardware: Option<String>,
         members: Members,
+        sides: Sides,
         greet_timeout: Duration,
     ) -> Self {
         Self {
@@ -101,6 +104,7 @@ impl Wire {
             own: BinaryMetadataValue::from_bytes(&serde_json::to_vec(own).unwrap_or_default()),
             hardware: hardware.and_then(|text| text.parse().ok()),
             members,
+            sides,
             greet_timeout,
         }
     }
@@ -115,6 +119,23 @@ impl Wire {
         address: &str,
         port: u16,
     ) -> Result<Connection, WireError> {
+        let connection = self.connect(node, address, port).await?;
+        timeout(self.greet_timeout, self.greet(node, &connection))
+            .await
+            .map_err(|_| WireError::Late(self.greet_timeout.as_millis()))??;
+        Ok(connection)
+    }
+
+    /// Only exchanges the reports about a takeover with a node, which need not be a member.
+    pub(crate) async fn ask_side(&self, node: &str, address: &str, port: u16) {
+        if let Ok(connection) = self.connect(node, address, port).await {
+            let exchange = self.exchange(Request::new(Hello::default()), &connection);
+            // The question is repeated anyway.
+            let _ = timeout(self.greet_timeout, exchange).await;
+        }
+    }
+
+    async fn connect(&self, node: &str, address: &str, port: u16) -> Result<Connection, WireError> {
         let ip: IpAddr = address
             .parse()
             .map_err(|_| WireError::Address(address.to_owned()))?;
@@ -123,11 +144,23 @@ impl Wire {
             node,
             from: None,
         };
-        let connection = self.connector.connect(&target).await?;
-        timeout(self.greet_timeout, self.greet(node, &connection))
-            .await
-            .map_err(|_| WireError::Late(self.greet_timeout.as_millis()))??;
-        Ok(connection)
+        Ok(self.connector.connect(&target).await?)
+    }
+
+    /// Sends a greeting with this node's report, and passes on the one in the answer.
+    async fn exchange(
+        &self,
+        mut greeting: Request<Hello>,
+        connection: &Connection,
+    ) -> Result<Hello, Status> {
+        self.sides.tell(greeting.metadata_mut());
+        let mut client = PeerClient::new(connection.channel.clone());
+        let answer = client.greet(greeting).await;
+        let headers = answer
+            .as_ref()
+            .map_or_else(Status::metadata, Response::metadata);
+        self.sides.hear(&connection.peer, headers);
+        answer.map(Response::into_inner)
     }
 
     /// Waits until the node at the other end is no longer a member.
@@ -154,14 +187,13 @@ impl Wire {
         if let Some(hardware) = &self.hardware {
             headers.insert(HARDWARE_HEADER, hardware.clone());
         }
-        let theirs = PeerClient::new(connection.channel.clone())
-            .greet(greeting)
+        let theirs = self
+            .exchange(greeting, connection)
             .await
             .map_err(|status| match status.code() {
                 Code::PermissionDenied => WireError::Disowned(status.message().to_owned()),
                 _ => WireError::RefusedUs(status.message().to_owned()),
-            })?
-            .into_inner();
+            })?;
         let level = self.members.feature_level();
         Ok(hello::check(&self.hello, &theirs, node, level)?)
     }

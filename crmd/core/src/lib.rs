@@ -31,7 +31,7 @@ pub use node::Node;
 pub use protocol::successor::Successor;
 pub use protocol::{
     agents, command, confirmation, copies, entry, generation, host, ids, input, journal, level,
-    message, pause, record, request, settings, software, tolerance, unsupported, view,
+    message, pause, record, request, settings, sides, software, tolerance, unsupported, view,
 };
 use protocol::{attributes, cause};
 

@@ -3,6 +3,7 @@
 mod quarantine;
 mod remote;
 mod requests;
+mod sides;
 
 use crate::{
     attributes::Attribute,
@@ -249,6 +250,7 @@ impl Node {
             local.probes.deadline(&local.facts),
             local.facts.departures_deadline(),
             local.takeover_deadline(),
+            local.facts.asks_removed_until_ms(),
             local.power.deadline(&local.facts.for_power()),
             local.wiring.messages.deadline(),
             local.facts.pauses().pause_deadline(),
@@ -915,6 +917,7 @@ impl Node {
                 self.local.facts.possible_starts = counts;
             }
             self.local.keep_own_lease();
+            self.local.sides_step();
             let lease = self.local.facts.has_lease();
             self.local.set_lease(lease);
             match self.leading() {

@@ -18,6 +18,7 @@ pub mod pause;
 pub mod record;
 pub mod request;
 pub mod settings;
+pub mod sides;
 pub mod software;
 pub(crate) mod successor;
 pub mod tolerance;

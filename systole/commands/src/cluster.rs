@@ -15,6 +15,7 @@ mod leave;
 mod majority;
 mod membership;
 mod output;
+mod rejoin;
 mod restart;
 mod setup;
 mod start;
@@ -73,6 +74,8 @@ enum Verb {
     Leave(leave::Leave),
     /// Make this node lead alone when a majority will never come back.
     Takeover(takeover::Takeover),
+    /// Bring back a node that a takeover has removed, with its copies of databases held.
+    Rejoin(rejoin::Rejoin),
     /// Replace the key of this node, of all nodes, or of the CA, while everything keeps running.
     RenewKeys(keys::RenewKeys),
     /// Show which members have the CA's key, save it, or move it.
@@ -163,6 +166,7 @@ fn act(verb: Verb, path: PathBuf, report: &mut Report) -> Result<(), Failure> {
             Verb::Restart(restart) => restart.run(&config()?).await,
             Verb::Leave(leave) => leave.run(&config()?, &path, report).await,
             Verb::Takeover(takeover) => takeover.run(&config()?).await,
+            Verb::Rejoin(rejoin) => rejoin.run(&config()?, &path).await,
             Verb::RenewKeys(renew) => renew.run(&config()?).await,
             Verb::CaKey(key) => key.run(&config()?).await,
             Verb::Status { json: false } => status::run(&config()?).await,

@@ -503,3 +503,100 @@ fn a_hold_of_the_last_release_outlasts_an_upgrade_and_a_failover() {
     upgrade("gamma");
     shows(&cluster, "gamma", "crm_mon -1", "Promoted: [ gamma ]");
 }
+
+/// alpha and beta lose their power, and gamma takes over.
+fn taken_over_by_gamma() -> Option<Cluster> {
+    let resources = format!("{WEB}{DATABASE}");
+    let cluster = Cluster::with(&executable("a takeover")?, &[], &resources, "");
+    for node in PAIR {
+        cluster.lab.must("off", &["--keep", node]);
+    }
+    eventually("the takeover is accepted", || {
+        let command = "systole cluster takeover --yes";
+        cluster.lab.sh("gamma", command).code == Some(0)
+    });
+    shows(
+        &cluster,
+        "gamma",
+        "crm_resource --locate -r web",
+        "running on: gamma",
+    );
+    Some(cluster)
+}
+
+#[test]
+#[ignore = "needs a lab"]
+fn removed_nodes_that_boot_give_way_and_rejoin_with_one_command() {
+    let Some(cluster) = taken_over_by_gamma() else {
+        return;
+    };
+    for node in PAIR {
+        cluster.lab.must("on", &[node]);
+    }
+    let advice = "systole cluster rejoin alpha";
+    shows(&cluster, "alpha", "systole status", advice);
+    shows(&cluster, "gamma", "systole status", advice);
+    let refused = cluster.lab.sh("alpha", "systole cluster rejoin");
+    assert_eq!(
+        refused.code,
+        Some(1),
+        "it cannot let itself in: {}",
+        refused.text
+    );
+
+    // What beta has heard outlasts a boot in which it hears nobody.
+    shows(
+        &cluster,
+        "beta",
+        "cat /run/node/root/var/lib/systole/takeover.json",
+        r#""is_heeded":true"#,
+    );
+    cluster.lab.must("off", &["--keep", "beta"]);
+    for other in ["alpha", "gamma"] {
+        cluster.lab.must("cut", &["beta", other]);
+    }
+    cluster.lab.must("on", &["beta"]);
+    shows(&cluster, "beta", "systole status", "gamma has taken over");
+    cluster.lab.must("heal", &[]);
+
+    for node in PAIR {
+        cluster.on("gamma", &format!("systole cluster rejoin {node}"));
+    }
+    cluster.wait_all_online("gamma");
+    assert!(cluster.on("gamma", advice).contains("unchanged"));
+}
+
+#[test]
+#[ignore = "needs a lab"]
+fn a_survivor_that_finds_the_removed_nodes_serving_joins_them() {
+    let Some(cluster) = taken_over_by_gamma() else {
+        return;
+    };
+    cluster.lab.must("off", &["--keep", "gamma"]);
+    for node in PAIR {
+        cluster.lab.must("on", &[node]);
+    }
+    eventually("the removed nodes take a person's word", || {
+        cluster
+            .lab
+            .sh("alpha", "stonith_admin --confirm gamma")
+            .code
+            == Some(0)
+    });
+    shows(
+        &cluster,
+        "alpha",
+        "crm_resource --locate -r web",
+        "running on",
+    );
+    cluster.lab.must("on", &["gamma"]);
+    shows(
+        &cluster,
+        "gamma",
+        "systole status",
+        "serves although a takeover has removed it",
+    );
+    shows(&cluster, "alpha", "systole status", "It has given way");
+    cluster.on("gamma", "systole cluster rejoin");
+    cluster.wait_all_online("alpha");
+}

@@ -142,6 +142,10 @@ impl Coordinator {
 
     /// When a leader without a quorum next asks another node to lead.
     pub(super) fn abdication_ms(&self, local: &Local) -> u64 {
+        if local.facts.gives_way_to_other_side() || local.facts.asks_removed_until_ms().is_some() {
+            // No other member would be better off.
+            return u64::MAX;
+        }
         let without_ms = local.facts.quorum_until().unwrap_or(0).max(self.began_ms);
         let first_ms = if local.facts.access().runs_on_cut_off(local.facts.me()) {
             0

@@ -29,6 +29,7 @@ use super::{
         pending::Pending,
         regroup::BootGuard,
         reinstalled::Successors,
+        sides::Sides,
         spared::Unmanaged,
         split_brain::{self, SplitBrain},
         takeover::Half,
@@ -87,6 +88,7 @@ pub(crate) struct Facts {
     pub(crate) unmanaged: Unmanaged,
     pub(crate) hearsay: Hearsay,
     pub(crate) split_brain: SplitBrain,
+    pub(crate) sides: Sides,
     pub(crate) boot_guard: BootGuard,
     pub(crate) pending: Pending,
     pub(crate) successors: Successors,
@@ -136,6 +138,7 @@ impl Facts {
             unmanaged: Unmanaged::None,
             hearsay: Hearsay::default(),
             split_brain: SplitBrain::default(),
+            sides: Sides::new(now.mono_ms),
             boot_guard: BootGuard::default(),
             pending: Pending::default(),
             successors: Successors::default(),
@@ -209,6 +212,12 @@ impl Facts {
         ended || self.split_brain.gives_way() || self.own_access.is_lost()
     }
 
+    /// Whether this node stops its resources at once, whatever `no-quorum-policy` says.
+    pub(crate) fn must_stop_all(&self) -> bool {
+        // While the log is replayed, a takeover that is long over may seem to be in force.
+        self.own_life_ended() || self.raft.has_started() && self.gives_way_to_other_side()
+    }
+
     /// Whether this node, as the coordinator, has a quorum.
     pub(crate) fn may_coordinate(&self) -> bool {
         !self.is_untrusted()
@@ -221,10 +230,8 @@ impl Facts {
     pub(crate) fn is_fit(&self) -> bool {
         let me = self.me();
         let works = !self.is_untrusted() && self.storage_trouble.is_none();
-        let stays = !self.exiting
-            && !self.is_leaving(me)
-            && !self.own_life_ended()
-            && !self.split_brain.is_refused(&self.roster());
+        let stays =
+            !self.exiting && !self.is_leaving(me) && !self.must_stop_all() && !self.is_refused();
         works && stays
     }
 
@@ -240,16 +247,17 @@ impl Facts {
 
     /// Whether this node is the only voter but another node may be leading a cluster of its own: that node refuses this
     /// one, this daemon has just started so that none can have refused it yet, or only an operator's word says that the
-    /// other node is down. The last also holds for a half. Any voter that has booted may also have been left out of a generation.
+    /// other node is down. The last also holds for a half. Any voter that has booted may also have been left out of a generation,
+    /// and any node may be on the wrong side of a person's takeover.
     pub(crate) fn another_may_lead(&self) -> bool {
         let (quorum, split_brain) = (self.quorum(), &self.split_brain);
         if self.identity.is_remote() {
             return false;
         }
         let has_others = self.state.full_members().len() > 1;
-        has_others
-            && quorum.votes_alone()
-            && (split_brain.is_refused(&quorum.roster) || !quorum.has_listened())
+        has_others && quorum.votes_alone() && (self.is_refused() || !quorum.has_listened())
+            || self.gives_way_to_other_side()
+            || self.asks_removed_until_ms().is_some()
             || !split_brain::down_by_word_only(&quorum, &self.proofs()).is_empty()
             || self
                 .boot_guard

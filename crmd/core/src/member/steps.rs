@@ -1,6 +1,7 @@
 //! Connects the parts of a member. A part only reads the facts; what it returns is written here.
 
 mod fencing;
+mod sides;
 mod view_change;
 
 use crate::{
@@ -110,7 +111,11 @@ impl Local {
 
     /// Handles a member that refuses this node because it was removed from the cluster there.
     pub(crate) fn disowned(&mut self, by: &NodeName) {
-        if self.facts.split_brain.refused_by(by) && self.facts.quorum().votes_alone() {
+        if self.facts.split_brain.refused_by(by)
+            && self.facts.quorum().votes_alone()
+            && self.facts.is_refused()
+            && !self.facts.gives_way_to_other_side()
+        {
             let me = self.facts.me();
             let text = format!(
                 "{by} has removed {me} from its cluster; {me} is now the only voter in its own and starts nothing, \
@@ -335,14 +340,18 @@ impl Local {
             .view_change
             .regroup
             .obstacle(&seen, &self.facts.boot_guard);
-        if successor.is_none() && obstacle.is_none() {
-            found.extend(self.facts.lack_of_quorum(alone));
-        }
         // A group says best what it waits for, and a pair has none.
-        found.extend(match self.facts.state.full_members().len() {
+        let reason = match self.facts.state.full_members().len() {
             2 => successor.or(obstacle),
             _ => obstacle.or(successor),
-        });
+        };
+        let (sides, of_sides) = (&self.facts.sides, self.facts.for_sides());
+        let is_read = self.facts.raft.has_started();
+        let reason = sides.reason(&of_sides).filter(|_| is_read).or(reason);
+        found.extend(reason.or_else(|| self.facts.lack_of_quorum(alone)));
+        if self.facts.leads.is_some() && !sides.gives_way(&of_sides) {
+            found.extend(sides.concerns(&of_sides));
+        }
         found.extend(
             self.view_change
                 .regroup

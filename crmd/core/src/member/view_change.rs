@@ -18,6 +18,7 @@ pub(super) mod own_state;
 pub(crate) mod pending;
 pub(super) mod regroup;
 pub(super) mod reinstalled;
+pub(crate) mod sides;
 pub(super) mod spared;
 pub(crate) mod split_brain;
 pub(crate) mod takeover;

@@ -133,6 +133,9 @@ pub const WIRING: &str = "wiring";
 /// The kind of a [`Concern`] about a member that does not trust its copy of the configuration.
 pub const QUARANTINE: &str = "quarantine";
 
+/// The kind of the [`Concern`] of a node that is no member where the cluster goes on. The tools then show nothing else that it knows.
+pub const REJECTED: &str = "rejected";
+
 /// Something that the cluster cannot mend by itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Concern {

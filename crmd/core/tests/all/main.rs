@@ -20,6 +20,7 @@ mod pauses;
 mod races;
 mod reinstalled;
 mod remote_rights;
+mod removed_nodes;
 mod stage;
 mod stories;
 mod tickets;

@@ -93,7 +93,7 @@ pub(super) async fn ends_within(config: &Config, daemon: &str, pid: u32, limit: 
 }
 
 /// Ends the supervisor, and with it the daemons; without a supervisor, the daemons themselves.
-async fn end(config: &Config) -> Result<(), Failure> {
+pub(super) async fn end(config: &Config) -> Result<(), Failure> {
     // Enough for SIGTERM, then SIGKILL, and some margin.
     let limit = Duration::from_millis(config.timing.daemon_stop_timeout_ms).saturating_mul(4);
     let mut ended = 0;

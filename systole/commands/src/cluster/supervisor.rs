@@ -3,7 +3,7 @@
 use super::{
     destroyed,
     drain::{self, LeaveError},
-    forming, invited,
+    forming, invited, rejoin,
 };
 use crate::report::Report;
 use clap::Parser;
@@ -72,6 +72,9 @@ fn find_cluster(path: &Path) -> Result<(), super::Failure> {
 
 /// Runs the supervisor in this process.
 pub(super) fn run(path: &Path) -> Result<(), super::Failure> {
+    if let Err(reason) = rejoin::follow_invitation(path) {
+        error!("this node could not rejoin: {reason}");
+    }
     destroyed::keep_denying(Config::load(path)?)?;
     crate::drill::guard_again(path);
     supervise::run(path, leave)

@@ -27,7 +27,7 @@ const LIMIT: Duration = Duration::from_secs(30);
 /// Make this node lead alone when a majority will never come back.
 #[derive(Debug, Args)]
 pub(super) struct Takeover {
-    /// Do not ask for confirmation: the unreachable nodes are off and will stay off until they are set up again.
+    /// Do not ask for confirmation: the unreachable nodes are off.
     #[arg(long)]
     yes: bool,
 }
@@ -71,8 +71,10 @@ impl Takeover {
         }
         call(config, &Request::TakeOver { origin }, LIMIT).await?;
         say(format_args!(
-            "{} leads alone. Power the others on only with their network disconnected, and run `systole cluster leave` there; \
-             then they can join as new nodes: systole cluster token\n\
+            "{} leads alone. When a removed node runs again and reaches this one, it starts nothing until you run here: \
+             systole cluster rejoin NODE\n\
+             Do not let the removed nodes start while they cannot reach this one: they would run the resources a second time. For one \
+             that never returns: systole cluster leave --node NODE\n\
              A node that was reinstalled with corosync.conf only needs `corosync-cfgtool -R` here, and its power.",
             view.node
         ));
@@ -123,10 +125,12 @@ async fn switch_off(
 
 /// Returns what is known, and what may be lost.
 fn situation(view: &NodeView, gone: &[NodeName]) -> String {
-    let gone = view.members.iter().filter(|m| gone.contains(&m.node));
-    let gone = gone.map(|m| match m.silent_ms / 1_000 {
-        0 => format!("  {}: not heard now\n", m.node),
-        s => format!("  {}: not heard for {s} s\n", m.node),
+    let gone = gone.iter().map(|node| {
+        let member = view.members.iter().find(|m| m.node == *node);
+        match member.map_or(0, |m| m.silent_ms / 1_000) {
+            0 => format!("  {node}: not heard now\n"),
+            s => format!("  {node}: not heard for {s} s\n"),
+        }
     });
     let gone: String = gone.collect();
     format!(

@@ -8,6 +8,7 @@ use crate::{
     ids::{NodeName, RaftId, RequestId},
     input::ProposeError,
     lead::{Lead, fencing::pauses::PauseRequest, log::changes::Changes, log::proposals::Purpose},
+    level::Level,
     member::cycle::unseen::BY_OPERATOR,
     message::{Message, OrderKind},
     recent::Recent,
@@ -869,6 +870,13 @@ impl Lead<'_> {
     }
 
     fn remove_member(&mut self, origin: Origin, node: NodeName) {
+        let state = &self.local.facts.state;
+        let taken_over = state.takeovers.get(&node).map(|r| r.member.raft_id);
+        if let Some(id) = taken_over.filter(|_| state.level() >= Level::FIVE) {
+            // A takeover has removed it, and now it is forgotten.
+            let proposal = self.propose(Entry::MemberRemoved { node });
+            return self.remember(proposal, Purpose::Removal(origin, id));
+        }
         let Some(member) = self.local.facts.state.members.get(&node) else {
             return self.reply(
                 &origin,

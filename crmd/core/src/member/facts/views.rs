@@ -25,7 +25,7 @@ use crate::{
             own_state::OwnState,
             pending::{self, Pending},
             regroup::{self, Means, Restraints},
-            spared,
+            sides, spared,
             takeover::{Half, Race, RivalDevices},
         },
     },
@@ -306,6 +306,14 @@ impl Facts {
             grace_ms: self.grace_ms(),
             answer_timeout_ms: self.answer_timeout_ms(),
             wall_s: self.now.wall_s,
+        }
+    }
+
+    #[inline]
+    pub(crate) fn for_sides(&self) -> sides::Observed<'_> {
+        sides::Observed {
+            roster: self.roster(),
+            takeovers: &self.state.takeovers,
         }
     }
 

@@ -50,6 +50,24 @@ fn brings_up(action: &Action) -> bool {
     action.kind == ActionKind::Resource && up
 }
 
+/// Has every node in a document shut down, so that no policy keeps a resource running.
+fn shutting_down(mut cib: Element) -> Element {
+    let status = cib.child_mut("status").into_iter();
+    let states = status.flat_map(Element::children_mut);
+    for state in states.filter(|state| state.name() == "node_state") {
+        let pair = Element::new("nvpair")
+            .with_attr(
+                "id",
+                format!("status-{}-gives-way", state.id().unwrap_or("")),
+            )
+            .with_attr("name", "shutdown")
+            .with_attr("value", "1");
+        let transient = state.child_or_insert("transient_attributes");
+        transient.child_or_insert("instance_attributes").push(pair);
+    }
+    cib
+}
+
 impl Isolated {
     /// What always holds.
     pub(crate) fn check(&self) -> Checked {
@@ -119,7 +137,7 @@ impl Isolated {
     /// Returns what the scheduler gets next. A failure on another node could block this node's stops, so a decision for the whole minority is
     /// always followed by one for this node alone.
     pub(crate) fn next_document(&mut self, facts: &Facts) -> Element {
-        let is_shared = self.count == 0 && facts.may_await_stops() && !facts.own_life_ended();
+        let is_shared = self.count == 0 && facts.may_await_stops() && !facts.must_stop_all();
         self.dirty = is_shared;
         if !is_shared {
             return facts.alone();
@@ -153,7 +171,7 @@ impl Isolated {
     pub(crate) fn dispatch(&mut self, facts: &Facts) -> Vec<Stop> {
         let mut stops = Vec::new();
         while let Some(transition) = &mut self.transition {
-            let waits = facts.ms() < self.waits_until_ms && !facts.own_life_ended();
+            let waits = facts.ms() < self.waits_until_ms && !facts.must_stop_all();
             let is_passed = |action: &&Action| {
                 !(self.begun.values().any(|id| *id == action.id)
                     || waits && facts.is_awaited_elsewhere(action))
@@ -226,7 +244,7 @@ impl Facts {
     /// without first proving it down. It belongs to a half, is the only voter and about to lead, or the only node left
     /// that can run resources.
     pub(crate) fn may_run_on(&self) -> bool {
-        self.quorum().votes_alone() && !self.own_life_ended()
+        self.quorum().votes_alone() && !self.must_stop_all()
             || self.half().is_some()
             || self.waits_for_takeover()
                 && self
@@ -251,13 +269,11 @@ impl Facts {
     pub(crate) fn runs_on_as_last(&self) -> bool {
         let member = self.state.members.get(self.me());
         let is_member = member.is_some_and(|m| m.is_active_in(&self.identity.life));
-        let stays = !self.exiting
-            && !self.is_leaving(self.me())
-            && !self.split_brain.is_refused(&self.roster());
+        let stays = !self.exiting && !self.is_leaving(self.me()) && !self.is_refused();
         is_member
             && !self.identity.is_remote()
             && stays
-            && !self.own_life_ended()
+            && !self.must_stop_all()
             && self.options.fencing
             && self.roster().is_last()
             && !self.quorum().keeps_votes()
@@ -265,7 +281,7 @@ impl Facts {
 
     /// When a node without a lease starts to act on its own.
     pub(crate) fn isolated_from_ms(&self, takeover: &Takeover) -> u64 {
-        if self.own_life_ended() {
+        if self.must_stop_all() {
             return 0;
         }
         let end_ms = self.lease_until().unwrap_or(0);
@@ -334,7 +350,7 @@ impl Facts {
     pub(crate) fn runs_on_by_policy(&self) -> bool {
         // A host that is shutting down stops its services in any case.
         let goes_on = matches!(self.options.no_quorum, NoQuorum::Freeze | NoQuorum::Ignore);
-        goes_on && !self.is_leaving(self.me()) && !self.own_life_ended()
+        goes_on && !self.is_leaving(self.me()) && !self.must_stop_all()
     }
 
     /// The cluster as a node without a quorum sees it: only this node. Resources being migrated here count as running
@@ -356,6 +372,9 @@ impl Facts {
         let arrives = unseen.filter(|by| by.operation == "stop");
         let found = arrives.map(|by| history::found(&by, self.me(), self.now.wall_s));
         document::tell_of(&mut cib, self.me(), found.collect());
+        if self.must_stop_all() && self.gives_way_to_other_side() {
+            return document::without_fencing(shutting_down(cib));
+        }
         if self.identity.is_remote() {
             // Its briefing has no fence device, and with fencing but no device the scheduler stops nothing.
             return document::without_fencing(cib);

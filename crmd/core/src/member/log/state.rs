@@ -20,7 +20,7 @@ use crate::{
             access::CutOff, delays::Delays, fence_times::FenceTimes, sbd::SbdDaemons,
             wiring::Blamed,
         },
-        view_change::lineage::Lineage,
+        view_change::{lineage::Lineage, sides::Takeovers},
     },
     pauses::Pauses,
     recent::Recent,
@@ -180,6 +180,8 @@ pub struct Replicated {
     tolerance: (Tolerance, Index),
     /// The generations that the log has been through.
     pub(crate) lineage: Lineage,
+    /// The nodes that a person's takeover has removed.
+    pub(crate) takeovers: Takeovers,
     /// The members that run sbd.
     pub(crate) sbd: SbdDaemons,
     /// The members that have not been unfenced since a device took their access away.
@@ -237,6 +239,8 @@ pub struct Snapshot {
     tolerance: (Tolerance, Index),
     #[serde(default, skip_serializing_if = "Lineage::is_empty")]
     lineage: Lineage,
+    #[serde(default, skip_serializing_if = "Takeovers::is_empty")]
+    takeovers: Takeovers,
     #[serde(default, skip_serializing_if = "SbdDaemons::is_empty")]
     sbd: SbdDaemons,
     #[serde(default, skip_serializing_if = "CutOff::is_empty")]
@@ -288,6 +292,7 @@ impl Default for Replicated {
             level: Level::ONE,
             tolerance: Default::default(),
             lineage: Lineage::default(),
+            takeovers: Takeovers::default(),
             sbd: SbdDaemons::default(),
             cut_off: CutOff::default(),
             fixed_positions: Vec::new(),
@@ -300,9 +305,10 @@ impl Replicated {
     /// Applies the next entry. Returns whether the configuration changed.
     pub fn apply(&mut self, index: Index, entry: &Entry) -> bool {
         let is_of_remote = matches!(entry, Entry::MemberRemoved { node } if self.is_remote(node));
+        let only_forgets = self.trace_takeovers(index, entry);
         let has_changed = self.apply_content(index, entry);
         self.sort_members();
-        self.trace_lineage(entry, is_of_remote);
+        self.trace_lineage(entry, is_of_remote || only_forgets);
         self.trace_quorum(entry);
         has_changed
     }
@@ -733,6 +739,7 @@ impl Replicated {
             level: self.level,
             tolerance: self.tolerance,
             lineage: self.lineage.clone(),
+            takeovers: self.takeovers.clone(),
             sbd: self.sbd.clone(),
             cut_off: self.cut_off.clone(),
             fixed_positions: self.fixed_positions.clone(),
@@ -787,6 +794,7 @@ impl Replicated {
             level: s.level,
             tolerance: s.tolerance,
             lineage: s.lineage,
+            takeovers: s.takeovers,
             sbd: s.sbd,
             cut_off: s.cut_off,
             fixed_positions: s.fixed_positions,

@@ -6,7 +6,7 @@ use crate::{
     command::{Command, Severity},
     entry::{self, Grade},
     generation::Position,
-    ids::{Index, NodeName},
+    ids::{Index, NodeName, RaftId},
     input::DeviceSays,
     member::{
         Local,
@@ -92,8 +92,11 @@ impl Local {
             return (!facts.has_lease() && members.all(|n| roster.is_gone(n)))
                 .then_some(Alone::ForOthers);
         }
-        if facts.split_brain.is_refused(&roster) && quorum.votes_alone() {
+        if facts.is_refused() && quorum.votes_alone() || facts.gives_way_to_other_side() {
             return Some(Alone::Disowned);
+        }
+        if facts.asks_removed_until_ms().is_some() {
+            return None;
         }
         if !facts.down_by_word_only().is_empty() {
             return Some(Alone::ForPerson);
@@ -121,6 +124,12 @@ impl Local {
     /// Why a person cannot make this node lead alone now.
     pub(crate) fn obstacle_to_takeover(&self) -> Option<String> {
         let facts = &self.facts;
+        if let Some(node) = facts.sides.serving_node(&facts.for_sides()) {
+            return Some(format!(
+                "{node} is running and serves, so a takeover would switch off a live cluster: run 'systole cluster rejoin' here, \
+                 or stop the nodes of that side first"
+            ));
+        }
         by_order::obstacle(
             &facts.quorum(),
             facts.statuses(),
@@ -135,13 +144,22 @@ impl Local {
         (facts.is_stuck() && !facts.identity.is_remote()).then(|| {
             match self.obstacle_to_takeover() {
                 Some(reason) => TakeoverView::Refused(reason),
-                None => {
-                    let gone =
-                        by_order::missing(&facts.roster(), facts.split_brain.distrusts_log());
-                    TakeoverView::Removes(gone.into_iter().map(|(node, _)| node).collect())
-                }
+                None => TakeoverView::Removes(
+                    self.missing().into_iter().map(|(node, _)| node).collect(),
+                ),
             }
         })
+    }
+
+    /// The nodes that a takeover declares down. If an earlier one was given up, its nodes are among them again.
+    fn missing(&self) -> Vec<(NodeName, RaftId)> {
+        let facts = &self.facts;
+        let mut gone = by_order::missing(&facts.roster(), facts.split_brain.distrusts_log());
+        if facts.sides.given_up_for(&facts.for_sides()).is_some() {
+            let removed = facts.state.takeovers.removed().map(|r| &r.member);
+            gone.extend(removed.map(|m| (m.node.clone(), m.raft_id)));
+        }
+        gone
     }
 
     /// Makes this node lead alone on a person's order.
@@ -151,14 +169,15 @@ impl Local {
             return;
         }
         let has_diverged = self.facts.split_brain.distrusts_log();
-        let gone = by_order::missing(&self.facts.roster(), has_diverged);
+        let (gone, gave_way) = (self.missing(), self.facts.gives_way_to_other_side());
+        self.facts.sides.stop_asking();
         if has_diverged {
             self.facts.state.quarantined = None;
             self.trust();
         }
         let seen = self.facts.for_regroup();
         by_order::go_on(&seen.roster, seen.wall_s, who, &gone, &mut self.out);
-        let is_unbroken = seen.roster.is_admitted() && seen.cannot_be_left_running;
+        let is_unbroken = seen.roster.is_admitted() && seen.cannot_be_left_running && !gave_way;
         for (node, _) in gone {
             let may_be_ahead = !is_unbroken && !seen.roster.is_witness(&node);
             self.given_up.insert(node, may_be_ahead);

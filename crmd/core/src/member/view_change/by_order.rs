@@ -11,6 +11,9 @@ use crate::{
 };
 use std::collections::BTreeSet;
 
+/// How the ids of a takeover's fencing results begin. The log knows a takeover by that.
+pub(super) const INTENT: &str = "taken-over-";
+
 /// Why a person cannot make this node lead alone now.
 pub(crate) fn obstacle(
     quorum: &Quorum<'_>,
@@ -59,7 +62,7 @@ pub(crate) fn go_on(
         );
         out.log(Severity::Error, text);
         entries.push(Entry::FenceResult {
-            intent: format!("taken-over-{raft_id}-{life_number}"),
+            intent: format!("{INTENT}{raft_id}-{life_number}"),
             target: node.clone(),
             life_number,
             result: Ok(Grade::Human),

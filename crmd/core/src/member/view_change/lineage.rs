@@ -122,8 +122,8 @@ impl Replicated {
             .word(quorum::chosen(&self.cib, LOST_VOTER_POLICY.name)?)
     }
 
-    /// Updates the lineage after an entry has been applied to everything else. `is_of_remote`: it has removed a remote node.
-    pub(crate) fn trace_lineage(&mut self, entry: &Entry, is_of_remote: bool) {
+    /// Updates the lineage after an entry has been applied to everything else. `keeps_members`: the node that it has removed was no full member.
+    pub(crate) fn trace_lineage(&mut self, entry: &Entry, keeps_members: bool) {
         match entry {
             Entry::FeatureLevel { level } if self.last_raft_id == 0 => {
                 self.lineage.continues_by_default = *level >= Level::THREE;
@@ -138,7 +138,7 @@ impl Replicated {
             _ => {}
         }
         if matches!(entry, Entry::MemberRemoved { .. })
-            && !is_of_remote
+            && !keeps_members
             && self.lineage.may_continue
         {
             for (node, _) in self

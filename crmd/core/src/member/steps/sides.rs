@@ -1,0 +1,84 @@
+//! Gives `member/view_change/sides.rs` what it observes, and acts on a change of its mind.
+
+use crate::{
+    command::Severity,
+    member::{Facts, Local},
+    sides::{Report, Speaker},
+    status::HeldStatus,
+};
+use cib::Element;
+
+impl Local {
+    /// Follows whether this node's side serves.
+    pub(crate) fn sides_step(&mut self) {
+        let facts = &self.facts;
+        let follows = facts.follows_serving_coordinator();
+        let runs = || {
+            let present = facts.state.members.keys().filter(|n| facts.is_present(n));
+            present
+                .filter_map(|n| facts.status_of(n))
+                .any(runs_something)
+        };
+        let serves = (follows || facts.has_lease()) && (facts.sides.serves() || runs());
+        self.facts.sides.note_service(serves);
+        if follows {
+            self.facts.sides.stop_asking();
+        }
+    }
+
+    /// Takes another node's report. Returns whether it matters.
+    pub(crate) fn hear_side(&mut self, from: &Speaker, report: Report) -> bool {
+        let facts = &self.facts;
+        let is_empty = report.own.is_none() && report.heard.is_none();
+        if facts.identity.is_remote() || from.is_member && is_empty {
+            return false;
+        }
+        let gave_way = facts.gives_way_to_other_side();
+        let mut sides = facts.sides.clone();
+        sides.hear(&facts.for_sides(), from, report);
+        self.facts.sides = sides;
+        if gave_way && !self.facts.gives_way_to_other_side() {
+            let text = format!("the takeover that removed {} was given up", self.facts.me());
+            self.out.log(Severity::Warning, text);
+        }
+        true
+    }
+}
+
+/// Whether a resource other than a fence device has been started on a node, or found there. A probe that has not ended shows nothing.
+fn runs_something(status: &HeldStatus) -> bool {
+    let shows = |entry: &Element| {
+        entry.attr("operation") != Some("monitor")
+            || matches!(entry.attr("rc-code"), Some("0" | "8"))
+    };
+    let running = status.resources.running();
+    let mut histories = running.filter_map(|name| status.resources.get(name));
+    histories.any(|h| h.attr("class") != Some("stonith") && h.children().any(shows))
+}
+
+impl Facts {
+    /// Whether the other side of a takeover goes on instead of this one.
+    pub(crate) fn gives_way_to_other_side(&self) -> bool {
+        self.sides.gives_way(&self.for_sides())
+    }
+
+    /// Until when this coordinator of a takeover's survivors waits for the removed nodes, if it does.
+    pub(crate) fn asks_removed_until_ms(&self) -> Option<u64> {
+        self.leads?;
+        self.sides
+            .asks_until_ms(&self.for_sides(), || self.grace_ms())
+    }
+
+    /// Whether a member has a cluster that excludes this node, and goes on.
+    pub(crate) fn is_refused(&self) -> bool {
+        self.split_brain.is_refused(&self.roster()) && !self.sides.prevails(&self.for_sides())
+    }
+
+    fn follows_serving_coordinator(&self) -> bool {
+        let coordinator = self.coordinator().filter(|n| self.membership.is_up(n));
+        let beat = coordinator.and_then(|node| self.membership.peer(node)?.beat.as_ref());
+        beat.is_some_and(|beat| beat.lease_ms > 0)
+            && self.lease_until().is_some_and(|end| self.ms() < end)
+            && !self.own_life_ended()
+    }
+}

@@ -1,0 +1,94 @@
+//! What the two sides of a person's takeover tell each other, and what a node stores about that (safety.md, 21).
+//!
+//! They are no longer members of one cluster, so no message passes between them. A [`Report`] travels in a header of every greeting
+//! and of its answer, also of a refusal. A greeting with an empty `Hello` exchanges only headers, and an older program refuses it.
+
+use crate::{
+    entry::Member,
+    ids::{Index, NodeName, RaftId},
+};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// The header in which a member invites a node that has given way: the address at which it can join, a space, and a token.
+pub const INVITATION_HEADER: &str = "systole-invitation";
+
+/// The header in which a member that has given way asks for a token with this digest to be made valid.
+pub const TOKEN_HEADER: &str = "systole-token-digest";
+
+/// The file in the state directory that holds the [`Memory`], in JSON.
+pub const MEMORY_FILE: &str = "takeover.json";
+
+/// The file in the run directory in which crmd leaves an invitation for the supervisor. If the node is a witness, a third word says so.
+pub const INVITATION_FILE: &str = "invitation";
+
+/// What a node says about its side.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Report {
+    /// The takeover in its own log.
+    pub(crate) own: Option<Notice>,
+    /// The takeover that has removed its side, if it gives way to that, or knows that it was given up.
+    pub(crate) heard: Option<Notice>,
+    /// Its side has a quorum, and has run a resource with that.
+    pub(crate) serves: bool,
+}
+
+/// A takeover, together with the earlier ones whose nodes have not returned.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Notice {
+    /// Its place in the survivors' log.
+    pub(crate) index: Index,
+    /// The survivors.
+    pub(crate) kept: BTreeMap<NodeName, RaftId>,
+    pub(crate) removed: BTreeMap<NodeName, RaftId>,
+    /// The removed node for which the survivors have given it up. That is final.
+    pub(crate) given_up_for: Option<NodeName>,
+}
+
+/// A node that a takeover has removed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Removed {
+    /// Where it was.
+    pub member: Member,
+    /// The keys by which it was recognised.
+    pub keys: Vec<String>,
+}
+
+/// What a node keeps across its boots.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Memory {
+    /// The nodes that takeovers in its log have removed. This is a copy for the tools.
+    pub removed: Vec<Removed>,
+    /// The takeover in its log that it has given up, and for which of the removed nodes.
+    pub gave_up: Option<(Index, NodeName)>,
+    /// The takeover that has removed it.
+    pub(crate) heard: Option<Notice>,
+    /// It gives way to that one.
+    pub(crate) is_heeded: bool,
+}
+
+/// Who is at the other end of a connection, according to its certificate.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Speaker {
+    pub(crate) node: NodeName,
+    pub(crate) key: String,
+    pub(crate) is_member: bool,
+}
+
+impl Speaker {
+    /// `is_member`: this node accepts it as a full member.
+    #[must_use]
+    pub fn new(node: NodeName, key: String, is_member: bool) -> Self {
+        Self {
+            node,
+            key,
+            is_member,
+        }
+    }
+}

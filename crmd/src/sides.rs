@@ -1,0 +1,159 @@
+//! Carries the reports between the two sides of a person's takeover, and stores what the core remembers of them (safety.md, 21).
+//!
+//! It decides nothing. It only tells the core whether a certificate is that of a member.
+
+use crate::{
+    events::{Event, Events},
+    machine::Work,
+    wire::Wire,
+};
+use crmd_core::{
+    Node,
+    entry::Member,
+    sides::{MEMORY_FILE, Memory, Report, Speaker},
+};
+use futures::future::join_all;
+use std::{io::ErrorKind, time::Duration};
+use tokio::{
+    sync::watch,
+    time::{sleep, timeout},
+};
+use tonic::metadata::{BinaryMetadataValue, MetadataMap};
+use transport::{checked, config::Paths, identity::Named, log::Throttle, members::Members};
+
+/// The header of a greeting and of its answer that holds a [`Report`], in JSON. Older programs ignore it.
+const REPORT_HEADER: &str = "systole-side-bin";
+
+/// The pause between two rounds of questions, and between two attempts to write the file.
+const PAUSE: Duration = Duration::from_millis(500);
+
+/// What the core has last said. Clones share it.
+#[derive(Clone, Debug)]
+pub(crate) struct Sides {
+    events: Events,
+    members: Members,
+    /// `None` until the log has been replayed.
+    latest: watch::Sender<Option<Latest>>,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+struct Latest {
+    report: Report,
+    memory: Memory,
+    to_ask: Vec<Member>,
+}
+
+impl Sides {
+    pub(crate) fn new(events: Events, members: Members) -> Self {
+        Self {
+            events,
+            members,
+            latest: watch::Sender::new(None),
+        }
+    }
+
+    /// Takes what the core says after an input.
+    pub(crate) fn follow(&self, node: &Node) {
+        let now = Some(Latest {
+            report: node.side_report(),
+            memory: node.side_memory(),
+            to_ask: node.sides_to_ask(),
+        });
+        if *self.latest.borrow() != now {
+            self.latest.send_replace(now);
+        }
+    }
+
+    /// Puts this node's report among these headers.
+    pub(crate) fn tell(&self, headers: &mut MetadataMap) {
+        if let Some(latest) = &*self.latest.borrow()
+            && let Ok(json) = serde_json::to_vec(&latest.report)
+        {
+            headers.insert_bin(REPORT_HEADER, BinaryMetadataValue::from_bytes(&json));
+        }
+    }
+
+    /// Passes the report among these headers to the core. A remote node is believed only about itself (safety.md, 45).
+    pub(crate) fn hear(&self, from: &Named, headers: &MetadataMap) {
+        let is_member = self.members.check(from).is_ok();
+        let is_asked = |latest: &Latest| latest.to_ask.iter().any(|m| *m.node == *from.node);
+        if from.is_remote() || !is_member && !self.latest.borrow().iter().any(is_asked) {
+            return;
+        }
+        let json = headers
+            .get_bin(REPORT_HEADER)
+            .and_then(|v| v.to_bytes().ok());
+        let report = json.and_then(|json| serde_json::from_slice(&json).ok());
+        // A closed queue means that the daemon is stopping.
+        let _ = self.events.send(Event::Side {
+            from: Speaker::new(from.node.as_str().into(), from.key.clone(), is_member),
+            report: report.unwrap_or_default(),
+        });
+    }
+
+    /// Exchanges reports with the nodes that the core names, until the daemon stops. News is told without a pause.
+    pub(crate) async fn keep_asking(self, wire: Wire) {
+        let mut latest = self.latest.subscribe();
+        loop {
+            let to_ask = latest
+                .borrow_and_update()
+                .as_ref()
+                .map(|l| l.to_ask.clone());
+            let to_ask = to_ask.unwrap_or_default();
+            let asked = to_ask.iter().flat_map(|m| {
+                let addresses = m.addresses.iter();
+                addresses.map(|address| wire.ask_side(&m.node, address, m.ports.crmd))
+            });
+            join_all(Vec::from_iter(asked)).await;
+            // This cannot fail, because we hold the sender.
+            match to_ask.is_empty() {
+                true => drop(latest.changed().await),
+                false => drop(timeout(PAUSE, latest.changed()).await),
+            }
+        }
+    }
+
+    /// Keeps the file up to date, until the daemon stops. `stored` is what it holds now.
+    pub(crate) async fn keep_memory(self, mut stored: Memory, paths: Paths, work: Work) {
+        let (mut latest, log) = (self.latest.subscribe(), Throttle::default());
+        loop {
+            let memory = latest
+                .borrow_and_update()
+                .as_ref()
+                .map(|l| l.memory.clone());
+            let Some(memory) = memory.filter(|memory| *memory != stored) else {
+                // This cannot fail, because we hold the sender.
+                let _ = latest.changed().await;
+                continue;
+            };
+            let file = paths.state_dir.join(MEMORY_FILE);
+            let json = serde_json::to_vec(&memory).unwrap_or_default();
+            match work
+                .start(move || checked::write(&file, &json, 0o600))
+                .await
+            {
+                Ok(Ok(())) => stored = memory,
+                Ok(Err(error)) => {
+                    log.warn(&format!("{error}; after a boot, this node would not know which side of the takeover goes on"));
+                    sleep(PAUSE).await;
+                }
+                Err(_) => return,
+            }
+        }
+    }
+}
+
+/// Returns what an earlier run of the daemon has stored.
+pub(crate) fn read_memory(paths: &Paths) -> Memory {
+    let file = paths.state_dir.join(MEMORY_FILE);
+    let memory = checked::read(&file).and_then(|json| Ok(serde_json::from_slice(&json)?));
+    memory.unwrap_or_else(|error| {
+        if error.kind() != ErrorKind::NotFound {
+            tracing::warn!(
+                "cannot read {}: {error}; this node must hear the other side of the takeover again",
+                file.display()
+            );
+        }
+        Memory::default()
+    })
+}
