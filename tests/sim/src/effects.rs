@@ -10,6 +10,7 @@ use crate::{
 };
 use crmd_core::{
     Node,
+    broken::Omission,
     command::{Command, NO_RESULT, Severity},
     entry::Entry,
     ids::{Now, RaftId},
@@ -69,9 +70,13 @@ impl World<'_> {
         {
             daemon.leads_in = *term;
         }
+        // The core would notice this omission at once, but a checker is to show that it does.
+        let checks_itself = crate::omissions::omitted() != Some(Omission::RelatedDoNotWait);
         self.guarded(node, "handle", |core, now| {
             core.handle(now, input);
-            assert_eq!(core.check_invariants(), Ok(()), "an invariant is broken");
+            if checks_itself {
+                assert_eq!(core.check_invariants(), Ok(()), "an invariant is broken");
+            }
         });
         self.read_ahead(node);
         self.check_role(node);

@@ -10,8 +10,15 @@ thread_local! {
 /// Leaves a rule out on this thread, and in the searches that it starts. `None` restores normal behaviour.
 pub fn omit(omission: Option<Omission>) {
     OMITTED.set(omission);
+    omit_in_cores(omission);
+}
+
+/// Leaves a rule out in the cores alone, until the next call.
+pub(crate) fn omit_in_cores(omission: Option<Omission>) {
     #[cfg(feature = "breakages")]
     crmd_core::broken::omit(omission);
+    #[cfg(not(feature = "breakages"))]
+    let _ = omission;
 }
 
 pub(crate) fn omitted() -> Option<Omission> {

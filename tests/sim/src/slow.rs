@@ -14,6 +14,7 @@ use crate::{
     configuration::change,
     faults::Undo,
     host::{Host, Power},
+    omissions,
     wanted::Kind,
     world::{Event, World},
 };
@@ -57,6 +58,8 @@ impl World<'_> {
         if !self.has_slow_site() {
             return;
         }
+        // With a rule left out, the site might never get as far as its incidents.
+        omissions::omit_in_cores(None);
         let guests = self.hosts.iter().filter(|host| host.is_guest());
         let guests = Vec::from_iter(guests.map(|host| host.name.clone()));
         // Nothing may start before its constraints are there.
@@ -79,6 +82,7 @@ impl World<'_> {
 
     /// Tells the checkers what must hold from now on, and plans the incidents.
     pub(crate) fn plan_incidents(&mut self) {
+        omissions::omit_in_cores(omissions::omitted());
         for event in site::promises() {
             self.tell(event);
         }

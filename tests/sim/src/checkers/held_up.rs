@@ -46,9 +46,10 @@ impl Checker for HeldUp {
                 self.down_since_ms.insert(resource.clone(), now_ms);
             }
             ActualEvent::Down(place) => {
-                let lost = self.places.extract_if(.., |_, at| at == place);
+                let lost = self.places.iter().filter(|(_, at)| *at == place);
                 self.down_since_ms
-                    .extend(lost.map(|(resource, _)| (resource, now_ms)));
+                    .extend(lost.map(|(resource, _)| (resource.clone(), now_ms)));
+                self.places.retain(|_, at| at != place);
             }
             _ => {}
         }

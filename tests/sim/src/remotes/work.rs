@@ -132,7 +132,9 @@ impl World<'_> {
         let universe = &self.universe;
         let recovers =
             universe.is_fencing() && universe.device == Device::Sure && universe.nodes > 1;
+        // At the slow site, what runs on a remote node is ordered after what runs on the member, and must stop with it.
         if universe.remotes == 0
+            || self.has_slow_site()
             || !recovers
             || universe.stickiness == 0
             || self.violation.is_some()
