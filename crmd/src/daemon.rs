@@ -432,7 +432,9 @@ impl Start<'_> {
         let calls = client.calls.clone();
         let telling = join::tell_key(named, self.members.clone(), calls);
         servers.push(tokio::spawn(telling));
-        servers.push(tokio::spawn(self.sides.clone().keep_asking(wire.clone())));
+        let asker = wire.clone();
+        let ask = move |member, address| asker.clone().ask_side(member, address);
+        servers.push(tokio::spawn(self.sides.clone().keep_asking(ask)));
         let paths = self.config.paths.clone();
         let storing = self
             .sides

@@ -5,7 +5,6 @@
 use crate::{
     events::{Event, Events},
     machine::Work,
-    wire::Wire,
 };
 use crmd_core::{
     Node,
@@ -92,7 +91,7 @@ impl Sides {
     }
 
     /// Exchanges reports with the nodes that the core names, until the daemon stops. News is told without a pause.
-    pub(crate) async fn keep_asking(self, wire: Wire) {
+    pub(crate) async fn keep_asking<F: Future>(self, ask: impl Fn(Member, String) -> F) {
         let mut latest = self.latest.subscribe();
         loop {
             let to_ask = latest
@@ -102,7 +101,7 @@ impl Sides {
             let to_ask = to_ask.unwrap_or_default();
             let asked = to_ask.iter().flat_map(|m| {
                 let addresses = m.addresses.iter();
-                addresses.map(|address| wire.ask_side(&m.node, address, m.ports.crmd))
+                addresses.map(|address| ask(m.clone(), address.clone()))
             });
             join_all(Vec::from_iter(asked)).await;
             // This cannot fail, because we hold the sender.

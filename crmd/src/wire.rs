@@ -127,8 +127,11 @@ impl Wire {
     }
 
     /// Only exchanges the reports about a takeover with a node, which need not be a member.
-    pub(crate) async fn ask_side(&self, node: &str, address: &str, port: u16) {
-        if let Ok(connection) = self.connect(node, address, port).await {
+    pub(crate) async fn ask_side(self, member: Member, address: String) {
+        if let Ok(connection) = self
+            .connect(&member.node, &address, member.ports.crmd)
+            .await
+        {
             let exchange = self.exchange(Request::new(Hello::default()), &connection);
             // The question is repeated anyway.
             let _ = timeout(self.greet_timeout, exchange).await;
