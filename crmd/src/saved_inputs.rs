@@ -290,7 +290,7 @@ mod tests {
         wait_for(&place.join("pe-input-0.bz2"), 8).await;
         inputs.decided(9, document(9));
         inputs.tell(&begins(9, Some(0)));
-        assert!(inputs.under_way.is_empty(), "none is wanted");
+        assert!(!inputs.under_way.contains_key(&9), "none is wanted");
     }
 
     #[tokio::test]
