@@ -14,6 +14,7 @@ pub mod moves;
 mod next_start;
 mod no_primary;
 pub mod operation_input;
+mod private_attributes;
 mod redis;
 pub mod rolling;
 mod settled_state;

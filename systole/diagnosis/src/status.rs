@@ -52,7 +52,6 @@ pub use loss::LossCost;
 pub use loss::proves_too_little;
 pub use lost_voters::has_plain_majority;
 pub use network::is_cut;
-pub(crate) use network::private_attributes;
 use network::{Cut, DownLink, Link};
 pub(crate) use problems::can_fence;
 pub use problems::{Problem, of_drill, problem, starts_nothing};

@@ -21,7 +21,7 @@ impl Waits {
         let Some(coordinator) = live.and_then(|live| live.coordinator.as_ref()) else {
             return Self::default();
         };
-        let all = crate::status::private_attributes(source).into_iter();
+        let all = crate::private_attributes::ask(source).into_iter();
         let mut all = all.flatten();
         let told = all.find(|(node, name, _)| node == coordinator && name == WAITS);
         told.map_or_else(Self::default, |(_, _, value)| Self::of(&value))

@@ -1,6 +1,6 @@
 //! What `last-man-standing` and `lost-voter-policy` mean for this cluster.
 
-use super::{Problem, network, problem};
+use super::{Problem, problem};
 use cib::{
     Element,
     options::cluster::{LAST_MAN_STANDING, LOST_VOTER_POLICY},
@@ -11,7 +11,7 @@ use scheduler::{Options, view::View};
 
 /// Whether `last-man-standing` is false. `None` if the daemon cannot be asked.
 pub fn has_plain_majority(source: &mut Source) -> Option<bool> {
-    let all = network::private_attributes(source)?;
+    let all = crate::private_attributes::ask(source)?;
     Some(
         all.iter()
             .any(|(node, name, _)| name == PLAIN_MAJORITY && **node == *source.own_node()),

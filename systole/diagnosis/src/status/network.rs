@@ -6,11 +6,7 @@ use crate::status::{
     votes::has_majority,
 };
 use client::{source::Source, time::lasting};
-use crmd_core::{
-    ids::NodeName,
-    request::{Request, Response},
-    view::{ADDRESSES_WAIT, MemberView, NodeView},
-};
+use crmd_core::view::{ADDRESSES_WAIT, MemberView, NodeView};
 use serde::Serialize;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -180,7 +176,7 @@ pub(super) struct DownLink {
 
 /// The links that members report as down.
 pub(super) fn reported_down_links(source: &mut Source) -> Vec<DownLink> {
-    let all = private_attributes(source).unwrap_or_default();
+    let all = crate::private_attributes::ask(source).unwrap_or_default();
     let attributes = all
         .iter()
         .filter(|(_, name, _)| name == links_down::ATTRIBUTE);
@@ -192,21 +188,6 @@ pub(super) fn reported_down_links(source: &mut Source) -> Vec<DownLink> {
         })
     });
     links.collect()
-}
-
-/// The private attributes of all nodes: node, name and value. `None` for a file, and if the daemon does not tell.
-pub(crate) fn private_attributes(source: &mut Source) -> Option<Vec<(NodeName, String, String)>> {
-    if source.is_file() {
-        return None;
-    }
-    match source
-        .live()
-        .ok()?
-        .call(&Request::PrivateAttributes, Some(LIMIT))
-    {
-        Ok(Response::PrivateAttributes(all)) => Some(all),
-        _ => None,
-    }
 }
 
 /// Keeps the reported links between two other nodes, once for each pair.
