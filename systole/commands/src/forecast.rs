@@ -44,6 +44,8 @@ pub(crate) struct Forecast {
     /// The state afterwards; `None` if it is not known.
     pub(crate) end: Option<View>,
     scope: Scope,
+    /// The document from which that state follows.
+    basis: Option<Element>,
 }
 
 /// A line of a forecast.
@@ -92,7 +94,11 @@ impl Forecast {
         let edited = |child| instances::edited(&view, before, after, child);
         let mut changes = diagnosis::explain::new_changes(before, after, now_s);
         correct_roles(&mut changes, &view);
+        // What was to be started anyway may now get another node, but has its own reasons to wait.
+        let planned = scheduler::run(before, now_s, false).plan;
+        let planned = BTreeSet::from_iter(planned.iter().map(|change| &change.subject));
         let affected = changes.iter().map(|change| change.subject.clone());
+        let affected = affected.filter(|subject| !planned.contains(subject));
         Self {
             scope: Scope::of_change(before, edited_document, &view, affected),
             actions: changes.into_iter().map(Action::of).collect(),
@@ -103,6 +109,7 @@ impl Forecast {
                 .map(|end| instances::demoted(&view, end))
                 .unwrap_or_default(),
             rechecked: &edited("operations") | &edited("instance_attributes"),
+            basis: Some(after.clone()),
             end,
         }
     }
@@ -193,6 +200,9 @@ impl Forecast {
             let (is_idle, view) = (look.rests, &look.view);
             let (mut missing, goal) = (&expected - &in_service(view), goal(view));
             missing.retain(|name| look.covers(primitive_in(name)));
+            if is_idle && !missing.is_empty() {
+                missing = &missing - &self.stopped_by_others(&look.document);
+            }
             if !self.waits_for_a_person(&look.document) {
                 hopeful = Instant::now();
             }
@@ -223,6 +233,19 @@ impl Forecast {
             doing.into_iter().for_each(|doing| progress.now(doing));
             look.pause();
         }
+    }
+
+    /// What was to stay in service, and would be stopped by what others have changed in the configuration since.
+    fn stopped_by_others(&self, document: &Element) -> BTreeSet<String> {
+        let stopped = || {
+            let (mut changed, end) = (self.basis.clone()?, self.end.as_ref()?);
+            *changed.child_mut("configuration")? = document.child("configuration")?.clone();
+            let later = status::settled(&changed, time::now_s())?;
+            Some(&in_service(end) - &in_service(&later))
+        };
+        let mut stopped = stopped().unwrap_or_default();
+        stopped.retain(|name| !self.starts.contains(primitive_in(name)));
+        stopped
     }
 
     /// Whether a database that is started says why it cannot get a primary.
@@ -322,7 +345,9 @@ pub(crate) fn not_in_service(view: &View, missing: &BTreeSet<String>) -> Failure
         "{DOES_NOT_RUN}: {}{}\nTo see why: systole explain {}",
         listed(missing),
         parts::failures(view, &tops),
-        tops.first().map_or("", String::as_str)
+        tops.first()
+            .or(missing.first())
+            .map_or("", |name| primitive_in(name))
     );
     Failure::new(exit::ERROR, text)
 }
@@ -330,4 +355,61 @@ pub(crate) fn not_in_service(view: &View, missing: &BTreeSet<String>) -> Failure
 pub(crate) fn listed(names: &BTreeSet<String>) -> String {
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     names.join(", ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// `db` has this role, and `web` that one. Nothing runs yet.
+    fn document(db: &str, web: &str) -> Element {
+        let primitive = |id: &str, role: &str| {
+            format!(
+                r#"<primitive id="{id}" class="ocf" provider="heartbeat" type="Dummy"><meta_attributes id="{id}-meta">
+                <nvpair id="{id}-role" name="target-role" value="{role}"/></meta_attributes></primitive>"#
+            )
+        };
+        let xml = format!(
+            r#"<cib have-quorum="1"><configuration><crm_config><cluster_property_set id="options">
+            <nvpair id="fencing" name="stonith-enabled" value="false"/></cluster_property_set></crm_config>
+            <nodes><node id="1" uname="a"/><node id="2" uname="b"/></nodes><resources>{}{}</resources><constraints/></configuration>
+            <status><node_state id="1" uname="a" in_ccm="true" crmd="online" join="member" expected="member"/>
+            <node_state id="2" uname="b" in_ccm="true" crmd="online" join="member" expected="member"/></status></cib>"#,
+            primitive("db", db),
+            primitive("web", web)
+        );
+        Element::parse(&xml).unwrap()
+    }
+
+    #[test]
+    fn a_start_that_was_planned_anyway_is_not_waited_for() {
+        // The start of db sends web to the other node.
+        let forecast = Forecast::of(
+            &document("Stopped", "Started"),
+            &document("Started", "Started"),
+        );
+        assert_eq!(forecast.actions.len(), 2);
+        assert_eq!(forecast.scope, Scope::of(["db".to_owned()]));
+    }
+
+    #[test]
+    fn a_stop_by_a_colleague_is_no_failure_of_the_change() {
+        let before =
+            status::settled_document(&document("Stopped", "Started"), time::now_s()).unwrap();
+        let configured = |db, web| {
+            let mut changed = before.clone();
+            *changed.child_mut("configuration").unwrap() =
+                document(db, web).child("configuration").unwrap().clone();
+            changed
+        };
+        let forecast = Forecast::of(&before, &configured("Started", "Started"));
+        let stopped = |db, web| listed(&forecast.stopped_by_others(&configured(db, web)));
+        assert_eq!(stopped("Started", "Started"), "");
+        assert_eq!(stopped("Started", "Stopped"), "web");
+        assert_eq!(
+            stopped("Stopped", "Started"),
+            "",
+            "the change was to start it"
+        );
+    }
 }

@@ -4,7 +4,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // nothing here but tests
 
 use tests::{
-    cluster::{Cluster, NODES, eventually},
+    cluster::{Cluster, NODES, eventually, other},
     executable,
 };
 
@@ -38,11 +38,17 @@ fn a_start_that_takes_minutes_holds_up_only_what_is_related() {
     }
 
     assert_eq!(cluster.place("web"), "gamma");
-    cluster.fail_over("web");
+    cluster.lab.must("kill", &["gamma", "--keep"]);
+    eventually("web runs on another node", || {
+        let list = cluster.lab.sh(NODES[0], "systole service list").text;
+        let is_elsewhere = |line: &str| line.contains("runs on") && !line.contains("gamma");
+        list.lines()
+            .any(|line| line.starts_with("web") && is_elsewhere(line))
+    });
     assert_eq!(cluster.fenced(), 1);
-    cluster.wait_all_online("alpha");
-    cluster.run("timeout 60 systole service move web gamma");
-    assert_eq!(cluster.place("web"), "gamma");
+    let target = other(&cluster.place("web"));
+    cluster.run(&format!("timeout 60 systole service move web {target} -y"));
+    assert_eq!(cluster.place("web"), target);
 
     assert!(!cluster.places().contains_key("app"));
     assert!(
