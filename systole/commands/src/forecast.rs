@@ -372,8 +372,9 @@ mod tests {
         let xml = format!(
             r#"<cib have-quorum="1"><configuration><crm_config><cluster_property_set id="options">
             <nvpair id="fencing" name="stonith-enabled" value="false"/></cluster_property_set></crm_config>
-            <nodes><node id="1" uname="a"/><node id="2" uname="b"/></nodes><resources>{}{}</resources><constraints/></configuration>
-            <status><node_state id="1" uname="a" in_ccm="true" crmd="online" join="member" expected="member"/>
+            <nodes><node id="1" uname="a"/><node id="2" uname="b"/></nodes><resources>{}{}</resources><constraints/>
+            <rsc_defaults><meta_attributes id="defaults"><nvpair id="stays" name="resource-stickiness" value="100"/></meta_attributes></rsc_defaults>
+            </configuration><status><node_state id="1" uname="a" in_ccm="true" crmd="online" join="member" expected="member"/>
             <node_state id="2" uname="b" in_ccm="true" crmd="online" join="member" expected="member"/></status></cib>"#,
             primitive("db", db),
             primitive("web", web)
