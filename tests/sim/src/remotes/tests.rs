@@ -81,7 +81,7 @@ fn without_fencing_of(initial: char, cib: &Element) -> Element {
 #[test]
 fn a_lost_remote_or_guest_that_counts_as_down_is_noticed() {
     // The core's own doubts hold most such starts back, so few seeds show one.
-    for (initial, seed) in [('x', 10), ('g', 166)] {
+    for (initial, seed) in [('x', 10), ('g', 1018)] {
         let schedule =
             |cib: &Element, now_s| scheduler::schedule(&without_fencing_of(initial, cib), now_s);
         let found = play(seed, &schedule).violation;
