@@ -121,7 +121,7 @@ impl Coordinator {
         let future = |ms: &u64| *ms > now_ms;
         let wait_ms = local.facts.settings.promotion_patience_ms;
         let back = self.admissions.waiting().values();
-        let back = back.flat_map(|since_ms| [1, 3].map(|times| since_ms + times * wait_ms));
+        let back = back.map(|since_ms| since_ms + wait_ms);
         [
             asks,
             owing.min(),

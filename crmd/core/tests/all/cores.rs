@@ -33,7 +33,7 @@ pub(crate) struct Cores {
     leader: &'static str,
     term: u64,
     now_ms: u64,
-    index: u64,
+    log: Vec<Entry>,
     inputs: VecDeque<(&'static str, Input)>,
     running: Vec<Call>,
     /// The times of operations, by resource and operation.
@@ -62,27 +62,40 @@ fn at(mono_ms: u64) -> Now {
     Now { mono_ms, wall_s }
 }
 
-fn core(name: &str, raft_id: u64) -> Node {
+fn core(name: &str, life_number: u64, now_ms: u64) -> Node {
+    let raft_id = NAMES
+        .into_iter()
+        .zip(1..)
+        .find(|(n, _)| *n == name)
+        .unwrap()
+        .1;
     let identity = Identity {
         node: name.into(),
-        life: life(1, name),
+        life: life(life_number, &format!("{name}{life_number}")),
         incarnation: 1,
         version: "test".to_owned(),
         member: member(name, raft_id),
     };
-    Node::new(identity, Settings::default(), at(1_000))
+    Node::new(identity, Settings::default(), at(now_ms))
+}
+
+fn voters() -> Input {
+    Input::RaftMembers {
+        voters: vec![[1, 2, 3].into()],
+        learners: BTreeSet::new(),
+    }
 }
 
 impl Cores {
     /// Node a coordinates, and nothing is configured.
     pub(crate) fn new() -> Self {
-        let nodes = NAMES.into_iter().zip(1..).map(|(n, id)| (n, core(n, id)));
+        let nodes = NAMES.into_iter().map(|n| (n, core(n, 1, 1_000)));
         let mut cluster = Self {
             nodes: nodes.collect(),
             leader: "a",
             term: 1,
             now_ms: 1_000,
-            index: 0,
+            log: Vec::new(),
             inputs: VecDeque::new(),
             running: Vec::new(),
             times_ms: BTreeMap::new(),
@@ -94,10 +107,7 @@ impl Cores {
             answers: Vec::new(),
             overdue: 0,
         };
-        cluster.tell_all(&Input::RaftMembers {
-            voters: vec![[1, 2, 3].into()],
-            learners: BTreeSet::new(),
-        });
+        cluster.tell_all(&voters());
         for (name, id) in NAMES.into_iter().zip(1..) {
             cluster.commit(Entry::MemberAdded(member(name, id)));
         }
@@ -150,6 +160,17 @@ impl Cores {
         self.active.retain(|(_, on), _| *on != node);
     }
 
+    /// Boots a node that is off into its second life.
+    pub(crate) fn boot(&mut self, node: &'static str) {
+        self.nodes.insert(node, core(node, 2, self.now_ms));
+        let (term, leader) = (self.term, Some(self.leader.into()));
+        let log = self.log.iter().cloned().zip(1..);
+        let log = log.map(|(entry, index)| Input::Applied { index, entry });
+        let inputs = [voters()].into_iter().chain(log);
+        let inputs = inputs.chain([Input::Leader { term, leader }]);
+        self.inputs.extend(inputs.map(|input| (node, input)));
+    }
+
     pub(crate) fn crash(&mut self, resource: &str) {
         self.active.retain(|(id, _), _| id != resource);
     }
@@ -171,8 +192,8 @@ impl Cores {
     }
 
     fn commit(&mut self, entry: Entry) {
-        self.index += 1;
-        let index = self.index;
+        self.log.push(entry.clone());
+        let index = self.log.len() as u64;
         self.tell_all(&Input::Applied { index, entry });
     }
 
@@ -200,7 +221,7 @@ impl Cores {
         match command {
             Command::Propose { proposal, entry } => {
                 self.commit(entry);
-                let result = Ok(self.index);
+                let result = Ok(self.log.len() as u64);
                 self.inputs
                     .push_back((node, Input::Proposed { proposal, result }));
             }

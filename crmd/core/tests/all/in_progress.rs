@@ -391,6 +391,42 @@ fn the_notifications_after_a_promotion_outlast_news_and_their_coordinator() {
     }
 }
 
+/// Its copy may be empty, and could be promoted instead of the one that has the data.
+#[test]
+fn a_returning_primary_serves_during_a_slow_promotion_but_its_copy_waits() {
+    for successor in [None, Some("b")] {
+        let mut cluster = cluster(&[(database("db"), ""), (primitive("web"), "c")], "");
+        set_attribute(&mut cluster, "c", "master-db", "100");
+        set_attribute(&mut cluster, "b", "master-db", "50");
+        cluster.pass(10_000);
+        cluster.takes("db", "pre-promote", 40_000);
+        cluster.takes("db", "promote", SLOW_MS);
+        cluster.calls.clear();
+        cluster.power_off("c");
+        cluster.pass(FAILOVER_MS);
+        cluster.boot("c");
+        cluster.pass(SLOW_MS - 10_000);
+        successor.into_iter().for_each(|node| cluster.elect(node));
+        assert_eq!(cluster.places("web"), ["c"].into());
+        cluster.pass(2 * SLOW_MS);
+        let calls = cluster.calls_of("db");
+        let place = |call: &str| calls.iter().position(|it| it == call).unwrap();
+        assert!(place("post-promote b") < place("start c"), "{calls:?}");
+    }
+}
+
+#[test]
+fn a_returning_copy_starts_at_once_if_no_other_can_be_promoted() {
+    let mut cluster = cluster(&[(database("db"), "")], "");
+    set_attribute(&mut cluster, "c", "master-db", "100");
+    cluster.pass(10_000);
+    cluster.power_off("c");
+    cluster.pass(FAILOVER_MS);
+    cluster.boot("c");
+    cluster.pass(8_000);
+    assert_eq!(cluster.places("db"), ["a", "b", "c"].into());
+}
+
 /// If the end of one's notification aborted the transition of the other, neither would ever get to its promotion.
 #[test]
 fn two_databases_do_not_interrupt_each_other() {

@@ -106,7 +106,8 @@ impl Admissions {
 
     /// A machine that comes back brings empty instances. If one were present before a replacement for the lost promoted
     /// instance is promoted, it might be promoted instead of an instance that has the data, and the others would copy
-    /// its emptiness. So the machine waits as long as another instance can be promoted.
+    /// its emptiness. So the machine waits as long as another instance can be promoted. If that outlasts the
+    /// patience, only its instance goes on waiting (`holds::vanished`).
     pub(in crate::lead) fn waits_for_promotion(
         &mut self,
         facts: &Facts,
@@ -124,8 +125,6 @@ impl Admissions {
             return true;
         }
         let waited_ms = ms - *self.back.entry(name.clone()).or_insert(ms);
-        let goes_on = planner.promotes() || planner.is_to_decide() || planner.is_provisional();
-        let limit_ms = limit_ms * if goes_on { 3 } else { 1 };
         if waited_ms >= limit_ms {
             return false;
         }
@@ -142,7 +141,7 @@ impl Admissions {
         let scored = known.iter().flat_map(|k| k.attributes.keys());
         let mut may_be = scored.filter_map(|name| name.strip_prefix(SCORE));
         let lost = known.iter().flat_map(|k| k.published().lost_promotions());
-        let awaited: BTreeSet<&str> = lost.chain(planner.promotions()).collect();
+        let awaited: BTreeSet<&str> = lost.chain(planner.promotions().map(|(id, _)| id)).collect();
         let is_served = |resource: &str| {
             is(resource, |history| {
                 scheduler::history::is_promoted(history) && history::open_failure(history).is_none()

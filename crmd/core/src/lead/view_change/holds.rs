@@ -28,7 +28,7 @@ use upkeep::{Cluster, Member, Role};
 impl Lead<'_> {
     /// Brings the holds up to date. The change is evaluated before any other, so it undoes nothing that a person has just done.
     pub(in crate::lead) fn holds_step(&mut self) {
-        if self.c.vanished.update(&self.local.facts) {
+        if self.c.vanished.update(&self.local.facts, &self.c.planner) {
             self.c
                 .dirty("a copy begins or ends its wait for a promotion elsewhere");
         }

@@ -544,14 +544,13 @@ impl Transition {
         })
     }
 
-    /// The resources that it still has to promote.
-    pub(crate) fn promotions(&self) -> impl Iterator<Item = &str> {
+    /// The promotions that have not ended.
+    pub(crate) fn promotions(&self) -> impl Iterator<Item = &Action> {
         let open = self.promotions.iter().filter(|id| {
             let state = self.steps.get(*id).map(|s| s.state);
             !matches!(state, Some(State::Done | State::Failed))
         });
-        let open = open.filter_map(|id| self.action(*id));
-        open.filter_map(|a| Some(&*a.resource.as_ref()?.id))
+        open.filter_map(|id| self.action(*id))
     }
 
     /// Resources with an action that has not succeeded, without the numbers of instances.

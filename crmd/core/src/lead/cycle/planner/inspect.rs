@@ -65,12 +65,12 @@ impl Planner {
         self.promotions().next().is_some()
     }
 
-    /// The resources that are being promoted, or that the last decision is to promote.
-    pub(in crate::lead) fn promotions(&self) -> impl Iterator<Item = &str> {
+    /// The resources that are being promoted, or that the last decision is to promote, each with its node.
+    pub(in crate::lead) fn promotions(&self) -> impl Iterator<Item = (&str, &str)> {
         let earlier = self.earlier_actions().filter(|a| a.operation == "promote");
-        let earlier = earlier.filter_map(|a| Some(&*a.resource.as_ref()?.id));
         let current = self.current().into_iter().flat_map(Transition::promotions);
-        current.chain(earlier)
+        let all = current.chain(earlier);
+        all.filter_map(|a| Some((&*a.resource.as_ref()?.id, a.node.as_deref()?)))
     }
 
     /// The resources with an action that has not succeeded, and those that the last decision could not plan for. The names have no

@@ -1,12 +1,17 @@
-//! Delays the start of a copy on a node whose primary has vanished together with its history (safety.md, 36).
+//! Delays the start of a copy that may be empty until a running copy has been promoted (safety.md, 36). Otherwise it could be promoted
+//! instead, and the others would copy its emptiness.
 //!
-//! No failure is recorded then, so the copy would be started and promoted again, although a database in memory is empty. A machine
-//! that has booted waits for its admission instead.
+//! That concerns a primary that has vanished together with its history, so that no failure is recorded. It also concerns a machine
+//! that has booted. That one waits for its admission first, but not for as long as a promotion can take.
 
 use super::{histories, role, upkeep::Role};
 use crate::{
+    broken::{self, Breakage},
+    history,
     ids::NodeName,
+    lead::cycle::planner::Planner,
     member::{Facts, view_change::holds::Promotable},
+    recovery_without_fencing::without_instance,
 };
 use cib::Element;
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,30 +19,43 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The id of a promotable resource, and a node.
 type Place = (String, NodeName);
 
-/// The copies that were primaries.
+/// The copies that may be empty.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Vanished {
-    /// Until when each waits for another copy to be promoted.
+    /// Until when each forgotten primary waits for the promotion of another copy to begin.
     until_ms: BTreeMap<Place, u64>,
+    /// Until when a promotion counts as in progress, by resource. It is not planned at every moment, such as while it is recovered.
+    promoting_ms: BTreeMap<String, u64>,
     delayed: BTreeSet<Place>,
 }
 
 impl Vanished {
     /// Returns whether other copies are delayed than before.
-    pub(super) fn update(&mut self, facts: &Facts) -> bool {
+    pub(super) fn update(&mut self, facts: &Facts, planner: &Planner) -> bool {
         let before = std::mem::take(self);
-        for resource in &facts.holds.promotables {
-            let members = facts.state.members.keys();
-            for node in members.filter(|node| {
-                is_forgotten(facts, resource, node) && has_only_replicas(facts, resource)
-            }) {
-                let place = (resource.id.clone(), node.clone());
-                let until_ms = before.until_ms.get(&place).copied();
-                let until_ms =
-                    until_ms.unwrap_or(facts.ms() + facts.settings.promotion_patience_ms);
-                self.delayed
-                    .extend((facts.ms() < until_ms).then(|| place.clone()));
-                self.until_ms.insert(place, until_ms);
+        let patient_ms = facts.ms() + facts.settings.promotion_patience_ms;
+        let resources = facts.holds.promotables.iter();
+        for resource in resources.filter(|it| has_only_replicas(facts, it)) {
+            let known_ms = before.promoting_ms.get(&resource.id).copied();
+            let known_ms = known_ms.filter(|ms| facts.ms() < *ms);
+            let goes_on = is_being_promoted(facts, planner, resource)
+                || known_ms.is_some() && in_progress(facts, resource).any(|it| it != "monitor");
+            let promoting_ms = goes_on.then_some(patient_ms).or(known_ms);
+            self.promoting_ms
+                .extend(promoting_ms.map(|ms| (resource.id.clone(), ms)));
+            for (node, member) in &facts.state.members {
+                let place = || (resource.id.clone(), node.clone());
+                let mut waits = false;
+                if is_forgotten(facts, resource, node) {
+                    let until_ms = before.until_ms.get(&place()).copied();
+                    let until_ms = until_ms.unwrap_or(patient_ms);
+                    self.until_ms.insert(place(), until_ms);
+                    waits = facts.ms() < until_ms || promoting_ms.is_some();
+                } else if promoting_ms.is_some() && !broken::is(Breakage::ReturnBreaksOff) {
+                    let is_back = member.ended > 0 && member.is_active();
+                    waits = is_back && has_not_run(facts, resource, node);
+                }
+                self.delayed.extend(waits.then(place));
             }
         }
         self.delayed != before.delayed
@@ -62,6 +80,34 @@ fn has_only_replicas(facts: &Facts, resource: &Promotable) -> bool {
     members.filter_map(|node| role(facts, resource, node)).max() == Some(Role::Replica)
 }
 
+/// Whether the promotion of a running copy is planned or in progress.
+fn is_being_promoted(facts: &Facts, planner: &Planner, resource: &Promotable) -> bool {
+    let is_own = |id: &str| resource.primitives.iter().any(|it| it == id);
+    let runs_on = |node: &str| role(facts, resource, &node.into()).is_some();
+    let mut planned = planner.promotions();
+    planned.any(|(id, node)| is_own(without_instance(id)) && runs_on(node))
+        || in_progress(facts, resource).any(|operation| operation == "promote")
+}
+
+/// The operations on its copies that the nodes report as in progress.
+fn in_progress<'a>(facts: &'a Facts, resource: &'a Promotable) -> impl Iterator<Item = &'a str> {
+    let members = facts.state.members.keys();
+    let statuses = members.filter_map(|node| facts.status_of(node));
+    let all = statuses.flat_map(|status| histories(resource, status));
+    all.flat_map(history::pending)
+        .filter_map(|entry| entry.attr("operation"))
+}
+
+/// Whether a node knows at most that a probe has not found its copy.
+fn has_not_run(facts: &Facts, resource: &Promotable, node: &NodeName) -> bool {
+    let status = facts.status_of(node).into_iter();
+    let all = status.flat_map(|status| histories(resource, status));
+    role(facts, resource, node).is_none()
+        && all
+            .flat_map(Element::children)
+            .all(|entry| entry.attr("operation") == Some("monitor"))
+}
+
 /// Whether a node's daemon has forgotten that its copy was the primary, and knows at most that a probe has not found it.
 fn is_forgotten(facts: &Facts, resource: &Promotable, node: &NodeName) -> bool {
     let Some(status) = facts.status_of(node).filter(|it| it.stamp.incarnation > 1) else {
@@ -74,8 +120,6 @@ fn is_forgotten(facts: &Facts, resource: &Promotable, node: &NodeName) -> bool {
         .filter_map(|other| facts.status_of(other));
     let mut forgotten =
         others.flat_map(|other| other.published().forgotten_promotions(node, &status.stamp));
-    let mut entries = histories(resource, status).flat_map(Element::children);
     forgotten.any(|id| resource.primitives.iter().any(|primitive| primitive == id))
-        && role(facts, resource, node).is_none()
-        && entries.all(|entry| entry.attr("operation") == Some("monitor"))
+        && has_not_run(facts, resource, node)
 }
