@@ -92,6 +92,17 @@ fn an_old_failure_still_gets_its_node_fenced() {
 }
 
 #[test]
+fn a_start_in_progress_does_not_expire() {
+    let began = status(&[("start", 0, 0, [100, 100])], UUID);
+    let pending = began.replace(
+        r#"call-id="0" rc-code="0" op-status="0""#,
+        r#"call-id="-1" rc-code="193" op-status="-1""#,
+    );
+    let pending = pending.replace(r#"magic="0:0;"#, r#"magic="-1:193;"#);
+    assert_eq!(decided("target-role=Stopped", "", pending).0, ["stop"]);
+}
+
+#[test]
 fn no_timer_interrupts_a_recovery() {
     let calls = [STARTED, ("monitor", 1000, 1, [1, 1])];
     let stopped = (vec!["stop".to_owned()], None);

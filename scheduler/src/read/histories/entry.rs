@@ -23,7 +23,7 @@ pub(crate) fn unpack<'e>(
     if entry.task == Task::Notify || entry.status == exec::CANCELLED {
         return;
     }
-    let expired = failures::entry_expired(c, rsc, node, entry);
+    let expired = failures::entry_expired(c, rsc, node, entry) && entry.status != exec::PENDING;
     remap(c, rsc, node, entry, state, expired);
     if expired && entry.rc != entry.target_rc {
         if entry.interval_ms == 0 {
