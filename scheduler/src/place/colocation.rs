@@ -383,7 +383,7 @@ fn role_of(c: &Cluster, rsc: RscIx) -> RscIx {
 
 /// Returns the attribute value by which nodes are compared for a resource. For a resource inside a bundle, the
 /// attributes of the host count.
-fn attribute<'n>(
+pub(crate) fn attribute<'n>(
     c: &'n Cluster,
     node: NodeIx,
     name: &Option<String>,

@@ -4,6 +4,8 @@
 //! long chain of orderings needs no deep recursion. Each action is updated a limited number of times, so that a cycle
 //! of orderings ends.
 
+mod colocated;
+
 use std::collections::BTreeSet;
 
 use cib::options::clone;
@@ -11,17 +13,14 @@ use cib::options::clone;
 use crate::{
     ledger::{
         actions,
-        ordering::{find_actions, first_action, order_actions},
+        ordering::{first_action, order_actions},
     },
-    model::{
-        ActIx, ActReason, Cluster, Kind, NodeIx, Relation, Role, RscIx, Table, Task, ar, replicas,
-    },
+    model::{ActIx, Cluster, Kind, NodeIx, Relation, Role, RscIx, Table, Task, ar, replicas},
     place::{colocation, instances},
     settle::{
         flags::{self, Flags},
         is_parent, original_task,
     },
-    value::{recursion, score::INFINITY},
 };
 
 /// Which ends changed when an edge was applied.
@@ -552,59 +551,6 @@ impl Updater {
             changed |= one;
         }
         changed
-    }
-
-    /// If a start or promotion cannot run, blocks the resources that must run with this one.
-    fn block_dependents(&mut self, c: &mut Cluster, act: ActIx) {
-        let a = &c.acts[act];
-        if a.runnable || !matches!(a.task, Task::Start | Task::Promote) {
-            return;
-        }
-        let Some(own) = a.rsc else {
-            return;
-        };
-        let (mut rsc, task) = (own, a.task);
-        while let Some(parent) = c.rscs[rsc].parent {
-            rsc = parent;
-        }
-        // A collection blocks its dependents only if none of its parts can do what they need.
-        let fails = |part: &RscIx| {
-            first_action(c, *part, task, None).is_some_and(|ix| !c.acts[ix].runnable)
-        };
-        if !c.rscs[rsc].children.iter().all(fails) {
-            return;
-        }
-        for ix in colocation::bound_to(c, rsc) {
-            let col = &c.colocations[ix];
-            let bears = (col.primary_role == Role::Promoted) == (task == Task::Promote);
-            if col.score < INFINITY || !bears {
-                continue;
-            }
-            let blocked = if col.dependent_role == Role::Promoted {
-                Task::Promote
-            } else {
-                Task::Start
-            };
-            let dependent = col.dependent;
-            recursion::step(|| self.mark_blocked(c, dependent, own, blocked));
-        }
-    }
-
-    fn mark_blocked(&mut self, c: &mut Cluster, rsc: RscIx, because: RscIx, task: Task) {
-        for act in find_actions(c, rsc, task, 0) {
-            if c.acts[act].runnable {
-                c.acts[act].runnable = false;
-                c.acts[act]
-                    .reason
-                    .get_or_insert(ActReason::Colocation(because));
-                self.block_dependents(c, act);
-                self.at_once(c, vec![act]);
-                self.changed_indirectly.insert(act);
-            }
-        }
-        for at in 0..c.rscs[rsc].children.len() {
-            self.mark_blocked(c, c.rscs[rsc].children[at], because, task);
-        }
     }
 }
 

@@ -1,6 +1,7 @@
 //! This crate's integration tests, as one program: each further one would have to be linked too.
 
 mod again;
+mod blocked_instances;
 mod bounds;
 mod changing;
 mod detached;
