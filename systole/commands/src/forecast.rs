@@ -14,7 +14,7 @@ use diagnosis::{drill::Placement, status, view::in_service};
 use ocf_agents::check::settings::ATTRIBUTE;
 use scheduler::{
     Planned, PlannedAction,
-    view::{Role, View},
+    view::{Resource, Role, View},
 };
 use serde_json::json;
 use std::{
@@ -99,11 +99,14 @@ impl Forecast {
         let planned = BTreeSet::from_iter(planned.iter().map(|change| &change.subject));
         let affected = changes.iter().map(|change| change.subject.clone());
         let affected = affected.filter(|subject| !planned.contains(subject));
+        let scope = Scope::of_change(before, edited_document, &view, affected);
+        let scope = scope.with_relatives([before, edited_document]);
+        let started = started.map(|(name, _)| name);
         Self {
-            scope: Scope::of_change(before, edited_document, &view, affected),
+            starts: started.filter(|name| scope.covers(name)).collect(),
+            scope,
             actions: changes.into_iter().map(Action::of).collect(),
             stops: stops.unwrap_or_default(),
-            starts: started.map(|(name, _)| name).collect(),
             demotes: end
                 .as_ref()
                 .map(|end| instances::demoted(&view, end))
@@ -137,7 +140,7 @@ impl Forecast {
         };
         Self {
             actions: names.iter().map(action).map(Action::plain).collect(),
-            scope: Scope::of(names.clone()),
+            scope: Scope::of(names.clone()).with_relatives([document, stopped]),
             starts: names,
             demotes: Self::of(document, stopped).demotes,
             ..Self::of(document, document)
@@ -192,14 +195,13 @@ impl Forecast {
         goal: impl Fn(&View) -> Goal,
     ) -> Result<(Element, View), Failure> {
         let progress = Progress::begin("Waiting for the cluster");
-        let expected = self.end.as_ref().map(in_service).unwrap_or_default();
+        let expected = self.expected();
         let (began, mut idle_looks) = (Instant::now(), 0);
         let mut hopeful = began;
         loop {
             let look = self.scope.look(source)?;
             let (is_idle, view) = (look.rests, &look.view);
             let (mut missing, goal) = (&expected - &in_service(view), goal(view));
-            missing.retain(|name| look.covers(primitive_in(name)));
             if is_idle && !missing.is_empty() {
                 missing = &missing - &self.stopped_by_others(&look.document);
             }
@@ -222,7 +224,10 @@ impl Forecast {
             if !restless.is_empty() {
                 return Err(not_in_service(view, &restless));
             }
-            let doing = parts::doing(view, view.top.iter().copied());
+            let parts = view.top.iter().flat_map(|top| view.primitives(*top));
+            let is_own = |part: &Resource| self.scope.covers(scheduler::base_name(&part.id));
+            let own = parts.filter(|at| view.resources.get(*at).is_some_and(is_own));
+            let doing = parts::doing(view, own);
             if began.elapsed() >= limit {
                 let doing = doing.map(|doing| format!(" ({doing})")).unwrap_or_default();
                 let text = format!(
@@ -233,6 +238,13 @@ impl Forecast {
             doing.into_iter().for_each(|doing| progress.now(doing));
             look.pause();
         }
+    }
+
+    /// What must be in service after the change. An unrelated service may fail meanwhile without being harmed by it.
+    fn expected(&self) -> BTreeSet<String> {
+        let mut expected = self.end.as_ref().map(in_service).unwrap_or_default();
+        expected.retain(|name| self.scope.covers(primitive_in(name)));
+        expected
     }
 
     /// What was to stay in service, and would be stopped by what others have changed in the configuration since.
@@ -391,6 +403,8 @@ mod tests {
         );
         assert_eq!(forecast.actions.len(), 2);
         assert_eq!(forecast.scope, Scope::of(["db".to_owned()]));
+        assert_eq!(listed(&forecast.starts), "db");
+        assert_eq!(listed(&forecast.expected()), "db");
     }
 
     #[test]

@@ -4,7 +4,7 @@ use crate::{configuration as config, parts::PAUSE};
 use cib::Element;
 use client::{Failure, source::Source, time};
 use diagnosis::waiting;
-use scheduler::{base_name, view::View};
+use scheduler::{Memory, base_name, view::View};
 use std::{
     collections::{BTreeMap, BTreeSet},
     thread,
@@ -21,8 +21,6 @@ pub(crate) struct Look {
     pub(crate) view: View,
     /// Nothing is left to do within the scope.
     pub(crate) rests: bool,
-    /// The resources within the scope, if others are still busy.
-    resting: Option<BTreeSet<String>>,
     began: Instant,
 }
 
@@ -61,6 +59,26 @@ impl Scope {
         Self::of(ids)
     }
 
+    /// Adds the resources that are related to those within the scope in any of these documents.
+    pub(crate) fn with_relatives(mut self, documents: [&Element; 2]) -> Self {
+        let Some(ids) = &mut self.0 else {
+            return self;
+        };
+        let (memory, now_s) = (&mut Memory::default(), time::now_s());
+        for document in documents {
+            let (_, causes) = scheduler::schedule_with_causes(document, now_s, memory);
+            let relations = causes.relations;
+            let own = BTreeSet::from_iter(ids.iter().filter_map(|id| relations.family_of(id)));
+            let related = relations.resources().filter(|(_, of)| own.contains(of));
+            ids.extend(related.map(|(name, _)| name.to_owned()));
+        }
+        self
+    }
+
+    pub(crate) fn covers(&self, name: &str) -> bool {
+        self.0.as_ref().is_none_or(|ids| ids.contains(name))
+    }
+
     /// Looks at the cluster once it is idle, or after a [`PAUSE`].
     ///
     /// # Errors
@@ -76,18 +94,12 @@ impl Scope {
             rests: is_idle || resting.is_some(),
             document,
             view,
-            resting,
             began,
         })
     }
 }
 
 impl Look {
-    /// Whether a resource is within the scope, or the whole cluster rests.
-    pub(crate) fn covers(&self, name: &str) -> bool {
-        self.resting.as_ref().is_none_or(|all| all.contains(name))
-    }
-
     /// Sleeps until the next look is due.
     pub(crate) fn pause(&self) {
         thread::sleep(PAUSE.saturating_sub(self.began.elapsed()));

@@ -32,6 +32,9 @@ pub(super) struct Service {
     /// It is left running although its server does not answer.
     #[serde(skip)]
     pub(super) is_silent: bool,
+    /// The operation that is in progress on one of its parts.
+    #[serde(skip)]
+    doing: Option<String>,
     /// Where it runs, or has its primary.
     node: Option<String>,
     /// All such nodes: a clone has several.
@@ -160,6 +163,7 @@ impl Service {
             addresses,
             runs,
             is_silent,
+            doing: parts::doing(view, parts::places(view, &resources)),
             node: nodes(false).pop_first(),
             nodes: nodes(false),
             standbys: nodes(true),
@@ -190,7 +194,10 @@ impl Service {
             return "DOES NOT ANSWER; to see why: systole status".to_owned();
         }
         if !self.runs || self.nodes.is_empty() {
-            return format!("DOES NOT RUN; to see why: systole explain {}", self.name);
+            return match &self.doing {
+                Some(doing) => format!("DOES NOT RUN at the moment: {doing}"),
+                None => format!("DOES NOT RUN; to see why: systole explain {}", self.name),
+            };
         }
         let mut state = format!("runs on {}", crate::forecast::listed(&self.nodes));
         if !self.addresses.is_empty() {

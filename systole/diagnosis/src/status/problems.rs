@@ -610,6 +610,14 @@ fn nodes(
     problems.collect()
 }
 
+/// A promotable resource that runs, but has no primary.
+fn without_primary(view: &View) -> Option<&str> {
+    view.top.iter().find_map(|top| {
+        let resource = view.resources.get(*top).filter(|it| it.promotable)?;
+        (in_service::role(view, *top)? < Role::Promoted).then_some(&*resource.name)
+    })
+}
+
 fn node(view: &View, cluster: &Cluster, node: &Node, running: &[&str]) -> Option<Problem> {
     let name = &node.name;
     let is_here = |at: NodeIndex| view.nodes.get(at).is_some_and(|n| n.name == *name);
@@ -630,7 +638,12 @@ fn node(view: &View, cluster: &Cluster, node: &Node, running: &[&str]) -> Option
             ),
         ),
         n if n.pending => problem(
-            format!("Node {name} is joining and not ready yet."),
+            match without_primary(view) {
+                Some(resource) => format!(
+                    "Node {name} is joining and not ready yet: it may wait for the promotion of {resource} on another node."
+                ),
+                None => format!("Node {name} is joining and not ready yet."),
+            },
             format!("wait a few seconds; if this persists, check the log of crmd on {name}"),
         ),
         n if !n.online && !locked.is_empty() => problem(
@@ -679,7 +692,13 @@ fn node(view: &View, cluster: &Cluster, node: &Node, running: &[&str]) -> Option
             "that ends when its work is done",
         ),
         n if n.standby => problem(
-            format!("Node {name} is in standby: it runs nothing."),
+            match running {
+                [] => format!("Node {name} is in standby: it runs nothing."),
+                _ => format!(
+                    "Node {name} is in standby: it has yet to stop {}.",
+                    running.join(", ")
+                ),
+            },
             format!("to use it again: crm_standby -N {name} -D"),
         )
         .by(Edit::Standby(name.clone(), false)),
