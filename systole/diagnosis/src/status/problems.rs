@@ -9,7 +9,7 @@ use cib::{
     options::{self, cluster, node, resource},
 };
 use crmd_core::view::{Alone, Concern};
-use scheduler::view::{Kind, Node, NodeIndex, NodeKind, Resource, ResourceIndex, View};
+use scheduler::view::{Kind, Node, NodeIndex, NodeKind, Resource, ResourceIndex, Role, View};
 use serde::Serialize;
 use std::fmt;
 
