@@ -1,0 +1,155 @@
+//! The template `postgresql`: a primary with standbys, and addresses for writers and for readers.
+
+use super::{Edition, Made, Maker, Part, READ_ADDRESS, part::ip_and_bits};
+use crate::{
+    configuration as config, pgsql,
+    service::{postgresql::Layout, relations::order},
+};
+use cib::Element;
+use client::Failure;
+use ocf_agents::{hang, postgresql};
+use scheduler::view::NodeKind;
+use std::path::Path;
+
+/// Makes a standby notice within seconds that its primary is gone.
+const KEEPALIVES: &str =
+    "connect_timeout=2 keepalives_idle=2 keepalives_interval=1 keepalives_count=3";
+
+pub(super) fn make(maker: &Maker<'_>) -> Result<Made, Failure> {
+    let resources = maker.postgresql()?;
+    let mut constraints = maker.for_each_address(|id| maker.around_primary(id));
+    constraints.push(maker.on_members());
+    if maker.wish.read_address.is_some() {
+        constraints.extend(maker.among_readable());
+    }
+    Ok((resources, constraints))
+}
+
+/// Returns the primitive of a PostgreSQL service with these parameters. Of two with one name, the later counts.
+pub(in crate::service) fn postgresql_primitive<'p>(
+    id: &str,
+    parameters: impl Iterator<Item = (&'p str, &'p str)>,
+) -> Element {
+    let part = parameters.fold(Part::postgresql(), |part, (name, value)| {
+        part.with(name, value)
+    });
+    part.primitive(id, true)
+}
+
+impl Part {
+    /// Commits wait for a standby that hangs until a monitor of the primary has noticed that.
+    fn postgresql() -> Self {
+        Self {
+            intervals: ["2s", "1s"].map(str::to_owned),
+            ..Self::new("server", postgresql::AGENT)
+        }
+    }
+}
+
+impl Maker<'_> {
+    fn postgresql(&self) -> Result<Vec<Element>, Failure> {
+        let pg_ctl = self
+            .wish
+            .parameter
+            .iter()
+            .rfind(|(name, _)| name == "pgctl");
+        let layout = Layout::find(self.wish.data.as_deref(), pg_ctl.map(|(_, path)| &**path))?;
+        let config = self.wish.config.as_deref().or(layout.config.as_deref());
+        let server = |part: Part| {
+            part.with("pgctl", &layout.pg_ctl)
+                .with("pgdata", &layout.data)
+                .with_any("config", config)
+        };
+        if self.needs_pgsql() {
+            let server = self.pgsql(server(Part::new("server", pgsql::AGENT)), &layout);
+            return Ok(self.replicated(&server, self.addresses(), &[]));
+        }
+        let hang_timeout =
+            (self.edition == Edition::Present).then(|| format!("{}s", hang::USUAL_TIMEOUT_S));
+        let server = server(Part::postgresql())
+            .with_any(hang::TIMEOUT, hang_timeout.as_deref())
+            .with_any("logfile", layout.log.as_deref())
+            .with_any("without_standby", self.wish.without_standby.as_deref())
+            .with_any(
+                postgresql::READERS,
+                self.wish.read_address.as_ref().map(|_| "true"),
+            )
+            .with_all(self.wish);
+        // Asking the network whether the address is free would slow a failover down. It is asked when the address is set.
+        let addresses = self.addresses().map(|it| it.with("nodad", "true"));
+        let mut resources = self.replicated(&server, addresses, &[]);
+        if let Some(address) = &self.wish.read_address {
+            let address =
+                Part::address(READ_ADDRESS, address).primitive(&self.id(READ_ADDRESS), false);
+            resources.push(self.marked(address, &self.placement()));
+        }
+        Ok(resources)
+    }
+
+    /// The address for readers goes where the agent's attribute is highest, and nowhere without it.
+    fn among_readable(&self) -> [Element; 2] {
+        let (id, attribute) = (
+            self.id(READ_ADDRESS),
+            format!("{}{}", self.id("server"), postgresql::READABLE),
+        );
+        let rules = [
+            ("only", "not_defined", ("score", "-INFINITY")),
+            ("best", "defined", ("score-attribute", &*attribute)),
+        ];
+        rules.map(|(word, operation, (kind, score))| {
+            let stem = format!("{id}-{word}-readable");
+            let condition = config::element("expression", &format!("{stem}-if"))
+                .with_attr("attribute", &attribute)
+                .with_attr("operation", operation);
+            let rule = config::element("rule", &format!("{stem}-rule")).with_attr(kind, score);
+            let location = config::element("rsc_location", &stem).with_attr("rsc", &id);
+            location.with_child(rule.with_child(condition))
+        })
+    }
+
+    /// Whether a parameter was given that only Debian's agent has.
+    fn needs_pgsql(&self) -> bool {
+        let has = |agent: &str, name: &str| {
+            let known = config::metadata(agent).unwrap_or_default().parameters;
+            known.iter().any(|parameter| parameter.name == name)
+        };
+        let mut given = self.wish.parameter.iter();
+        given.any(|(name, _)| !has(postgresql::AGENT, name) && has(pgsql::AGENT, name))
+    }
+
+    fn pgsql(&self, server: Part, layout: &Layout) -> Part {
+        let data = Path::new(&layout.data);
+        let members = self
+            .view
+            .nodes
+            .iter()
+            .filter(|n| n.kind == NodeKind::Member);
+        let nodes: Vec<String> = members.map(|n| n.name.to_lowercase()).collect();
+        server
+            .with("tmpdir", &data.with_file_name("cluster").to_string_lossy())
+            .with("logfile", &data.with_file_name("log").to_string_lossy())
+            .with("socketdir", "/run/postgresql")
+            .with("rep_mode", "sync")
+            .with("node_list", &nodes.join(" "))
+            .with_any(
+                "master_ip",
+                self.wish.address.first().map(|it| ip_and_bits(it).0),
+            )
+            .with("primary_conninfo_opt", KEEPALIVES)
+            .with_all(self.wish)
+    }
+
+    /// The address stays during the demotion, so that clients learn at once that their connections have ended. With Debian's agent,
+    /// the standbys also need it for the last data.
+    fn around_primary(&self, address: &str) -> [Element; 3] {
+        let ordered = |first, then| {
+            order((self.name, first), (address, then)).with_attr("symmetrical", "false")
+        };
+        [
+            self.with_primary(address),
+            ordered("promote", "start"),
+            // Otherwise the address could never stop once no instance is left to demote.
+            ordered("demote", "stop").with_attr("kind", "Optional"),
+        ]
+    }
+}

@@ -1,0 +1,48 @@
+//! The template `redis`: a primary with replicas, and addresses that follow it.
+
+use super::{Edition, Made, Maker, Part};
+use crate::configuration as config;
+use cib::options::resource::MIGRATION_THRESHOLD;
+use ocf_agents::redis;
+
+/// A killed Redis would come back with its last snapshot, and its replicas would copy that. So a replica takes over instead.
+const NO_RESTART_IN_PLACE: (&str, &str) = (MIGRATION_THRESHOLD.name, "1");
+/// When it is notified, a replica waits for its link, even to a primary that is dead. The failover waits for that.
+const REDIS_NOTIFY_S: u64 = 10;
+
+pub(super) fn make(maker: &Maker<'_>) -> Made {
+    let resources = maker.replicated(&maker.redis(), maker.addresses(), &[NO_RESTART_IN_PLACE]);
+    let mut constraints = maker.for_each_address(|id| [maker.with_primary(id)]);
+    constraints.push(maker.on_members());
+    (resources, constraints)
+}
+
+impl Maker<'_> {
+    /// A restart can make Redis forget its position. So once all have stopped, only the last primary is known to have every write.
+    fn redis(&self) -> Part {
+        let agent = match self.edition {
+            Edition::Present => redis::AGENT,
+            Edition::Earlier => redis::INNER_AGENT,
+        };
+        let server = Part {
+            notify_timeout_s: Some(REDIS_NOTIFY_S),
+            ..Part::new("server", agent)
+        };
+        server
+            .with("config", self.config_or("/etc/redis/redis.conf"))
+            .with("wait_last_known_master", "true")
+            .with_any("rundir", self.redis_folder().as_deref())
+            .with_all(self.wish)
+    }
+
+    /// The folder for the socket and the pid file of a Redis that is not the first. A service that exists keeps what it has.
+    fn redis_folder(&self) -> Option<String> {
+        let (folder, id) = (format!("/run/redis-{}", self.name), self.id("server"));
+        let all = || config::section(self.document, "resources").flat_map(config::with_descendants);
+        let is_needed = match all().find(|it| it.id() == Some(&id)) {
+            Some(own) => config::parameter(own, "rundir") == Some(&folder),
+            None => all().any(|it| it.attr("type") == Some(config::agent_parts(redis::AGENT).2)),
+        };
+        is_needed.then_some(folder)
+    }
+}
