@@ -1,18 +1,10 @@
 //! IP addresses that are managed by resources.
 
-use crate::Element;
+use crate::{
+    Element,
+    agents::{Agent, Capability},
+};
 use std::{collections::BTreeMap, net::IpAddr};
-
-/// Resource agents that manage an address, and the parameter that names it.
-const AGENTS: &[(&str, &str)] = &[
-    ("IPaddr", "ip"),
-    ("IPaddr2", "ip"),
-    ("IPv6addr", "ipv6addr"),
-    ("vip", "ip"),
-];
-
-/// Resource agents that only have a provider send the traffic for an address to their node. Another resource brings it up.
-const ROUTING_AGENTS: &[(&str, &str)] = &[("hetzner-failover-ip", "ip")];
 
 /// An address that a resource manages.
 #[derive(Clone, Copy, Debug)]
@@ -27,18 +19,25 @@ pub struct Claim<'e> {
 
 /// Returns every address that a resource of the configuration manages, in document order.
 pub fn claimed(configuration: &Element) -> impl Iterator<Item = Claim<'_>> {
-    of_agents(configuration, AGENTS)
+    of_agents(configuration, |capability| match capability {
+        Capability::HasAddress(parameter) => Some(parameter),
+        _ => None,
+    })
 }
 
 /// Returns every address whose traffic a resource has sent to its node without bringing the address up, in document order.
 pub fn routed(configuration: &Element) -> impl Iterator<Item = Claim<'_>> {
-    of_agents(configuration, ROUTING_AGENTS)
+    of_agents(configuration, |capability| match capability {
+        Capability::RoutesAddress(parameter) => Some(parameter),
+        _ => None,
+    })
 }
 
-fn of_agents<'e>(
-    configuration: &'e Element,
-    agents: &'static [(&str, &str)],
-) -> impl Iterator<Item = Claim<'e>> {
+/// `parameter_of` returns the name of the parameter with the address, if a capability is the one that is meant.
+fn of_agents(
+    configuration: &Element,
+    parameter_of: fn(Capability) -> Option<&'static str>,
+) -> impl Iterator<Item = Claim<'_>> {
     let definitions = configuration.descendants();
     let definitions = definitions.filter(|e| matches!(e.name(), "primitive" | "template"));
     let mut templates = BTreeMap::new();
@@ -49,12 +48,14 @@ fn of_agents<'e>(
                 .or_insert_with(|| configuration.find_id(id))
         };
         let template = definition.attr("template").and_then(find);
-        let named = definition.attr("type").or_else(|| template?.attr("type"));
-        let kind = named.unwrap_or_default();
-        let agent = agents.iter().find(|(agent, _)| *agent == kind);
+        let inherited = |name| definition.attr(name).or_else(|| template?.attr(name));
+        // A fragment of a configuration may name only the type.
+        let provider = inherited("provider").unwrap_or_default();
+        let agent = Agent::new(Some(provider), inherited("type").unwrap_or_default());
+        let parameter = agent.capabilities().find_map(parameter_of);
         let sets = definition.children_named("instance_attributes");
         let pairs = sets.flat_map(|set| set.children_named("nvpair"));
-        let named = pairs.filter(move |p| agent.is_some_and(|a| p.attr("name") == Some(a.1)));
+        let named = pairs.filter(move |p| parameter.is_some() && p.attr("name") == parameter);
         named.filter_map(|pair| {
             Some(Claim {
                 resource: definition.id()?,

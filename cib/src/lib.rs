@@ -4,6 +4,7 @@
 
 pub mod acl;
 pub mod addresses;
+pub mod agents;
 mod by_node;
 pub mod dates;
 pub mod decode;

@@ -2,6 +2,7 @@
 //!
 //! It must never delay an operation or change its result.
 
+use cib::agents::Agent;
 use crmd_core::command::AgentAction;
 use ocf_runner::{OcfCode, Runner};
 use process::Program;
@@ -10,9 +11,6 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
     time::Duration,
 };
-
-/// The types of the agents whose copies `systole agent observe` can read.
-const OBSERVED: [&str; 3] = ["drbd", "pgsql", "redis"];
 
 const LIMIT: Duration = Duration::from_secs(20);
 
@@ -57,7 +55,8 @@ impl Observers {
 
 fn verb(action: &AgentAction, rc: i32) -> Option<&'static str> {
     let is_promotable = action.parameters.contains_key("CRM_meta_promoted_max");
-    if action.class != "ocf" || !is_promotable || !OBSERVED.contains(&&*action.kind) {
+    let agent = Agent::new(action.provider.as_deref(), &action.kind);
+    if action.class != "ocf" || !is_promotable || agent.observed_with().is_none() {
         return None;
     }
     let runs = [OcfCode::Success, OcfCode::RunningPromoted].map(OcfCode::number);

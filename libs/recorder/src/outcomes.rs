@@ -1,6 +1,7 @@
 //! Follows the agents of one node, and says which of their actions are news.
 
 use crate::event::{Failure, Operation, Role};
+use cib::agents::{Agent, Capability};
 use crmd_core::{
     command::ExecId,
     input::{AgentOutcome, ExecStatus},
@@ -16,17 +17,10 @@ const CHARACTERS: usize = 300;
 /// then the record has been told many times that it does not run.
 const REMEMBERED_MS: u64 = 24 * 3_600_000;
 
-/// The agents that call themselves degraded when their server does not answer, and a recovery would do no good.
-const WAITING_AGENTS: [&str; 3] = [
-    "ocf:systole:check",
-    "ocf:systole:postgresql",
-    "ocf:systole:redis",
-];
-
 /// Returns whether an agent says with this exit code that its server runs, but serves nobody.
 #[must_use]
 pub fn means_silence(agent: &str, rc: i32) -> bool {
-    is_degraded(rc) && WAITING_AGENTS.contains(&agent)
+    is_degraded(rc) && Agent::named(agent).has(Capability::WaitsWhenSilent)
 }
 
 /// An action in progress.

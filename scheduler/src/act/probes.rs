@@ -1,6 +1,9 @@
 //! Probes: finding out what is running on nodes where the history does not say.
 
-use cib::options::clone;
+use cib::{
+    agents::{Agent, Capability},
+    options::clone,
+};
 
 use crate::{
     act::{bundle, recurring::target_rc, remote, unfencing},
@@ -153,9 +156,9 @@ fn wanted(c: &Cluster, rsc: RscIx, node: NodeIx) -> bool {
     if c.nodes[node].bundle && !entry.is_some_and(|e| e.discover == Discover::Exclusive) {
         return false;
     }
-    // Our check can be asked where its container does not run. Otherwise a clean-up would leave it unknown.
-    let is_check = r.provider.as_deref() == Some("systole") && &*r.agent == "check";
-    if r.container.is_some() && !r.is_connection() && !is_check || r.is_removed() {
+    // A check can be asked where its container does not run. Otherwise a clean-up would leave it unknown.
+    let is_check = || Agent::new(r.provider.as_deref(), &r.agent).has(Capability::AsksAsClient);
+    if r.container.is_some() && !r.is_connection() && !is_check() || r.is_removed() {
         return false;
     }
     !is_state_known(c, rsc, node)

@@ -1,7 +1,10 @@
 //! The copies of replicated services, as their nodes report them.
 
 use crate::view::in_service;
-use cib::Element;
+use cib::{
+    Element,
+    agents::{Agent, Capability},
+};
 use crmd_core::copies::{self, Report, State};
 use ocf_agents::postgresql;
 use scheduler::view::{Role, View};
@@ -55,7 +58,7 @@ pub fn blocked(document: &Element, view: &View) -> BTreeMap<String, Vec<String>>
     let servers = || {
         view.resources
             .iter()
-            .filter(|it| it.agent == postgresql::AGENT)
+            .filter(|it| Agent::named(&it.agent).has(Capability::RecordsStandbys))
     };
     let left_alone = servers().filter(|it| {
         let mut nodes = in_service::serves_on(view, it);

@@ -3,7 +3,10 @@
 //! It changes only what people are told: no daemon reads it. It must never hold while a resource may have data.
 
 use crate::view::in_service::is_device;
-use cib::Element;
+use cib::{
+    Element,
+    agents::{Agent, Capability},
+};
 use scheduler::{
     base_name,
     view::{Kind, Resource, ResourceIndex, View},
@@ -15,22 +18,6 @@ pub const PROPERTY: &str = "systole-fencing-waived";
 
 /// The value of [`PROPERTY`] if the user's word was needed for no resource.
 const NO_SERVERS: &str = "true";
-
-/// The OCF agents that keep no data, by provider: addresses, routes, proxies, web servers and observers.
-const STATELESS_AGENTS: [(&str, &str); 3] = [
-    (
-        "systole",
-        "vip hetzner-failover-ip ipvs check ping health HealthCPU attribute ClusterMon Dummy compare rolling",
-    ),
-    (
-        "heartbeat",
-        "IPaddr IPaddr2 IPv6addr IPsrcaddr SendArp Route ethmonitor ldirectord apache nginx pound varnish MailTo Dummy",
-    ),
-    ("pacemaker", "ping HealthCPU attribute ClusterMon Dummy"),
-];
-
-/// The OCF agents that run whatever program they are given.
-const OPEN_AGENTS: [&str; 2] = ["ocf:heartbeat:anything", "ocf:systole:job"];
 
 /// The units and init scripts of proxies and web servers.
 const STATELESS_UNITS: [&str; 5] = ["haproxy", "nginx", "apache2", "httpd", "varnish"];
@@ -194,16 +181,10 @@ fn entry(part: &Resource) -> String {
 fn data(agent: &str) -> Data {
     match agent.split_once(':') {
         Some(("systemd" | "service" | "lsb", unit)) => data_of_unit(unit),
-        Some(("ocf", _)) if OPEN_AGENTS.contains(&agent) => Data::Unknown,
-        Some(("ocf", name)) if is_stateless_agent(name) => Data::Absent,
+        _ if Agent::named(agent).has(Capability::RunsAnyProgram) => Data::Unknown,
+        _ if Agent::named(agent).has(Capability::KeepsNoData) => Data::Absent,
         _ => Data::Assumed,
     }
-}
-
-fn is_stateless_agent(name: &str) -> bool {
-    let (provider, kind) = name.split_once(':').unwrap_or_default();
-    let mut lists = STATELESS_AGENTS.iter().filter(|(of, _)| *of == provider);
-    lists.any(|(_, kinds)| kinds.split(' ').any(|known| known == kind))
 }
 
 fn data_of_unit(unit: &str) -> Data {

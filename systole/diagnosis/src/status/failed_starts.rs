@@ -2,7 +2,10 @@
 
 use super::problems::{Problem, is_device, problem};
 use crate::{history, moves};
-use cib::Element;
+use cib::{
+    Element,
+    agents::{Agent, Capability},
+};
 use client::daemon::Daemon;
 use crmd_core::record::RecordKind;
 use recorder::{Deed, Occurrence, What, ledger::says_deleted, search::Query};
@@ -122,7 +125,9 @@ impl FailedStart {
         view.nodes.iter().any(|node| node.name == self.node)
             && parts.iter().any(|(_, r)| !r.removed && !is_device(r))
             && !(self.has_failed_everywhere
-                && parts.iter().any(|(_, r)| r.agent == "ocf:systole:check"))
+                && parts
+                    .iter()
+                    .any(|(_, r)| Agent::named(&r.agent).has(Capability::AsksAsClient)))
             && !parts.iter().any(|(at, r)| {
                 let mut failures = view.failures.iter();
                 r.running_on.iter().copied().any(is_there)

@@ -1,18 +1,9 @@
 //! Finds an IP address on one node whose service runs on another because no constraint keeps them together.
 
 use crate::status::problems::{self, Problem, problem};
+use cib::agents::{Agent, Capability};
 use scheduler::view::{Kind, NodeIndex, Resource, ResourceIndex, View};
 use std::collections::BTreeSet;
-
-/// Agents that manage only an IP address.
-const ADDRESSES: [&str; 6] = [
-    "IPaddr2",
-    "IPaddr",
-    "IPv6addr",
-    "IPsrcaddr",
-    "aws-vpc-move-ip",
-    "vip",
-];
 
 /// Addresses that are alone on their node while an equally unconstrained service runs elsewhere.
 pub(super) fn notes(view: &View) -> Vec<Problem> {
@@ -59,8 +50,7 @@ fn is_single(view: &View, at: ResourceIndex) -> bool {
 }
 
 fn is_address(resource: &Resource) -> bool {
-    let kind = resource.agent.rsplit(':').next().unwrap_or_default();
-    ADDRESSES.contains(&kind)
+    Agent::named(&resource.agent).has(Capability::IsOnlyAddress)
 }
 
 fn is_service(resource: &Resource) -> bool {

@@ -2,7 +2,14 @@
 
 use super::{advice::problem, lapsed_waiver, retries};
 use crate::redis::{self, Server, WAIT_FOR_LAST_PRIMARY};
-use cib::{Element, options::resource::MIGRATION_THRESHOLD, schema::Problem};
+use cib::{
+    Element,
+    agents::{Agent, Capability},
+    options::resource::MIGRATION_THRESHOLD,
+    schema::Problem,
+};
+use scheduler::{base_name, view::View};
+use std::iter::once;
 
 /// Returns each risk with its remedy.
 pub fn find(document: &Element) -> Vec<Problem> {
@@ -34,12 +41,7 @@ pub(crate) fn of_copies(document: &Element) -> Vec<Problem> {
 /// Returns the constraint of a move. If it could get an instance with old data promoted, it is made to apply only while the agent
 /// gives that instance a promotion score.
 pub fn safe_move(document: &Element, mut constraint: Element) -> Element {
-    let servers = redis::servers(document, client::time::now_s());
-    let redis = servers.iter().find(|s| s.is_promoted_by(&constraint));
-    let Some(id) = redis
-        .map(|server| server.id)
-        .or_else(|| postgresql_promoted_by(document, &constraint))
-    else {
+    let Some(id) = scored_primitive(document, &constraint) else {
         return constraint;
     };
     let resource = constraint.attr("rsc").unwrap_or_default().to_owned();
@@ -67,14 +69,29 @@ pub fn safe_move(document: &Element, mut constraint: Element) -> Element {
     constraint
 }
 
-/// Our agent refuses to promote an old copy. But for one that has not started yet, the present primary would be demoted in vain.
-fn postgresql_promoted_by<'d>(document: &'d Element, constraint: &Element) -> Option<&'d str> {
+/// Returns the primitive whose primary a constraint places, if a copy without a promotion score must not be chosen. Even if its agent
+/// refused the promotion, the present primary would be demoted in vain.
+fn scored_primitive(document: &Element, constraint: &Element) -> Option<String> {
     let is_of_primary = matches!(constraint.attr("role"), Some("Promoted" | "Master"));
-    let resources = document.child("configuration")?.child("resources")?;
-    let mut inside = resources.find_id(constraint.attr("rsc")?)?.descendants();
-    let server = inside
-        .find(|e| e.attr("provider") == Some("systole") && e.attr("type") == Some("postgresql"));
-    server.filter(|_| is_of_primary)?.id()
+    let mut scores = once(constraint).chain(constraint.descendants());
+    let attracts = scores.any(|it| {
+        it.attr("score")
+            .is_some_and(|s| !s.starts_with('-') && s != "0")
+    });
+    let resource = constraint
+        .attr("rsc")
+        .filter(|_| is_of_primary && attracts)?;
+    let view = View::of_status(document, client::time::now_s());
+    let parts = view.primitives(view.top_of(view.find(resource)?));
+    let mut parts = parts.into_iter().filter_map(|at| view.resources.get(at));
+    let needs_score = |agent| Agent::named(agent).has(Capability::NeedsPromotionScore);
+    let server = parts.find(|part| part.in_promotable && needs_score(&part.agent))?;
+    let id = base_name(&server.id);
+    let score = format!("master-{id}");
+    let is_safe = constraint
+        .descendants()
+        .any(|it| it.attr("attribute") == Some(&score));
+    (!is_safe).then(|| id.to_owned())
 }
 
 /// Returns the node whose data a replicated server will start from, if its agent remembers one.

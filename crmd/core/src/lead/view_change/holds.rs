@@ -162,14 +162,15 @@ impl Coordinator {
     }
 }
 
-/// The resources with Redis whose primary is on a remote node. Its agent cannot note that in the configuration.
+/// The resources whose primary is on a remote node, and whose agent would promote any copy. It cannot note that primary in the
+/// configuration.
 fn led_remotely(facts: &Facts) -> BTreeSet<&str> {
-    let with_redis = facts
+    let credulous = facts
         .holds
         .promotables
         .iter()
-        .filter(|it| it.redis.is_some());
-    let led = with_redis.filter(|resource| {
+        .filter(|it| it.credulous.is_some());
+    let led = credulous.filter(|resource| {
         let mut remotes = facts.connected.keys();
         remotes.any(|node| role(facts, resource, node) == Some(Role::Primary))
     });

@@ -10,12 +10,13 @@ use crate::{
     journal::JournalRecord,
     member::Local,
 };
-use cib::Element;
+use cib::{
+    Element,
+    agents::{Agent, Capability},
+};
 use scheduler::graph::Action;
 use std::collections::BTreeMap;
 
-/// The type of the agent that reads the two hints below.
-const AGENT: &str = "vip";
 /// The hint that no machine has the address.
 const IS_FREE: &str = "CRM_meta_address_is_free";
 /// The hint that names the addresses that start next on the node, as `ADDRESS` or `ADDRESS%INTERFACE`, separated by spaces.
@@ -92,7 +93,7 @@ impl Local {
             let history = facts
                 .status_of(node)
                 .and_then(|it| it.resources.get(resource));
-            if history.is_none_or(|it| it.attr("type") == Some(AGENT)) {
+            if history.is_none_or(|it| Agent::of(it).has(Capability::TakesAddressHints)) {
                 self.free_addresses
                     .note(facts.ms(), node, resource, history);
             }
@@ -160,7 +161,12 @@ impl Local {
 }
 
 fn starts_address(action: &Action) -> bool {
-    action.operation == "start" && action.resource.as_ref().is_some_and(|it| it.kind == AGENT)
+    let agent = action
+        .resource
+        .as_ref()
+        .filter(|_| action.operation == "start");
+    let agent = agent.map(|it| Agent::new(it.provider.as_deref(), &it.kind));
+    agent.is_some_and(|it| it.has(Capability::TakesAddressHints))
 }
 
 fn place(start: &Action) -> Option<String> {

@@ -11,7 +11,12 @@ use crate::{
     ids::NodeName,
     member::reports::concerns::{Finding, LASTING_MS, finding},
 };
-use cib::{Element, options::clone, schema::SchemaVersion};
+use cib::{
+    Element,
+    agents::{Agent, Capability},
+    options::clone,
+    schema::SchemaVersion,
+};
 use std::collections::BTreeSet;
 
 /// What a hold of promotions says about the nodes that it names.
@@ -107,10 +112,28 @@ pub(crate) struct Promotable {
     pub(crate) id: String,
     /// The ids of its primitives.
     pub(crate) primitives: Vec<String>,
-    /// The one that runs Redis, if any.
-    pub(crate) redis: Option<String>,
+    /// The one whose agent may give a promotion score to a copy without the data, if any.
+    pub(crate) credulous: Option<Credulous>,
     /// The nodes from which it is banned for good, such as one that only votes. The bans of `crm_resource` come and go.
     pub(crate) banned: BTreeSet<NodeName>,
+}
+
+/// A primitive whose copies count as current only when an observer says so.
+#[derive(Clone, Debug)]
+pub(crate) struct Credulous {
+    pub(crate) id: String,
+    /// The command with which the observer asks.
+    pub(crate) question: &'static str,
+}
+
+impl Credulous {
+    fn of(primitive: &Element) -> Option<Self> {
+        let agent = Some(Agent::of(primitive)).filter(|it| it.has(Capability::ScoresAnyCopy))?;
+        Some(Self {
+            id: primitive.id()?.to_owned(),
+            question: agent.observed_with()?,
+        })
+    }
 }
 
 /// The holds in a configuration, and the resources that can have them.
@@ -136,10 +159,7 @@ impl Holds {
             let remotes = remotes.then(|| cib::remote::connected(cib).into_keys());
             Some(Promotable {
                 id: id.to_owned(),
-                redis: resource
-                    .descendants()
-                    .find(|e| e.attr("type") == Some("redis"))
-                    .and_then(|e| Some(e.id()?.to_owned())),
+                credulous: resource.descendants().find_map(Credulous::of),
                 primitives: primitives
                     .filter_map(|e| Some(e.id()?.to_owned()))
                     .collect(),

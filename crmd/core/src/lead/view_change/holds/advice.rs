@@ -105,11 +105,13 @@ impl Cluster<'_> {
             self.role(id, node) == Some(Role::Replica)
                 && self.first_sync(id, node) == Some(FirstSync::Unreported)
         })?;
+        let resource = self.holds.promotables.iter().find(|it| it.id == id)?;
+        let question = resource.credulous.as_ref()?.question;
         let what = format!(
             "The copy of {id} on {node} cannot take over, because {node} cannot find out whether it has received the data"
         );
         let next = format!(
-            "see whether root can run 'redis-cli info replication' on the server's socket there, and upgrade {node} if it has an earlier version"
+            "see whether root can run '{question}' on the server's socket there, and upgrade {node} if it has an earlier version"
         );
         Some(finding(STALE_DATA, node, SLOW_MS, what, next))
     }

@@ -11,7 +11,7 @@ use cib::Element;
 /// How far a held copy has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum FirstSync {
-    /// It should have been reported on. Most agents give no promotion score to a copy that lacks the data, but that of Redis does.
+    /// It should have been reported on. Most agents give no promotion score to a copy that lacks the data, but some do.
     Unreported,
     /// It is reported not to follow a primary yet.
     UnderWay,
@@ -26,7 +26,11 @@ impl FirstSync {
             let name = copies::attribute(primitive);
             Some(Report::read(&name, status.attributes.get(&name)?)?.1.state)
         };
-        if resource.redis.iter().any(|id| state_of(id).is_none()) {
+        if resource
+            .credulous
+            .iter()
+            .any(|it| state_of(&it.id).is_none())
+        {
             return Some(Self::Unreported);
         }
         let mut states = resource.primitives.iter().map(state_of);

@@ -7,11 +7,9 @@ use crate::{
     input::AgentOutcome,
     status::Own,
 };
+use cib::agents::{Agent, Capability};
 use scheduler::history::NO_CARRIER;
 use std::collections::{BTreeSet, VecDeque};
-
-/// The types of the agents whose monitors depend on a network link.
-const LINK_USERS: [&str; 5] = ["IPaddr2", "IPv6addr", "ethmonitor", "ping", "vip"];
 
 /// The end of a unit has its monitor run early this often within [`BURST_MS`]. By default, systemd refuses the sixth start in that time,
 /// and a failed start bars the node.
@@ -58,7 +56,8 @@ impl LinkTrouble {
 }
 
 fn uses_link(action: &AgentAction) -> bool {
-    action.class == "ocf" && LINK_USERS.contains(&&*action.kind)
+    action.class == "ocf"
+        && Agent::new(action.provider.as_deref(), &action.kind).has(Capability::UsesLink)
 }
 
 impl Executor {

@@ -1,0 +1,154 @@
+//! What the resource agents that we know can do. Code that is not about one agent asks this table, and compares no names.
+
+use crate::Element;
+use Capability::*;
+
+/// Something that an OCF agent does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Capability {
+    /// It brings up the address in this parameter.
+    HasAddress(&'static str),
+    /// It has a provider send the traffic for the address in this parameter to its node. Another resource brings it up.
+    RoutesAddress(&'static str),
+    /// It serves only to make an address usable.
+    IsOnlyAddress,
+    /// Its monitor fails when a link loses its carrier.
+    UsesLink,
+    /// Its start can be told that its address is free, and which addresses start next.
+    TakesAddressHints,
+    /// It asks a server what a client would ask, so it can be probed where that server does not run.
+    AsksAsClient,
+    /// It calls itself degraded when its server does not answer, and a recovery would do no good.
+    WaitsWhenSilent,
+    /// It keeps no data. An agent that is not known is taken to keep some.
+    KeepsNoData,
+    /// It runs whatever program it is given, so only the user knows whether that keeps data.
+    RunsAnyProgram,
+    /// It does not report its copies. `systole agent observe` does that for it, with this command.
+    IsObservedWith(&'static str),
+    /// It may give a promotion score to a copy that has not received the data yet.
+    ScoresAnyCopy,
+    /// A copy without a promotion score must not be chosen for promotion, whatever the constraints say.
+    NeedsPromotionScore,
+    /// It writes to the configuration which standbys its primary's commits wait for.
+    RecordsStandbys,
+}
+
+/// Stands for every provider, because people copy agents into a folder of their own.
+const ANY: &str = "*";
+
+/// The provider, the types, and what those agents do. All rows that fit an agent count.
+#[rustfmt::skip]
+const TABLE: &[(&str, &str, &[Capability])] = &[
+    // Addresses and links.
+    (ANY, "IPaddr IPaddr2", &[HasAddress("ip"), IsOnlyAddress, UsesLink]),
+    (ANY, "IPv6addr", &[HasAddress("ipv6addr"), IsOnlyAddress, UsesLink]),
+    (ANY, "vip", &[HasAddress("ip"), IsOnlyAddress, UsesLink, TakesAddressHints]),
+    (ANY, "hetzner-failover-ip", &[RoutesAddress("ip"), IsOnlyAddress]),
+    (ANY, "IPsrcaddr aws-vpc-move-ip", &[IsOnlyAddress]),
+    (ANY, "ethmonitor ping", &[UsesLink]),
+    // Checks.
+    ("systole", "check", &[AsksAsClient, WaitsWhenSilent, KeepsNoData]),
+    // Databases and storage.
+    ("systole", "postgresql", &[WaitsWhenSilent, NeedsPromotionScore, RecordsStandbys]),
+    ("systole", "redis", &[WaitsWhenSilent, NeedsPromotionScore]),
+    ("heartbeat", "redis", &[NeedsPromotionScore]),
+    (ANY, "redis", &[IsObservedWith("redis-cli info replication"), ScoresAnyCopy]),
+    (ANY, "pgsql", &[IsObservedWith("psql")]),
+    (ANY, "drbd", &[IsObservedWith("drbdsetup status")]),
+    // Addresses, routes, proxies, web servers and observers.
+    ("systole", "vip hetzner-failover-ip ipvs ping health HealthCPU attribute ClusterMon Dummy compare rolling", &[KeepsNoData]),
+    ("heartbeat", "IPaddr IPaddr2 IPv6addr IPsrcaddr SendArp Route ethmonitor", &[KeepsNoData]),
+    ("heartbeat", "ldirectord apache nginx pound varnish MailTo Dummy", &[KeepsNoData]),
+    ("pacemaker", "ping HealthCPU attribute ClusterMon Dummy", &[KeepsNoData]),
+    // Any program.
+    ("systole", "job", &[RunsAnyProgram]),
+    ("heartbeat", "anything", &[RunsAnyProgram]),
+];
+
+/// The name of a resource agent. One that is not an OCF agent has no capability.
+#[derive(Clone, Copy, Debug)]
+pub struct Agent<'a> {
+    provider: Option<&'a str>,
+    kind: &'a str,
+}
+
+impl<'a> Agent<'a> {
+    /// Takes the provider, which only OCF agents have, and the type.
+    #[must_use]
+    pub fn new(provider: Option<&'a str>, kind: &'a str) -> Self {
+        Self { provider, kind }
+    }
+
+    /// Reads a name such as `ocf:heartbeat:IPaddr2`.
+    #[must_use]
+    pub fn named(name: &'a str) -> Self {
+        let parts = name.strip_prefix("ocf:").and_then(|it| it.split_once(':'));
+        let (provider, kind) = parts.unzip();
+        Self::new(provider, kind.unwrap_or(name))
+    }
+
+    /// Reads the attributes of a primitive, a template or a resource's history.
+    #[must_use]
+    pub fn of(element: &'a Element) -> Self {
+        let kind = element.attr("type").unwrap_or_default();
+        Self::new(element.attr("provider"), kind)
+    }
+
+    /// Returns all that it does.
+    pub fn capabilities(self) -> impl Iterator<Item = Capability> {
+        let fits = move |provider: &str, kinds: &str| {
+            self.provider
+                .is_some_and(|own| [ANY, own].contains(&provider))
+                && kinds.split(' ').any(|kind| kind == self.kind)
+        };
+        let rows = TABLE.iter().filter(move |row| fits(row.0, row.1));
+        rows.flat_map(|row| row.2).copied()
+    }
+
+    /// Returns whether it does this.
+    #[must_use]
+    pub fn has(self, capability: Capability) -> bool {
+        self.capabilities().any(|own| own == capability)
+    }
+
+    /// Returns the command with which its copies are observed, if the daemon has to do that.
+    #[must_use]
+    pub fn observed_with(self) -> Option<&'static str> {
+        self.capabilities().find_map(|capability| match capability {
+            IsObservedWith(command) => Some(command),
+            _ => None,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_agent_has_the_capabilities_of_all_rows_that_fit() {
+        let ours = Agent::named("ocf:systole:redis");
+        assert!(ours.has(WaitsWhenSilent) && ours.has(ScoresAnyCopy));
+        let copied = Agent::named("ocf:site:redis");
+        assert!(!copied.has(WaitsWhenSilent) && copied.has(ScoresAnyCopy));
+    }
+
+    #[test]
+    fn a_unit_is_not_taken_for_the_agent_of_the_same_name() {
+        assert_eq!(Agent::named("systemd:redis").capabilities().count(), 0);
+        assert_eq!(Agent::new(None, "redis").capabilities().count(), 0);
+    }
+
+    #[test]
+    fn whatever_brings_up_an_address_is_one_and_needs_its_link() {
+        let has_address = |all: &[Capability]| all.iter().any(|it| matches!(it, HasAddress(_)));
+        for (_, kinds, all) in TABLE.iter().filter(|row| has_address(row.2)) {
+            assert!(
+                all.contains(&IsOnlyAddress) && all.contains(&UsesLink),
+                "{kinds}"
+            );
+        }
+    }
+}
