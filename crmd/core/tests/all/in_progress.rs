@@ -223,6 +223,31 @@ fn a_deleted_constraint_holds_until_the_operation_that_began_under_it_ends() {
 }
 
 #[test]
+fn a_deleted_constraint_holds_until_a_lost_node_with_such_an_operation_is_fenced() {
+    let resources = [("db", "b"), ("app", "c")].map(|(id, on)| (primitive(id), on));
+    let mut cluster = cluster(
+        &resources,
+        r#"<rsc_order id="order" first="db" then="app"/>"#,
+    );
+    start_slowly(&mut cluster, "app");
+    cluster.ask(change(
+        "delete",
+        "constraints",
+        r#"<rsc_order id="order"/>"#,
+    ));
+    cluster.pass(1_000);
+    set_role(&mut cluster, "db", "Stopped");
+    cluster.can_fence = false;
+    cluster.power_off("c");
+    cluster.pass(FAILOVER_MS);
+    assert_eq!(cluster.calls_of("db"), [""; 0]);
+    cluster.can_fence = true;
+    cluster.takes("app", "start", 500);
+    cluster.pass(SLOW_MS);
+    assert_eq!(cluster.calls_of("db"), ["stop b"]);
+}
+
+#[test]
 fn a_rival_waits_for_the_stop_that_frees_its_node() {
     let apart = r#"<rsc_colocation id="apart" rsc="web" with-rsc="db" score="-100"/>"#;
     let resources = [("web", "b"), ("db", "c")].map(|(id, on)| (primitive(id), on));
@@ -399,6 +424,12 @@ fn a_returning_primary_serves_during_a_slow_promotion_but_its_copy_waits() {
         set_attribute(&mut cluster, "c", "master-db", "100");
         set_attribute(&mut cluster, "b", "master-db", "50");
         cluster.pass(10_000);
+        if successor.is_some() {
+            let wish =
+                r#"<rsc_location id="wish" rsc="dbs" role="Promoted" node="c" score="5000"/>"#;
+            cluster.ask(change("modify", "constraints", wish));
+            cluster.pass(1_000);
+        }
         cluster.takes("db", "pre-promote", 40_000);
         cluster.takes("db", "promote", SLOW_MS);
         cluster.calls.clear();
@@ -408,7 +439,7 @@ fn a_returning_primary_serves_during_a_slow_promotion_but_its_copy_waits() {
         cluster.pass(SLOW_MS - 10_000);
         successor.into_iter().for_each(|node| cluster.elect(node));
         assert_eq!(cluster.places("web"), ["c"].into());
-        cluster.pass(2 * SLOW_MS);
+        cluster.pass(2 * SLOW_MS + 10_000);
         let calls = cluster.calls_of("db");
         let place = |call: &str| calls.iter().position(|it| it == call).unwrap();
         assert!(place("post-promote b") < place("start c"), "{calls:?}");

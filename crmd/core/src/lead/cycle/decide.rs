@@ -187,11 +187,19 @@ impl Lead<'_> {
         })
     }
 
-    /// All unfinished work: the `foreign` operations, what the transitions have left, and their fencings.
+    /// All unfinished work: the `foreign` operations, what the transitions have left, their fencings, and what lost nodes had begun.
     pub(super) fn unfinished(&self, mut foreign: Vec<Unfinished>) -> Vec<Unfinished> {
         foreign.extend(self.c.planner.work(&|action| self.may_begin(action)));
         let fenced = self.c.fencing.decided_targets();
         foreign.extend(fenced.map(|node| Unfinished::fencing(node)));
+        let facts = &self.local.facts;
+        let members = facts.state.members.keys();
+        for node in members.filter(|node| facts.standing(node) == Standing::Unclean) {
+            let pending = self.pending_on(node);
+            foreign.extend(pending.map(|(resource, entry)| {
+                Unfinished::reported(node, resource, entry, Source::Lost)
+            }));
+        }
         foreign
     }
 
@@ -204,27 +212,23 @@ impl Lead<'_> {
         let facts = &self.local.facts;
         let nodes = facts.state.members.keys();
         for node in nodes.filter(|n| self.is_ready(n) || facts.standing(n) == Standing::Online) {
-            let status = facts.status_of(node).into_iter();
-            for (resource, history) in status.flat_map(|it| it.resources.pending()) {
-                for entry in history::pending(history) {
-                    let key = entry.attr("transition-key").unwrap_or_default();
-                    if self.c.orders.with_key(node, key).is_some() {
-                        continue;
-                    }
-                    let ends = ["migrate_source", "migrate_target"].into_iter();
-                    let mut ends = ends.filter_map(|end| entry.attr(end));
+            for (resource, entry) in self.pending_on(node) {
+                let key = entry.attr("transition-key").unwrap_or_default();
+                if self.c.orders.with_key(node, key).is_none() {
                     load.add_pending(node, entry);
-                    all.push(Unfinished {
-                        resource: Some(resource.clone()),
-                        operation: entry.attr("operation").unwrap_or_default().to_owned(),
-                        node: node.to_string(),
-                        other_node: ends.find(|end| *end != &**node).map(str::to_owned),
-                        source: Source::Foreign,
-                    });
+                    all.push(Unfinished::reported(node, resource, entry, Source::Foreign));
                 }
             }
         }
         (all, load)
+    }
+
+    /// The entries of the operations that a node has last reported as in progress, each with its resource.
+    fn pending_on(&self, node: &NodeName) -> impl Iterator<Item = (&str, &Element)> {
+        let status = self.local.facts.status_of(node).into_iter();
+        let histories = status.flat_map(|it| it.resources.pending());
+        histories
+            .flat_map(|(resource, it)| history::pending(it).map(|entry| (resource.as_str(), entry)))
     }
 
     /// Takes over a decision of the scheduler.

@@ -178,7 +178,11 @@ impl Planner {
         let held = self.related.held_up(&transition, &self.unfinished);
         let actions = transition.withhold(|id| held.contains_key(&id));
         let mut causes = held.values().filter_map(|at| self.unfinished.get(*at));
-        self.awaits_fencing = causes.any(|work| work.resource.is_none());
+        self.awaits_fencing =
+            causes.any(|work| work.resource.is_none() || work.source == Source::Lost);
+        if !self.awaits_fencing {
+            self.unfinished.retain(|work| work.source != Source::Lost);
+        }
         let aborted = self.unfinished.iter();
         let aborted = aborted.filter(|work| work.source == Source::Aborted);
         let resources = aborted.filter_map(|work| work.resource.as_deref());

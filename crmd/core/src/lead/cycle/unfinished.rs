@@ -8,6 +8,7 @@ use crate::{
     transition::{Transition, is_fencing, migration_ends},
     view::Awaited,
 };
+use cib::Element;
 use scheduler::{
     Family, Relations,
     graph::{Action, ActionKind},
@@ -35,6 +36,8 @@ pub(in crate::lead) enum Source {
     Aborted,
     /// A transition that is still valid, or the fencing operations.
     Continued,
+    /// Its node is lost, and not yet proven down. The graph orders what is related after that proof, unless the constraint was deleted.
+    Lost,
 }
 
 impl Unfinished {
@@ -51,6 +54,19 @@ impl Unfinished {
         })
     }
 
+    /// The operation of an entry in the history of a resource on a node.
+    pub(super) fn reported(node: &str, resource: &str, entry: &Element, source: Source) -> Self {
+        let ends = ["migrate_source", "migrate_target"].into_iter();
+        let mut ends = ends.filter_map(|end| entry.attr(end));
+        Self {
+            resource: Some(resource.to_owned()),
+            operation: entry.attr("operation").unwrap_or_default().to_owned(),
+            node: node.to_owned(),
+            other_node: ends.find(|end| *end != node).map(str::to_owned),
+            source,
+        }
+    }
+
     pub(super) fn fencing(node: &str) -> Self {
         Self {
             resource: None,
@@ -63,7 +79,11 @@ impl Unfinished {
 
     pub(super) fn awaited(&self) -> Awaited {
         let node = self.node.clone();
-        match &self.resource {
+        match self
+            .resource
+            .as_ref()
+            .filter(|_| self.source != Source::Lost)
+        {
             Some(resource) => Awaited::Operation {
                 operation: self.operation.clone(),
                 resource: without_instance(resource).to_owned(),
@@ -183,6 +203,7 @@ impl Related {
             return families.collect();
         };
         let nodes = [&work.node].into_iter().chain(&work.other_node);
+        let nodes = nodes.filter(|_| work.source != Source::Lost);
         let present = nodes.flat_map(|node| relations.waiting_for(name, node));
         let former = self.former.iter().filter(|names| names.contains(name));
         let former = former.flatten().filter_map(|it| relations.family_of(it));

@@ -21,7 +21,7 @@ use cib::Element;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Name prefix of the attributes in which agents publish promotion scores.
-const SCORE: &str = "master-";
+pub(in crate::lead) const SCORE: &str = "master-";
 
 /// The nodes that are back but do not serve yet.
 #[derive(Clone, Debug, Default)]

@@ -9,7 +9,7 @@ use crate::{
     broken::{self, Breakage},
     history,
     ids::NodeName,
-    lead::cycle::planner::Planner,
+    lead::{cycle::planner::Planner, peers::admission::SCORE},
     member::{Facts, view_change::holds::Promotable},
     recovery_without_fencing::without_instance,
 };
@@ -22,7 +22,7 @@ type Place = (String, NodeName);
 /// The copies that may be empty.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Vanished {
-    /// Until when each forgotten primary waits for the promotion of another copy to begin.
+    /// Until when a copy waits for the promotion of another to begin.
     until_ms: BTreeMap<Place, u64>,
     /// Until when a promotion counts as in progress, by resource. It is not planned at every moment, such as while it is recovered.
     promoting_ms: BTreeMap<String, u64>,
@@ -45,16 +45,19 @@ impl Vanished {
                 .extend(promoting_ms.map(|ms| (resource.id.clone(), ms)));
             for (node, member) in &facts.state.members {
                 let place = || (resource.id.clone(), node.clone());
-                let mut waits = false;
-                if is_forgotten(facts, resource, node) {
-                    let until_ms = before.until_ms.get(&place()).copied();
-                    let until_ms = until_ms.unwrap_or(patient_ms);
-                    self.until_ms.insert(place(), until_ms);
-                    waits = facts.ms() < until_ms || promoting_ms.is_some();
-                } else if promoting_ms.is_some() && !broken::is(Breakage::ReturnBreaksOff) {
-                    let is_back = member.ended > 0 && member.is_active();
-                    waits = is_back && has_not_run(facts, resource, node);
-                }
+                let is_back = member.ended > 0
+                    && member.is_active()
+                    && !broken::is(Breakage::ReturnBreaksOff)
+                    && has_not_run(facts, resource, node);
+                let is_forgotten = is_forgotten(facts, resource, node);
+                let known_ms = before.until_ms.get(&place()).copied();
+                let is_timed = is_forgotten
+                    || is_back
+                        && (known_ms.is_some() || is_preferred(facts, planner, resource, node));
+                let until_ms = is_timed.then(|| known_ms.unwrap_or(patient_ms));
+                self.until_ms.extend(until_ms.map(|ms| (place(), ms)));
+                let waits = (is_forgotten || is_back)
+                    && (promoting_ms.is_some() || until_ms.is_some_and(|ms| facts.ms() < ms));
                 self.delayed.extend(waits.then(place));
             }
         }
@@ -87,6 +90,23 @@ fn is_being_promoted(facts: &Facts, planner: &Planner, resource: &Promotable) ->
     let mut planned = planner.promotions();
     planned.any(|(id, node)| is_own(without_instance(id)) && runs_on(node))
         || in_progress(facts, resource).any(|operation| operation == "promote")
+}
+
+/// Whether the copy on a node is to be started and promoted, as a constraint may ask, although a running one offers itself.
+fn is_preferred(facts: &Facts, planner: &Planner, resource: &Promotable, node: &NodeName) -> bool {
+    let is_own = |id: &str| resource.primitives.iter().any(|it| it == id);
+    let offers_itself = |other: &NodeName| {
+        let attributes = facts
+            .status_of(other)
+            .into_iter()
+            .flat_map(|it| it.attributes.iter());
+        let mut scores =
+            attributes.filter(|(name, _)| name.strip_prefix(SCORE).is_some_and(is_own));
+        role(facts, resource, other).is_some() && scores.any(|(_, score)| !score.starts_with('-'))
+    };
+    let mut planned = planner.promotions();
+    planned.any(|(id, on)| is_own(without_instance(id)) && on == &**node)
+        && facts.state.members.keys().any(offers_itself)
 }
 
 /// The operations on its copies that the nodes report as in progress.
