@@ -16,6 +16,7 @@ use crmd_core::{
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
+    net::IpAddr,
     time::Duration,
 };
 
@@ -48,6 +49,14 @@ pub(crate) fn property_set(name: &str, value: &str) -> Element {
     set.with_child(pair)
 }
 
+/// A text as XPath writes it.
+fn literal(text: &str) -> String {
+    match text.contains('\'') {
+        true => format!("\"{text}\""),
+        false => format!("'{text}'"),
+    }
+}
+
 impl Cluster {
     pub(crate) fn connect(call: &Call) -> Result<Self, String> {
         let source = Source::from_environment().map_err(|failure| failure.text)?;
@@ -78,14 +87,41 @@ impl Cluster {
         self.source.document().map_err(|failure| failure.text)
     }
 
-    /// The name by which people know the resource, which is that of its clone.
-    pub(crate) fn service(&self) -> String {
-        let is_around = |e: &&Element| {
+    /// The clone around the agent's primitive.
+    fn clone_element(&self) -> Option<&Element> {
+        self.parts.descendants().find(|e| {
             e.children_named("primitive")
                 .any(|p| p.id() == Some(&self.id))
-        };
-        let clone = self.parts.descendants().find(is_around);
-        clone.and_then(Element::id).unwrap_or(&self.id).to_owned()
+        })
+    }
+
+    /// The name by which people know the resource, which is that of its clone.
+    pub(crate) fn service(&self) -> String {
+        let id = self.clone_element().and_then(Element::id);
+        id.unwrap_or(&self.id).to_owned()
+    }
+
+    pub(crate) fn is_being_removed(&self) -> bool {
+        let mut parts = self
+            .clone_element()
+            .into_iter()
+            .flat_map(Element::descendants);
+        parts.any(|it| it.attr("name") == Some(crate::REMOVAL))
+    }
+
+    /// The addresses that `systole service add` has given the service. A file has none that are up.
+    pub(crate) fn service_addresses(&mut self) -> Option<Vec<IpAddr>> {
+        let (mark, service) = (scheduler::SERVICE, self.service());
+        let parts = format!(
+            "/cib/configuration/resources/*[meta_attributes/nvpair[@name='{mark}'][@value='{service}']] | /cib/configuration/nodes"
+        );
+        let found = self.source.live().ok()?.query(&parts).ok()?;
+        let claims = cib::addresses::claimed(&found);
+        Some(
+            claims
+                .filter_map(|it| it.address.trim().parse().ok())
+                .collect(),
+        )
     }
 
     /// The names of the nodes, by their ids.
@@ -123,6 +159,17 @@ impl Cluster {
                 "The copy of {service} on {me} is no spare, because a copy on a remote node is never promoted"
             ),
             "keep a copy on at least two members",
+        )
+    }
+
+    /// The problem of a copy that does not follow the primary on this node.
+    pub(crate) fn cut_off_from(&self, primary: &str) -> Advice {
+        let (service, me) = (self.service(), &self.me);
+        Advice::new(
+            format!(
+                "The copy of {service} on {me} does not get the writes of the primary on {primary}"
+            ),
+            format!("see the server's log on {me}, and whether it can reach {primary}"),
         )
     }
 
@@ -223,32 +270,44 @@ impl Cluster {
         set.map_err(|failure| failure.text)
     }
 
-    fn pair(&self, name: &str) -> Option<&Element> {
+    /// A cluster property, and the set that has it.
+    fn pair(&self, name: &str) -> Option<(&Element, &Element)> {
         let sets = self.parts.descendants();
         let sets = sets.filter(|e| e.name() == "cluster_property_set");
-        let mut pairs = sets.flat_map(Element::children);
-        pairs.find(|pair| pair.attr("name") == Some(name))
+        let mut pairs = sets.flat_map(|set| set.children().map(move |pair| (set, pair)));
+        pairs.find(|(_, pair)| pair.attr("name") == Some(name))
     }
 
     pub(crate) fn property(&self, name: &str) -> Option<&str> {
-        self.pair(name)?.attr("value")
+        self.pair(name)?.1.attr("value")
     }
 
     /// Sets a cluster property if it still has the value that was read. After success, a majority has stored the new value. After
     /// an error, the change may still happen, but only before any other that is made from the same value.
     pub(crate) fn swap_property(&mut self, name: &str, value: &str) -> Result<(), String> {
-        let operation = match self.pair(name) {
-            Some(old) => {
-                let new = old.clone().with_attr("value", value);
-                let old = old.attr("value").unwrap_or_default();
-                let path = format!(
-                    "/cib/configuration/crm_config/*/nvpair[@name='{name}'][@value='{old}']"
-                );
-                Operation::new(Action::Replace, Some(new)).at(&path)
-            }
-            None => Operation::new(Action::Create, Some(property_set(name, value)))
-                .in_section("crm_config"),
-        };
+        self.swap_properties(&[(name, name, value)])
+    }
+
+    /// The same for several properties in one step. Each has the id of the set that it gets if it is new, its name and its value.
+    pub(crate) fn swap_properties(&mut self, all: &[(&str, &str, &str)]) -> Result<(), String> {
+        let mut path = "/cib/configuration/crm_config".to_owned();
+        let mut section = Element::new("crm_config");
+        for (set, name, value) in all {
+            let mut new = property_set(name, value).with_attr("id", *set);
+            path += &match self.pair(name) {
+                Some((set, old)) => {
+                    let id = set.id().unwrap_or_default();
+                    new = Element::new(set.name()).with_attr("id", id);
+                    new.push(old.clone().with_attr("value", *value));
+                    let old = literal(old.attr("value").unwrap_or_default());
+                    format!("[*/nvpair[@name='{name}'][@value={old}]]")
+                }
+                None => format!("[not(*/nvpair[@name='{name}'])]"),
+            };
+            section.push(new);
+        }
+        let name = all.first().map_or("", |(_, name, _)| name);
+        let operation = Operation::new(Action::Modify, Some(section)).at(&path);
         let action = operation.action.to_string();
         let changed = self.source.change(&operation, &action, Some(LIMIT));
         self.refresh()?;

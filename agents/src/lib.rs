@@ -10,16 +10,22 @@ mod call;
 pub mod check;
 mod cluster;
 pub mod hang;
+mod listening;
 mod observe;
 mod outlook;
 pub mod postgresql;
 pub mod probe;
 mod programs;
+mod record;
 pub mod redis;
+mod scratch;
 
 use call::{Call, Failure};
 use ocf_runner::OcfCode;
 use std::{ffi::OsString, process::ExitCode};
+
+/// The meta attribute of a clone whose stopped copies are to be left to their owner at their next probe.
+pub const REMOVAL: &str = "systole-removal";
 
 /// The program.
 pub fn main(args: Vec<OsString>) -> ExitCode {

@@ -10,7 +10,7 @@ use crate::{
     call::{Call, Failure},
     cluster::Cluster,
 };
-use crmd_core::copies::{Advice, Report, State};
+use crmd_core::copies::{Report, State};
 use ocf_runner::OcfCode;
 use std::{thread, time::Duration};
 
@@ -48,17 +48,9 @@ fn explained(report: Report, cluster: &Cluster) -> Report {
     if report.state != State::Disconnected {
         return report;
     }
-    let me = &cluster.me;
-    let mut others = cluster.reports().into_iter();
-    match others.find(|(node, other)| node != me && other.state == State::Primary) {
+    match cluster.primaries().iter().find(|node| **node != cluster.me) {
         None => Report::of(State::Waiting),
-        Some((primary, _)) => report.with_problem(Advice::new(
-            format!(
-                "The copy of {} on {me} does not get the writes of the primary on {primary}",
-                cluster.service()
-            ),
-            format!("see the server's log on {me}, and whether it can reach {primary}"),
-        )),
+        Some(primary) => report.with_problem(cluster.cut_off_from(primary)),
     }
 }
 

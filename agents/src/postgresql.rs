@@ -12,6 +12,7 @@ mod backlog;
 mod control;
 mod directory;
 mod instance;
+mod leftovers;
 mod overrides;
 mod primary;
 mod repair;
@@ -41,7 +42,7 @@ pub use settings::{DEFAULT_OWNER, find_pg_ctl};
 pub const AGENT: &str = "ocf:systole:postgresql";
 
 /// What follows the id of the primitive in the name of the cluster property with the record.
-pub const RECORD: &str = "-copies";
+pub const RECORD: &str = crate::record::PROPERTY;
 
 /// The parameter with PostgreSQL's settings for every copy.
 pub const SETTINGS: &str = "settings";

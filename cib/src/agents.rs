@@ -25,14 +25,20 @@ pub enum Capability {
     KeepsNoData,
     /// It runs whatever program it is given, so only the user knows whether that keeps data.
     RunsAnyProgram,
-    /// It does not report its copies. `systole agent observe` does that for it, with this command.
+    /// Unless it reports its copies, `systole agent observe` does that for it. This command shows what that can see.
     IsObservedWith(&'static str),
-    /// It may give a promotion score to a copy that has not received the data yet.
+    /// Unless it reports its copies, it may give a promotion score to one that has not received the data yet.
     ScoresAnyCopy,
     /// A copy without a promotion score must not be chosen for promotion, whatever the constraints say.
     NeedsPromotionScore,
-    /// It writes to the configuration which standbys its primary's commits wait for.
-    RecordsStandbys,
+    /// It reports its copies itself, and writes the record of those that are current to the configuration.
+    ReportsCopies,
+    /// Its primary's commits wait for the standbys in that record.
+    WaitsForStandbys,
+    /// It keeps the data that a new copy replaces.
+    SetsOldDataAside,
+    /// It puts settings of its own into a server's files, and takes them out when its service is removed.
+    ChangesServerSettings,
 }
 
 /// Stands for every provider, because people copy agents into a folder of their own.
@@ -51,8 +57,8 @@ const TABLE: &[(&str, &str, &[Capability])] = &[
     // Checks.
     ("systole", "check", &[AsksAsClient, WaitsWhenSilent, KeepsNoData]),
     // Databases and storage.
-    ("systole", "postgresql", &[WaitsWhenSilent, NeedsPromotionScore, RecordsStandbys]),
-    ("systole", "redis", &[WaitsWhenSilent, NeedsPromotionScore]),
+    ("systole", "postgresql", &[WaitsForStandbys, SetsOldDataAside, ChangesServerSettings]),
+    ("systole", "postgresql redis", &[WaitsWhenSilent, NeedsPromotionScore, ReportsCopies]),
     ("heartbeat", "redis", &[NeedsPromotionScore]),
     (ANY, "redis", &[IsObservedWith("redis-cli info replication"), ScoresAnyCopy]),
     (ANY, "pgsql", &[IsObservedWith("psql")]),
@@ -117,7 +123,7 @@ impl<'a> Agent<'a> {
     #[must_use]
     pub fn observed_with(self) -> Option<&'static str> {
         self.capabilities().find_map(|capability| match capability {
-            IsObservedWith(command) => Some(command),
+            IsObservedWith(command) if !self.has(ReportsCopies) => Some(command),
             _ => None,
         })
     }
@@ -130,7 +136,8 @@ mod tests {
     #[test]
     fn an_agent_has_the_capabilities_of_all_rows_that_fit() {
         let ours = Agent::named("ocf:systole:redis");
-        assert!(ours.has(WaitsWhenSilent) && ours.has(ScoresAnyCopy));
+        assert!(ours.has(WaitsWhenSilent) && ours.has(NeedsPromotionScore));
+        assert_eq!(ours.observed_with(), None);
         let copied = Agent::named("ocf:site:redis");
         assert!(!copied.has(WaitsWhenSilent) && copied.has(ScoresAnyCopy));
     }

@@ -1,6 +1,9 @@
 //! Ends the processes of a web server or proxy that hangs. Its own stop would wait for minutes, or leave workers behind that keep the port.
 
-use crate::programs::{self, signal};
+use crate::{
+    listening::LISTENS,
+    programs::{self, signal},
+};
 use process::remains::Process;
 use rustix::process::Signal;
 use std::{
@@ -9,9 +12,6 @@ use std::{
     path::PathBuf,
     time::{Duration, Instant},
 };
-
-/// The state of a listening socket in `/proc/net/tcp`.
-const LISTENS: &str = "0A";
 
 /// Asks the processes with this name that listen on a port to end, and kills those that have not within `patience`.
 pub(super) fn end(name: &str, port: u16, patience: Duration) {

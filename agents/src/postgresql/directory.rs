@@ -296,10 +296,15 @@ impl<'s> Directory<'s> {
         if !self.is_standby() {
             self.write(STANDBY, b"")?;
         }
+        self.drop_slots(|name| name.starts_with(SLOT))
+    }
+
+    /// Removes some slots of a server that does not run.
+    pub(super) fn drop_slots(self, is_meant: impl Fn(&str) -> bool + Sync) -> Result<(), String> {
         let slots = self.path.join("pg_replslot");
         let remove = || {
             for slot in fs::read_dir(&slots)?.flatten() {
-                if slot.file_name().to_string_lossy().starts_with(SLOT) {
+                if is_meant(&slot.file_name().to_string_lossy()) {
                     // PostgreSQL itself removes a slot by this name, and ignores one that is left like that.
                     let doomed = beside(&slot.path(), "tmp");
                     fs::rename(slot.path(), &doomed)?;

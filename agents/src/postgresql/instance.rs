@@ -4,7 +4,7 @@ use super::{
     READABLE, READERS, RECORD,
     control::Control,
     directory::{self, Directory},
-    repair,
+    leftovers, repair,
     rules::{
         advice::Hints,
         copy::Copy,
@@ -70,7 +70,9 @@ pub(super) fn stop(call: &Call) -> Result<(), Failure> {
     match (Settings::of(call), settings::data(call)) {
         (Ok(settings), _) => {
             let has_failed = state.as_ref().is_some_and(|state| state.has_crashed);
-            Server { settings }.stop(clean_until(call, has_failed))?;
+            let server = Server { settings };
+            server.stop(clean_until(call, has_failed))?;
+            leftovers::discard_partial_copy(&server.settings, in_seconds(2));
         }
         (_, Some(data)) => {
             let owner = Owner::named(settings::owner_name(call)).ok();
@@ -170,7 +172,16 @@ impl<'c> Instance<'c> {
         match (postmaster, self.state.phase) {
             _ if self.state.repair.is_some() => {}
             (None, Phase::Idle) => {}
-            (None, Phase::Stopped) => return Ok(OcfCode::NotRunning),
+            (None, Phase::Stopped) => {
+                if !self.call.is_recurring() {
+                    leftovers::discard_partial_copy(
+                        &self.server.settings,
+                        self.call.after_percent(30),
+                    );
+                    self.release().unwrap_or_else(|text| eprintln!("{text}"));
+                }
+                return Ok(OcfCode::NotRunning);
+            }
             (None, Phase::Running) => {
                 let log = self.server.settings.log.display();
                 let full = self
@@ -194,6 +205,7 @@ impl<'c> Instance<'c> {
             (Some(_), _) => self.state.phase = Phase::Running,
         }
         if self.call.is_recurring() && self.state.repair.is_none() {
+            leftovers::discard_partial_copy(&self.server.settings, in_seconds(1));
             self.see_to_settings()
                 .unwrap_or_else(|text| eprintln!("{text}"));
         }
@@ -481,6 +493,12 @@ impl<'c> Instance<'c> {
                 "make room there, but delete nothing in pg_wal",
             ));
         }
+        if let Some(deaf) = self.deafness(report.state) {
+            match report.state {
+                copies::State::Primary => report.problem = Some(deaf),
+                _ => self.problems.push(deaf),
+            }
+        }
         let mut problems = std::mem::take(&mut self.problems).into_iter();
         report.problem = report.problem.or(problems.next());
         let kept = self.directory().set_aside();
@@ -517,6 +535,19 @@ impl<'c> Instance<'c> {
         cluster.set_score(&me, Some(if is_remote && !serves { NEVER } else { score }))?;
         cluster.set(&format!("{}{READABLE}", call.id), readable)?;
         cluster.report(Some(&report))
+    }
+
+    /// The problem of a server that follows or leads, and does not listen on the addresses of the service.
+    fn deafness(&mut self, state: copies::State) -> Option<Advice> {
+        let postmaster = self.server.postmaster().filter(|_| state.is_current())?;
+        let (cluster, is_primary) = (self.cluster.as_mut()?, state == copies::State::Primary);
+        let addresses = &mut self.state.addresses;
+        addresses.problem(
+            cluster,
+            postmaster.port,
+            is_primary,
+            "listen_addresses = '*'",
+        )
     }
 
     /// The data directory or the folder of the log, if its disk is full.

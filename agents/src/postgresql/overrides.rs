@@ -47,7 +47,7 @@ impl Server {
                 .into_iter();
         match files.find(|(_, file)| owner.run(|| fs::File::open(data.join(file))).is_err()) {
             Some((name, file)) => Err(format!(
-                "PostgreSQL would not start with that {name}, because it cannot read {}",
+                "PostgreSQL would not work with that {name}, because it cannot read {}",
                 data.join(file).display()
             )),
             None => Ok(()),

@@ -8,6 +8,7 @@ use super::{
         copy,
         record::{Nodes, Record},
         replay::{self, Wait},
+        slots,
         synchronous::{self, Sender, Sight, Step},
     },
     server::Facts,
@@ -19,6 +20,7 @@ use crate::{
     cluster::NEVER,
     hang::{self, Activity},
     programs::{self, MOMENT, in_seconds},
+    record::wall_ms,
 };
 use crmd_core::copies::{Advice, Report, State};
 use std::{
@@ -461,7 +463,15 @@ impl Instance<'_> {
         let (service, me) = (self.cluster()?.service(), self.me()?);
         let record = self.record()?.unwrap_or_default();
         let segments = look.control.as_ref().map(|c| self.directory().segments(c));
+        // A node that does not run the service has nobody to tell.
+        let running = self.cluster()?.reports().into_keys().collect();
         let mut hints = Hints {
+            lags: slots::lags(
+                facts.position,
+                &running,
+                &senders(facts, &running),
+                &facts.idle_slots,
+            ),
             oldest: segments.into_iter().flatten().map(|s| s.position).min(),
             log_place: self.directory().log_place(),
             ..Hints::default()
@@ -494,6 +504,16 @@ impl Instance<'_> {
                 "bring a standby back, or wait for one that is catching up: systole service list",
             )
         });
+        if facts.is_read_only {
+            report.problem = Some(Advice::new(
+                format!(
+                    "The primary of {service} on {me} REFUSES WRITES, because default_transaction_read_only is on"
+                ),
+                format!(
+                    "if that is not intended: systole service set {service} default_transaction_read_only=off"
+                ),
+            ));
+        }
         if let Some(mistake) = self.ignored_configuration(look) {
             report.problem = Some(Advice::new(
                 format!(
@@ -577,11 +597,6 @@ impl Instance<'_> {
             &hints.unwrap_or_default(),
         )
     }
-}
-
-/// The milliseconds since the epoch, to the second.
-fn wall_ms() -> u64 {
-    client::time::now_s().unsigned_abs() * 1_000
 }
 
 /// The next record, with these standbys and the position that they all have reached. What has only been flushed may end within a

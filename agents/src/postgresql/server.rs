@@ -6,7 +6,7 @@ use super::{
         archive::{self, Archiver},
         connection,
         replay::Wait,
-        slots::LogicalSlot,
+        slots::{IdleSlot, LogicalSlot},
         synchronous::Sender,
     },
     settings::{self, Settings},
@@ -43,6 +43,13 @@ const LAST_CONFIRMATION: Duration = Duration::from_secs(3);
 /// How long the consumers of logical slots have to confirm the last changes. A shutdown would wait for them without end.
 const LAST_CONSUMPTION: Duration = Duration::from_secs(1);
 
+/// The settings of the agent's own sessions, which must not depend on the defaults of a database or a role.
+const SESSION: &str = "-c synchronous_commit=local -c statement_timeout=0 -c lock_timeout=0 -c idle_in_transaction_session_timeout=0 \
+    -c default_transaction_read_only=off -c default_transaction_isolation=read\\ committed -c search_path=pg_catalog -c role=none \
+    -c standard_conforming_strings=on -c DateStyle=ISO -c jit=off";
+/// The same from version 17 on.
+const NEWER_SESSION: &str = "-c transaction_timeout=0";
+
 const FACTS: &str = "select json_build_object(
     'is_standby', pg_is_in_recovery(),
     'position', case when pg_is_in_recovery() then pg_last_wal_replay_lsn() else pg_current_wal_flush_lsn() end - '0/0',
@@ -66,8 +73,11 @@ const FACTS: &str = "select json_build_object(
     'required', current_setting('synchronous_standby_names'),
     'is_checkpointer_asleep', exists (select from pg_stat_activity
         where backend_type = 'checkpointer' and wait_event in ('CheckpointerMain', 'CheckpointWriteDelay')),
-    'has_lost_slots', exists (select from pg_replication_slots
-        where wal_status = 'lost' and not active and slot_name ~ '^systole_|^archive_systole$'),
+    'idle_slots', (select coalesce(json_object_agg(slot_name, json_build_object(
+            'is_lost', coalesce(wal_status = 'lost', false), 'position', restart_lsn - '0/0')), '{}')
+        from pg_replication_slots where not active and slot_name ~ '^systole_|^archive_systole$'),
+    'is_read_only', coalesce((select lower(setting) ~ '^(on|t|y|1)' from pg_file_settings
+        where lower(name) = 'default_transaction_read_only' and error is null order by seqno desc limit 1), false),
     'version', current_setting('server_version_num')::int / 10000,
     'timeline_goal', current_setting('recovery_target_timeline'),
     'disk_waiters', array(select pid from pg_stat_activity where backend_type in ('client backend', 'walwriter')
@@ -113,7 +123,10 @@ pub(crate) struct Facts {
     pub(super) required: String,
     /// Commits begin to wait for standbys only once the checkpointer has reloaded the settings, which it does not do while it works.
     pub(super) is_checkpointer_asleep: bool,
-    pub(super) has_lost_slots: bool,
+    /// The agent's slots that nobody uses, by their names.
+    pub(super) idle_slots: BTreeMap<String, IdleSlot>,
+    /// The configuration makes the transactions of clients read-only.
+    pub(super) is_read_only: bool,
     /// The major version.
     pub(super) version: u32,
     /// The value of `recovery_target_timeline`.
@@ -191,13 +204,8 @@ impl Server {
         let postmaster =
             postmaster.ok_or(Mishap::Failed("the server is not running".to_owned()))?;
         let (host, port) = (postmaster.host, postmaster.port.to_string());
-        let options = "-c synchronous_commit=local -c statement_timeout=0 -c default_transaction_read_only=off -c search_path=pg_catalog";
-        let connection = connection::written([
-            ("host", &*host),
-            ("port", &port),
-            ("dbname", "postgres"),
-            ("options", options),
-        ]);
+        let connection =
+            connection::written([("host", &*host), ("port", &port), ("dbname", "postgres")]);
         self.psql(self.command("psql"), &connection, statements, until)
     }
 
@@ -219,6 +227,9 @@ impl Server {
         statements: &[&str],
         until: Instant,
     ) -> Result<String, Mishap> {
+        let is_new = settings::version(&self.settings.data).is_some_and(|version| version >= 17);
+        let newer = if is_new { NEWER_SESSION } else { "" };
+        psql.env("PGOPTIONS", format!("{SESSION} {newer}"));
         psql.args(["-XAtqw", "-v", "ON_ERROR_STOP=1", "-d", connection]);
         psql.args(statements.iter().flat_map(|statement| ["-c", statement]));
         self.settings.owner.output(&mut psql, until)

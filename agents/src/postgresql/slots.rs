@@ -5,7 +5,6 @@ use super::{
     instance::{Instance, Look},
     rules::{
         advice::Hints,
-        archive,
         record::{Nodes, Record},
         slots,
         synchronous::{self, SLOT},
@@ -16,7 +15,7 @@ use super::{
 use crate::programs::in_seconds;
 use crmd_core::copies::Advice;
 
-const LIMIT: &str = "max_slot_wal_keep_size";
+pub(super) const LIMIT: &str = "max_slot_wal_keep_size";
 const BOUND_AGAIN_MS: u64 = 60_000;
 /// The first version whose standbys can copy logical slots.
 const COPYING_VERSION: u32 = 17;
@@ -24,14 +23,13 @@ const COPYING_VERSION: u32 = 17;
 pub(super) const AWAITED_SLOTS: &str = "synchronized_standby_slots";
 
 impl Instance<'_> {
-    /// Keeps an absent standby from filling the disk, unless the owner has set a limit.
+    /// Drops the slots that are of no use, and keeps an absent standby from filling the disk, unless the owner has set a limit.
     pub(super) fn bound_slots(&mut self, look: &Look, facts: &Facts) -> Result<(), String> {
-        if facts.has_lost_slots {
-            let drop = format!(
-                "select pg_drop_replication_slot(slot_name) from pg_replication_slots \
-                 where wal_status = 'lost' and not active and (slot_name ~ '^{SLOT}' or slot_name = '{}')",
-                archive::SLOT
-            );
+        let cluster = self.cluster()?;
+        let nodes = &Nodes::from_iter(cluster.nodes()) | &cluster.remotes();
+        for name in slots::needless(&facts.idle_slots, &nodes) {
+            // The names of slots have only letters, digits and underscores.
+            let drop = format!("select pg_drop_replication_slot('{name}')");
             self.server.sql(&[&drop], in_seconds(5))?;
         }
         let is_due = self

@@ -115,7 +115,7 @@ impl Instance<'_> {
             let report = match standing {
                 Standing::Foreign => self.foreign(&me)?,
                 Standing::Related if look.streams_from(&primary) => {
-                    self.streaming(record, &look)?
+                    self.streaming(record, &primary, &look)?
                 }
                 _ => self.connect(record, standing, &primary, &look, may_act)?,
             };
@@ -409,7 +409,12 @@ impl Instance<'_> {
         }
     }
 
-    fn streaming(&mut self, record: &Record, look: &Look) -> Result<Report, String> {
+    fn streaming(
+        &mut self,
+        record: &Record,
+        primary: &Primary,
+        look: &Look,
+    ) -> Result<Report, String> {
         let state = &mut self.state;
         (state.has_crashed, state.is_on_trial) = (false, false);
         (state.stalled, state.setback) = (None, None);
@@ -421,8 +426,41 @@ impl Instance<'_> {
             false => State::CatchingUp,
         };
         let lag = look.facts.as_ref().ok().and_then(|facts| facts.lag_bytes());
-        let report = self.stopped_replay(look)?.unwrap_or(Report::of(state));
-        Ok(report.with_lag(lag.unwrap_or(0)))
+        let told = primary.hints.lags.get(&me).copied();
+        let report = match self.stopped_replay(look)? {
+            Some(report) => report,
+            None => self
+                .starving(primary, look, told > lag)?
+                .unwrap_or(Report::of(state)),
+        };
+        Ok(report.with_lag(lag.max(told).unwrap_or(0)))
+    }
+
+    /// Returns the report on a copy that believes that it streams, but has long received nothing although it `is_behind`.
+    fn starving(
+        &mut self,
+        primary: &Primary,
+        look: &Look,
+        is_behind: bool,
+    ) -> Result<Option<Report>, String> {
+        let received = look.facts.as_ref().map_or(0, |facts| facts.received);
+        let known = self.state.starved.filter(|(at, _)| *at == received);
+        self.state.starved = is_behind.then(|| known.unwrap_or((received, now_ms())));
+        if self
+            .state
+            .starved
+            .is_none_or(|(_, since_ms)| now_ms() < since_ms + HOPELESS_MS)
+        {
+            return Ok(None);
+        }
+        let (service, me) = (self.cluster()?.service(), self.me()?);
+        Ok(Some(Report::of(State::Disconnected).with_problem(Advice::new(
+            format!(
+                "The standby of {service} on {me} does not follow the primary on {}: it takes in none of the log",
+                primary.node
+            ),
+            format!("look at the disk of its log, and at the process walreceiver on {me}"),
+        ))))
     }
 
     /// Returns the report on a copy whose replay has stopped.

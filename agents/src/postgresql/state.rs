@@ -6,20 +6,15 @@ use super::rules::{
     stall::Stall,
     synchronous::{ReplayWaits, Waits},
 };
+pub(super) use crate::scratch::{now_ms, read, write};
 use crate::{
     call::Call,
-    programs::{self, MOMENT},
+    listening::Addresses,
+    scratch::{self, Remembered},
 };
 use process::remains::Process;
-use rustix::time::{ClockId, clock_gettime};
-use serde::{Deserialize, Serialize, de::DeserializeOwned};
-use std::{
-    fs,
-    io::{self, Write as _},
-    ops::{Deref, DerefMut},
-    path::{Path, PathBuf},
-    thread,
-};
+use serde::{Deserialize, Serialize};
+use std::path::PathBuf;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Phase {
@@ -63,6 +58,9 @@ pub(super) struct State {
     pub(super) archived_ms: Option<u64>,
     /// The first file of a former primary that could not be archived, and whether the archive may have it nevertheless.
     pub(super) gap: Option<(String, bool)>,
+    /// How much of the log a standby had received when its primary first said that it is behind, and when that was.
+    pub(super) starved: Option<(u64, u64)>,
+    pub(super) addresses: Addresses,
 }
 
 /// A rewind or a new copy that is under way in the background.
@@ -89,105 +87,13 @@ pub(super) struct Setback {
     pub(super) at_ms: u64,
 }
 
-/// The state, which one operation at a time can have. It is written back when this is dropped.
-#[derive(Debug)]
-pub(super) struct Locked {
-    state: State,
-    saved: State,
-    file: PathBuf,
-    _lock: fs::File,
+impl Remembered for State {
+    const AGENT: &str = "postgresql";
 }
 
-impl Locked {
-    pub(super) fn take(call: &Call) -> Result<Self, String> {
-        let lock = || -> io::Result<fs::File> {
-            fs::create_dir_all(&call.scratch_dir)?;
-            loop {
-                let mut options = fs::OpenOptions::new();
-                let mut lock = options.append(true).create(true).open(file(call, "lock"))?;
-                match lock.try_lock() {
-                    Ok(()) => {
-                        lock.set_len(0)?;
-                        return write!(lock, "{}", std::process::id()).map(|()| lock);
-                    }
-                    // An operation that was killed while it wrote to a disk that hangs keeps its lock, but will do nothing more.
-                    Err(_) if holder(&file(call, "lock")).is_some_and(programs::is_doomed) => {
-                        fs::remove_file(file(call, "lock"))?
-                    }
-                    Err(fs::TryLockError::WouldBlock) => thread::sleep(MOMENT),
-                    Err(fs::TryLockError::Error(error)) => return Err(error),
-                }
-            }
-        };
-        let lock =
-            lock().map_err(|e| format!("cannot lock {}: {e}", file(call, "lock").display()))?;
-        let file = file(call, "state");
-        let state: State = read(&file);
-        Ok(Self {
-            saved: state.clone(),
-            state,
-            file,
-            _lock: lock,
-        })
-    }
-
-    /// Writes the state now, for the case that the operation is killed.
-    pub(super) fn save(&mut self) -> Result<(), String> {
-        if self.state != self.saved {
-            write(&self.file, &self.state)?;
-            self.saved.clone_from(&self.state);
-        }
-        Ok(())
-    }
-}
-
-impl Drop for Locked {
-    fn drop(&mut self) {
-        if let Err(text) = self.save() {
-            eprintln!("{text}");
-        }
-    }
-}
-
-impl Deref for Locked {
-    type Target = State;
-
-    fn deref(&self) -> &State {
-        &self.state
-    }
-}
-
-impl DerefMut for Locked {
-    fn deref_mut(&mut self) -> &mut State {
-        &mut self.state
-    }
-}
-
-fn holder(lock: &Path) -> Option<i32> {
-    fs::read_to_string(lock).ok()?.parse().ok()
-}
+pub(super) type Locked = scratch::Locked<State>;
 
 /// One of this resource's files.
 pub(super) fn file(call: &Call, ending: &str) -> PathBuf {
-    let name = format!("postgresql-{}.{ending}", call.id);
-    call.scratch_dir.join(name)
-}
-
-pub(super) fn read<T: DeserializeOwned + Default>(file: &Path) -> T {
-    serde_json::from_slice(&fs::read(file).unwrap_or_default()).unwrap_or_default()
-}
-
-pub(super) fn write(file: &Path, value: &impl Serialize) -> Result<(), String> {
-    let new = super::settings::beside(file, "new");
-    let write = || {
-        fs::write(&new, serde_json::to_vec(value)?)?;
-        fs::rename(&new, file)
-    };
-    write().map_err(|error| format!("cannot write {}: {error}", file.display()))
-}
-
-/// The milliseconds since the boot.
-pub(super) fn now_ms() -> u64 {
-    let now = clock_gettime(ClockId::Monotonic);
-    (now.tv_sec * 1_000 + now.tv_nsec / 1_000_000).unsigned_abs()
+    scratch::file::<State>(call, ending)
 }

@@ -10,9 +10,20 @@ pub(crate) struct Info {
     pub(crate) upstream: Option<(String, u16)>,
     /// A replica has received the data of its upstream, and believes that their connection works.
     pub(crate) is_linked: bool,
+    /// For how long the link of a replica has been down, if this process has ever had one.
+    pub(crate) unlinked_s: Option<u64>,
     /// A replica is receiving all of the data anew.
     pub(crate) is_syncing: bool,
+    pub(crate) is_loading: bool,
+    pub(crate) has_keys: bool,
+    /// It appends every write to a file, and the last attempt has succeeded.
+    pub(crate) is_logging: bool,
     pub(crate) position: Position,
+    /// Tells this process from any other.
+    pub(crate) run_id: String,
+    pub(crate) pid: Option<i32>,
+    /// The port for clients.
+    pub(crate) port: Option<u16>,
     /// The replicas that have received this server's data, and are still connected.
     pub(crate) links: Vec<Link>,
     /// The configuration file with which the server was started.
@@ -25,9 +36,28 @@ pub(crate) struct Info {
 pub(crate) struct Position {
     /// The replication id. Each promotion begins a new one.
     pub(crate) history: String,
-    /// The history that this one continues.
-    pub(crate) parent: Option<String>,
+    /// The history that this one continues, and the last offset that they share.
+    pub(crate) parent: Option<(String, u64)>,
     pub(crate) offset: u64,
+}
+
+impl Position {
+    /// Whether it has all writes of the other.
+    pub(crate) fn covers(&self, other: &Self) -> bool {
+        let (history, offset) = other.last_write();
+        let mut known = [(&self.history, self.offset)]
+            .into_iter()
+            .chain(self.parent.as_ref().map(|it| (&it.0, it.1)));
+        known.any(|(own, end)| own == history && end >= offset)
+    }
+
+    /// The history and the offset of its last write. A history may have none of its own yet.
+    pub(crate) fn last_write(&self) -> (&String, u64) {
+        match &self.parent {
+            Some((parent, end)) if *end >= self.offset => (parent, self.offset),
+            _ => (&self.history, self.offset),
+        }
+    }
 }
 
 /// A replica's connection, as the primary sees it.
@@ -48,24 +78,29 @@ impl Info {
         let number = |name| field(name)?.parse::<u64>().ok();
         let port = field("master_port").and_then(|port| port.parse().ok());
         let links = pairs().filter(|(name, _)| name.starts_with("slave"));
-        let offset = number("master_repl_offset").unwrap_or(0);
         // The field has the first offset after the parent's end, or -1 if there is no parent.
-        let fork = number("second_repl_offset");
-        let parent = fork.and(field("master_replid2"));
-        let (history, parent) = match fork > Some(offset) {
-            true => (parent, None),
-            false => (field("master_replid"), parent),
-        };
+        let end = number("second_repl_offset").map(|first| first.saturating_sub(1));
+        // Without a link so far, it is -1. Before version 6.2, it is the time since the epoch then.
+        let unlinked_s = number("master_link_down_since_seconds");
+        let age_s = number("uptime_in_seconds").unwrap_or(0) + 1;
         Some(Self {
             is_primary: field("role")? == "master",
             upstream: field("master_host").map(str::to_owned).zip(port),
             is_linked: field("master_link_status") == Some("up"),
             is_syncing: field("master_sync_in_progress") == Some("1"),
+            unlinked_s: unlinked_s.filter(|s| *s <= age_s),
+            is_loading: field("loading") == Some("1"),
+            has_keys: pairs().any(|(name, it)| name.starts_with("db") && it.starts_with("keys=")),
+            is_logging: field("aof_enabled") == Some("1")
+                && field("aof_last_write_status") == Some("ok"),
             position: Position {
-                history: history.unwrap_or_default().to_owned(),
-                parent: parent.map(str::to_owned),
-                offset,
+                history: field("master_replid").unwrap_or_default().to_owned(),
+                parent: field("master_replid2").map(str::to_owned).zip(end),
+                offset: number("master_repl_offset").unwrap_or(0),
             },
+            run_id: field("run_id").unwrap_or_default().to_owned(),
+            pid: field("process_id").and_then(|pid| pid.parse().ok()),
+            port: field("tcp_port").and_then(|port| port.parse().ok()),
             links: links.filter_map(|(_, it)| Link::read(it)).collect(),
             config_file: field("config_file").map(str::to_owned),
         })
@@ -103,11 +138,30 @@ mod tests {
     }
 
     #[test]
-    fn a_history_without_writes_of_its_own_counts_as_its_parent() {
-        let named = |it: Position| (it.history, it.parent);
-        assert_eq!(named(position(50, -1)), ("new".into(), None));
-        assert_eq!(named(position(50, 51)), ("old".into(), None));
-        assert_eq!(named(position(60, 51)), ("new".into(), Some("old".into())));
+    fn a_history_covers_its_parent_up_to_their_fork() {
+        let old = |offset| Position {
+            history: "old".into(),
+            parent: None,
+            offset,
+        };
+        assert!(position(60, 51).covers(&old(50)) && !position(60, 51).covers(&old(51)));
+        assert!(!position(60, -1).covers(&old(50)));
+        assert!(
+            old(50).covers(&position(50, 51)),
+            "it has no write of its own"
+        );
+        assert!(!old(70).covers(&position(60, 51)));
+    }
+
+    #[test]
+    fn a_replica_that_has_just_started_has_never_been_linked() {
+        let unlinked = |s: i64| {
+            let text = format!(
+                "role:slave\r\nuptime_in_seconds:9\r\nmaster_link_down_since_seconds:{s}\r\n"
+            );
+            Info::read(&text).unwrap().unlinked_s
+        };
+        assert_eq!([3, -1, 1_800_000_000].map(unlinked), [Some(3), None, None]);
     }
 
     #[test]

@@ -52,8 +52,8 @@ pub(super) fn check(call: &Call, own: &Settings, is_validation: bool) -> Result<
 }
 
 /// Returns the other resource whose server answers at this one's socket.
-pub(super) fn occupant(call: &Call, own: &Settings) -> Option<String> {
-    let info = Client::of(call, own).info(Instant::now() + PATIENCE)?;
+pub(super) fn occupant(call: &Call, own: &Settings, client: &Client) -> Option<String> {
+    let info = client.info(Instant::now() + PATIENCE).ok()?;
     let config = settings::resolved(Path::new(&info.config_file?));
     if config == own.config {
         return None;

@@ -1,35 +1,56 @@
 //! Works out the files and ports of a Redis server from the parameters of its resource and from its configuration file.
 
-use crate::call::Call;
+use super::config::{Config, Login};
+use crate::{call::Call, programs::Owner};
 use std::{
     fs,
     path::{Path, PathBuf},
 };
 
-/// Where the inner agent looks for the configuration.
-const CONFIGS: [&str; 2] = ["/etc/redis.conf", "/etc/redis/redis.conf"];
+/// The usual places of the server, each with its user, and of the configuration. The first that exists counts.
+const SERVERS: [(&str, &str); 2] = [
+    ("/usr/bin/redis-server", "redis"),
+    ("/usr/bin/valkey-server", "valkey"),
+];
+const CONFIGS: [&str; 3] = [
+    "/etc/redis.conf",
+    "/etc/redis/redis.conf",
+    "/etc/valkey/valkey.conf",
+];
 const USUAL_PORT: u16 = 6379;
-/// `include` lines are followed this deep, since they may form a loop.
-const MOST_INCLUDES: usize = 4;
 
 /// Where a server keeps its files, and how the copies reach each other.
 #[derive(Clone, Debug)]
 pub(crate) struct Settings {
-    pub(crate) config: PathBuf,
-    pub(crate) pid_file: PathBuf,
-    pub(crate) socket: PathBuf,
+    pub(super) program: PathBuf,
+    /// The user who runs it, or why this node has none.
+    pub(super) owner: Result<Owner, String>,
+    pub(super) config: PathBuf,
+    pub(super) directives: Config,
+    /// The login that the parameters give the agent.
+    pub(super) login: Option<Login>,
+    /// The folder in which the server is started.
+    pub(super) folder: PathBuf,
+    /// The same as the parameter has it, with its links.
+    pub(super) given_folder: PathBuf,
+    pub(super) pid_file: PathBuf,
+    pub(super) socket: PathBuf,
     /// The port at which replicas call the primary.
-    pub(crate) port: u16,
+    port: u16,
     /// The port at which this server takes replicas.
     own_port: u16,
-    data_files: Vec<PathBuf>,
+    /// The folder with the data.
+    pub(super) data: PathBuf,
+    pub(super) snapshot: PathBuf,
+    /// The file to which it appends every write, if it does.
+    log: Option<PathBuf>,
     tunnel_host: String,
     tunnel_ports: String,
 }
 
 /// What two servers on one node would both use.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Shared {
+pub(super) enum Shared {
     RunFile(PathBuf),
     Port(u16),
     Data(PathBuf),
@@ -40,48 +61,77 @@ impl Settings {
         Self::on_this_node(|name| call.parameter(name))
     }
 
-    pub(crate) fn on_this_node<'p>(parameter: impl Fn(&str) -> Option<&'p str>) -> Self {
+    pub(super) fn on_this_node<'p>(parameter: impl Fn(&str) -> Option<&'p str>) -> Self {
         let usual = CONFIGS.into_iter().find(|file| Path::new(file).is_file());
         let config = Path::new(parameter("config").or(usual).unwrap_or(CONFIGS[1]));
-        let all = directives(config, |file| Some(text_of(file))).unwrap_or_default();
-        Self::of(resolved(config), parameter, &all)
-    }
-
-    fn of<'p>(
-        config: PathBuf,
-        parameter: impl Fn(&str) -> Option<&'p str>,
-        directives: &[(String, String)],
-    ) -> Self {
-        let value = |name: &str| {
-            let mut all = directives.iter();
-            let last = all.rfind(|(known, _)| known.eq_ignore_ascii_case(name));
-            last.map(|(_, value)| value.as_str())
-        };
-        let is_on = |name| value(name).is_some_and(|it| it.eq_ignore_ascii_case("yes"));
+        let installed = SERVERS
+            .into_iter()
+            .find(|(file, _)| Path::new(file).is_file());
+        let (program, user) = installed.unwrap_or(SERVERS[0]);
+        let owner = Owner::named(parameter("user").unwrap_or(user));
+        let given_folder = PathBuf::from(parameter("rundir").unwrap_or("/var/run/redis"));
+        let folder = resolved(&given_folder);
+        let read = |file: &Path| Some(text_of(file, owner.as_ref().ok()));
+        let directives = Config::read(config, &folder, &read).unwrap_or_default();
+        let value = |name| directives.value(name);
+        let is_on = |name| directives.is_on(name);
         let number = |text: Option<&str>| text?.parse::<u16>().ok().filter(|port| *port > 0);
         let own_port = match is_on("tls-replication") {
             true => number(value("tls-port")),
             false => number(value("port")),
         };
         let own_port = own_port.unwrap_or(USUAL_PORT);
-        let folder = resolved(Path::new(parameter("rundir").unwrap_or("/var/run/redis")));
-        // The server is started in that folder.
-        let data = resolved(&folder.join(value("dir").unwrap_or_default()));
+        let data = resolved(&directives.folder(&folder));
         let snapshot = value("dbfilename").unwrap_or("dump.rdb");
         let log = is_on("appendonly").then(|| {
             let folder = Path::new(value("appenddirname").unwrap_or("appendonlydir"));
             data.join(folder.join(value("appendfilename").unwrap_or("appendonly.aof")))
         });
+        let login = parameter("admin_password").map(|password| Login {
+            user: parameter("admin_user").map(str::to_owned),
+            password: Some(password.to_owned()),
+        });
         Self {
-            config,
+            program: parameter("bin").unwrap_or(program).into(),
+            config: resolved(config),
+            login,
             pid_file: folder.join(parameter("pidfile_name").unwrap_or("redis-server.pid")),
             socket: folder.join(parameter("socket_name").unwrap_or("redis.sock")),
             port: number(parameter("port")).unwrap_or(own_port),
             own_port,
-            data_files: [data.join(snapshot)].into_iter().chain(log).collect(),
+            snapshot: data.join(snapshot),
+            log,
             tunnel_host: parameter("tunnel_host").unwrap_or("127.0.0.1").to_owned(),
             tunnel_ports: parameter("tunnel_port_map").unwrap_or_default().to_owned(),
+            owner,
+            folder,
+            given_folder,
+            data,
+            directives,
         }
+    }
+
+    /// Whether the server appends every write to a file.
+    pub(super) fn is_logged(&self) -> bool {
+        self.log.is_some()
+    }
+
+    /// Whether it writes its data to the disk at all. By default, it makes snapshots.
+    pub(super) fn is_saved(&self) -> bool {
+        self.is_logged() || self.directives.value("save") != Some("")
+    }
+
+    /// The files and folders from which the server loads its data. Before version 7, the log is a single file.
+    pub(super) fn loaded_files(&self) -> Vec<PathBuf> {
+        let Some(log) = &self.log else {
+            return vec![self.snapshot.clone()];
+        };
+        let single = log.file_name().map(|name| self.data.join(name));
+        log.parent()
+            .map(Path::to_owned)
+            .into_iter()
+            .chain(single)
+            .collect()
     }
 
     /// The host and the port that a replica follows if the primary is on this node.
@@ -98,7 +148,7 @@ impl Settings {
     }
 
     /// Returns the gravest thing that this server would share with another on its node.
-    pub(crate) fn shared_with(&self, other: &Self) -> Option<Shared> {
+    pub(super) fn shared_with(&self, other: &Self) -> Option<Shared> {
         let files = [
             (&self.pid_file, &other.pid_file),
             (&self.socket, &other.socket),
@@ -109,45 +159,19 @@ impl Settings {
         if self.tunnel_ports.is_empty() && [self.port, self.own_port].contains(&other.own_port) {
             return Some(Shared::Port(other.own_port));
         }
-        let mut data = self.data_files.iter();
-        let file = data.find(|file| other.data_files.contains(file))?;
+        let snapshot = Some(&self.snapshot).filter(|it| **it == other.snapshot);
+        let file = snapshot.or(self.log.as_ref().filter(|_| self.log == other.log))?;
         Some(Shared::Data(file.clone()))
     }
 }
 
-/// Returns the name and the first argument of each directive of a configuration file in order, with those of the files that it includes.
-/// `read` returns the text of a file. Returns `None` if one cannot be read.
-pub fn directives(
-    file: &Path,
-    read: impl Fn(&Path) -> Option<String>,
-) -> Option<Vec<(String, String)>> {
-    included(file, &read, MOST_INCLUDES)
-}
-
-fn included(
-    file: &Path,
-    read: &impl Fn(&Path) -> Option<String>,
-    depth: usize,
-) -> Option<Vec<(String, String)>> {
-    let mut all = Vec::new();
-    for line in read(file)?.lines() {
-        let mut words = line
-            .split_whitespace()
-            .map(|word| word.trim_matches(['"', '\'']));
-        match words.next().zip(words.next()) {
-            Some((name, other)) if name.eq_ignore_ascii_case("include") => {
-                all.extend(included(Path::new(other), read, depth.checked_sub(1)?)?);
-            }
-            Some((name, value)) => all.push((name.to_owned(), value.to_owned())),
-            None => {}
-        }
-    }
-    Some(all)
-}
-
 /// The text of a file, or of all that a name with a `*` stands for. With a file that cannot be read, the server does not start.
-fn text_of(path: &Path) -> String {
-    let read = |file: &Path| cib::store::read_text(file).unwrap_or_default();
+/// The server's user may say which files those are, so they are read with its rights.
+fn text_of(path: &Path, owner: Option<&Owner>) -> String {
+    let read = |file: &Path| match owner.map(|it| it.read(file)) {
+        Some(bytes) => String::from_utf8_lossy(&bytes.unwrap_or_default()).into_owned(),
+        None => cib::store::read_text(file).unwrap_or_default(),
+    };
     let pattern = path.file_name().and_then(|it| it.to_str()?.split_once('*'));
     let Some(((start, end), folder)) = pattern.zip(path.parent()) else {
         return read(path);
@@ -172,10 +196,15 @@ mod tests {
     use super::*;
 
     fn server(parameters: &[(&str, &str)], config: &str) -> Settings {
-        let all = directives(Path::new("/conf"), |_| Some(config.to_owned())).unwrap();
-        let parameter = |name: &str| parameters.iter().find(|it| it.0 == name).map(|it| it.1);
-        Settings::of("/conf".into(), parameter, &all)
+        let file = tempfile::NamedTempFile::new().unwrap();
+        fs::write(&file, config).unwrap();
+        let usual = [("config", file.path().to_str().unwrap()), NO_USER];
+        let all = [parameters, &usual].concat();
+        Settings::on_this_node(|name| all.iter().find(|it| it.0 == name).map(|it| it.1))
     }
+
+    /// The files of a test are not those of any server's user.
+    const NO_USER: (&str, &str) = ("user", "nobody at all");
 
     #[test]
     fn replicas_call_the_port_of_the_configuration_unless_they_are_told_another() {
@@ -194,11 +223,9 @@ mod tests {
     #[test]
     fn a_port_is_found_in_included_files() {
         let folder = tempfile::tempdir().unwrap();
-        let main = folder.path().join("main");
-        fs::write(&main, format!("include {}/*.conf", folder.path().display())).unwrap();
         fs::write(folder.path().join("a.conf"), "port 6380").unwrap();
         fs::write(folder.path().join("b.conf.old"), "port 6381").unwrap();
-        let settings = Settings::on_this_node(|name| main.to_str().filter(|_| name == "config"));
+        let settings = server(&[], &format!("include {}/*.conf", folder.path().display()));
         assert_eq!(settings.port, 6380);
     }
 

@@ -306,6 +306,19 @@ impl Order {
         Err(Failure::new(failure.code, format!("{cause}\n{result}")))
     }
 
+    /// Fails if new settings have harmed a copy of the clone `name`, unless the user does not want to wait for that.
+    pub(crate) fn check_copies(
+        &self,
+        source: &mut Source,
+        manner: &Manner,
+        name: &str,
+    ) -> Result<(), Failure> {
+        match manner.hold {
+            Some(0) => Ok(()),
+            _ => copies::check_settings(source, &self.before, name),
+        }
+    }
+
     /// Undoes the change because a later step has failed, unless the user wants to keep it. `finish` then does what the old
     /// configuration needs to take effect again. Adds the result to the failure.
     pub(crate) fn take_back(

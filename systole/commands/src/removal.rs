@@ -6,7 +6,11 @@ use crate::{
     progress::Progress,
     scope::Scope,
 };
-use cib::{Element, options::resource::TARGET_ROLE};
+use cib::{
+    Element,
+    agents::{Agent, Capability},
+    options::resource::TARGET_ROLE,
+};
 use client::{
     Failure, exit, nodes,
     source::{Source, of_daemon},
@@ -25,7 +29,7 @@ pub(crate) const LIMIT: Duration = Duration::from_secs(300);
 const KEPT_BY_AGENTS: [(&str, &[&str]); 4] = [
     ("check", &[ocf_agents::check::FAILED]),
     ("postgresql", &[ocf_agents::postgresql::RECORD]),
-    ("redis", &[ocf_agents::redis::CHECKED]),
+    ("redis", &[ocf_agents::postgresql::RECORD]),
     (
         "pgsql",
         &[
@@ -55,6 +59,7 @@ pub(crate) fn resources(
     if !source.is_file() {
         check_rights(source)?;
         stop(source, tops, limit)?;
+        release(source, &traces.with_own_settings, tops, limit)?;
     }
     progress.now(format!("Removing {}", tops.join(", ")));
     config::change(source, |configuration| {
@@ -137,6 +142,40 @@ pub(crate) fn stop(source: &mut Source, tops: &[String], limit: Duration) -> Res
     }
 }
 
+/// Has the agents of these stopped primitives take their own settings out of the data. They do that in a probe, on every node that is up.
+fn release(
+    source: &mut Source,
+    primitives: &[String],
+    tops: &[String],
+    limit: Duration,
+) -> Result<(), Failure> {
+    if primitives.is_empty() {
+        return Ok(());
+    }
+    config::change(source, |configuration| {
+        let all = configuration.child_or_insert("resources").children_mut();
+        for top in all.filter(|r| tops.iter().any(|id| r.id() == Some(id))) {
+            let id = format!("{}-release", top.id().unwrap_or_default());
+            top.retain_children(|set| set.id() != Some(&id));
+            top.insert_child(
+                0,
+                config::set("meta_attributes", &id, &[(ocf_agents::REMOVAL, "true")]),
+            );
+        }
+    })?;
+    primitives
+        .iter()
+        .try_for_each(|id| config::forget(source, id))?;
+    let (scope, until) = (Scope::of(tops.to_vec()), Instant::now() + limit);
+    loop {
+        let look = scope.look(source)?;
+        if look.rests || Instant::now() >= until {
+            return Ok(());
+        }
+        look.pause();
+    }
+}
+
 fn disable(resource: &mut Element) {
     let id = format!("{}-removal", resource.id().unwrap_or_default());
     // A member may have a target-role of its own.
@@ -154,6 +193,8 @@ struct Traces {
     /// The resources and their members.
     ids: BTreeSet<String>,
     primitives: Vec<String>,
+    /// Those whose agents have put settings into the data.
+    with_own_settings: Vec<String>,
     /// The names of node attributes and cluster options.
     attributes: BTreeSet<String>,
 }
@@ -168,12 +209,17 @@ impl Traces {
         let mut traces = Self {
             ids: tops.iter().cloned().collect(),
             primitives: Vec::new(),
+            with_own_settings: Vec::new(),
             attributes: BTreeSet::new(),
         };
         for (id, member) in members.filter_map(|e| Some((e.id()?, e))) {
             traces.attributes.extend(kept_by_agent(member));
             traces.ids.insert(id.to_owned());
             traces.primitives.push(id.to_owned());
+            let has_settings = Agent::of(member).has(Capability::ChangesServerSettings);
+            traces
+                .with_own_settings
+                .extend(has_settings.then(|| id.to_owned()));
         }
         traces
     }

@@ -62,7 +62,7 @@ enum Verb {
     Cleanup(control::Cleanup),
     /// Stop a service and remove everything that the cluster knows about it. Its data is kept.
     Remove(remove::Remove),
-    /// Let a PostgreSQL service without a primary go on with the data of one node, and lose the commits that it lacks.
+    /// Let a database without a primary go on with the data of one node, and lose the commits that it lacks.
     Promote(promote::Promote),
     /// Change a PostgreSQL service from the agent ocf:heartbeat:pgsql to ocf:systole:postgresql. It is restarted.
     Convert(convert::Convert),

@@ -58,7 +58,7 @@ pub fn blocked(document: &Element, view: &View) -> BTreeMap<String, Vec<String>>
     let servers = || {
         view.resources
             .iter()
-            .filter(|it| Agent::named(&it.agent).has(Capability::RecordsStandbys))
+            .filter(|it| Agent::named(&it.agent).has(Capability::WaitsForStandbys))
     };
     let left_alone = servers().filter(|it| {
         let mut nodes = in_service::serves_on(view, it);

@@ -1,16 +1,16 @@
-//! Finds the resources that replicate with the agent `ocf:heartbeat:redis`, directly or through ours, and reads the settings that decide
-//! what becomes of their data.
+//! Finds the resources that replicate Redis, and reads the settings that decide what becomes of their data.
 //!
-//! The former never compares the copies, and every replica replaces its data with that of whichever instance is promoted.
+//! Debian's agent never compares the copies, and every replica replaces its data with that of whichever instance is promoted.
 
 use cib::{
     Element,
+    agents::{Agent, Capability},
     options::{operation::ON_FAIL, resource::MIGRATION_THRESHOLD},
     value,
 };
-use ocf_agents::redis::{AGENT, INNER_AGENT};
+use ocf_agents::redis::{AGENT, INNER_AGENT, LAST_PRIMARY};
 use scheduler::Reading;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 /// The parameter with which the agent lets only the last primary be promoted once all instances have stopped.
 pub(crate) const WAIT_FOR_LAST_PRIMARY: &str = "wait_last_known_master";
@@ -21,6 +21,8 @@ pub(crate) struct Server<'d> {
     pub(crate) primitive: &'d Element,
     /// The clone around it.
     pub(crate) top: &'d Element,
+    /// Its agent promotes whichever copy the cluster chooses.
+    pub(crate) is_credulous: bool,
     /// A primary that has failed starts again on its node, and is promoted again.
     pub(crate) restarts_in_place: bool,
     pub(crate) waits_for_last_primary: bool,
@@ -42,11 +44,14 @@ pub(crate) fn servers(document: &Element, now_s: i64) -> Vec<Server<'_>> {
         .resources
         .iter()
         .filter(|r| [AGENT, INNER_AGENT].contains(&&*r.agent) && r.in_promotable);
-    let ids: BTreeSet<&str> = instances.filter_map(|r| r.name.split(':').next()).collect();
+    let agents =
+        instances.filter_map(|r| Some((r.name.split(':').next()?, Agent::named(&r.agent))));
+    let agents = BTreeMap::from_iter(agents);
     let servers = elements()
         .filter(|e| e.name() == "primitive")
         .filter_map(|primitive| {
-            let id = primitive.id().filter(|id| ids.contains(id))?;
+            let id = primitive.id()?;
+            let is_credulous = !agents.get(id)?.has(Capability::ReportsCopies);
             let values = reading.values(id, None)?;
             let threshold = values
                 .meta
@@ -59,7 +64,10 @@ pub(crate) fn servers(document: &Element, now_s: i64) -> Vec<Server<'_>> {
                 top: resources?
                     .children()
                     .find(|top| top.find_id(id).is_some())?,
-                restarts_in_place: threshold != Some(1) && !leaves_node_on_failure(primitive),
+                is_credulous,
+                restarts_in_place: is_credulous
+                    && threshold != Some(1)
+                    && !leaves_node_on_failure(primitive),
                 waits_for_last_primary: waits.is_some_and(|value| is_true_for_agents(value)),
             })
         });
@@ -70,15 +78,6 @@ impl Server<'_> {
     /// The node attribute that the agent sets once an instance may be promoted.
     pub(crate) fn score_attribute(&self) -> String {
         format!("master-{}", self.id)
-    }
-
-    /// Whether a node has the score with which our agent forbids the promotion of its copy.
-    pub(crate) fn has_barred_copy(&self, document: &Element) -> bool {
-        let name = self.score_attribute();
-        let mut pairs = document
-            .children_named("status")
-            .flat_map(Element::descendants);
-        pairs.any(|it| it.attr("name") == Some(&name) && it.attr("value") == Some("-INFINITY"))
     }
 
     /// Whether a constraint adds to the promotion score of a node. That gets an instance promoted even if it has no score of its own.
@@ -96,7 +95,7 @@ impl Server<'_> {
 
     /// The cluster property in which the agent keeps the node that it has promoted last.
     pub(crate) fn last_primary_property(&self) -> String {
-        format!("{}_REPL_INFO", self.id)
+        format!("{}{LAST_PRIMARY}", self.id)
     }
 
     pub(crate) fn last_primary<'d>(&self, document: &'d Element) -> Option<&'d str> {

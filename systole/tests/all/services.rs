@@ -184,12 +184,21 @@ fn a_redis_that_an_earlier_release_has_added_is_unchanged() {
         times.concat()
     );
     place.expect(&format!("{add} --force"), 0, "ocf:systole:redis");
-    let earlier = place
-        .cib()
-        .replace(r#""systole" type="redis""#, r#""heartbeat" type="redis""#);
-    assert_ne!(earlier, place.cib());
-    place.write("cib.xml", &earlier);
-    place.expect_no_change(add, 0, "cache is unchanged");
+    let less_often = [("2s", "4s"), ("1s", "3s")]
+        .iter()
+        .fold(place.cib(), |cib, (new, old)| {
+            let cib = cib.replace(&format!("-monitor-{new}"), &format!("-monitor-{old}"));
+            cib.replace(
+                &format!(r#"interval="{new}""#),
+                &format!(r#"interval="{old}""#),
+            )
+        });
+    let earlier = less_often.replace(r#""systole" type="redis""#, r#""heartbeat" type="redis""#);
+    for released in [less_often, earlier] {
+        assert_ne!(released, place.cib());
+        place.write("cib.xml", &released);
+        place.expect_no_change(add, 0, "cache is unchanged");
+    }
 }
 
 #[test]

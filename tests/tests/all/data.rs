@@ -1,10 +1,11 @@
 //! Asks of the templates for databases whether every acknowledged write is still there after a killed process, a second failure or
-//! a blackout. The servers are Debian's, and so is the agent for Redis.
+//! a blackout. The servers are Debian's.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // nothing here but tests
 
 mod postgresql;
 mod redis_copies;
+mod redis_days;
 
 use crate::checks::assert_noticed;
 use std::{ops::RangeInclusive, path::Path, time::Duration};
@@ -19,6 +20,7 @@ const WAIT: Wait = Wait::up_to(Duration::from_secs(120)).every_ms(300);
 
 /// Debian's `redis-server` is a link to this program, whose package starts no service.
 const REDIS: &str = "/usr/bin/redis-check-rdb";
+const NEEDED_BY_REDIS: [&str; 2] = [REDIS, "/usr/bin/redis-cli"];
 /// Redis's default: a snapshot now and then.
 const SNAPSHOTS: &str = "";
 const EVERY_WRITE_ON_DISK: &str = "appendonly yes\nappendfsync always";
@@ -106,7 +108,7 @@ struct Redis(Site);
 
 impl Redis {
     fn up(test: &str, settings: &str, options: &str) -> Option<Self> {
-        let cluster = Site::empty(test, [REDIS, "/usr/lib/ocf/resource.d/heartbeat/redis"])?;
+        let cluster = Site::empty(test, NEEDED_BY_REDIS)?;
         Some(Self::on(cluster, settings, options))
     }
 
@@ -251,10 +253,7 @@ fn a_frozen_redis_is_named_and_replaced_unless_it_has_the_only_copy() {
     // A replica does not keep the cluster waiting for that primary.
     site.cluster
         .run(&format!("crm_standby -N {} -v off", third.unwrap()));
-    let reason = format!("the primary on {second} does not answer this replica");
-    WAIT.until("the start has failed", || {
-        site.status(second).contains(&reason)
-    });
+    WAIT.until("the replica has started", || redis.runs_on(third.unwrap()));
     site.cluster.rest();
     // These writes are only in the memory of that process.
     site.cluster
@@ -346,16 +345,11 @@ fn an_older_redis_service_is_warned_of_and_the_advice_protects_it() {
     };
     let cluster = &redis.0.cluster;
     redis.write(1..=1000, 2);
-    let remedies = [
-        "systole service set db-server --meta migration-threshold=1",
-        "systole service set db-server wait_last_known_master=true",
-    ];
-    for remedy in remedies {
-        assert_has(&redis.0.added, remedy);
-        cluster.tells("systole status", &[remedy]);
-        cluster.tells("crm_verify --live-check", &[remedy]);
-        cluster.run(&format!("{remedy} --yes --hold 0"));
-    }
+    let remedy = "systole service set db-server wait_last_known_master=true";
+    assert_has(&redis.0.added, remedy);
+    cluster.tells("systole status", &[remedy]);
+    cluster.tells("crm_verify --live-check", &[remedy]);
+    cluster.run(&format!("{remedy} --yes --hold 0"));
     assert!(!redis.0.status("alpha").contains("service set"));
     redis.wait_for_replicas(2);
     redis.write(1001..=1100, 2);
@@ -380,10 +374,12 @@ fn redis_goes_on_without_its_last_primary_as_status_advises() {
     let advice = WAIT.find("status says how to go on", || {
         let status = site.status(asked);
         let (_, advice) = status.split_once(&format!("db waits for {last}"))?;
-        let command = advice[advice.find("crm_attribute")?..].lines().next();
+        let command = advice[advice.find("systole service promote")?..]
+            .lines()
+            .next();
         command.map(|command| command.replace("NODE", asked))
     });
-    site.cluster.on(asked, &advice);
+    site.cluster.on(asked, &format!("{advice} --yes"));
     assert_eq!(redis.count(), 100);
     assert_eq!(site.primary(), asked);
 }

@@ -15,6 +15,9 @@ pub(crate) struct Hints {
     /// Of a primary: the position at which its write-ahead log begins.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) oldest: Option<u64>,
+    /// Of a primary: how far its standbys are behind, if that is worth telling.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) lags: BTreeMap<String, u64>,
     /// Of a copy without a primary: it is complete, or may turn out to be when it has replayed its log.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_candidate: bool,

@@ -76,7 +76,7 @@ pub(crate) fn changes<'v>(
     written.chain(removed).collect()
 }
 
-/// Returns the files without which a server does not start, each with the setting that asks for it. `libraries`: the folder of
+/// Returns the files without which a server does not start or takes no client, each with the setting that asks for it. `libraries`: the folder of
 /// those, or nothing if that is not known. `configured`: the value of a setting that is not among the `values`.
 pub(crate) fn needed_files(
     values: &Values,
@@ -96,19 +96,20 @@ pub(crate) fn needed_files(
                 .filter_map(|name| Some(("ssl", value(name)?))),
         );
     }
-    let setting = "shared_preload_libraries";
-    let names = values
-        .get(setting)
-        .into_iter()
-        .flat_map(|list| list.split(','));
-    let plain = names
-        .map(|name| name.trim().trim_matches('"'))
-        .filter(|name| !name.is_empty() && !name.contains(['/', '.']));
-    files.extend(
-        plain
-            .filter(|_| !libraries.is_empty())
-            .map(|name| (setting, format!("{libraries}/{name}.so"))),
-    );
+    for setting in ["shared_preload_libraries", "session_preload_libraries"] {
+        let names = values
+            .get(setting)
+            .into_iter()
+            .flat_map(|list| list.split(','));
+        let plain = names
+            .map(|name| name.trim().trim_matches('"'))
+            .filter(|name| !name.is_empty() && !name.contains(['/', '.']));
+        files.extend(
+            plain
+                .filter(|_| !libraries.is_empty())
+                .map(|name| (setting, format!("{libraries}/{name}.so"))),
+        );
+    }
     files
 }
 

@@ -1,6 +1,13 @@
 //! The limit of the replication slots, and the logical slots that a failover would lose.
 
+use super::{
+    archive,
+    record::Nodes,
+    synchronous::{self, Sender},
+};
+use crate::record;
 use serde::Deserialize;
+use std::collections::BTreeMap;
 
 /// The slots keep at most a quarter of the room that the write-ahead log has, and at most this.
 const MOST_BYTES: u64 = 16 << 30;
@@ -13,6 +20,45 @@ pub(crate) struct LogicalSlot {
     pub(crate) is_for_failover: bool,
     /// It is a standby's copy of its primary's slot.
     pub(crate) is_copy: bool,
+}
+
+/// A slot of the agent that nobody uses.
+#[derive(Clone, Copy, Debug, Default, Deserialize)]
+pub(crate) struct IdleSlot {
+    /// It has passed the limit.
+    pub(crate) is_lost: bool,
+    /// From where on it keeps the log.
+    pub(crate) position: Option<u64>,
+}
+
+/// The slots that are of no use any more. That of a removed node would keep the log, and keep VACUUM from removing old rows.
+pub(crate) fn needless<'s>(idle: &'s BTreeMap<String, IdleSlot>, nodes: &Nodes) -> Vec<&'s str> {
+    let is_wanted = |name: &str| {
+        name == archive::SLOT || nodes.iter().any(|node| synchronous::slot(node) == name)
+    };
+    let needless = idle
+        .iter()
+        .filter(|(name, slot)| slot.is_lost || !is_wanted(name));
+    needless.map(|(name, _)| &**name).collect()
+}
+
+/// How far the standbys are behind a primary at this position, as far as that is worth telling. A standby that gets nothing does not
+/// know that itself.
+pub(crate) fn lags(
+    position: u64,
+    nodes: &Nodes,
+    senders: &BTreeMap<String, Sender>,
+    idle: &BTreeMap<String, IdleSlot>,
+) -> BTreeMap<String, u64> {
+    let lags = nodes.iter().filter_map(|node| {
+        let replayed = senders.get(node).map(|it| it.replayed).filter(|at| *at > 0);
+        let reached = replayed.or_else(|| idle.get(&synchronous::slot(node))?.position)?;
+        Some((
+            node.clone(),
+            record::told_lag(position.saturating_sub(reached))?,
+        ))
+    });
+    lags.collect()
 }
 
 /// The agent's value of `max_slot_wal_keep_size`. It changes only when the room doubles or halves.
@@ -50,6 +96,40 @@ mod tests {
         assert!(is_own_limit(Some("16384MB"), None));
         assert!(!is_own_limit(Some("500GB"), None) && !is_own_limit(Some("-1"), None));
         assert!(!is_own_limit(Some("1024MB"), Some("")));
+    }
+
+    fn idle(slots: &[(&str, u64)]) -> BTreeMap<String, IdleSlot> {
+        let slot = |position| IdleSlot {
+            is_lost: false,
+            position: Some(position),
+        };
+        slots
+            .iter()
+            .map(|(name, at)| ((*name).to_owned(), slot(*at)))
+            .collect()
+    }
+
+    #[test]
+    fn the_slot_of_an_absent_node_stays_but_that_of_a_removed_one_does_not() {
+        let slots = idle(&[("archive_systole", 0), ("systole_b", 0), ("systole_c", 0)]);
+        assert_eq!(
+            needless(&slots, &record::tests::nodes("a b")),
+            ["systole_c"]
+        );
+    }
+
+    #[test]
+    fn a_standby_without_a_connection_is_as_far_behind_as_its_slot() {
+        let near = Sender {
+            replayed: 60 << 20,
+            ..Sender::default()
+        };
+        let (senders, slots) = (
+            [("b".to_owned(), near)].into(),
+            idle(&[("systole_c", 1 << 20)]),
+        );
+        let lags = lags(60 << 20, &record::tests::nodes("a b c"), &senders, &slots);
+        assert_eq!(lags, [("c".to_owned(), 32 << 20)].into());
     }
 
     #[test]

@@ -4,11 +4,13 @@ use crate::{
     instances::{Instance, Place},
     parts::{LASTING, PAUSE},
 };
-use cib::Element;
+use cib::{
+    Element,
+    agents::{Agent, Capability},
+};
 use client::{Failure, exit, source::Source, time};
 use crmd_core::copies::{Advice, State};
 use diagnosis::copies::{self, Copy};
-use ocf_agents::postgresql::AGENT;
 use scheduler::view::View;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -46,7 +48,7 @@ pub(super) struct Problems {
 
 /// Returns the lasting problems that are new since `before`, of the databases that have one of these instances.
 ///
-/// Only our own agent reports often enough to tell a lasting problem from a passing one.
+/// Only our own agents report often enough to tell a lasting problem from a passing one.
 pub(super) fn new_problems(
     source: &mut Source,
     before: &Element,
@@ -56,14 +58,13 @@ pub(super) fn new_problems(
     let is_ours = |name: &str| {
         view.resources
             .iter()
-            .any(|r| r.name == name && r.agent == AGENT)
+            .any(|r| r.name == name && Agent::named(&r.agent).has(Capability::ReportsCopies))
     };
     let ours = touched.iter().filter(|((name, _), _)| is_ours(name));
     let tops = BTreeSet::from_iter(ours.map(|(_, instance)| &instance.top));
     if tops.is_empty() {
         return Ok(None);
     }
-    let read = |document: &Element| copies::all(document, &View::of(document, time::now_s()));
     let (old, began) = (read(before), Instant::now());
     loop {
         let mut new = read(&source.document()?);
@@ -82,6 +83,48 @@ pub(super) fn new_problems(
         }
         thread::sleep(PAUSE);
     }
+}
+
+/// Fails if the copies of the clone `name` have a lasting problem that they did not have `before` their settings were changed.
+pub(crate) fn check_settings(
+    source: &mut Source,
+    before: &Element,
+    name: &str,
+) -> Result<(), Failure> {
+    let (old, began) = (read(before), Instant::now());
+    loop {
+        let new = read(&source.document()?).into_iter();
+        let new = new.filter(|copy| copy.resource == name);
+        let harms = Vec::from_iter(new.filter_map(|copy| harm(&copy, &old)));
+        if harms.is_empty() {
+            return Ok(());
+        }
+        if began.elapsed() >= LASTING {
+            let text = format!("after the change, this is WRONG:{}", in_lines(harms.iter()));
+            return Err(Failure::new(exit::ERROR, text));
+        }
+        thread::sleep(PAUSE);
+    }
+}
+
+/// What is wrong with a copy that was in order before.
+fn harm(copy: &Copy, before: &[Copy]) -> Option<Advice> {
+    let is_same = |old: &&Copy| old.resource == copy.resource && old.node == copy.node;
+    let old = &before.iter().find(is_same)?.report;
+    let has_fallen_behind = old.state.is_current() && !copy.report.state.is_current();
+    let problem = copy.report.problem.clone();
+    let problem = problem.filter(|_| old.state.is_current() && copy.report.problem != old.problem);
+    problem.or(has_fallen_behind.then(|| {
+        let what = format!(
+            "The copy of {} on {} no longer follows its primary",
+            copy.resource, copy.node
+        );
+        Advice::new(what, "see the server's log there")
+    }))
+}
+
+fn read(document: &Element) -> Vec<Copy> {
+    copies::all(document, &View::of(document, time::now_s()))
 }
 
 fn is_worse(copy: &Copy, before: &[Copy]) -> bool {

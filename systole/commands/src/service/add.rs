@@ -56,10 +56,11 @@ impl Add {
         let (name, template) = self.wish.complete(report)?;
         let document = source.document()?;
         let make = |edition| template::make(&name, template, &self.wish, &document, edition);
-        let (mut new, earlier) = (make(Edition::Present)?, make(Edition::Earlier)?);
+        let mut new = make(Edition::Present)?;
+        let released = [make(Edition::Previous)?, make(Edition::Earlier)?];
         let is_never_retried = template::is_never_retried(template, &self.wish);
         if is_present(&document, &new)
-            || is_present(&document, &earlier)
+            || released.iter().any(|it| is_present(&document, it))
             || is_never_retried && self.differs_only_in_retries(&name, &document, &new)
         {
             let service = Service::of(&name, &document, &View::of(&document, time::now_s()));

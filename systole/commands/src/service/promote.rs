@@ -1,23 +1,29 @@
-//! `systole service promote`: lets a PostgreSQL service go on with a copy that may lack acknowledged commits.
+//! `systole service promote`: lets a database go on with a copy that may lack acknowledged commits.
 
-use super::{outline, subject::Subject};
+use super::subject::Subject;
 use crate::{
     configuration as config,
     order::{Manner, Order},
     report::Report,
 };
-use cib::Element;
+use cib::{
+    Element,
+    agents::{Agent, Capability},
+};
 use clap::Args;
 use client::{Failure, exit, nodes::Node, source::Source, time};
 use diagnosis::copies;
-use ocf_agents::postgresql::{self, AGENT, RECORD};
+use ocf_agents::{
+    postgresql::{self, AGENT, RECORD},
+    redis,
+};
 use scheduler::view::View;
 use serde_json::json;
 
 #[derive(Debug, Args)]
 #[command(mut_arg("timeout", |timeout| timeout.default_value("3min")))]
 pub(super) struct Promote {
-    /// A PostgreSQL service.
+    /// A service of PostgreSQL or Redis.
     name: String,
     /// The node whose data is to count.
     node: String,
@@ -46,7 +52,7 @@ impl Promote {
         let document = source.document()?;
         let subject = Subject::find(&document, name)?;
         let node = on_member(source.meant_node(&document, Some(&self.node))?)?;
-        let id = self.server(&document)?;
+        let (id, agent) = self.server(&document)?;
         let view = View::of(&document, time::now_s());
         let property = format!("{id}{RECORD}");
         let mut pairs = config::section(&document, "crm_config").flat_map(Element::children);
@@ -63,10 +69,14 @@ impl Promote {
             report.line(&self.check_need(&subject.tops(&view), &node, &document, &view)?);
         }
         let others = Vec::from_iter(complete.into_iter().filter(|other| *other != node));
+        let fate = match agent.has(Capability::SetsOldDataAside) {
+            true => "set aside and replaced",
+            false => "replaced",
+        };
         report.line(&match others.is_empty() {
             true => format!("The data on {node} will count, and replace all other copies."),
             false => format!(
-                "The commits that {node} lacks will be LOST to {name}. They are on {}, whose data will be set aside and replaced.",
+                "The commits that {node} lacks will be LOST to {name}. They are on {}, whose data will be {fate}.",
                 others.join(" and ")
             ),
         });
@@ -76,6 +86,11 @@ impl Promote {
             .child_or_insert("crm_config");
         config::prune(options, &|e| e.attr("name") == Some(&property));
         options.push(postgresql::choice(id, &node, present, time::now_s()));
+        let last = format!("{id}{}", redis::LAST_PRIMARY);
+        let pairs = options.children_mut().flat_map(Element::children_mut);
+        pairs
+            .filter(|pair| pair.attr("name") == Some(&last))
+            .for_each(|pair| pair.set_attr("value", &node));
         let order = Order::between(&source, &document, Some(after.clone()));
         self.manner.insist_on_consent(report)?;
         if !order.is_agreed(&self.manner, Some(&format!("Promote {node}?")), report)? {
@@ -91,17 +106,19 @@ impl Promote {
         Ok(exit::OK)
     }
 
-    /// The id of the primitive.
-    fn server<'d>(&self, document: &'d Element) -> Result<&'d str, Failure> {
+    /// The id of the primitive, and its agent.
+    fn server<'d>(&self, document: &'d Element) -> Result<(&'d str, Agent<'d>), Failure> {
         let resource = document
             .child("configuration")
             .and_then(|c| c.find_id(&self.name));
         let mut inside = resource.into_iter().flat_map(config::with_descendants);
-        let server = inside.find(|e| e.name() == "primitive" && outline::agent(e) == AGENT);
-        server.and_then(Element::id).ok_or_else(|| {
+        let server =
+            inside.find(|e| e.name() == "primitive" && Agent::of(e).has(Capability::ReportsCopies));
+        server.and_then(|it| Some((it.id()?, Agent::of(it)))).ok_or_else(|| {
             let name = &self.name;
             Failure::usage(format!(
-                "{name} does not use the agent {AGENT}; to see what keeps it from having a primary: systole status"
+                "{name} does not use the agent {AGENT} or {}; to see what keeps it from having a primary: systole status",
+                redis::AGENT
             ))
         })
     }
@@ -120,7 +137,7 @@ impl Promote {
         let text = match own.next().map(|copy| copy.report) {
             None => format!("{name} does not run on {node}, so nothing was changed"),
             Some(report) => match &report.problem {
-                Some(problem) if postgresql::can_be_chosen(&report) => {
+                Some(problem) if postgresql::can_be_chosen(&report) || redis::can_be_chosen(&report) => {
                     return Ok(format!("{}.", problem.what));
                 }
                 Some(_) => format!("{node} has no copy of the database of {name}, so nothing was changed\nTo see which nodes have one: systole status"),

@@ -1,5 +1,5 @@
 //! `systole service remove`: stops a service, and removes its resources, what refers to them, and what their agents have
-//! stored in the cluster. Files on the nodes are never touched.
+//! stored in the cluster. Data on the nodes is never touched.
 
 use super::list;
 use crate::{

@@ -58,53 +58,74 @@ impl Change {
             .extend(port.into_iter().chain(restart).map(str::to_owned));
     }
 
-    /// Restarts the servers of the clone `name` that need it for this change, unless there is no `manner`. If that fails, the old
-    /// settings come back, also on the servers that have been restarted already.
-    pub(super) fn restart(
+    /// Restarts the servers of the clone `name` that need it for this change, if it `may_restart`. If that fails or a copy is harmed, the
+    /// old settings come back, also on the servers that have been restarted already.
+    pub(super) fn finish(
         &self,
         source: &mut Source,
         order: &Order,
         name: &str,
-        manner: Option<&Manner>,
+        (manner, may_restart): (&Manner, bool),
         report: &mut Report,
     ) -> Result<(), Failure> {
         if self.0.is_empty() {
             return Ok(());
         }
+        let restart = |source: &mut Source, report: &mut Report| {
+            Restart::of(name, manner.limit()).run(source, report, |copy| self.is_due(copy))
+        };
+        let restarts =
+            self.agree_on_restart(source, name, may_restart.then_some(manner), report)?;
+        let restart = |source: &mut Source, report: &mut Report| match restarts {
+            true => restart(source, report),
+            false => Ok(()),
+        };
+        let done = restart(source, report).and_then(|()| order.check_copies(source, manner, name));
+        if let Err(failure) = done {
+            return Err(order.take_back(source, manner, report, failure, restart));
+        }
+        if restarts {
+            report.set("restart_pending", json!([]));
+        }
+        Ok(())
+    }
+
+    /// Whether a copy needs a restart for this change.
+    fn is_due(&self, copy: &Copy) -> bool {
+        let pending = Remarks::of(&copy.report).pending;
+        pending
+            .iter()
+            .any(|it| self.0.contains_key(&it.to_ascii_lowercase()))
+    }
+
+    /// Tells of the pending restarts, and returns whether they are to happen now. Without a `manner`, they are not.
+    fn agree_on_restart(
+        &self,
+        source: &mut Source,
+        name: &str,
+        manner: Option<&Manner>,
+        report: &mut Report,
+    ) -> Result<bool, Failure> {
         let copies = in_place::copies_of(&source.document()?, name).unwrap_or_default();
         let pending =
             BTreeSet::from_iter(copies.iter().flat_map(|it| Remarks::of(&it.report).pending));
         report.set("restart_pending", json!(pending));
         if pending.is_empty() {
-            return Ok(());
+            return Ok(false);
         }
         report.line(&format!(
             "A restart is pending for {}.",
             forecast::listed(&pending)
         ));
-        let is_due = |copy: &Copy| {
-            Remarks::of(&copy.report)
-                .pending
-                .iter()
-                .any(|it| self.0.contains_key(&it.to_ascii_lowercase()))
-        };
         let question = "Restart the servers now, one after the other?";
-        let Some(manner) =
-            manner.filter(|it| copies.iter().any(is_due) && it.ask(question, report).is_ok())
-        else {
+        let is_due = copies.iter().any(|copy| self.is_due(copy));
+        let is_agreed = manner.is_some_and(|it| is_due && it.ask(question, report).is_ok());
+        if !is_agreed {
             report.line(&format!(
                 "To have it take effect: systole service restart {name}"
             ));
-            return Ok(());
-        };
-        let restart = |source: &mut Source, report: &mut Report| {
-            Restart::of(name, manner.limit()).run(source, report, is_due)
-        };
-        if let Err(failure) = restart(source, report) {
-            return Err(order.take_back(source, manner, report, failure, restart));
         }
-        report.set("restart_pending", json!([]));
-        Ok(())
+        Ok(is_agreed)
     }
 }
 

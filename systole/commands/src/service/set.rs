@@ -127,12 +127,11 @@ impl Set {
             if self.no_check {
                 check::forget(&mut source, &self.name)?;
             }
-            let manner = Some(&self.manner).filter(|_| !self.no_restart);
-            new_settings.restart(
+            new_settings.finish(
                 &mut source,
                 &order,
                 &relations::outermost(&view, &self.name)?.id,
-                manner,
+                (&self.manner, !self.no_restart),
                 report,
             )?;
             subject.conclude(&document, &view, Goal::Reached, report)?;

@@ -47,6 +47,8 @@ pub(super) const ON_MEMBERS: &str = "-only-on-members";
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Edition {
     Present,
+    /// That of release 0.4.0, which monitors Redis less often. It is only compared with existing services.
+    Previous,
     /// That of release 0.3.0, in which no agent watches for hangs, and crashes move nothing. It is only compared with existing services.
     Earlier,
 }
@@ -241,7 +243,7 @@ impl Maker<'_> {
     /// A default of the cluster takes precedence.
     fn placement(&self) -> Vec<(&'static str, &'static str)> {
         // A failed run of a job is no crash. Only DRBD's agent knows which node has the current data.
-        let moves = self.edition == Edition::Present
+        let moves = self.edition != Edition::Earlier
             && !matches!(self.template, Template::Job | Template::Drbd);
         let mut meta = vec![(RESOURCE_STICKINESS.name, "100")];
         meta.extend(moves.then_some((MOVE_AFTER_FAILURES.name, "3")));

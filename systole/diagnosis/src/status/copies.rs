@@ -107,8 +107,12 @@ fn of_advice(advice: &Advice) -> Problem {
 
 /// The services that get no primary until the node with the newest data runs them again. `settled`: the state once the cluster is idle.
 pub(super) fn awaited(cib: &Element, settled: &View, now_s: i64) -> impl Iterator<Item = Problem> {
+    let is_explained = move |id: &str| {
+        let mut reports = crmd_core::copies::all(cib).filter(|(_, primitive, _)| *primitive == id);
+        reports.any(|(.., report)| report.state == State::Waiting && report.problem.is_some())
+    };
     let servers = redis::servers(cib, now_s).into_iter();
-    let waiting = servers.filter(|it| it.waits_for_last_primary || it.has_barred_copy(cib));
+    let waiting = servers.filter(move |it| it.waits_for_last_primary && !is_explained(it.id));
     waiting.filter_map(|server| without_last_primary(&server, server.last_primary(cib)?, settled))
 }
 

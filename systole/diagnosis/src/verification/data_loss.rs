@@ -30,7 +30,7 @@ pub(crate) fn of_copies(document: &Element) -> Vec<Problem> {
         let constraints = constraints.into_iter().flat_map(Element::children);
         found.extend(
             constraints
-                .filter(|c| server.is_promoted_by(c))
+                .filter(|c| server.is_credulous && server.is_promoted_by(c))
                 .map(|c| preference(server, c)),
         );
     }

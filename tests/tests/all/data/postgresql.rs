@@ -4,6 +4,7 @@ mod archive;
 mod changes;
 mod layouts;
 mod manual;
+mod owners;
 mod privileges;
 mod replay;
 mod restarts;

@@ -1,6 +1,6 @@
 //! Tests which copies of Redis may take over, and that two services keep to their own.
 
-use super::{EVERY_WRITE_ON_DISK, REDIS, Redis, WAIT};
+use super::{EVERY_WRITE_ON_DISK, NEEDED_BY_REDIS, Redis, WAIT};
 use tests::{
     assert_has,
     cluster::{NODES, other},
@@ -77,9 +77,9 @@ fn a_second_service_has_its_own_server_and_replicas() {
 #[test]
 #[ignore = "needs a lab"]
 fn a_copy_on_a_remote_node_is_not_promoted() {
-    let needs = [REDIS, "/usr/lib/ocf/resource.d/heartbeat/redis"];
     let lab = ["--remotes", "1"];
-    let Some(cluster) = super::Site::with_lab("Redis beside a remote node", needs, &lab) else {
+    let Some(cluster) = super::Site::with_lab("Redis beside a remote node", NEEDED_BY_REDIS, &lab)
+    else {
         return;
     };
     cluster.add(r#"<primitive id="remote1" class="ocf" provider="pacemaker" type="remote"/>"#);
@@ -104,4 +104,50 @@ fn a_copy_on_a_remote_node_is_not_promoted() {
         "crm_resource --ban -r db -N {first} && crm_resource --wait"
     ));
     assert_has(&site.cluster.on("remote1", "redis-cli role"), "slave");
+}
+
+#[test]
+#[ignore = "needs a lab"]
+fn an_emptied_primary_does_not_empty_its_replicas() {
+    let in_place = "--meta migration-threshold=INFINITY";
+    let Some(redis) = Redis::up("Redis without persistence", "save ''", in_place) else {
+        return;
+    };
+    redis.write(1..=100, 2);
+    let first = redis.0.primary();
+    redis.kill_process();
+    WAIT.until("the address has moved", || redis.0.primary() != first);
+    redis.wait_for_replicas(2);
+    assert_eq!(redis.count(), 100);
+}
+
+#[test]
+#[ignore = "needs a lab"]
+fn a_replica_takes_over_after_an_orderly_stop_or_if_the_primary_has_lost_its_disk() {
+    let Some(redis) = Redis::up("Redis after a full stop", EVERY_WRITE_ON_DISK, "") else {
+        return;
+    };
+    let (site, first) = (&redis.0, redis.0.primary());
+    redis.write(1..=100, 0);
+    site.cluster.run(&format!(
+        "systole service stop db --yes && crm_standby -N {first} -v on && systole service start db --yes --hold 0"
+    ));
+    assert_eq!(redis.count(), 100);
+
+    site.cluster.run(&format!("crm_standby -N {first} -D"));
+    redis.wait_for_replicas(2);
+    WAIT.until("all copies count", || {
+        site.status(first).contains("Nothing is wrong")
+    });
+    redis.write(101..=200, 2);
+    let second = site.primary();
+    site.cluster.on(
+        second,
+        "pkill -STOP -x redis-server; rm -r /run/node/redis/*",
+    );
+    site.switch_off(&NODES);
+    site.switch_on(&NODES);
+    assert_eq!(redis.count(), 200);
+    redis.wait_for_replicas(2);
+    assert_eq!(redis.count(), 200);
 }

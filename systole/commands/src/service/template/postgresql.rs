@@ -65,7 +65,7 @@ impl Maker<'_> {
             return Ok(self.replicated(&server, self.addresses(), &[]));
         }
         let hang_timeout =
-            (self.edition == Edition::Present).then(|| format!("{}s", hang::USUAL_TIMEOUT_S));
+            (self.edition != Edition::Earlier).then(|| format!("{}s", hang::USUAL_TIMEOUT_S));
         let server = server(Part::postgresql())
             .with_any(hang::TIMEOUT, hang_timeout.as_deref())
             .with_any("logfile", layout.log.as_deref())

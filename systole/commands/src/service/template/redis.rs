@@ -5,9 +5,11 @@ use crate::configuration as config;
 use cib::options::resource::MIGRATION_THRESHOLD;
 use ocf_agents::redis;
 
-/// A killed Redis would come back with its last snapshot, and its replicas would copy that. So a replica takes over instead.
+/// A replica takes over at once, without waiting for a killed primary to load its data again.
 const NO_RESTART_IN_PLACE: (&str, &str) = (MIGRATION_THRESHOLD.name, "1");
-/// When it is notified, a replica waits for its link, even to a primary that is dead. The failover waits for that.
+/// A crash, and a replica that no longer follows, are noticed by the next monitor of the primary.
+const INTERVALS: [&str; 2] = ["2s", "1s"];
+/// A failover waits for the notifications.
 const REDIS_NOTIFY_S: u64 = 10;
 
 pub(super) fn make(maker: &Maker<'_>) -> Made {
@@ -21,13 +23,16 @@ impl Maker<'_> {
     /// A restart can make Redis forget its position. So once all have stopped, only the last primary is known to have every write.
     fn redis(&self) -> Part {
         let agent = match self.edition {
-            Edition::Present => redis::AGENT,
+            Edition::Present | Edition::Previous => redis::AGENT,
             Edition::Earlier => redis::INNER_AGENT,
         };
-        let server = Part {
+        let mut server = Part {
             notify_timeout_s: Some(REDIS_NOTIFY_S),
             ..Part::new("server", agent)
         };
+        if self.edition == Edition::Present {
+            server.intervals = INTERVALS.map(str::to_owned);
+        }
         server
             .with("config", self.config_or("/etc/redis/redis.conf"))
             .with("wait_last_known_master", "true")

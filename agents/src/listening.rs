@@ -1,0 +1,106 @@
+//! Finds out whether a server listens on the addresses of its service. A server binds its addresses when it starts, so one that names
+//! them cannot take clients at an address that comes later.
+
+use crate::{cluster::Cluster, scratch::now_ms};
+use crmd_core::copies::Advice;
+use serde::{Deserialize, Serialize};
+use std::{
+    fs::File,
+    io::{BufRead as _, BufReader},
+    net::IpAddr,
+};
+
+/// The state of a listening socket in `/proc/net/tcp`.
+pub(crate) const LISTENS: &str = "0A";
+/// How long the addresses of a service are taken to stay the same.
+const FRESH_MS: u64 = 30_000;
+
+/// The addresses of a service, as they were last read from the configuration.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Addresses {
+    all: Vec<IpAddr>,
+    read_ms: Option<u64>,
+}
+
+impl Addresses {
+    /// Returns the problem of a server with this port that does not listen on all of them. `setting` is what its owner has to change.
+    pub(crate) fn problem(
+        &mut self,
+        cluster: &mut Cluster,
+        port: u16,
+        is_primary: bool,
+        setting: &str,
+    ) -> Option<Advice> {
+        if self.read_ms.is_none_or(|ms| now_ms() >= ms + FRESH_MS) {
+            (self.all, self.read_ms) = (cluster.service_addresses()?, Some(now_ms()));
+        }
+        let bound = bound(port)?;
+        let unheard = self.all.iter().find(|it| !is_heard(**it, &bound))?;
+        let (service, me) = (cluster.service(), &cluster.me);
+        let what = match is_primary {
+            true => format!(
+                "The primary of {service} on {me} does not listen on {unheard}, so NO CLIENT gets through there"
+            ),
+            false => format!(
+                "The copy of {service} on {me} does not listen on {unheard}, so it would serve no client there"
+            ),
+        };
+        let next = format!("let it listen on all addresses, with {setting}, and restart it");
+        Some(Advice::new(what, next))
+    }
+}
+
+/// Both servers keep the two families of addresses apart.
+fn is_heard(address: IpAddr, bound: &[IpAddr]) -> bool {
+    let covers_all = |it: &IpAddr| it.is_unspecified() && it.is_ipv4() == address.is_ipv4();
+    bound.iter().any(|it| *it == address || covers_all(it))
+}
+
+/// The addresses at which something listens on a port. The kernel lists them before the connections, of which there may be many.
+fn bound(port: u16) -> Option<Vec<IpAddr>> {
+    let tables = ["tcp", "tcp6"].map(|name| File::open(format!("/proc/net/{name}")).ok());
+    tables[0].as_ref()?;
+    let sockets = tables.into_iter().flatten().flat_map(|table| {
+        let lines = BufReader::new(table).lines().map_while(Result::ok);
+        lines.skip(1).map_while(|line| listener(&line))
+    });
+    let own = sockets.filter(|(_, its_port)| *its_port == port);
+    Some(own.map(|(address, _)| address).collect())
+}
+
+/// Reads a line of such a table, if it is that of a listening socket.
+fn listener(line: &str) -> Option<(IpAddr, u16)> {
+    let [_, local, _, LISTENS, ..] = Vec::from_iter(line.split_whitespace())[..] else {
+        return None;
+    };
+    let (address, port) = local.split_once(':')?;
+    let mut bytes = Vec::new();
+    for at in (0..address.len()).step_by(8) {
+        let word = u32::from_str_radix(address.get(at..at + 8)?, 16).ok()?;
+        bytes.extend(word.to_ne_bytes());
+    }
+    let address = match <[u8; 4]>::try_from(&*bytes) {
+        Ok(four) => IpAddr::from(four),
+        Err(_) => IpAddr::from(<[u8; 16]>::try_from(bytes).ok()?),
+    };
+    Some((address, u16::from_str_radix(port, 16).ok()?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::net::TcpListener;
+
+    #[test]
+    fn a_server_is_heard_at_its_own_address_or_at_all_of_one_family() {
+        let heard = |listens: &str, at: &str| {
+            let listener = TcpListener::bind((listens, 0)).unwrap();
+            let bound = bound(listener.local_addr().unwrap().port()).unwrap();
+            is_heard(at.parse().unwrap(), &bound)
+        };
+        assert!(heard("127.0.0.2", "127.0.0.2") && !heard("127.0.0.2", "192.0.2.100"));
+        let everywhere = [IpAddr::from([0; 4])];
+        assert!(is_heard("192.0.2.100".parse().unwrap(), &everywhere));
+        assert!(!is_heard("2001:db8::1".parse().unwrap(), &everywhere));
+    }
+}

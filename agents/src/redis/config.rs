@@ -1,0 +1,239 @@
+//! Reads a configuration file as Redis does.
+
+use serde::{Deserialize, Serialize};
+use std::{
+    iter::Peekable,
+    path::{Path, PathBuf},
+    str::Bytes,
+};
+
+/// `include` lines are followed this deep, since they may form a loop.
+const MOST_INCLUDES: usize = 4;
+
+/// The directives of a file and of those that it includes, in order. Each is a name and its arguments.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Config(Vec<Vec<String>>);
+
+/// A way to log in. Without a password, it is that of a connection that has not logged in at all.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Login {
+    pub(super) user: Option<String>,
+    pub(super) password: Option<String>,
+}
+
+/// Returns the name and the first argument of each directive of a configuration file in order, with those of the files that it includes.
+/// `read` returns the text of a file. Returns `None` if one cannot be read.
+pub fn directives(
+    file: &Path,
+    read: impl Fn(&Path) -> Option<String>,
+) -> Option<Vec<(String, String)>> {
+    let all = Config::read(file, Path::new(""), &read)?.0.into_iter();
+    let pairs = all.filter_map(|words| {
+        let mut words = words.into_iter();
+        words.next().zip(words.next())
+    });
+    Some(pairs.collect())
+}
+
+impl Config {
+    /// `folder` is the one in which the server is started. Returns `None` if a file cannot be read.
+    pub(super) fn read(
+        file: &Path,
+        folder: &Path,
+        read: &impl Fn(&Path) -> Option<String>,
+    ) -> Option<Self> {
+        let mut config = Self::default();
+        config.include(file, folder, read, MOST_INCLUDES)?;
+        // That file has only lines that begin with `user`.
+        if let Some(users) = config.value("aclfile").filter(|it| !it.is_empty()) {
+            let text = read(&config.folder(folder).join(users)).unwrap_or_default();
+            config.0.extend(text.lines().filter_map(words));
+        }
+        Some(config)
+    }
+
+    fn include(
+        &mut self,
+        file: &Path,
+        folder: &Path,
+        read: &impl Fn(&Path) -> Option<String>,
+        depth: usize,
+    ) -> Option<()> {
+        for words in read(file)?.lines().filter_map(words) {
+            match &words[..] {
+                [name, other] if name.eq_ignore_ascii_case("include") => {
+                    let other = self.folder(folder).join(other);
+                    self.include(&other, folder, read, depth.checked_sub(1)?)?;
+                }
+                _ => self.0.push(words),
+            }
+        }
+        Some(())
+    }
+
+    /// The server's working directory, which each `dir` changes at once.
+    pub(super) fn folder(&self, first: &Path) -> PathBuf {
+        let all = self.all("dir").filter_map(<[String]>::first);
+        all.fold(first.to_owned(), |folder, next| folder.join(next))
+    }
+
+    /// The arguments of each directive with this name.
+    fn all<'c>(&'c self, name: &'c str) -> impl Iterator<Item = &'c [String]> {
+        let all = self.0.iter().filter_map(|words| words.split_first());
+        all.filter_map(move |(known, rest)| known.eq_ignore_ascii_case(name).then_some(rest))
+    }
+
+    /// The first argument of the last directive with this name.
+    pub(super) fn value<'c>(&'c self, name: &'c str) -> Option<&'c str> {
+        Some(self.all(name).last()?.first()?)
+    }
+
+    pub(super) fn is_on(&self, name: &str) -> bool {
+        self.value(name)
+            .is_some_and(|it| it.eq_ignore_ascii_case("yes"))
+    }
+
+    /// The name that a command has on this server, unless it is disabled.
+    pub(super) fn command(&self, name: &str) -> Option<String> {
+        let renamed = self.all("rename-command").find_map(|words| match words {
+            [old, new] if old.eq_ignore_ascii_case(name) => Some(&**new),
+            _ => None,
+        });
+        Some(renamed.unwrap_or(name).to_owned()).filter(|it| !it.is_empty())
+    }
+
+    /// The logins that the files show, beginning with those that are most likely to have all rights. After `CONFIG REWRITE`, the
+    /// passwords of users are only there as hashes, but the one for the replication is still plain.
+    pub(super) fn logins(&self) -> Vec<Login> {
+        let login = |user: Option<&str>, password: &str| Login {
+            user: user.map(str::to_owned),
+            password: Some(password.to_owned()),
+        };
+        let mut users = Vec::from_iter(self.all("user").filter_map(<[String]>::split_first));
+        let is_admin = |rule: &String| ["+@all", "allcommands", "+@admin"].contains(&&**rule);
+        users.retain(|(_, rules)| rules.iter().any(|it| it == "on") && rules.iter().any(is_admin));
+        let of_users = users.into_iter().flat_map(|(user, rules)| {
+            let passwords = rules.iter().filter_map(|rule| match &**rule {
+                "nopass" => Some("any"),
+                other => other.strip_prefix('>'),
+            });
+            passwords.map(move |password| login(Some(user), password))
+        });
+        let either = |old, new| self.value(new).or(self.value(old));
+        let replicator = either("masteruser", "primaryuser").filter(|it| !it.is_empty());
+        let mut all = Vec::from_iter(self.value("requirepass").map(|it| login(None, it)));
+        all.push(Login::default());
+        all.extend(of_users);
+        all.extend(either("masterauth", "primaryauth").map(|it| login(replicator, it)));
+        all.retain(|it| it.password.as_deref() != Some(""));
+        all
+    }
+}
+
+/// Splits a line into words. Returns `None` for a comment, and for a line whose quotes do not end.
+fn words(line: &str) -> Option<Vec<String>> {
+    let line = line.trim_start_matches('\u{feff}').trim_ascii();
+    let (mut all, mut rest) = (Vec::new(), line.bytes().peekable());
+    while rest.peek().is_some() && !line.starts_with('#') {
+        let mut word = Vec::new();
+        while let Some(byte) = rest.next_if(|byte| !byte.is_ascii_whitespace()) {
+            match byte {
+                b'"' | b'\'' => quoted(byte, &mut rest, &mut word)?,
+                _ => word.push(byte),
+            }
+        }
+        all.push(String::from_utf8_lossy(&word).into_owned());
+        while rest.next_if(u8::is_ascii_whitespace).is_some() {}
+    }
+    Some(all).filter(|all| !all.is_empty())
+}
+
+/// Reads up to the closing quote. Within single quotes, only the quote itself has an escape.
+fn quoted(quote: u8, rest: &mut Peekable<Bytes>, word: &mut Vec<u8>) -> Option<()> {
+    loop {
+        let byte = match rest.next()? {
+            byte if byte == quote => return Some(()),
+            b'\\' if quote == b'\'' => rest.next_if_eq(&quote).unwrap_or(b'\\'),
+            b'\\' => match rest.next()? {
+                b'n' => b'\n',
+                b'r' => b'\r',
+                b't' => b'\t',
+                b'b' => 8,
+                b'a' => 7,
+                b'x' => hexadecimal(rest).unwrap_or(b'x'),
+                other => other,
+            },
+            other => other,
+        };
+        word.push(byte);
+    }
+}
+
+/// Takes two hexadecimal digits, if they come next.
+fn hexadecimal(rest: &mut Peekable<Bytes>) -> Option<u8> {
+    let mut ahead = rest.clone();
+    let mut digit = || char::from(ahead.next()?).to_digit(16);
+    let byte = u8::try_from(digit()? * 16 + digit()?).ok()?;
+    *rest = ahead;
+    Some(byte)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn config(files: &[(&str, &str)]) -> Config {
+        let read = |file: &Path| {
+            let found = files.iter().find(|(name, _)| Path::new(name) == file);
+            found.map(|(_, text)| (*text).to_owned())
+        };
+        Config::read(Path::new("/main"), Path::new("/run"), &read).unwrap()
+    }
+
+    fn logins(files: &[(&str, &str)]) -> Vec<String> {
+        let all = config(files).logins().into_iter();
+        let shown = all.map(|it| [it.user, it.password].map(Option::unwrap_or_default));
+        shown.map(|parts| parts.join(":")).collect()
+    }
+
+    #[test]
+    fn quotes_and_escapes_are_those_of_redis() {
+        let line = "\u{feff} requirepass \"a b\\\"\\xc3\\xa4\\xz#\"\t'c\\'\\n' \"\"\r";
+        assert_eq!(
+            words(line).unwrap(),
+            ["requirepass", "a b\"äxz#", "c'\\n", ""]
+        );
+        assert_eq!(
+            [words(" # port 1"), words("a \"b"), words("")],
+            [None, None, None]
+        );
+    }
+
+    #[test]
+    fn a_password_is_found_in_a_file_that_is_included_from_the_data_folder() {
+        let files = [
+            ("/main", "requirepass old\ndir /data\ninclude secret"),
+            ("/data/secret", "RequirePass \"new\""),
+        ];
+        assert_eq!(logins(&files), [":new", ":"]);
+    }
+
+    #[test]
+    fn only_users_that_may_administer_the_server_are_tried() {
+        let users = "user default off\nuser reader on >r +get\nuser old off >o +@all\nuser app on >a ~* +@all";
+        let files = [("/main", "aclfile /users"), ("/users", users)];
+        assert_eq!(logins(&files), [":", "app:a"]);
+        let rewritten = "user app on #8f1c ~* +@all\nmasteruser \"app\"\nmasterauth \"a\"";
+        assert_eq!(logins(&[("/main", rewritten)]), [":", "app:a"]);
+    }
+
+    #[test]
+    fn a_command_may_be_renamed_or_disabled() {
+        let config = config(&[(
+            "/main",
+            "rename-command SLAVEOF \"\"\nrename-command client c1",
+        )]);
+        let names = ["slaveof", "client", "info"].map(|name| config.command(name));
+        assert_eq!(names, [None, Some("c1".into()), Some("info".into())]);
+    }
+}

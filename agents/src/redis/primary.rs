@@ -1,0 +1,361 @@
+//! Promotes and demotes the copy on this node, and keeps the record in step with the primary's replicas.
+
+use super::{
+    client::Trouble,
+    info::Info,
+    instance::{CONNECTION, Instance},
+    replica::Occasion,
+    rules::{
+        Hints,
+        standing::{self, Replica, Replicas},
+    },
+    server::NOWHERE,
+};
+use crate::{
+    call::Failure,
+    cluster::NEVER,
+    hang,
+    programs::{MOMENT, in_seconds},
+    record::{Nodes, Record, wall_ms},
+};
+use crmd_core::copies::{Advice, Report, State};
+use std::{
+    thread,
+    time::{Duration, Instant},
+};
+
+const SCORE: &str = "1000";
+/// The score that the agent of release 0.4.0 gives a replica. It never changes a score that is there.
+const EARLIER_SCORE: &str = "1";
+
+/// A replica confirms its offset once a second, so a newcomer needs this long to show that it has caught up.
+const CONFIRMATION: Duration = Duration::from_millis(1_500);
+/// How long a demotion waits for replicas that get no further.
+const HANDOVER: Duration = Duration::from_secs(3);
+/// How long a replica has to say how far it is. Its confirmation counts too, but comes later.
+const QUESTION: Duration = Duration::from_millis(100);
+
+impl Instance<'_> {
+    pub(super) fn promote(&mut self) -> Result<(), Failure> {
+        let server = self.process().ok_or("Redis is not running".to_owned())?;
+        let (info, me) = (self.look(server).map_err(String::from)?, self.me()?);
+        if self.is_on_remote_node()? {
+            self.cluster()?.set_score(&me, Some(NEVER))?;
+            return Err(format!("{me} is a remote node, which cannot record a promotion").into());
+        }
+        if info.is_primary {
+            return Ok(self.lead(info, Occasion::Monitor)?);
+        }
+        let mut record = self.claim(&info)?;
+        self.state.served = Some(info.run_id);
+        self.state.led = Some(record.to_string());
+        self.state.save()?;
+        self.remember(&record);
+        self.client
+            .follow("no", "one", self.call.after_percent(80))
+            .map_err(String::from)?;
+        let info = self
+            .client
+            .info(self.call.after_percent(90))
+            .map_err(String::from)?;
+        record.note_history(&info.position);
+        let told = self.report_primary(&info, &Replicas::new());
+        let told = told.and_then(|()| self.store(&record.with_standbys(record.standbys.clone())));
+        // The next look at this primary does the same.
+        told.unwrap_or_else(|text| eprintln!("{text}"));
+        Ok(())
+    }
+
+    /// Makes this node the primary of the record, if its copy may be promoted.
+    fn claim(&mut self, info: &Info) -> Result<Record, String> {
+        let (me, until) = (self.me()?, in_seconds(10).min(self.call.after_percent(50)));
+        loop {
+            let scene = self.offer(info, Occasion::BeforePromotion)?;
+            if !scene.heirs().is_ok_and(|all| all.contains(&me)) {
+                return Err(format!("the copy on {me} may lack writes that another has"));
+            }
+            let new = scene.claim(&me, &info.position, wall_ms());
+            match self.write(&new) {
+                Ok(()) => return Ok(new),
+                Err(text) if Instant::now() >= until => return Err(text),
+                Err(_) => thread::sleep(10 * MOMENT),
+            }
+        }
+    }
+
+    /// Writes a record in which this copy is the primary.
+    fn store(&mut self, record: &Record) -> Result<(), String> {
+        self.write(record)?;
+        self.state.led = Some(record.to_string());
+        self.remember(record);
+        Ok(())
+    }
+
+    /// Returns the record, unless it rightly names another primary.
+    fn own_record(&mut self) -> Result<Option<Record>, String> {
+        let (record, me) = (self.record()?, self.me()?);
+        let has_rival = self.cluster()?.primaries().iter().any(|node| *node != me);
+        let led = self
+            .state
+            .led
+            .as_ref()
+            .and_then(|it| it.parse::<Record>().ok());
+        Ok(
+            match led.filter(|it| it.serial > record.serial && !has_rival) {
+                // An old configuration has come back.
+                Some(led) => Some(led),
+                None => {
+                    (record.primary == me || record.is_stand_in() && !has_rival).then_some(record)
+                }
+            },
+        )
+    }
+
+    /// Sees to a running primary.
+    pub(super) fn lead(&mut self, mut info: Info, occasion: Occasion) -> Result<(), String> {
+        let me = self.me()?;
+        if self.is_on_remote_node()? {
+            // It serves until a member has caught up.
+            self.state.served = Some(info.run_id);
+            let has_heir = hang::heir(self.call, true).is_some_and(State::is_current);
+            let score = if has_heir { NEVER } else { SCORE };
+            return self.publish(score, Report::of(State::Primary), &Hints::default());
+        }
+        let Some(old) = self.own_record()? else {
+            return self.publish(NEVER, Report::of(State::Primary), &Hints::default());
+        };
+        self.state.served = Some(info.run_id.clone());
+        let (began, barrier, remotes) = (
+            Instant::now(),
+            info.position.offset,
+            self.cluster()?.remotes(),
+        );
+        let are_coming = matches!(occasion, Occasion::AfterStart | Occasion::AfterPromotion);
+        let (replicas, current) = loop {
+            let replicas = self.replicas(occasion)?;
+            let current = &standing::current(&info, &replicas, &old.standbys, barrier) - &remotes;
+            let is_awaited = |node: &String| !current.contains(node) && !remotes.contains(node);
+            let limit = match () {
+                () if are_coming && replicas.keys().any(is_awaited) => CONNECTION,
+                () if standing::heard(&info, &replicas).iter().any(is_awaited) => CONFIRMATION,
+                () => Duration::ZERO,
+            };
+            if began.elapsed() >= limit {
+                break (replicas, current);
+            }
+            thread::sleep(2 * MOMENT);
+            // The cluster is not read again, so that the record is replaced only if nobody else has changed it.
+            info = self.client.info(in_seconds(1))?;
+        };
+        let mut new = Record {
+            standbys: current,
+            ..old.begun(&me, wall_ms())
+        };
+        new.note_history(&info.position);
+        if new != old {
+            new.serial = wall_ms().max(old.serial + 1);
+        }
+        self.report_primary(&info, &replicas)?;
+        self.store(&new)?;
+        self.bar_earlier_release(&new.standbys)
+    }
+
+    /// The other copies that run.
+    fn replicas(&mut self, occasion: Occasion) -> Result<Replicas, String> {
+        let started = (occasion == Occasion::AfterStart).then(|| self.named("start"));
+        let cluster = self.cluster()?;
+        let (mut addresses, mut reports) = (cluster.all_addresses(), cluster.reports());
+        let mut nodes = &started.unwrap_or_default() | &reports.keys().cloned().collect();
+        nodes.remove(&cluster.me);
+        let replicas = nodes.into_iter().map(|node| {
+            let replica = Replica {
+                addresses: addresses.remove(&node).unwrap_or_default(),
+                report: reports.remove(&node),
+            };
+            (node, replica)
+        });
+        Ok(replicas.collect())
+    }
+
+    /// The agent of release 0.4.0 offers any replica for promotion, so the primary sets the scores of those copies.
+    fn bar_earlier_release(&mut self, current: &Nodes) -> Result<(), String> {
+        let cluster = self.cluster()?;
+        let mut earlier = cluster.reports();
+        earlier.retain(|node, it| *node != cluster.me && Hints::of(it).is_none());
+        for node in earlier.keys() {
+            match (
+                current.contains(node),
+                cluster.scores().get(&**node) == Some(&NEVER),
+            ) {
+                (true, true) => cluster.set_score(node, Some(EARLIER_SCORE))?,
+                (false, false) => cluster.set_score(node, Some(NEVER))?,
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    fn report_primary(&mut self, info: &Info, replicas: &Replicas) -> Result<(), String> {
+        let (service, me) = (self.cluster()?.service(), self.me()?);
+        let refusal = self.refusal_of_writes().map(|text| {
+            Advice::new(
+                format!("The primary of {service} on {me} REFUSES WRITES: {text}"),
+                "mend that; if another node is better off, move the service there",
+            )
+        });
+        let mut report = Report::of(State::Primary);
+        report.problem = self.deafness(info).or(refusal);
+        let hints = Hints {
+            keeps_record: true,
+            lags: standing::lags(info, replicas),
+            ..Hints::default()
+        };
+        self.publish(SCORE, report, &hints)
+    }
+
+    /// Why the server would refuse a write. It says that when the write is queued, so nothing has to be written.
+    fn refusal_of_writes(&self) -> Option<&'static str> {
+        let trial: [&[&str]; 3] = [&["multi"], &["set", "systole", ""], &["discard"]];
+        let Err(Trouble::Refused(text)) = self.client.run(&trial, Instant::now() + 2 * QUESTION)
+        else {
+            return None;
+        };
+        match text.split(' ').next()? {
+            "MISCONF" => Some("it cannot write to its disk"),
+            "OOM" => Some("it has reached its maxmemory"),
+            "NOREPLICAS" => Some("it has fewer replicas than min-replicas-to-write"),
+            _ => None,
+        }
+    }
+
+    /// Writes end first, whatever the cluster answers. A server that cannot be told to stop taking them is shut down.
+    pub(super) fn demote(&mut self) -> Result<(), Failure> {
+        let Some(server) = self.process() else {
+            self.withdraw();
+            return Ok(());
+        };
+        let handed = match self.look(server) {
+            Ok(info) if info.is_primary => self.hand_over(),
+            other => other,
+        };
+        let Ok(info) = handed else {
+            self.end(server)?;
+            self.withdraw();
+            return Ok(());
+        };
+        let told = self
+            .seal(&info)
+            .and_then(|()| self.offer(&info, Occasion::Start));
+        told.map(drop).unwrap_or_else(|text| eprintln!("{text}"));
+        Ok(())
+    }
+
+    /// Pauses the writes until the successor has them all, and makes the server a replica. Returns what it says then.
+    fn hand_over(&mut self) -> Result<Info, Trouble> {
+        let until = self.call.after_percent(50);
+        let pause_ms = self
+            .call
+            .after_percent(100)
+            .duration_since(Instant::now())
+            .as_millis()
+            .to_string();
+        // Before version 6.2, writes cannot be paused. They then end only with the change of the role.
+        let _ = self
+            .client
+            .run(&[&["client", "pause", &pause_ms, "write"]], until);
+        let paused = self.client.info(until)?;
+        let has_delivered = self.deliver(&paused, HANDOVER, until);
+        self.client
+            .follow(NOWHERE[0], NOWHERE[1], self.call.after_percent(70))?;
+        // The clients must connect anew, and would otherwise get errors from a replica.
+        let _ = self.client.run(
+            &[
+                &["client", "kill", "type", "normal"],
+                &["client", "unpause"],
+            ],
+            in_seconds(1),
+        );
+        let last = self.client.info(self.call.after_percent(80))?;
+        if has_delivered && last.position.offset > paused.position.offset {
+            // It pings its replicas even during a pause, and that counts as a write.
+            self.deliver(&last, CONFIRMATION, until);
+        }
+        // Its shutdown would wait for a replica that is dead.
+        let _ = self
+            .client
+            .run(&[&["client", "kill", "type", "slave"]], in_seconds(1));
+        Ok(last)
+    }
+
+    /// Waits until the successor has reached this position, or else all current replicas. It gives up after `patience` without progress.
+    fn deliver(&mut self, end: &Info, patience: Duration, until: Instant) -> bool {
+        let (Ok(replicas), Ok(record)) = (self.replicas(Occasion::Monitor), self.record()) else {
+            return false;
+        };
+        let successors = &self.named("promote") & &record.standbys;
+        let mut awaited = if successors.is_empty() {
+            record.standbys
+        } else {
+            successors
+        };
+        awaited.retain(|node| {
+            replicas
+                .get(node)
+                .is_some_and(|it| it.confirmed(end, &replicas).is_some())
+        });
+        let (mut best, mut progressed) = (0, Instant::now());
+        while let Some(node) = awaited.first() {
+            let own = self
+                .client
+                .info(Instant::now() + QUESTION)
+                .unwrap_or_default();
+            let confirmed = replicas
+                .get(node)
+                .and_then(|it| it.confirmed(&own, &replicas));
+            let said = self
+                .client
+                .at(self.settings.way_to(node))
+                .info(Instant::now() + QUESTION);
+            let said = said
+                .ok()
+                .filter(|it| it.position.history == end.position.history);
+            let reached = confirmed
+                .max(said.map(|it| it.position.offset))
+                .unwrap_or(0);
+            if reached >= end.position.offset {
+                (best, _) = (0, awaited.pop_first());
+                continue;
+            }
+            if reached > best {
+                (best, progressed) = (reached, Instant::now());
+            }
+            if progressed.elapsed() >= patience || Instant::now() >= until {
+                return false;
+            }
+            thread::sleep(MOMENT);
+        }
+        true
+    }
+
+    /// Records where the writes have ended, unless this copy stays to tell a successor. A replica that has them all can then take over
+    /// even after its own restart, as when the whole cluster stops.
+    fn seal(&mut self, last: &Info) -> Result<(), String> {
+        let me = self.me()?;
+        let stays = !self.named("stop").contains(&me) && !self.named("promote").is_empty();
+        self.fresh_cluster()?;
+        let record = self.record()?;
+        let is_own = record.primary == me && self.state.served.as_ref() == Some(&last.run_id);
+        if stays
+            || !is_own
+            || record.is_sealed
+            || record.is_stand_in()
+            || self.is_on_remote_node()?
+        {
+            return Ok(());
+        }
+        let mut sealed = record.with_standbys(record.standbys.clone());
+        sealed.note_history(&last.position);
+        (sealed.is_sealed, sealed.position) = (true, last.position.offset);
+        self.store(&sealed)
+    }
+}

@@ -1,0 +1,331 @@
+//! Has the copy on this node follow the record's primary, or offers it for promotion while there is none.
+
+use super::{
+    info::{Info, Position},
+    instance::{CONNECTION, Instance},
+    rules::{
+        Hints,
+        heirs::{Copy, Obstacle, Scene},
+    },
+    server::NOWHERE,
+};
+use crate::{
+    cluster::NEVER,
+    programs::{MOMENT, in_seconds},
+    record::{Nodes, Record, wall_ms},
+    scratch::now_ms,
+};
+use client::time;
+use crmd_core::copies::{Report, State};
+use scheduler::view::{NodeKind, View};
+use std::{
+    thread,
+    time::{Duration, Instant},
+};
+
+/// The promotion scores of copies that may be promoted. Of two with the same data, the last primary stays where it is.
+const LAST_PRIMARY: &str = "200";
+const REPLICA: &str = "100";
+
+/// How long a copy waits before a promotion for the others to say how much they have.
+const COMPARISON: Duration = Duration::from_secs(1);
+/// After this time, a replica that the primary does not count, or whose link is down, is not about to follow.
+const HOPELESS_S: u64 = 10;
+
+/// Why the agent looks at its server.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Occasion {
+    Monitor,
+    Start,
+    /// Copies have been started.
+    AfterStart,
+    /// Copies have been demoted, stopped or lost.
+    AfterLoss,
+    BeforePromotion,
+    AfterPromotion,
+}
+
+impl Instance<'_> {
+    pub(super) fn follow(&mut self, mut info: Info, occasion: Occasion) -> Result<(), String> {
+        let (me, until) = (self.me()?, Instant::now() + CONNECTION);
+        let is_probe = occasion == Occasion::Monitor && !self.call.is_recurring();
+        let may_act = !is_probe && self.call.is_managed();
+        loop {
+            let mut record = self.record()?;
+            let Some(hints) = self.hints_of_primary(&record, occasion)? else {
+                if may_act && !info.is_linked && !info.aims_at(&(NOWHERE[0].to_owned(), 0)) {
+                    // Whatever starts on that node next may be empty.
+                    self.client.follow(NOWHERE[0], NOWHERE[1], in_seconds(1))?;
+                }
+                return self.offer(&info, occasion).map(drop);
+            };
+            let way = self.settings.way_to(&record.primary);
+            if may_act && !info.aims_at(&way) {
+                self.client
+                    .follow(&way.0, &way.1.to_string(), in_seconds(2))?;
+            }
+            let is_linked = info.is_linked && info.aims_at(&way);
+            if !hints.keeps_record && !self.is_on_remote_node()? {
+                record = self.enter_itself(record, &info, is_linked)?;
+            }
+            let is_done = match occasion {
+                Occasion::Monitor | Occasion::AfterLoss | Occasion::BeforePromotion => true,
+                Occasion::Start => is_linked,
+                Occasion::AfterStart | Occasion::AfterPromotion => {
+                    is_linked && (record.holds(&me) || self.is_on_remote_node()?)
+                }
+            };
+            if is_done || !may_act || Instant::now() >= until {
+                return self.report_replica(&record, &info, is_linked, &hints);
+            }
+            thread::sleep(2 * MOMENT);
+            self.fresh_cluster()?;
+            info = self.client.info(in_seconds(1))?;
+        }
+    }
+
+    /// What the record's primary says, if it serves. A notification may be newer than its report.
+    fn hints_of_primary(
+        &mut self,
+        record: &Record,
+        occasion: Occasion,
+    ) -> Result<Option<Hints>, String> {
+        let (is_named, me) = (
+            |list| self.named(list).contains(&record.primary),
+            self.call.meta("on_node"),
+        );
+        let has_ended = match occasion {
+            Occasion::BeforePromotion => true,
+            Occasion::AfterLoss => is_named("demote") || is_named("stop"),
+            _ => false,
+        };
+        let has_begun = occasion == Occasion::AfterPromotion
+            && is_named("promote")
+            && me != Some(&record.primary);
+        let cluster = self.cluster()?;
+        let report = cluster.reports().remove(&record.primary);
+        let serves = report.as_ref().is_some_and(|it| it.state == State::Primary);
+        if has_ended || record.primary == cluster.me || !(serves || has_begun) {
+            return Ok(None);
+        }
+        let mut hints = report.as_ref().and_then(Hints::of).unwrap_or_default();
+        hints.keeps_record |= !serves && !record.chooses(&record.primary);
+        Ok(Some(hints))
+    }
+
+    /// Keeps the record for a primary that cannot: one on a remote node, one that refuses its agent, or one of release 0.4.0.
+    fn enter_itself(
+        &mut self,
+        old: Record,
+        info: &Info,
+        is_linked: bool,
+    ) -> Result<Record, String> {
+        let me = self.me()?;
+        let mut new = old.begun(&old.primary, wall_ms());
+        if is_linked {
+            new.standbys.insert(me);
+            new.note_history(&info.position);
+        } else if info.unlinked_s >= Some(HOPELESS_S) && self.is_online(&old.primary)? {
+            new.standbys.remove(&me);
+        }
+        if new == old {
+            return Ok(old);
+        }
+        new.serial = wall_ms().max(old.serial + 1);
+        // Another replica may just have changed it. The next look then tries again.
+        Ok(self.write(&new).map_or(old, |()| new))
+    }
+
+    fn is_online(&mut self, node: &str) -> Result<bool, String> {
+        let view = View::of_status(&self.cluster()?.document()?, time::now_s());
+        Ok(view
+            .nodes
+            .iter()
+            .any(|it| it.name == node && it.online && !it.unclean))
+    }
+
+    fn report_replica(
+        &mut self,
+        record: &Record,
+        info: &Info,
+        is_linked: bool,
+        primary: &Hints,
+    ) -> Result<(), String> {
+        let (me, is_remote) = (self.me()?, self.is_on_remote_node()?);
+        let is_recorded = record.holds(&me) && !is_remote;
+        let is_counted = is_recorded || is_remote;
+        let since_ms = self.state.unrecorded_ms.unwrap_or(now_ms());
+        self.state.unrecorded_ms = (is_linked && !is_counted).then_some(since_ms);
+        let is_hopeless = now_ms() >= since_ms + HOPELESS_S * 1_000;
+        let mut report = match () {
+            () if is_linked && is_counted => {
+                let lag = primary.lags.get(&me).copied().unwrap_or(0);
+                Report::of(State::Asynchronous).with_lag(lag)
+            }
+            () if is_linked && !is_hopeless => Report::of(State::CatchingUp),
+            () if info.is_syncing || info.is_loading => Report::of(State::Copying),
+            () => Report::of(State::Disconnected)
+                .with_problem(self.cluster()?.cut_off_from(&record.primary)),
+        };
+        if is_linked && is_recorded {
+            self.remember(record);
+            report.problem = self.deafness(info);
+        }
+        let has_lasted =
+            self.is_live(info) && self.position(info).is_some_and(|it| record.knows(&it));
+        let score = if is_recorded && has_lasted {
+            REPLICA
+        } else {
+            NEVER
+        };
+        let hints = Hints {
+            is_linked,
+            ..Hints::default()
+        };
+        self.publish(score, report, &hints)
+    }
+
+    /// Whether this process has followed a primary, or has been one.
+    fn is_live(&self, info: &Info) -> bool {
+        info.is_linked
+            || info.unlinked_s.is_some()
+            || self.state.served.as_ref() == Some(&info.run_id)
+    }
+
+    /// How much the copy has, if that is known. What a server has loaded from its log is not described by its offset.
+    pub(super) fn position(&self, info: &Info) -> Option<Position> {
+        match self.settings.is_logged() && !self.is_live(info) {
+            _ if info.is_loading => None,
+            true => self.note()?.end,
+            false => Some(info.position.clone()),
+        }
+    }
+
+    /// Tells the others how much this copy has, and gives it a score if it may be promoted. Returns what that was decided on.
+    pub(super) fn offer(&mut self, info: &Info, occasion: Occasion) -> Result<Scene, String> {
+        let (me, until) = (self.me()?, Instant::now() + COMPARISON);
+        loop {
+            let scene = self.scene(info)?;
+            let heirs = scene.heirs();
+            let score = match heirs.as_ref().is_ok_and(|all| all.contains(&me)) {
+                true if scene.record.primary == me => LAST_PRIMARY,
+                true => REPLICA,
+                false => NEVER,
+            };
+            let mut report = Report::of(State::Waiting);
+            let service = self.cluster()?.service();
+            // Copies that are starting settle in a moment.
+            let is_told = |it: &Obstacle| {
+                occasion == Occasion::Monitor || !matches!(it, Obstacle::Unsettled(_))
+            };
+            report.problem = heirs
+                .err()
+                .filter(is_told)
+                .map(|it| scene.advice(&service, &it));
+            let hints = Hints {
+                copy: scene.copies.get(&me).cloned(),
+                ..Hints::default()
+            };
+            self.publish(score, report, &hints)?;
+            let waits = matches!(
+                occasion,
+                Occasion::BeforePromotion | Occasion::AfterLoss | Occasion::AfterStart
+            );
+            if !waits || self.has_heard_all()? || Instant::now() >= until {
+                return Ok(scene);
+            }
+            thread::sleep(MOMENT);
+            self.fresh_cluster()?;
+        }
+    }
+
+    /// Whether every other copy that will say how much it has has said it.
+    fn has_heard_all(&mut self) -> Result<bool, String> {
+        let ended = &self.named("stop") - &self.named("start");
+        let cluster = self.cluster()?;
+        let mut others = cluster.reports();
+        others.retain(|node, it| {
+            *node != cluster.me && !ended.contains(node) && it.state.is_current()
+        });
+        Ok(others.values().all(|it| Hints::of(it).is_none()))
+    }
+
+    fn scene(&mut self, info: &Info) -> Result<Scene, String> {
+        let (record, me) = (self.record()?, self.me()?);
+        let noted = self.note().and_then(|it| it.record.parse::<Record>().ok());
+        let own = Copy {
+            position: self.position(info),
+            is_live: self.is_live(info),
+            is_remembered: noted
+                .is_some_and(|it| (it.lineage, it.timeline) == (record.lineage, record.timeline)),
+            is_saved: self.settings.is_saved(),
+            is_logged: self.settings.is_logged(),
+            has_keys: info.has_keys,
+            written_ms: self.state.written_ms,
+            is_remote: self.is_on_remote_node()?,
+        };
+        let is_sure = own.is_live && record.holds(&me) && !record.is_sealed;
+        let waits = self.call.parameter("wait_last_known_master");
+        let mut scene = Scene {
+            record,
+            copies: [(me.clone(), own)].into(),
+            waits_for_last: waits
+                .is_some_and(|it| it == "ja" || cib::value::boolean(it) == Some(true)),
+            ..Scene::default()
+        };
+        let cluster = self.cluster()?;
+        let (mut reports, scores) = (cluster.reports(), cluster.scores());
+        reports.remove(&me);
+        for (node, report) in &reports {
+            match Hints::of(report).map(|it| it.copy) {
+                Some(Some(copy)) => _ = scene.copies.insert(node.clone(), copy),
+                // The agent of release 0.4.0 has only its score.
+                None if scores.get(&**node).is_none_or(|it| *it == NEVER) => {}
+                _ => _ = scene.unsettled.insert(node.clone()),
+            }
+        }
+        if !is_sure {
+            let reported = reports.into_keys().chain([me]).collect();
+            self.survey(&mut scene, &reported)?;
+        }
+        Ok(scene)
+    }
+
+    /// Adds what only the whole document says.
+    fn survey(&mut self, scene: &mut Scene, reported: &Nodes) -> Result<(), String> {
+        let id = &self.call.id;
+        let cluster = self.cluster()?;
+        let (service, view) = (
+            cluster.service(),
+            View::of(&cluster.document()?, time::now_s()),
+        );
+        let own = view
+            .resources
+            .iter()
+            .filter(|it| scheduler::base_name(&it.id) == id && !it.failed);
+        let running = own
+            .flat_map(|it| &it.running_on)
+            .filter_map(|at| view.nodes.get(*at));
+        let running = running.filter(|it| it.online && !it.unclean && !reported.contains(&it.name));
+        scene.unsettled.extend(running.map(|it| it.name.clone()));
+        let is_kept_off = |node| {
+            let mut bans = view.bans.iter().filter(|ban| ban.node == node);
+            bans.any(|ban| {
+                let top = view.resources.get(view.top_of(ban.resource));
+                // The bans of `crm_resource` and the cluster's holds come and go.
+                let is_lasting =
+                    !ban.id.starts_with("cli-") && !crmd_core::generation::is_hold(&ban.id);
+                is_lasting
+                    && ban.score <= -cib::value::INFINITY
+                    && top.is_some_and(|top| top.name == service)
+            })
+        };
+        for (_, node) in view.nodes.indexed().filter(|(at, _)| !is_kept_off(*at)) {
+            scene.is_any_away |= !node.online;
+            scene
+                .rivals
+                .extend((node.kind != NodeKind::Member).then(|| node.name.clone()));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,306 @@
+//! Decides which copies may be promoted while there is no primary. Every instance comes to the same result from the same reports.
+//!
+//! The first of these that exists is *complete*:
+//! 1. a copy in the record whose server has run ever since, or that has reached the end of a sealed record;
+//! 2. the last primary, with what it has loaded from its disk;
+//! 3. if that has lost its data, the best of the others.
+//!
+//! Any copy that has all writes of a complete one is complete too. Of all these, only those with the most writes may be promoted.
+
+use crate::{
+    record::{Nodes, Record},
+    redis::info::Position,
+};
+use crmd_core::copies::Advice;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// What a copy without a primary says about itself.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Copy {
+    /// A server that has loaded its log does not know this, unless it was stopped in order.
+    pub(crate) position: Option<Position>,
+    /// Its server has run ever since it followed a primary, or was one.
+    pub(crate) is_live: bool,
+    /// Its disk has been in use since the last promotion, and has not lost the data files.
+    pub(crate) is_remembered: bool,
+    /// It writes to its disk at all, and whether it appends every write.
+    pub(crate) is_saved: bool,
+    pub(crate) is_logged: bool,
+    pub(crate) has_keys: bool,
+    /// When its data files were last written before its start, in milliseconds since the epoch.
+    pub(crate) written_ms: u64,
+    pub(crate) is_remote: bool,
+}
+
+/// What a copy knows of the service.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Scene {
+    /// One without a lineage stands in for none. It may name the last primary, as earlier releases did.
+    pub(crate) record: Record,
+    pub(crate) copies: BTreeMap<String, Copy>,
+    /// The nodes whose servers run and may have the data, but have not said so yet.
+    pub(crate) unsettled: Nodes,
+    /// The remote nodes that may have served without any record of that.
+    pub(crate) rivals: Nodes,
+    pub(crate) is_any_away: bool,
+    /// The parameter `wait_last_known_master`.
+    pub(crate) waits_for_last: bool,
+}
+
+/// Why no copy may be promoted.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Obstacle {
+    /// These have yet to say what they have.
+    Unsettled(Nodes),
+    LastPrimaryIsAway,
+    /// The last primary has lost its data, and this replica may still have it.
+    ReplicaIsAway(String),
+    /// The last primary should have data on its disk. That may only not be mounted.
+    DataIsMissing,
+    NewestIsRemote(String),
+    RemoteMayBeNewer,
+}
+
+impl Record {
+    pub(crate) fn is_stand_in(&self) -> bool {
+        self.lineage == 0
+    }
+
+    /// The same record while this node serves. A stand-in or a person's choice becomes a lineage of its own.
+    pub(crate) fn begun(&self, primary: &str, now_ms: u64) -> Self {
+        let lineage = if self.is_stand_in() {
+            (now_ms / 1_000).max(1)
+        } else {
+            self.lineage
+        };
+        Self {
+            primary: primary.to_owned(),
+            lineage,
+            system: lineage,
+            position: 0,
+            is_sealed: false,
+            ..self.clone()
+        }
+    }
+
+    pub(crate) fn note_history(&mut self, position: &Position) {
+        self.history.clone_from(&position.history);
+        self.parent = position.parent.clone().unwrap_or_default().0;
+    }
+
+    /// Whether a position is in the primary's history, or in the one just before or after it.
+    pub(crate) fn knows(&self, position: &Position) -> bool {
+        let mut histories = position
+            .parent
+            .iter()
+            .map(|it| &it.0)
+            .chain([&position.history]);
+        self.is_stand_in()
+            || position.history == self.parent
+            || histories.any(|it| *it == self.history)
+    }
+}
+
+impl Scene {
+    /// The copies that may be promoted.
+    pub(crate) fn heirs(&self) -> Result<Nodes, Obstacle> {
+        let record = &self.record;
+        let mut best = match record.chooses(&record.primary) && !record.is_stand_in() {
+            true => self.those(|node, _| node == record.primary),
+            false => self.complete()?,
+        };
+        let all = best.clone();
+        best.retain(|node| !all.iter().any(|other| self.is_ahead(other, node)));
+        let members = &best & &self.those(|_, copy| !copy.is_remote);
+        match best.first() {
+            None => Err(Obstacle::LastPrimaryIsAway),
+            Some(remote) if members.is_empty() => Err(Obstacle::NewestIsRemote(remote.clone())),
+            Some(_) => Ok(members),
+        }
+    }
+
+    /// The record with which the copy at this position is promoted. The other complete copies stay current until it has seen them.
+    pub(crate) fn claim(&self, me: &str, position: &Position, now_ms: u64) -> Record {
+        let old = &self.record;
+        let complete = self
+            .complete()
+            .ok()
+            .filter(|_| !old.chooses(me) || old.is_stand_in());
+        let live = self.those(|node, copy| node != me && copy.is_live && !copy.is_remote);
+        let mut new = old
+            .begun(me, now_ms)
+            .with_standbys(&complete.unwrap_or_default() & &live);
+        new.timeline += 1;
+        new.note_history(position);
+        new.at(now_ms)
+    }
+
+    /// The copies that have every write that all current replicas have confirmed, as far as any has.
+    fn complete(&self) -> Result<Nodes, Obstacle> {
+        let mut first = self.those(|node, copy| self.is_recorded(node) && self.has_lasted(copy));
+        if first.is_empty() {
+            first = self.restored()?;
+        }
+        let covers_one = |node: &str| {
+            let mut others = first.iter().filter_map(|other| self.position(other));
+            self.position(node)
+                .is_some_and(|own| others.any(|it| own.covers(it)))
+        };
+        Ok(self.those(|node, _| first.contains(node) || covers_one(node)))
+    }
+
+    fn has_lasted(&self, copy: &Copy) -> bool {
+        let Some(position) = copy.position.as_ref().filter(|it| self.record.knows(it)) else {
+            return false;
+        };
+        match self.record.is_sealed {
+            true => {
+                position.history == self.record.history && position.offset >= self.record.position
+            }
+            false => copy.is_live,
+        }
+    }
+
+    /// The copies that count once every server in the record has been restarted.
+    fn restored(&self) -> Result<Nodes, Obstacle> {
+        let (record, is_new) = (&self.record, self.record.is_stand_in());
+        let unsettled = Nodes::from_iter(
+            self.unsettled
+                .iter()
+                .filter(|it| self.is_recorded(it))
+                .cloned(),
+        );
+        if !unsettled.is_empty() {
+            return Err(Obstacle::Unsettled(unsettled));
+        }
+        if is_new && !record.primary.is_empty() && !self.rivals.is_empty() {
+            return Err(Obstacle::RemoteMayBeNewer);
+        }
+        let (alone, holders) = (
+            Nodes::from([record.primary.clone()]),
+            self.those(|_, it| it.has_keys),
+        );
+        let Some(last) = self.copies.get(&record.primary) else {
+            if self.waits_for_last && !record.primary.is_empty() {
+                return Err(Obstacle::LastPrimaryIsAway);
+            }
+            let present = self.those(|node, _| self.is_recorded(node));
+            let filled = &present & &holders;
+            return Ok(if filled.is_empty() { present } else { filled });
+        };
+        let is_true = last.has_keys || last.is_logged || self.position(&record.primary).is_some();
+        if last.is_remembered && is_true || is_new && (last.has_keys || holders.is_empty()) {
+            return Ok(alone);
+        }
+        let mut absent = record
+            .standbys
+            .iter()
+            .filter(|it| !self.copies.contains_key(*it));
+        if let Some(node) = absent
+            .next()
+            .filter(|_| last.is_saved && self.waits_for_last)
+        {
+            return Err(Obstacle::ReplicaIsAway(node.clone()));
+        }
+        let kept = self
+            .those(|node, it| record.standbys.contains(node) && it.is_remembered && it.has_keys);
+        let is_missing = last.is_saved && !last.is_remembered;
+        if kept.is_empty() && is_missing && (self.is_any_away || !holders.is_empty()) {
+            return Err(Obstacle::DataIsMissing);
+        }
+        let best = self.last_written(&kept).or(self.last_written(&holders));
+        Ok(best.map_or(alone, |node| Nodes::from([node])))
+    }
+
+    fn last_written(&self, nodes: &Nodes) -> Option<String> {
+        let written = |node: &&String| self.copies.get(*node).map(|it| (it.is_live, it.written_ms));
+        nodes.iter().max_by_key(written).cloned()
+    }
+
+    fn is_recorded(&self, node: &str) -> bool {
+        self.record.is_stand_in() || self.record.holds(node)
+    }
+
+    fn position(&self, node: &str) -> Option<&Position> {
+        let position = self.copies.get(node)?.position.as_ref();
+        position.filter(|it| self.record.knows(it))
+    }
+
+    /// Whether one copy has more than another. Of two that have parted, the one that has followed the last primary counts.
+    fn is_ahead(&self, one: &str, other: &str) -> bool {
+        let Some((one, other)) = self.position(one).zip(self.position(other)) else {
+            return false;
+        };
+        let is_latest = |it: &Position| *it.last_write().0 == self.record.history;
+        !other.covers(one) && (one.covers(other) || is_latest(one) && !is_latest(other))
+    }
+
+    fn those(&self, is_meant: impl Fn(&str, &Copy) -> bool) -> Nodes {
+        let all = self
+            .copies
+            .iter()
+            .filter(|(node, copy)| is_meant(node, copy));
+        all.map(|(node, _)| node.clone()).collect()
+    }
+
+    /// Tells a person why a service has no primary.
+    pub(crate) fn advice(&self, service: &str, obstacle: &Obstacle) -> Advice {
+        let listed = |nodes: &Nodes| Vec::from_iter(nodes.iter().map(String::as_str)).join(", ");
+        let (last, others) = (
+            &self.record.primary,
+            listed(&self.those(|_, it| !it.is_remote)),
+        );
+        let (what, remedy) = match obstacle {
+            Obstacle::Unsettled(nodes) => (
+                format!("waits for {} to say how much data it has", listed(nodes)),
+                "wait a moment; if this lasts, look at the server there".to_owned(),
+            ),
+            Obstacle::LastPrimaryIsAway => (
+                format!(
+                    "waits for {last}, which was its last primary: the data on {others} may be older"
+                ),
+                format!("let {service} run on {last} again"),
+            ),
+            Obstacle::ReplicaIsAway(node) => (
+                format!(
+                    "waits for {node}, which may still have the data that its last primary on {last} has lost"
+                ),
+                format!("let {service} run on {node} again"),
+            ),
+            Obstacle::DataIsMissing => (
+                format!(
+                    "has no primary: the data that its last one had on {last} is missing or was replaced"
+                ),
+                format!("if a disk is not mounted there, mount it, and restart {service}"),
+            ),
+            Obstacle::NewestIsRemote(node) => (
+                format!(
+                    "has no primary: the newest data is on the remote node {node}, which is not promoted"
+                ),
+                format!(
+                    "stop {service}, copy the data files of {node} to a member, and start it again"
+                ),
+            ),
+            Obstacle::RemoteMayBeNewer => (
+                format!(
+                    "has no primary: {last} was the last one on a member, but a remote node may have served later and have newer data: {}",
+                    listed(&self.rivals)
+                ),
+                format!(
+                    "see in 'systole history' which ran last. If it was a remote node, stop {service} and copy its data files to {last}"
+                ),
+            ),
+        };
+        Advice::new(
+            format!("{service} {what}"),
+            format!(
+                "{remedy}. To go on with the data of a NODE, and lose the writes that it lacks: systole service promote {service} NODE"
+            ),
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests;

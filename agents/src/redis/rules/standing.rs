@@ -1,0 +1,132 @@
+//! Decides which replicas belong into the record. A replica cannot tell a dead primary from one that it does not reach, so the primary
+//! judges while it serves, and its last verdict outlasts it.
+
+use super::Hints;
+use crate::{
+    record::{self, Nodes},
+    redis::info::{Info, Link},
+};
+use crmd_core::copies::{Report, State};
+use std::collections::BTreeMap;
+
+/// A replica that lacks writes and has confirmed nothing for longer than this does not follow.
+const SILENT_S: u64 = 3;
+
+/// What the primary knows of another node's copy.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Replica {
+    pub(crate) addresses: Vec<String>,
+    pub(crate) report: Option<Report>,
+}
+
+/// The copies that run on other nodes.
+pub(crate) type Replicas = BTreeMap<String, Replica>;
+
+impl Replica {
+    /// Its connections to the primary. One that comes through a tunnel or another network is taken at its word, for any unknown address.
+    fn links<'i>(&self, primary: &'i Info, all: &Replicas) -> Vec<&'i Link> {
+        let is_of = |link: &Link, replica: &Self| replica.addresses.contains(&link.address);
+        let own = Vec::from_iter(primary.links.iter().filter(|link| is_of(link, self)));
+        let says_so = self.report.as_ref().is_some_and(|it| {
+            it.state == State::Asynchronous || Hints::of(it).is_some_and(|it| it.is_linked)
+        });
+        if !own.is_empty() || !says_so {
+            return own;
+        }
+        let strangers = primary.links.iter();
+        strangers
+            .filter(|link| !all.values().any(|it| is_of(link, it)))
+            .collect()
+    }
+
+    /// The offset that it has confirmed.
+    pub(crate) fn confirmed(&self, primary: &Info, all: &Replicas) -> Option<u64> {
+        self.links(primary, all).iter().map(|it| it.confirmed).max()
+    }
+}
+
+/// The replicas whose links work.
+pub(crate) fn heard(primary: &Info, replicas: &Replicas) -> Nodes {
+    let works =
+        |link: &&Link| link.silent_s <= SILENT_S || link.confirmed >= primary.position.offset;
+    let heard = replicas
+        .iter()
+        .filter(|(_, it)| it.links(primary, replicas).iter().any(works));
+    heard.map(|(node, _)| node.clone()).collect()
+}
+
+/// The replicas that are current. One that is not `recorded` yet must have reached the `barrier`, an offset of a moment ago.
+pub(crate) fn current(
+    primary: &Info,
+    replicas: &Replicas,
+    recorded: &Nodes,
+    barrier: u64,
+) -> Nodes {
+    let mut all = heard(primary, replicas);
+    let confirmed = |node| replicas.get(node)?.confirmed(primary, replicas);
+    let late = all
+        .iter()
+        .filter(|node| !recorded.contains(*node) && confirmed(*node) < Some(barrier));
+    let late = Nodes::from_iter(late.cloned());
+    all.retain(|node| !late.contains(node));
+    all
+}
+
+/// How far the replicas are behind, as far as that is worth telling.
+pub(crate) fn lags(primary: &Info, replicas: &Replicas) -> BTreeMap<String, u64> {
+    let lags = replicas.iter().filter_map(|(node, replica)| {
+        let bytes = primary
+            .position
+            .offset
+            .saturating_sub(replica.confirmed(primary, replicas)?);
+        Some((node.clone(), record::told_lag(bytes)?))
+    });
+    lags.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::record::tests::nodes;
+
+    /// Whether a primary at the offset 100 counts the replica that has the address `b`, and says this of itself.
+    fn is_current(links: &[(&str, u64, u64)], state: State, recorded: &str) -> bool {
+        let links = links.iter().map(|&(address, confirmed, silent_s)| Link {
+            address: address.to_owned(),
+            confirmed,
+            silent_s,
+        });
+        let mut primary = Info {
+            links: links.collect(),
+            ..Info::default()
+        };
+        primary.position.offset = 100;
+        let replica = |address: &str| Replica {
+            addresses: vec![address.to_owned()],
+            report: Some(Report::of(state)),
+        };
+        let replicas = ["b", "c"].map(|node| (node.to_owned(), replica(node)));
+        current(&primary, &replicas.into(), &nodes(recorded), 95).contains("b")
+    }
+
+    #[test]
+    fn a_replica_that_the_primary_does_not_hear_is_behind_whatever_it_believes() {
+        let of = |links: &[_]| is_current(links, State::Asynchronous, "b");
+        assert!(of(&[("b", 90, 1)]));
+        assert!(of(&[("b", 100, 50)]), "it lacks nothing");
+        assert!(!of(&[("c", 100, 0)]));
+        assert!(!of(&[("b", 90, SILENT_S + 1), ("backup", 100, 0)]));
+    }
+
+    #[test]
+    fn a_newcomer_must_have_caught_up() {
+        let of = |confirmed| is_current(&[("b", confirmed, 0)], State::CatchingUp, "c");
+        assert!(of(95) && !of(94));
+    }
+
+    #[test]
+    fn a_replica_behind_a_tunnel_is_taken_at_its_word() {
+        let of = |state| is_current(&[("127.0.0.1", 100, 0)], state, "b");
+        assert!(of(State::Asynchronous) && !of(State::Disconnected));
+    }
+}

@@ -1,0 +1,129 @@
+//! Waits for a server that is busy, gives up on one that hangs, and ends it.
+
+use super::{client::Trouble, info::Info, instance::Instance, state::Silence};
+use crate::{
+    call::Failure,
+    hang::{self, Activity},
+    programs::{self, MOMENT, in_seconds, signal},
+};
+use crmd_core::copies::State;
+use ocf_runner::OcfCode;
+use process::remains::Process;
+use rustix::process::Signal;
+use std::{
+    thread,
+    time::{Duration, Instant},
+};
+
+pub(super) const SILENT: &str = "Redis does not answer";
+/// The time between two looks at a server for which an action waits.
+const LOOK: Duration = Duration::from_millis(250);
+
+impl Instance<'_> {
+    /// Asks the server. One that is busy has most of the action's time, and one that does nothing has the `hang_timeout`.
+    pub(super) fn look(&mut self, server: Process) -> Result<Info, Trouble> {
+        let activity = || Activity::of(server.id());
+        // An earlier action may have given the server up, or found it standing still.
+        let still_hangs = self
+            .state
+            .silence
+            .is_some_and(|it| it.has_heir || Activity::stands_still(it.activity, activity()));
+        let (mut question, mut before, mut still) = (self.client.begin(&[]), None, Duration::ZERO);
+        for looks in 1.. {
+            match self.client.info_from(&question, Instant::now() + LOOK) {
+                Err(Trouble::Late) => {}
+                Err(Trouble::Busy) => {
+                    thread::sleep(LOOK);
+                    question = self.client.begin(&[]);
+                }
+                answer => {
+                    (self.state.silence, self.state.login) = (None, self.client.login());
+                    return answer;
+                }
+            }
+            // The looks are counted, because the clock also runs while the whole machine is paused.
+            let now = activity();
+            still = match Activity::stands_still(before, now) {
+                true => still + LOOK,
+                false => LOOK,
+            };
+            before = now;
+            let is_late = Instant::now() >= self.call.after_percent(85);
+            if still >= self.hang_timeout || is_late || still_hangs && looks > 1 {
+                break;
+            }
+        }
+        self.state.silence.get_or_insert_default().activity = activity();
+        Err(Trouble::Late)
+    }
+
+    /// The result of a monitor for a silent server.
+    pub(super) fn verdict(&mut self) -> Failure {
+        let is_primary = self.is_taken_for_primary();
+        let has_heir = hang::heir(self.call, is_primary).is_some_and(State::is_current);
+        self.state.silence.get_or_insert_default().has_heir = has_heir;
+        match (has_heir, is_primary) {
+            (false, _) => hang::left_alone(SILENT, is_primary),
+            (true, true) => Failure::new(OcfCode::FailedPromoted, SILENT),
+            (true, false) => Failure::new(OcfCode::ErrGeneric, SILENT),
+        }
+    }
+
+    /// Asks the server to shut down. Kills it if it hangs or refuses, and another copy has the data. Returns whether it has ended by
+    /// itself.
+    pub(super) fn end(&mut self, server: Process) -> Result<bool, String> {
+        let patience = match self.state.silence {
+            Some(_) => self.hang_timeout / 2,
+            // It waits 10 s for replicas that lack writes.
+            None => {
+                2 * self
+                    .hang_timeout
+                    .max(Duration::from_secs(hang::USUAL_TIMEOUT_S))
+            }
+        };
+        let (kills_from, mut before) = (Instant::now() + patience, None);
+        let has_ended = || !server.is_alive();
+        while Instant::now() < self.call.after_percent(95) {
+            // It refuses while it writes its first log, so it is asked again and again.
+            signal(server.id(), Signal::TERM);
+            signal(server.id(), Signal::CONT);
+            if programs::wait(Instant::now() + 2 * LOOK, has_ended) {
+                return Ok(true);
+            }
+            let now = Activity::of(server.id());
+            let is_saving = || {
+                self.state.silence.is_none()
+                    && Instant::now() < self.call.after_percent(85)
+                    && !Activity::stands_still(before, now)
+                    && self.client.info(Instant::now() + LOOK).is_err()
+            };
+            if Instant::now() >= kills_from && !is_saving() && self.is_dispensable() {
+                let below = process::below(server.id()).into_iter().map(|(pid, _)| pid);
+                for pid in [server.id()].into_iter().chain(below) {
+                    signal(pid, Signal::KILL);
+                }
+                if programs::wait(in_seconds(1), has_ended) {
+                    return Ok(false);
+                }
+            }
+            before = now;
+            thread::sleep(MOMENT);
+        }
+        Err(match self.state.silence {
+            Some(_) => format!("{SILENT}, and has not shut down"),
+            None => "Redis has not shut down; it may be unable to save its data".to_owned(),
+        })
+    }
+
+    fn is_dispensable(&mut self) -> bool {
+        let has_heir = self.state.silence.is_some_and(|it: Silence| it.has_heir);
+        let Ok(cluster) = self.fresh_cluster() else {
+            return false;
+        };
+        let mut others = cluster.reports();
+        others.remove(&cluster.me);
+        others
+            .values()
+            .any(|copy| copy.state.is_current() || has_heir && copy.state != State::Copying)
+    }
+}

@@ -1,0 +1,38 @@
+//! What the agent remembers from one operation to the next, until the node boots.
+
+use super::config::Login;
+use crate::{hang::Activity, listening::Addresses, scratch::Remembered};
+use process::remains::Process;
+use serde::{Deserialize, Serialize};
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct State {
+    /// The server, in case its pid file gets lost.
+    pub(super) process: Option<Process>,
+    /// The login that has worked last.
+    pub(super) login: Option<Login>,
+    /// The run id of a server that has been the record's primary.
+    pub(super) served: Option<String>,
+    /// The last record in which it was.
+    pub(super) led: Option<String>,
+    /// When the data files were last written before the server's start.
+    pub(super) written_ms: u64,
+    /// Since when a replica believes that it follows, but is not in the record.
+    pub(super) unrecorded_ms: Option<u64>,
+    /// It is forgotten when the server answers.
+    pub(super) silence: Option<Silence>,
+    pub(super) addresses: Addresses,
+}
+
+/// What an earlier action has found out about a silent server.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Silence {
+    pub(super) activity: Option<Activity>,
+    /// Another copy was current when the server fell silent. Its link breaks later, but it misses no write by that.
+    pub(super) has_heir: bool,
+}
+
+impl Remembered for State {
+    const AGENT: &str = "redis";
+}
