@@ -4,11 +4,14 @@ use crate::{
     run::{self, Show},
     tally::Tally,
 };
-use std::{process::Command, time::Duration};
+use std::{fs, path::Path, process::Command, time::Duration};
 
 const DEADLINE: Duration = Duration::from_secs(20 * 60);
 
-/// What `test` installs: tools and agents, none of which listens on a port.
+/// While this file exists, installing PostgreSQL creates no database, so no server is left to start at a boot.
+const NO_DATABASE: &str = "/etc/postgresql-common/createcluster.d/systole-tests.conf";
+
+/// What `test` installs: tools, agents and the programs of servers. None of them is set up to listen on a port.
 pub const TOOLS: &[&str] = &[
     "ansible-lint",
     "curl",
@@ -24,6 +27,7 @@ pub const TOOLS: &[&str] = &[
     "openipmi",
     "openssh-client",
     "pgbackrest",
+    "postgresql",
     "procps",
     "redis-tools",
     "resource-agents",
@@ -43,7 +47,22 @@ pub fn install(packages: &[&str], tally: &mut Tally) {
     }
     println!("Installing these Debian packages, without starting their services: {names}");
     update();
+    let keeps_database_away = missing.contains(&"postgresql");
+    if keeps_database_away {
+        let file = Path::new(NO_DATABASE);
+        let written = fs::create_dir_all(file.parent().unwrap_or(file))
+            .and_then(|()| fs::write(file, "create_main_cluster = false\n"));
+        if let Err(error) = written {
+            return tally.check(&format!("{NO_DATABASE} is written: {error}"), false);
+        }
+    }
     let done = run::run(apt(&["install"]).args(missing), Show::OnlyFailure, DEADLINE);
+    if keeps_database_away {
+        tally.check(
+            &format!("{NO_DATABASE} is removed"),
+            fs::remove_file(NO_DATABASE).is_ok(),
+        );
+    }
     tally.check("the packages are installed", done.ok);
 }
 
