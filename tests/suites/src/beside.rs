@@ -15,6 +15,7 @@ mod known;
 mod namespaces;
 pub(crate) mod patroni;
 mod play;
+pub(crate) mod sentinel;
 mod sequence;
 mod side;
 pub(crate) mod stalls;

@@ -60,7 +60,7 @@ enum Task {
     Bench {
         /// What to measure.
         what: Benchmark,
-        /// For `stalls`, `busy`, `keepalived` and `patroni`: measure only the rows whose names contain this text.
+        /// For `stalls`, `busy`, `keepalived`, `patroni` and `sentinel`: measure only the rows whose names contain this text.
         #[arg(
             long,
             value_name = "TEXT",
@@ -68,7 +68,7 @@ enum Task {
             hide_default_value = true
         )]
         only: String,
-        /// Number of runs [default: 10, and 5 for `busy`, `keepalived` and `patroni`].
+        /// Number of runs [default: 10, and 5 for `busy`, `keepalived`, `patroni` and `sentinel`].
         #[arg(long)]
         runs: Option<u32>,
         #[command(flatten)]
@@ -106,6 +106,8 @@ enum Benchmark {
     Keepalived,
     /// The time without writes to PostgreSQL in a power loss, a switchover, a restart and a blackout, beside Debian's Patroni.
     Patroni,
+    /// The time without writes to Redis in a power loss, a crash, a hang and a switchover, beside Debian's Redis Sentinel.
+    Sentinel,
     /// Memory and processor time of an idle node, beside Debian's Pacemaker.
     Idle,
     /// Processor time and memory of every tool on a file with 200 resources, and with 2,000.
@@ -141,7 +143,10 @@ fn main() -> ExitCode {
             peer,
         } => {
             let runs = runs.unwrap_or(match what {
-                Benchmark::Busy | Benchmark::Keepalived | Benchmark::Patroni => 5,
+                Benchmark::Busy
+                | Benchmark::Keepalived
+                | Benchmark::Patroni
+                | Benchmark::Sentinel => 5,
                 _ => 10,
             });
             return match what {
@@ -151,6 +156,7 @@ fn main() -> ExitCode {
                 Benchmark::Busy => beside::stalls::busy(runs, &only),
                 Benchmark::Keepalived => beside::keepalived::keepalived(runs, &only),
                 Benchmark::Patroni => beside::patroni::patroni(runs, &only),
+                Benchmark::Sentinel => beside::sentinel::sentinel(runs, &only),
                 Benchmark::Idle => beside::stalls::idle(),
                 Benchmark::Tools => bench_tools::tools(runs),
                 Benchmark::Sizes => bench_cluster::sizes(runs),

@@ -1,8 +1,9 @@
 //! Real databases in a lab, and a client that writes to them and later checks what they have acknowledged.
 //!
-//! The storms with data and the comparison with Patroni share this. The client lives in the network of the lab's guest, and
+//! The storms with data and the comparisons with Patroni and Sentinel share this. The client lives in the network of the lab's guest, and
 //! learns nothing from a cluster daemon.
 
+pub(super) mod contest;
 pub(super) mod postgresql;
 mod psql;
 pub(super) mod redis;

@@ -36,6 +36,12 @@ pub(super) fn has_address(lab: &Path, machine: &str, address: &str) -> bool {
         .is_ok_and(|routes| routes.split_whitespace().any(|word| word == address))
 }
 
+/// Returns the command line of a process of a machine.
+pub(super) fn command_line(lab: &Path, machine: &str, pid: u32) -> Option<String> {
+    let first = first_process(lab, machine).ok()?;
+    fs::read_to_string(format!("/proc/{first}/root/proc/{pid}/cmdline")).ok()
+}
+
 /// Returns the id that a pid file of a machine holds, if a living process there has that id and runs this program.
 pub(super) fn running_process(
     lab: &Path,

@@ -1,65 +1,159 @@
 //! Debian's Redis: how it becomes a service of ours, and what a client asks of it.
 //!
-//! Redis answers before its replicas have a write. So a write counts as promised only if all running replicas have confirmed it
-//! with `WAIT`, as `docs/data.md` demands. Which ones run is seen from outside, because a primary that is cut off does not know.
+//! Redis answers before its replicas have a write. So a write counts as promised only if all current replicas have confirmed it
+//! with `WAIT`, as `docs/data.md` demands. Those are all that run, which is seen from outside, because a primary that is cut off does
+//! not know. Only a replica whose link a storm has broken does not count, once the cluster has said so.
 
-use super::{ADDRESS, Connection, Database, add_service, parse_number};
+use super::{ADDRESS, Connection, Database, SERVICE, add_service, parse_number};
 use crate::beside::{namespaces, side::Side};
 use std::{
     collections::BTreeSet,
     io::{self, BufRead, BufReader, Read, Write},
     net::{SocketAddr, TcpStream},
+    sync::atomic::{AtomicUsize, Ordering},
     time::Duration,
 };
 
 pub(crate) const PID_FILE: &str = "/run/redis/redis-server.pid";
 pub(crate) const PROGRAM: &str = "redis-server";
+/// The title of a server that the cluster has taken out of its record.
+const LEFT_OUT: &str = "left-out";
+const SENTINEL_PORT: u16 = 26379;
 const PORT: u16 = 6379;
 const CONNECT_LIMIT: Duration = Duration::from_millis(500);
 const ANSWER_LIMIT: Duration = Duration::from_secs(3);
 /// How long the replicas have to confirm a write.
 const WAIT_MS: u64 = 1_000;
 
-const CONFIGURE: &str =
-    "install -d -o redis -g redis /run/node/redis && cat >/run/node/redis/redis.conf <<END
+pub(crate) const CONFIGURE: &str =
+    "install -d -o redis -g redis /run/node/redis /run/node/server-log && cat >/run/node/redis.conf <<END
 bind 0.0.0.0
 protected-mode no
 dir /run/node/redis
-logfile /run/node/redis/log
+logfile /run/node/server-log/redis.log
 repl-diskless-sync-delay 0
 appendonly yes
 appendfsync always
 END";
 
+/// How a client finds the primary, and when it takes a write for done.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Manner {
+    /// It connects to the floating address, and waits for the replicas.
+    Careful,
+    /// It connects to the floating address, takes the primary's word, and gives up on a connection soon.
+    Hasty,
+    /// The same, but it asks a Sentinel for the primary.
+    ThroughSentinel,
+}
+
 /// A primary with replicas on all other nodes of a cluster.
-pub(crate) struct Redis<'a>(&'a Side);
+pub(crate) struct Redis<'a> {
+    side: &'a Side,
+    manner: Manner,
+    /// How often a Sentinel has not answered. The next one is then asked.
+    turn: AtomicUsize,
+}
 
 struct Session<'a> {
     redis: &'a Redis<'a>,
     socket: BufReader<TcpStream>,
 }
 
+/// Keeps the server on a node from replicating for a time, and marks it while it is not in the cluster's record.
+pub(crate) fn break_link_script(node: &str, seconds: u64) -> String {
+    format!(
+        r#": break the link
+ask() {{ [ "$(cat {PID_FILE})" = "$pid" ] && timeout 2 redis-cli "$@" >/dev/null; }}
+pid=$(cat {PID_FILE}) until=$(($(date +%s) + {seconds}))
+ask config set masterauth wrong && ask client kill type master || exit 1
+while [ "$(date +%s)" -lt $until ] && sleep 0.5; do
+	record=$(timeout 2 crm_attribute --quiet --name {SERVICE}-server-copies) || continue
+	case ${{record%% lineage*}} in *{node}*) title='{{title}}' ;; *) title={LEFT_OUT} ;; esac
+	ask config set proc-title-template "$title"
+done
+timeout 2 redis-cli config set proc-title-template '{{title}}' >/dev/null
+sleep 0.2
+timeout 2 redis-cli config set masterauth '' >/dev/null"#
+    )
+}
+
+/// Kills a primary and deletes its data, if so many replicas have all of that.
+pub(crate) fn wipe_script(replicas: usize) -> String {
+    format!(
+        r#": wipe the data
+[ "$(printf 'incr wipes\nwait {replicas} 1000\n' | timeout 3 redis-cli | tail -n 1)" = {replicas} ] || exit 1
+pid=$(cat {PID_FILE})
+kill -STOP "$pid" && find /run/node/redis -mindepth 1 ! -name lost+found -delete
+kill -KILL "$pid""#
+    )
+}
+
 impl<'a> Redis<'a> {
     /// Makes a service of an empty Redis that puts every write on its disk.
-    pub(crate) fn add(side: &'a Side) -> Result<Self, String> {
+    pub(crate) fn add(side: &Side) -> Result<(), String> {
         for node in side.nodes() {
             side.run(node, CONFIGURE).output("configure Redis")?;
         }
-        let options = "--template redis --config /run/node/redis/redis.conf";
-        add_service(side, side.nodes()[0], options).map(|()| Self(side))
+        add_service(
+            side,
+            side.nodes()[0],
+            "--template redis --config /run/node/redis.conf",
+        )
     }
 
-    /// Counts the servers that run beside one primary, even if they are paused or cut off.
+    pub(crate) fn of(side: &'a Side, manner: Manner) -> Self {
+        Self {
+            side,
+            manner,
+            turn: AtomicUsize::new(0),
+        }
+    }
+
+    /// Counts the servers that run beside one primary and are not left out, even if they are paused or cut off.
     fn running_replicas(&self) -> u64 {
-        let server =
-            |node: &&str| namespaces::running_process(self.0.dir(), node, PID_FILE, PROGRAM);
-        (self.0.nodes().iter().filter_map(server).count() as u64).saturating_sub(1)
+        let lab = self.side.dir();
+        let counts = |node: &&&str| {
+            let server = namespaces::running_process(lab, node, PID_FILE, PROGRAM);
+            let title = |pid| namespaces::command_line(lab, node, pid).unwrap_or_default();
+            server.is_some_and(|pid| !title(pid).starts_with(LEFT_OUT))
+        };
+        (self.side.nodes().iter().filter(counts).count() as u64).saturating_sub(1)
+    }
+
+    /// Returns the node from which all others replicate.
+    pub(crate) fn primary(&self) -> io::Result<&'static str> {
+        let info = self.session()?.ask("info replication")?.concat();
+        let nodes = self.side.nodes().iter().zip(1..);
+        let primaries =
+            nodes.filter(|(_, number)| !info.contains(&format!("ip=192.0.2.{number},")));
+        match Vec::from_iter(primaries)[..] {
+            [(primary, _)] => Ok(primary),
+            _ => Err(io::Error::other("not all nodes replicate")),
+        }
     }
 
     fn session(&self) -> io::Result<Session<'_>> {
-        let address = SocketAddr::new(ADDRESS.parse().map_err(io::Error::other)?, PORT);
+        if self.manner != Manner::ThroughSentinel {
+            return self.session_at(ADDRESS, PORT);
+        }
+        let number = self.turn.load(Ordering::Relaxed) % self.side.nodes().len() + 1;
+        let sentinel = self.session_at(&format!("192.0.2.{number}"), SENTINEL_PORT);
+        let told = sentinel
+            .and_then(|mut it| it.ask(&format!("sentinel get-master-addr-by-name {SERVICE}")));
+        let told = told.inspect_err(|_| _ = self.turn.fetch_add(1, Ordering::Relaxed))?;
+        self.session_at(told.first().map_or("", String::as_str), PORT)
+    }
+
+    fn session_at(&self, address: &str, port: u16) -> io::Result<Session<'_>> {
+        let address = SocketAddr::new(address.parse().map_err(io::Error::other)?, port);
         let socket = TcpStream::connect_timeout(&address, CONNECT_LIMIT)?;
-        socket.set_read_timeout(Some(ANSWER_LIMIT))?;
+        let is_patient = self.manner == Manner::Careful;
+        socket.set_read_timeout(Some(if is_patient {
+            ANSWER_LIMIT
+        } else {
+            CONNECT_LIMIT
+        }))?;
         Ok(Session {
             redis: self,
             socket: BufReader::new(socket),
@@ -79,7 +173,7 @@ impl Database for Redis<'_> {
 
     fn all_replicate(&self) -> io::Result<bool> {
         let info = self.session()?.ask("info replication")?.concat();
-        let replicas = self.0.nodes().len() - 1;
+        let replicas = self.side.nodes().len() - 1;
         Ok(info.contains("role:master") && info.matches("state=online").count() == replicas)
     }
 
@@ -97,10 +191,13 @@ impl Database for Redis<'_> {
 
 impl Connection for Session<'_> {
     fn write(&mut self, number: u64) -> io::Result<bool> {
+        if self.redis.manner != Manner::Careful {
+            return self.ask(&format!("sadd written {number}")).map(|_| true);
+        }
         let running = self.redis.running_replicas();
         self.ask(&format!("sadd written {number}"))?;
         let confirmed = parse_number(&self.ask(&format!("wait {running} {WAIT_MS}"))?.concat())?;
-        let is_everywhere = confirmed + 1 == self.redis.0.nodes().len() as u64;
+        let is_everywhere = confirmed + 1 == self.redis.side.nodes().len() as u64;
         // A replica may have started meanwhile.
         Ok(is_everywhere || confirmed >= running.max(self.redis.running_replicas()))
     }

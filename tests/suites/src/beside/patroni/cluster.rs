@@ -2,18 +2,16 @@
 
 use crate::beside::{
     data::{
-        Database, SERVICE, on_guest,
+        SERVICE,
+        contest::Contender,
+        on_guest,
         postgresql::{self, Postgresql},
     },
     sequence::Item,
-    side::{Kind, NODES, Setup, Side, wait},
+    side::{Kind, NODES, Setup, Side},
 };
-use std::{fs, io, path::Path, thread::sleep, time::Duration};
+use std::{io, path::Path};
 
-/// Time in which all nodes must replicate, after their first start or after an event.
-const LIMIT: Duration = Duration::from_secs(180);
-/// Interval between two questions about the replication.
-const POLL: Duration = Duration::from_secs(1);
 const PATRONICTL: &str = "patronictl --config-file /run/patroni.yml";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,16 +59,6 @@ impl Cluster {
         })
     }
 
-    pub(super) fn wait_until_all_replicate(&self) -> Result<(), String> {
-        let all_replicate = || {
-            sleep(POLL);
-            self.ask(Postgresql::all_replicate) == Ok(true)
-        };
-        wait(LIMIT, all_replicate)
-            .then_some(())
-            .ok_or_else(|| format!("not all nodes replicate after {} s", LIMIT.as_secs()))
-    }
-
     /// Asks the database something from the lab's guest.
     pub(super) fn ask<T: Send>(
         &self,
@@ -90,7 +78,7 @@ impl Cluster {
     }
 
     /// Makes a synchronous standby the primary. Patroni accepts no other.
-    pub(super) fn switch_over(&self) -> Result<(), String> {
+    pub(super) fn switch_over(&self, contender: &Contender) -> Result<(), String> {
         let standbys = self.ask(Postgresql::streaming)?;
         let (target, _) = standbys
             .iter()
@@ -102,7 +90,7 @@ impl Cluster {
                 format!("{PATRONICTL} switchover {SERVICE} --candidate {target} --force")
             }
         })?;
-        self.wait_until_all_replicate()?;
+        contender.wait_until_all_replicate()?;
         match self.primary()? {
             primary if primary == target => Ok(()),
             primary => Err(format!("the primary is {primary}, and not {target}")),
@@ -125,22 +113,6 @@ impl Cluster {
             Manager::Systole => format!("systole service restart {SERVICE} --yes --hold 0"),
             Manager::Patroni => format!("{PATRONICTL} restart {SERVICE} --force"),
         })
-    }
-
-    /// Saves the lab's events, and the logs of the manager and of PostgreSQL on each node.
-    pub(super) fn save_logs(&self, to: &Path) -> io::Result<()> {
-        fs::create_dir_all(to)?;
-        fs::copy(self.side.events(), to.join("events.jsonl"))?;
-        for node in NODES {
-            let own = self.side.dir().join("nodes").join(node);
-            let folders = ["log", "server-log", "postgresql/server-log"]
-                .map(|folder| fs::read_dir(own.join(folder)));
-            for log in folders.into_iter().flatten().flatten().flatten() {
-                let name = format!("{node}-{}", log.file_name().display());
-                fs::copy(log.path(), to.join(name))?;
-            }
-        }
-        Ok(())
     }
 
     fn run(&self, command: &str) -> Result<(), String> {

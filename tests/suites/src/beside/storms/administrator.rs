@@ -5,7 +5,10 @@ use super::{
     plan::{Fault, Node, Plan, Step},
     surroundings,
 };
-use crate::beside::{data::SERVICE, side::wait};
+use crate::beside::{
+    data::{SERVICE, redis},
+    side::wait,
+};
 use std::{thread::sleep, time::Duration};
 
 const OPTIONS: &str = "--yes --hold 0 --timeout 30s";
@@ -25,6 +28,15 @@ impl Administrator<'_> {
             Fault::Tune => {
                 let limit = [60, 150][usize::from(step.from_s.is_multiple_of(2))];
                 format!("systole service set {SERVICE} max_connections={limit} {OPTIONS}")
+            }
+            Fault::LinkBroken => {
+                let script = redis::break_link_script(node, step.until_s - step.from_s);
+                self.give_on(node, &script);
+                return;
+            }
+            Fault::Wipe => {
+                self.give_on(node, &redis::wipe_script(self.plan.nodes.len() - 1));
+                return;
             }
             _ => return self.restore_copy(node),
         };

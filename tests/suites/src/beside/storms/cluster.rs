@@ -48,8 +48,8 @@ impl Cluster {
 
     /// Prepares disks and fencing. Unless the storm has data, it also adds the services and returns when they run.
     pub(super) fn configure(&self, plan: &Plan) -> Result<(), String> {
-        if plan.has_postgresql() {
-            self.add_data_disks(plan)?;
+        if let Some(folder) = plan.data_disk() {
+            self.add_data_disks(plan, folder)?;
         }
         for node in plan
             .nodes
@@ -81,12 +81,12 @@ impl Cluster {
     }
 
     /// A node sees only the disks that it has booted with.
-    fn add_data_disks(&self, plan: &Plan) -> Result<(), String> {
+    fn add_data_disks(&self, plan: &Plan, folder: &str) -> Result<(), String> {
         for node in plan.nodes {
             self.tell("off", node)?;
         }
         for node in plan.nodes {
-            let added = self.host(node).add_data_disk();
+            let added = self.host(node).add_data_disk(folder);
             added.map_err(|e| format!("give {node} a disk: {e}"))?;
         }
         plan.nodes.iter().try_for_each(|node| self.boot(node))?;
@@ -248,7 +248,6 @@ impl Cluster {
         let files = fs::read_dir(own.join("server-log")).into_iter().flatten();
         let mut logs = Vec::from_iter(files.flatten().map(|file| file.path()));
         logs.sort();
-        logs.push(own.join("redis/log"));
         logs.iter().map(|log| read(log)).collect()
     }
 

@@ -13,7 +13,7 @@ use super::{
 use crate::beside::{
     data::{
         Database, on_guest,
-        redis::Redis,
+        redis::{Manner, Redis},
         writer::{Pace, Writer},
         writes::{self, Acknowledged},
     },
@@ -62,7 +62,10 @@ pub(super) fn play(
     cluster.configure(plan)?;
     let (postgresql, redis) = match data.server {
         Server::Postgresql => (Some(Surroundings::add(cluster, data)?), None),
-        Server::Redis => (None, Some(Redis::add(&cluster.side)?)),
+        Server::Redis => {
+            Redis::add(&cluster.side)?;
+            (None, Some(Redis::of(&cluster.side, Manner::Careful)))
+        }
     };
     let database: &dyn Database = match (&postgresql, &redis) {
         (Some(surroundings), _) => &surroundings.database,

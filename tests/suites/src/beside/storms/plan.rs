@@ -71,6 +71,10 @@ pub(super) enum Fault {
     Tune,
     /// An administrator takes it out of service, replaces its data with the backup, and brings it back.
     Restore,
+    /// Its Redis cannot replicate.
+    LinkBroken,
+    /// Its Redis is killed and its data is deleted, provided that all other copies are current.
+    Wipe,
 }
 
 /// One fault. Times are counted from the beginning of the storm.
@@ -133,6 +137,7 @@ impl Plan {
                 (0, _) | (2, Some(_)) => plan.add_full_stop(dice, Fault::PowerLoss, at_s),
                 (1, _) => plan.add_full_stop(dice, Fault::Stop, at_s),
                 (3..6 | 12..17, _) if plan.has_postgresql() => plan.add_sickness(dice, at_s),
+                (3..6 | 12..15, Some(_)) => plan.add_harm_to_copy(dice, at_s),
                 (3..12, Some(_)) => plan.add_fault_of_primary(dice, at_s),
                 _ => plan.add_fault(dice, at_s),
             };
@@ -156,7 +161,15 @@ impl Plan {
             .any(|step| step.fault == fault && step.node == node)
     }
 
-    /// PostgreSQL has an archive, a reader, and disks of its own.
+    /// The folder of each node on which its database has a disk of its own.
+    pub(super) fn data_disk(&self) -> Option<&'static str> {
+        Some(match self.data?.server {
+            Server::Postgresql => "postgresql",
+            Server::Redis => "redis",
+        })
+    }
+
+    /// PostgreSQL has an archive and a reader.
     pub(super) fn has_postgresql(&self) -> bool {
         self.data.is_some_and(|it| it.server == Server::Postgresql)
     }
@@ -228,6 +241,23 @@ impl Plan {
         at_s
     }
 
+    /// Adds a harm to a copy of Redis, and returns when the last step begins. The primary is lost or moved while a replica is left behind.
+    fn add_harm_to_copy(&mut self, dice: &mut Dice, at_s: u64) -> u64 {
+        if dice.percent(35) {
+            self.add(Fault::Wipe, PRIMARY, at_s, at_s);
+            return at_s;
+        }
+        let node = pick(dice, self.nodes);
+        self.add(
+            Fault::LinkBroken,
+            node,
+            at_s,
+            at_s + pick(dice, &[12, 20, 30]),
+        );
+        let later_s = at_s + pick(dice, &[1, 5, 8]);
+        self.add_fault_of_primary(dice, later_s)
+    }
+
     /// Takes all nodes down, at once or one after the other, and returns when that is done. They come back at different times,
     /// and the last one perhaps never.
     fn add_full_stop(&mut self, dice: &mut Dice, fault: Fault, at_s: u64) -> u64 {
@@ -284,7 +314,7 @@ impl Step {
                 node == self.node
             }
             Crash | Silence | PowerLoss | Destroyed | Stop | DeviceDown | NoFork | ServerKilled
-            | Move | ServerFrozen | Tune | Restore => false,
+            | Move | ServerFrozen | Tune | Restore | LinkBroken | Wipe => false,
         }
     }
 }
@@ -344,7 +374,7 @@ impl fmt::Display for Step {
 fn duration_s(dice: &mut Dice, fault: Fault) -> u64 {
     use Fault::*;
     match fault {
-        Destroyed | DaemonKilled | ServerKilled | Move | Tune | Restore => 0,
+        Destroyed | DaemonKilled | ServerKilled | Move | Tune | Restore | Wipe => 0,
         NoFork => 8,
         DiskHangs | DataDiskHangs => 40,
         _ => pick(dice, &[3, 5, 12, 20, 30]),
@@ -370,7 +400,8 @@ mod tests {
 
     #[test]
     fn a_storm_with_data_has_fencing_and_gets_all_its_nodes_back() {
-        for plan in (0..1_000).map(|seed| Plan::with_data(seed, Server::Postgresql)) {
+        let both = |seed| [Server::Postgresql, Server::Redis].map(|it| Plan::with_data(seed, it));
+        for plan in (0..1_000).flat_map(both) {
             assert!(plan.steps.is_sorted_by_key(|step| step.from_s), "{plan}");
             assert!(plan.fencing && plan.survivors() == plan.nodes, "{plan}");
         }

@@ -163,7 +163,7 @@ impl Player<'_, '_> {
         let mut held = None;
         match step.fault {
             Cut(_) | OneWay(_) | Isolated | SwitchDown | DeviceDown => self.drop_packets(step)?,
-            Move | Tune | Restore => {
+            Move | Tune | Restore | LinkBroken | Wipe => {
                 let (cluster, plan) = (self.cluster, self.plan);
                 self.scope
                     .spawn(move || Administrator { cluster, plan }.carry_out(step));
@@ -204,7 +204,10 @@ impl Player<'_, '_> {
                 None => self.cluster.log("has no server to kill", node)?,
             },
             Fault::ServerFrozen => signal("pkill -STOP -x postgres")?,
-            Fault::DataDiskHangs => return self.hold(step, || host.hang_data_disk()).map(Some),
+            Fault::DataDiskHangs => {
+                let folder = self.plan.data_disk().unwrap_or_default();
+                return self.hold(step, || host.hang_data_disk(folder)).map(Some);
+            }
             // Filling a disk that hangs would block the player.
             Fault::DiskFull if !self.has(Fault::DiskHangs, node) => {
                 return self.hold(step, || host.fill_disk()).map(Some);
@@ -301,14 +304,14 @@ impl Player<'_, '_> {
     }
 
     fn forget_unsynced(&mut self) -> Result<(), String> {
-        if !self.plan.has_postgresql() {
+        let Some(folder) = self.plan.data_disk() else {
             return Ok(());
-        }
+        };
         let running = self.cluster.nodes_that_are("running", self.plan)?;
         self.forgetful.retain(|node| !running.contains(node));
         for node in self.plan.nodes {
             if !running.contains(node) && self.forgetful.insert(node) {
-                let forgotten = self.cluster.host(node).forget_unsynced();
+                let forgotten = self.cluster.host(node).forget_unsynced(folder);
                 forgotten.map_err(|e| format!("cut the power of the disk of {node}: {e}"))?;
             }
         }
