@@ -39,12 +39,14 @@ pub enum Capability {
     SetsOldDataAside,
     /// It puts settings of its own into a server's files, and takes them out when its service is removed.
     ChangesServerSettings,
+    /// What it notes about its copies is in attributes whose names begin like this, and do not mention its resource.
+    NotesUnder(&'static [&'static str]),
 }
 
 /// Stands for every provider, because people copy agents into a folder of their own.
 const ANY: &str = "*";
 
-/// The provider, the types, and what those agents do. All rows that fit an agent count.
+/// The provider, the types, and what those agents do. A final `*` stands for any ending. All rows that fit an agent count.
 #[rustfmt::skip]
 const TABLE: &[(&str, &str, &[Capability])] = &[
     // Addresses and links.
@@ -61,6 +63,7 @@ const TABLE: &[(&str, &str, &[Capability])] = &[
     ("systole", "postgresql redis", &[WaitsWhenSilent, NeedsPromotionScore, ReportsCopies]),
     ("heartbeat", "redis", &[NeedsPromotionScore]),
     (ANY, "redis", &[IsObservedWith("redis-cli info replication"), ScoresAnyCopy]),
+    (ANY, "SAPHana*", &[NotesUnder(&crate::notes::OF_HANA)]),
     (ANY, "pgsql", &[IsObservedWith("psql")]),
     (ANY, "drbd", &[IsObservedWith("drbdsetup status")]),
     // Addresses, routes, proxies, web servers and observers.
@@ -104,10 +107,14 @@ impl<'a> Agent<'a> {
 
     /// Returns all that it does.
     pub fn capabilities(self) -> impl Iterator<Item = Capability> {
+        let is_own = move |kind: &str| match kind.strip_suffix('*') {
+            Some(start) => self.kind.starts_with(start),
+            None => kind == self.kind,
+        };
         let fits = move |provider: &str, kinds: &str| {
             self.provider
                 .is_some_and(|own| [ANY, own].contains(&provider))
-                && kinds.split(' ').any(|kind| kind == self.kind)
+                && kinds.split(' ').any(is_own)
         };
         let rows = TABLE.iter().filter(move |row| fits(row.0, row.1));
         rows.flat_map(|row| row.2).copied()

@@ -7,7 +7,8 @@ use super::{Hold, Holds, Kind, Promotable, section, tickets};
 use crate::{evaluate, generation, member::quorum::Quorum};
 use cib::{
     Element,
-    notes::{OF_HANA, mentions},
+    agents::{Agent, Capability},
+    notes::mentions,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -123,15 +124,16 @@ fn notes(cib: &Element, resource: &Promotable) -> Vec<Note> {
             xml: Some(element.to_xml_compact()),
         })
     };
-    let is_hana = resource
-        .primitives
-        .iter()
-        .filter_map(|id| cib.find_id(id)?.attr("type"))
-        .any(|agent| agent.starts_with("SAPHana"));
+    let primitives = resource.primitives.iter().filter_map(|id| cib.find_id(id));
+    let capabilities = primitives.flat_map(|it| Agent::of(it).capabilities());
+    let starts = Vec::from_iter(capabilities.flat_map(|capability| match capability {
+        Capability::NotesUnder(starts) => starts,
+        _ => &[],
+    }));
     let is_its = |pair: &&Element| {
         let name = pair.attr("name").unwrap_or_default();
         resource.primitives.iter().any(|id| mentions(name, id))
-            || is_hana && OF_HANA.iter().any(|start| name.starts_with(start))
+            || starts.iter().any(|start| name.starts_with(**start))
     };
     let mut notes = Vec::new();
     for set in section(cib, "crm_config") {
