@@ -439,10 +439,15 @@ fn a_returning_primary_serves_during_a_slow_promotion_but_its_copy_waits() {
         cluster.pass(SLOW_MS - 10_000);
         successor.into_iter().for_each(|node| cluster.elect(node));
         assert_eq!(cluster.places("web"), ["c"].into());
-        cluster.pass(2 * SLOW_MS + 10_000);
+        cluster.pass(2 * SLOW_MS + 15_000);
         let calls = cluster.calls_of("db");
         let place = |call: &str| calls.iter().position(|it| it == call).unwrap();
         assert!(place("post-promote b") < place("start c"), "{calls:?}");
+        let demotion = calls.iter().position(|it| it == "demote b");
+        assert_eq!(
+            demotion.map(|at| at > place("start c")),
+            successor.map(|_| true)
+        );
     }
 }
 

@@ -27,86 +27,133 @@ pub(crate) struct Vanished {
     /// Until when a promotion counts as in progress, by resource. It is not planned at every moment, such as while it is recovered.
     promoting_ms: BTreeMap<String, u64>,
     delayed: BTreeSet<Place>,
+    /// These start beside the primary before they may take its role. The scheduler would demote that first.
+    unready: BTreeSet<Place>,
 }
 
 impl Vanished {
     /// Returns whether other copies are delayed than before.
     pub(super) fn update(&mut self, facts: &Facts, planner: &Planner) -> bool {
         let before = std::mem::take(self);
-        let patient_ms = facts.ms() + facts.settings.promotion_patience_ms;
-        let resources = facts.holds.promotables.iter();
-        for resource in resources.filter(|it| has_only_replicas(facts, it)) {
-            let known_ms = before.promoting_ms.get(&resource.id).copied();
-            let known_ms = known_ms.filter(|ms| facts.ms() < *ms);
-            let goes_on = is_being_promoted(facts, planner, resource)
-                || known_ms.is_some() && in_progress(facts, resource).any(|it| it != "monitor");
-            let promoting_ms = goes_on.then_some(patient_ms).or(known_ms);
-            self.promoting_ms
-                .extend(promoting_ms.map(|ms| (resource.id.clone(), ms)));
-            for (node, member) in &facts.state.members {
-                let place = || (resource.id.clone(), node.clone());
-                let is_back = member.ended > 0
-                    && member.is_active()
-                    && !broken::is(Breakage::ReturnBreaksOff)
-                    && has_not_run(facts, resource, node);
-                let is_forgotten = is_forgotten(facts, resource, node);
-                let known_ms = before.until_ms.get(&place()).copied();
-                let is_timed = is_forgotten
-                    || is_back
-                        && (known_ms.is_some() || is_preferred(facts, planner, resource, node));
-                let until_ms = is_timed.then(|| known_ms.unwrap_or(patient_ms));
-                self.until_ms.extend(until_ms.map(|ms| (place(), ms)));
-                let waits = (is_forgotten || is_back)
-                    && (promoting_ms.is_some() || until_ms.is_some_and(|ms| facts.ms() < ms));
-                self.delayed.extend(waits.then(place));
+        for resource in &facts.holds.promotables {
+            let members = facts.state.members.keys();
+            match members.filter_map(|node| role(facts, resource, node)).max() {
+                Some(Role::Replica) => self.without_primary(&before, facts, planner, resource),
+                Some(Role::Primary) => self.beside_primary(&before, facts, planner, resource),
+                None => {}
             }
         }
-        self.delayed != before.delayed
+        (&self.delayed, &self.unready) != (&before.delayed, &before.unready)
     }
 
-    /// Bans the delayed copies in the scheduler's input.
+    fn without_primary(
+        &mut self,
+        before: &Self,
+        facts: &Facts,
+        planner: &Planner,
+        resource: &Promotable,
+    ) {
+        let patient_ms = facts.ms() + facts.settings.promotion_patience_ms;
+        let known_ms = before.promoting_ms.get(&resource.id).copied();
+        let known_ms = known_ms.filter(|ms| facts.ms() < *ms);
+        let goes_on = is_being_promoted(facts, planner, resource)
+            || known_ms.is_some() && in_progress(facts, resource).any(|it| it != "monitor");
+        let promoting_ms = goes_on.then_some(patient_ms).or(known_ms);
+        self.promoting_ms
+            .extend(promoting_ms.map(|ms| (resource.id.clone(), ms)));
+        for node in facts.state.members.keys() {
+            let is_forgotten = is_forgotten(facts, resource, node);
+            if !is_forgotten && !is_back(facts, resource, node) {
+                continue;
+            }
+            let place = (resource.id.clone(), node.clone());
+            let is_rival = || is_chosen(planner, resource, node) && has_candidate(facts, resource);
+            let until_ms = before.until_ms.get(&place).copied();
+            let until_ms = until_ms.or_else(|| (is_forgotten || is_rival()).then_some(patient_ms));
+            self.until_ms.extend(until_ms.map(|ms| (place.clone(), ms)));
+            if promoting_ms.is_some() || until_ms.is_some_and(|ms| facts.ms() < ms) {
+                self.delayed.insert(place);
+            }
+        }
+    }
+
+    fn beside_primary(
+        &mut self,
+        before: &Self,
+        facts: &Facts,
+        planner: &Planner,
+        resource: &Promotable,
+    ) {
+        let known = before.unready.iter().filter(|(id, _)| *id == resource.id);
+        let chosen = promotions(planner, resource).map(NodeName::from);
+        let nodes = known.map(|(_, node)| node.clone()).chain(chosen);
+        let empty = nodes
+            .filter(|node| is_back(facts, resource, node) || is_forgotten(facts, resource, node));
+        self.unready
+            .extend(empty.map(|node| (resource.id.clone(), node)));
+    }
+
+    /// Bans the delayed copies in the scheduler's input, and the promotion of those that are not ready.
     pub(crate) fn ban(&self, cib: &mut Element) {
-        for (resource, node) in &self.delayed {
-            let ban = Element::new("rsc_location")
-                .with_attr("id", format!("systole-vanished-{resource}-on-{node}"))
-                .with_attr("rsc", resource)
-                .with_attr("node", node)
-                .with_attr("score", "-INFINITY");
-            let configuration = cib.child_or_insert("configuration");
-            configuration.child_or_insert("constraints").push(ban);
+        for (places, role) in [(&self.delayed, None), (&self.unready, Some("Promoted"))] {
+            for (resource, node) in places {
+                let mut ban = Element::new("rsc_location")
+                    .with_attr("id", format!("systole-vanished-{resource}-on-{node}"))
+                    .with_attr("rsc", resource)
+                    .with_attr("node", node)
+                    .with_attr("score", "-INFINITY");
+                role.into_iter().for_each(|role| ban.set_attr("role", role));
+                let configuration = cib.child_or_insert("configuration");
+                configuration.child_or_insert("constraints").push(ban);
+            }
         }
     }
 }
 
-fn has_only_replicas(facts: &Facts, resource: &Promotable) -> bool {
-    let members = facts.state.members.keys();
-    members.filter_map(|node| role(facts, resource, node)).max() == Some(Role::Replica)
+/// The nodes on which a resource is being promoted, or is to be.
+fn promotions<'a>(planner: &'a Planner, resource: &'a Promotable) -> impl Iterator<Item = &'a str> {
+    let is_own = |id: &str| {
+        resource
+            .primitives
+            .iter()
+            .any(|it| it == without_instance(id))
+    };
+    planner
+        .promotions()
+        .filter_map(move |(id, node)| is_own(id).then_some(node))
 }
 
 /// Whether the promotion of a running copy is planned or in progress.
 fn is_being_promoted(facts: &Facts, planner: &Planner, resource: &Promotable) -> bool {
-    let is_own = |id: &str| resource.primitives.iter().any(|it| it == id);
-    let runs_on = |node: &str| role(facts, resource, &node.into()).is_some();
-    let mut planned = planner.promotions();
-    planned.any(|(id, node)| is_own(without_instance(id)) && runs_on(node))
+    promotions(planner, resource).any(|node| role(facts, resource, &node.into()).is_some())
         || in_progress(facts, resource).any(|operation| operation == "promote")
 }
 
-/// Whether the copy on a node is to be started and promoted, as a constraint may ask, although a running one offers itself.
-fn is_preferred(facts: &Facts, planner: &Planner, resource: &Promotable, node: &NodeName) -> bool {
+/// Whether the copy on a node is to be promoted. A constraint may ask for that before the copy runs.
+fn is_chosen(planner: &Planner, resource: &Promotable, node: &NodeName) -> bool {
+    promotions(planner, resource).any(|chosen| chosen == &**node)
+}
+
+/// Whether a running copy offers itself for promotion.
+fn has_candidate(facts: &Facts, resource: &Promotable) -> bool {
     let is_own = |id: &str| resource.primitives.iter().any(|it| it == id);
-    let offers_itself = |other: &NodeName| {
+    facts.state.members.keys().any(|node| {
         let attributes = facts
-            .status_of(other)
+            .status_of(node)
             .into_iter()
             .flat_map(|it| it.attributes.iter());
         let mut scores =
             attributes.filter(|(name, _)| name.strip_prefix(SCORE).is_some_and(is_own));
-        role(facts, resource, other).is_some() && scores.any(|(_, score)| !score.starts_with('-'))
-    };
-    let mut planned = planner.promotions();
-    planned.any(|(id, on)| is_own(without_instance(id)) && on == &**node)
-        && facts.state.members.keys().any(offers_itself)
+        role(facts, resource, node).is_some() && scores.any(|(_, score)| !score.starts_with('-'))
+    })
+}
+
+/// Whether a machine has booted, and has not run its copy since.
+fn is_back(facts: &Facts, resource: &Promotable, node: &NodeName) -> bool {
+    let member = facts.state.members.get(node);
+    member.is_some_and(|it| it.ended > 0 && it.is_active())
+        && !broken::is(Breakage::ReturnBreaksOff)
+        && has_not_run(facts, resource, node)
 }
 
 /// The operations on its copies that the nodes report as in progress.
