@@ -107,7 +107,7 @@ fn play(redis: &Redis, contender: &Contender, event: Event) -> Result<(), String
                 // Otherwise the copy would return only after its `failure-timeout`.
                 true => contender.run(
                     primary,
-                    &format!("systole service cleanup {SERVICE} {OPTIONS}"),
+                    &format!("crm_resource --wait && systole service cleanup {SERVICE} {OPTIONS}"),
                 ),
                 false => signal("CONT"),
             }
