@@ -1,8 +1,10 @@
-//! Finds out whether a server listens on the addresses of its service. A server binds its addresses when it starts, so one that names
+//! Finds out whether clients can reach a server at the addresses of its service. A server binds its addresses when it starts, so one that names
 //! them cannot take clients at an address that comes later.
 
 use crate::{cluster::Cluster, scratch::now_ms};
 use crmd_core::copies::Advice;
+use ipnet::IpNet;
+use nix::{ifaddrs::getifaddrs, net::if_::InterfaceFlags, sys::socket::SockaddrStorage};
 use serde::{Deserialize, Serialize};
 use std::{
     fs::File,
@@ -48,6 +50,27 @@ impl Addresses {
         let next = format!("let it listen on all addresses, with {setting}, and restart it");
         Some(Advice::new(what, next))
     }
+
+    /// Whether this node has lost the carrier of the network of one of them.
+    pub(crate) fn is_unplugged(&self) -> bool {
+        let interfaces = getifaddrs().into_iter().flatten();
+        let networks = interfaces.filter_map(|it| {
+            let network = IpNet::with_netmask(ip(it.address?)?, ip(it.netmask?)?).ok()?;
+            Some((network, it.flags.contains(InterfaceFlags::IFF_RUNNING)))
+        });
+        let networks = Vec::from_iter(networks);
+        self.all.iter().any(|address| {
+            let own = networks
+                .iter()
+                .filter(|(network, _)| network.contains(address));
+            own.map(|(_, has_carrier)| *has_carrier).max() == Some(false)
+        })
+    }
+}
+
+fn ip(address: SockaddrStorage) -> Option<IpAddr> {
+    let v4 = address.as_sockaddr_in().map(|it| it.ip().into());
+    v4.or_else(|| Some(address.as_sockaddr_in6()?.ip().into()))
 }
 
 /// Both servers keep the two families of addresses apart.

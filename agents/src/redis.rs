@@ -41,6 +41,12 @@ pub fn can_be_chosen(report: &crmd_core::copies::Report) -> bool {
     copy.is_some_and(|copy| !copy.is_remote)
 }
 
+/// Returns whether the primary that has made this report keeps its data only in memory.
+#[must_use]
+pub fn is_volatile(report: &crmd_core::copies::Report) -> bool {
+    rules::Hints::of(report).is_some_and(|hints| hints.is_volatile)
+}
+
 pub(crate) fn run(action: &str, call: &Call) -> Result<OcfCode, Failure> {
     let mut instance = Instance::of(call);
     let is_known = ["start", "stop", "monitor", "promote", "demote", "notify"].contains(&action);

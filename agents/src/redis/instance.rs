@@ -32,7 +32,7 @@ pub(super) struct Instance<'c> {
     pub(super) client: Client,
     pub(super) state: Locked<State>,
     pub(super) hang_timeout: Duration,
-    cluster: Option<Cluster>,
+    pub(super) cluster: Option<Cluster>,
 }
 
 impl<'c> Instance<'c> {

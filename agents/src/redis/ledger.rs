@@ -142,29 +142,32 @@ impl Instance<'_> {
         written.unwrap_or_else(|error| eprintln!("cannot write {}: {error}", file.display()));
     }
 
-    /// Before a start, looks when the data was last written. A note whose log is gone is removed.
+    /// Before a start, looks what the server can load, and when that was written. A note whose log is gone is removed.
     pub(super) fn look_at_files(&mut self) {
         let Ok(owner) = &self.settings.owner else {
             return;
         };
-        let (files, note, is_logged) = (
-            self.settings.loaded_files(),
-            self.note_file(),
-            self.settings.is_logged(),
-        );
-        let written = owner.run(|| -> io::Result<_> {
+        let (settings, note) = (&self.settings, self.note_file());
+        let found = owner.run(|| -> io::Result<_> {
+            let lacks_log =
+                settings.is_logged() && !settings.signs_of_log().iter().any(|it| it.is_file());
+            if lacks_log {
+                // There may be none.
+                let _ = fs::remove_file(note);
+            }
+            let has_snapshot = fs::metadata(&settings.snapshot).is_ok_and(|it| it.len() > 0);
+            let files = settings.loaded_files();
             let inside = files.iter().flat_map(fs::read_dir).flatten().flatten();
             let all = inside
                 .map(|entry| entry.path())
                 .chain(files.iter().cloned());
             let all = all.flat_map(fs::metadata).filter(fs::Metadata::is_file);
             let last = all.flat_map(|about| about.modified()).max();
-            if last.is_none() && is_logged {
-                fs::remove_file(note)?;
-            }
-            Ok(last.and_then(|time| time.duration_since(UNIX_EPOCH).ok()))
+            let written = last.and_then(|time| time.duration_since(UNIX_EPOCH).ok());
+            Ok((lacks_log && has_snapshot, written.unwrap_or_default()))
         });
-        let written = written.ok().flatten().unwrap_or_default();
+        let (is_from_snapshot, written) = found.unwrap_or_default();
+        self.state.is_from_snapshot = is_from_snapshot;
         self.state.written_ms = u64::try_from(written.as_millis()).unwrap_or(0);
     }
 }

@@ -13,10 +13,11 @@ use super::{
 };
 use crate::{
     call::Failure,
-    cluster::NEVER,
+    cluster::{Cluster, NEVER},
     hang,
     programs::{MOMENT, in_seconds},
     record::{Nodes, Record, wall_ms},
+    scratch::now_ms,
 };
 use crmd_core::copies::{Advice, Report, State};
 use std::{
@@ -32,6 +33,8 @@ const EARLIER_SCORE: &str = "1";
 const CONFIRMATION: Duration = Duration::from_millis(1_500);
 /// How long a demotion waits for replicas that get no further.
 const HANDOVER: Duration = Duration::from_secs(3);
+/// How long a primary that has lost its link leaves the record as it is. Its address moves within that time, if it can.
+const UNPLUGGED_MS: u64 = 30_000;
 /// How long a replica has to say how far it is. Its confirmation counts too, but comes later.
 const QUESTION: Duration = Duration::from_millis(100);
 
@@ -47,7 +50,7 @@ impl Instance<'_> {
             return Ok(self.lead(info, Occasion::Monitor)?);
         }
         let mut record = self.claim(&info)?;
-        self.state.served = Some(info.run_id);
+        (self.state.served, self.state.has_yielded) = (Some(info.run_id), false);
         self.state.led = Some(record.to_string());
         self.state.save()?;
         self.remember(&record);
@@ -91,24 +94,51 @@ impl Instance<'_> {
         Ok(())
     }
 
-    /// Returns the record, unless it rightly names another primary.
-    fn own_record(&mut self) -> Result<Option<Record>, String> {
+    /// Returns the record for this primary, unless it rightly names another.
+    fn own_record(&mut self, info: &Info) -> Result<Option<Record>, String> {
         let (record, me) = (self.record()?, self.me()?);
-        let has_rival = self.cluster()?.primaries().iter().any(|node| *node != me);
         let led = self
             .state
             .led
             .as_ref()
             .and_then(|it| it.parse::<Record>().ok());
-        Ok(
-            match led.filter(|it| it.serial > record.serial && !has_rival) {
-                // An old configuration has come back.
-                Some(led) => Some(led),
-                None => {
-                    (record.primary == me || record.is_stand_in() && !has_rival).then_some(record)
-                }
-            },
-        )
+        let led = led.filter(|it| it.serial > record.serial);
+        if record.primary == me && led.is_none() {
+            return Ok(Some(record));
+        }
+        // A report may be old, because nothing is monitored during a maintenance.
+        let may_serve = |node: &String| {
+            let said = self
+                .client
+                .at(self.settings.way_to(node))
+                .info(Instant::now() + 5 * QUESTION);
+            !said.is_ok_and(|it| !it.is_primary)
+        };
+        let mut rivals = self
+            .cluster
+            .as_ref()
+            .map(Cluster::primaries)
+            .unwrap_or_default();
+        rivals.retain(|node| *node != me);
+        if rivals.iter().any(may_serve) {
+            return Ok(None);
+        }
+        let has_followed = self.state.followed.as_ref() == Some(&info.run_id);
+        Ok(match led {
+            // An old configuration has come back.
+            Some(led) => Some(led),
+            None if record.is_stand_in() => Some(record),
+            // A person has promoted this replica, and it may have taken writes since.
+            None if has_followed
+                && record.knows(&info.position)
+                && !record.chooses(&record.primary) =>
+            {
+                let mut next = record.begun(&me, wall_ms()).with_standbys(Nodes::new());
+                next.timeline += 1;
+                Some(next.at(wall_ms()))
+            }
+            None => None,
+        })
     }
 
     /// Sees to a running primary.
@@ -121,7 +151,7 @@ impl Instance<'_> {
             let score = if has_heir { NEVER } else { SCORE };
             return self.publish(score, Report::of(State::Primary), &Hints::default());
         }
-        let Some(old) = self.own_record()? else {
+        let Some(old) = self.own_record(&info)? else {
             return self.publish(NEVER, Report::of(State::Primary), &Hints::default());
         };
         self.state.served = Some(info.run_id.clone());
@@ -147,8 +177,19 @@ impl Instance<'_> {
             // The cluster is not read again, so that the record is replaced only if nobody else has changed it.
             info = self.client.info(in_seconds(1))?;
         };
+        let since_ms = self.state.unplugged_ms.unwrap_or(now_ms());
+        self.state.unplugged_ms = self.state.addresses.is_unplugged().then_some(since_ms);
+        // The replicas have not fallen behind, but are about to take over.
+        let is_leaving = self
+            .state
+            .unplugged_ms
+            .is_some_and(|ms| now_ms() < ms + UNPLUGGED_MS);
         let mut new = Record {
-            standbys: current,
+            standbys: if is_leaving {
+                old.standbys.clone()
+            } else {
+                current
+            },
             ..old.begun(&me, wall_ms())
         };
         new.note_history(&info.position);
@@ -207,6 +248,7 @@ impl Instance<'_> {
         report.problem = self.deafness(info).or(refusal);
         let hints = Hints {
             keeps_record: true,
+            is_volatile: !self.settings.is_saved(),
             lags: standing::lags(info, replicas),
             ..Hints::default()
         };
@@ -214,11 +256,19 @@ impl Instance<'_> {
     }
 
     /// Why the server would refuse a write. It says that when the write is queued, so nothing has to be written.
-    fn refusal_of_writes(&self) -> Option<&'static str> {
+    fn refusal_of_writes(&mut self) -> Option<&'static str> {
         let trial: [&[&str]; 3] = [&["multi"], &["set", "systole", ""], &["discard"]];
-        let Err(Trouble::Refused(text)) = self.client.run(&trial, Instant::now() + 2 * QUESTION)
-        else {
-            return None;
+        let answer = self.client.run(&trial, Instant::now() + 2 * QUESTION);
+        let since_ms = self.state.paused_ms.unwrap_or(now_ms());
+        self.state.paused_ms = (answer == Err(Trouble::Late)).then_some(since_ms);
+        let text = match answer {
+            Err(Trouble::Refused(text)) => text,
+            Err(Trouble::Late)
+                if Duration::from_millis(now_ms() - since_ms) >= self.hang_timeout =>
+            {
+                return Some("they get no answer, as after CLIENT PAUSE");
+            }
+            _ => return None,
         };
         match text.split(' ').next()? {
             "MISCONF" => Some("it cannot write to its disk"),
@@ -235,6 +285,12 @@ impl Instance<'_> {
             return Ok(());
         };
         let handed = match self.look(server) {
+            Ok(info) if info.is_primary && self.state.served.as_ref() != Some(&info.run_id) => {
+                // The record must name a replica that a person has promoted, or the others would replace its writes.
+                self.lead(info, Occasion::Monitor)
+                    .unwrap_or_else(|text| eprintln!("{text}"));
+                self.hand_over()
+            }
             Ok(info) if info.is_primary => self.hand_over(),
             other => other,
         };
@@ -265,6 +321,7 @@ impl Instance<'_> {
             .run(&[&["client", "pause", &pause_ms, "write"]], until);
         let paused = self.client.info(until)?;
         let has_delivered = self.deliver(&paused, HANDOVER, until);
+        self.state.has_yielded = !has_delivered && self.state.addresses.is_unplugged();
         self.client
             .follow(NOWHERE[0], NOWHERE[1], self.call.after_percent(70))?;
         // The clients must connect anew, and would otherwise get errors from a replica.
@@ -298,11 +355,13 @@ impl Instance<'_> {
         } else {
             successors
         };
+        let count = awaited.len();
         awaited.retain(|node| {
             replicas
                 .get(node)
                 .is_some_and(|it| it.confirmed(end, &replicas).is_some())
         });
+        let are_connected = awaited.len() == count;
         let (mut best, mut progressed) = (0, Instant::now());
         while let Some(node) = awaited.first() {
             let own = self
@@ -334,7 +393,7 @@ impl Instance<'_> {
             }
             thread::sleep(MOMENT);
         }
-        true
+        are_connected
     }
 
     /// Records where the writes have ended, unless this copy stays to tell a successor. A replica that has them all can then take over
@@ -346,6 +405,7 @@ impl Instance<'_> {
         let record = self.record()?;
         let is_own = record.primary == me && self.state.served.as_ref() == Some(&last.run_id);
         if stays
+            || self.state.has_yielded
             || !is_own
             || record.is_sealed
             || record.is_stand_in()

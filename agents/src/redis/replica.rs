@@ -51,6 +51,23 @@ impl Instance<'_> {
         let is_probe = occasion == Occasion::Monitor && !self.call.is_recurring();
         let may_act = !is_probe && self.call.is_managed();
         loop {
+            if info.is_loading {
+                let hints = Hints {
+                    is_loading: true,
+                    ..Hints::default()
+                };
+                let state = if info.is_syncing {
+                    State::Copying
+                } else {
+                    State::CatchingUp
+                };
+                if occasion == Occasion::Monitor || !info.is_syncing || Instant::now() >= until {
+                    return self.publish(NEVER, Report::of(state), &hints);
+                }
+                thread::sleep(MOMENT);
+                info = self.client.info(in_seconds(1))?;
+                continue;
+            }
             let mut record = self.record()?;
             let Some(hints) = self.hints_of_primary(&record, occasion)? else {
                 if may_act && !info.is_linked && !info.aims_at(&(NOWHERE[0].to_owned(), 0)) {
@@ -163,10 +180,15 @@ impl Instance<'_> {
                 Report::of(State::Asynchronous).with_lag(lag)
             }
             () if is_linked && !is_hopeless => Report::of(State::CatchingUp),
-            () if info.is_syncing || info.is_loading => Report::of(State::Copying),
+            () if info.is_syncing => Report::of(State::Copying),
             () => Report::of(State::Disconnected)
                 .with_problem(self.cluster()?.cut_off_from(&record.primary)),
         };
+        if is_linked {
+            // Whatever it has been before, it is a replica now.
+            (self.state.followed, self.state.served) = (Some(info.run_id.clone()), None);
+            self.state.has_yielded = false;
+        }
         if is_linked && is_recorded {
             self.remember(record);
             report.problem = self.deafness(info);
@@ -194,8 +216,8 @@ impl Instance<'_> {
 
     /// How much the copy has, if that is known. What a server has loaded from its log is not described by its offset.
     pub(super) fn position(&self, info: &Info) -> Option<Position> {
-        match self.settings.is_logged() && !self.is_live(info) {
-            _ if info.is_loading => None,
+        match self.settings.is_logged() && !self.state.is_from_snapshot && !self.is_live(info) {
+            _ if info.is_loading || self.state.has_yielded => None,
             true => self.note()?.end,
             false => Some(info.position.clone()),
         }
@@ -214,9 +236,15 @@ impl Instance<'_> {
             };
             let mut report = Report::of(State::Waiting);
             let service = self.cluster()?.service();
-            // Copies that are starting settle in a moment.
+            // Copies that are starting or loading settle by themselves.
+            let reports = self.cluster()?.reports();
+            let is_loading = reports
+                .values()
+                .filter_map(Hints::of)
+                .any(|it| it.is_loading);
             let is_told = |it: &Obstacle| {
-                occasion == Occasion::Monitor || !matches!(it, Obstacle::Unsettled(_))
+                occasion == Occasion::Monitor && !is_loading
+                    || !matches!(it, Obstacle::Unsettled(_))
             };
             report.problem = heirs
                 .err()

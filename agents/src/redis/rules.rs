@@ -16,6 +16,12 @@ pub(super) struct Hints {
     /// Of a primary: how far its replicas are behind, if that is worth telling.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) lags: BTreeMap<String, u64>,
+    /// Of a primary: it writes nothing to its disk.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_volatile: bool,
+    /// Of a replica: it is loading its data, and will then say how much that is.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_loading: bool,
     /// Of a replica: it believes that its link to the primary works.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(super) is_linked: bool,

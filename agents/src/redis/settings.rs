@@ -121,6 +121,22 @@ impl Settings {
         self.is_logged() || self.directives.value("save") != Some("")
     }
 
+    /// One of these files exists if the server has a whole log.
+    pub(super) fn signs_of_log(&self) -> Vec<PathBuf> {
+        let manifest = self.log.iter().map(|log| {
+            let mut name = log.as_os_str().to_owned();
+            name.push(".manifest");
+            name.into()
+        });
+        manifest
+            .chain(
+                self.log
+                    .iter()
+                    .filter_map(|log| Some(self.data.join(log.file_name()?))),
+            )
+            .collect()
+    }
+
     /// The files and folders from which the server loads its data. Before version 7, the log is a single file.
     pub(super) fn loaded_files(&self) -> Vec<PathBuf> {
         let Some(log) = &self.log else {

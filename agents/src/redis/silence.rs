@@ -105,6 +105,9 @@ impl Instance<'_> {
                 if programs::wait(in_seconds(1), has_ended) {
                     return Ok(false);
                 }
+                if programs::is_doomed(server.id()) {
+                    return Err("Redis was killed, but still waits for its disk".to_owned());
+                }
             }
             before = now;
             thread::sleep(MOMENT);

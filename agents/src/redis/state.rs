@@ -14,7 +14,17 @@ pub(super) struct State {
     pub(super) login: Option<Login>,
     /// The run id of a server that has been the record's primary.
     pub(super) served: Option<String>,
-    /// The last record in which it was.
+    /// The run id of a server that has followed the record's primary.
+    pub(super) followed: Option<String>,
+    /// The server is to have a log, but has only had a snapshot to load.
+    pub(super) is_from_snapshot: bool,
+    /// Since when writes have got no answer from a primary that answers otherwise.
+    pub(super) paused_ms: Option<u64>,
+    /// Since when the node of a primary has been cut off from the network of its clients.
+    pub(super) unplugged_ms: Option<u64>,
+    /// It was demoted for that reason, and could not pass on its last writes. They are lost, as in any failover.
+    pub(super) has_yielded: bool,
+    /// The last record in which it was the primary.
     pub(super) led: Option<String>,
     /// When the data files were last written before the server's start.
     pub(super) written_ms: u64,

@@ -172,7 +172,8 @@ impl Order {
         if let Some(forecast) = &self.forecast {
             forecast.tell(report);
             let ends = |_: &str, id: &str| forecast.demotes.contains(id);
-            let warnings = crate::pgsql::warnings(&self.before, ends);
+            let mut warnings = crate::pgsql::warnings(&self.before, ends);
+            warnings.extend(copies::erased(&self.before, forecast));
             if !warnings.is_empty() {
                 report.list("warnings", "Warning", &warnings);
             }

@@ -1,7 +1,8 @@
 //! Finds what a change does to a database whose instances all keep running, so that no monitor fails.
 
 use crate::{
-    instances::{Instance, Place},
+    forecast::Forecast,
+    instances::{self, Instance, Place},
     parts::{LASTING, PAUSE},
 };
 use cib::{
@@ -37,6 +38,23 @@ pub(super) fn refuse_blocking(before: &Element, end: &View) -> Result<(), Failur
         nodes.join(", ")
     );
     Err(Failure::new(exit::UNSAFE, text))
+}
+
+/// Warns of the databases that are only in memory, and whose primary ends without a successor on another node.
+pub(super) fn erased(before: &Element, forecast: &Forecast) -> Vec<String> {
+    let later = forecast.end.as_ref().map(instances::of).unwrap_or_default();
+    let volatile = crmd_core::copies::all(before).filter(|(node, id, report)| {
+        let mut primaries = later.iter().filter(|(_, it)| it.is_promoted);
+        ocf_agents::redis::is_volatile(report)
+            && forecast.demotes.contains(*id)
+            && !primaries.any(|((name, other), _)| name == id && other != node)
+    });
+    let warning = |(node, id, _)| {
+        format!(
+            "{id} keeps its data only in memory, and no other copy takes over from {node}: ALL DATA MAY BE LOST"
+        )
+    };
+    volatile.map(warning).collect()
 }
 
 /// What is wrong with databases after a change.

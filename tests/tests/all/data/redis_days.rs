@@ -2,7 +2,10 @@
 
 use super::{ADDRESS, EVERY_WRITE_ON_DISK, NEEDED_BY_REDIS, Redis, SNAPSHOTS, Site, WAIT};
 use std::{collections::BTreeSet, thread};
-use tests::cluster::{NODES, other};
+use tests::{
+    assert_has,
+    cluster::{NODES, other},
+};
 
 #[test]
 #[ignore = "needs a lab"]
@@ -51,6 +54,9 @@ fn a_primary_that_refuses_its_agent_or_its_clients_is_named_and_left_alone() {
     redis.ask("config set maxmemory 1");
     shows("REFUSES WRITES: it has reached its maxmemory");
     redis.ask("config set maxmemory 0");
+    redis.ask("client pause 600000 write");
+    shows("REFUSES WRITES: they get no answer");
+    redis.ask("client unpause");
 
     for node in NODES {
         site.cluster.on(
@@ -68,6 +74,48 @@ fn a_primary_that_refuses_its_agent_or_its_clients_is_named_and_left_alone() {
 
 #[test]
 #[ignore = "soak: slow"]
+fn a_replica_that_was_promoted_by_hand_keeps_its_writes() {
+    let Some(redis) = Redis::up("Redis promoted by hand", EVERY_WRITE_ON_DISK, "") else {
+        return;
+    };
+    let (cluster, chosen) = (&redis.0.cluster, other(redis.0.primary()));
+    redis.write(1..=100, 2);
+    cluster.run("crm_attribute -n maintenance-mode -v true && crm_resource --wait");
+    redis.kill_process();
+    cluster.on(
+        chosen,
+        "redis-cli replicaof no one && redis-cli sadd written 101",
+    );
+    cluster.run(
+        "crm_resource --refresh && crm_resource --wait && crm_attribute -n maintenance-mode -D",
+    );
+    redis.wait_for_replicas(2);
+    assert_eq!(redis.count(), 101);
+}
+
+#[test]
+#[ignore = "soak: slow"]
+fn a_restart_keeps_the_data_when_a_log_is_switched_on_and_warns_without_any_persistence() {
+    let Some(redis) = Redis::up("Redis with a new log", SNAPSHOTS, "") else {
+        return;
+    };
+    let cluster = &redis.0.cluster;
+    redis.write(1..=100, 2);
+    cluster.run(
+        "echo 'appendonly yes' >>/run/lab/redis.conf && systole service restart db --yes --hold 0",
+    );
+    assert_eq!(redis.count(), 100);
+    assert_has(&redis.ask("info persistence"), "aof_enabled:1");
+    cluster.run(r#"printf 'appendonly no\nsave ""\n' >>/run/lab/redis.conf"#);
+    WAIT.until("the command warns", || {
+        cluster
+            .run("systole service restart db --dry-run")
+            .contains("ALL DATA MAY BE LOST")
+    });
+}
+
+#[test]
+#[ignore = "soak: slow"]
 fn the_primary_of_redis_leaves_a_node_whose_cable_is_pulled() {
     let Some(cluster) = Site::with_links("Redis without its cable", NEEDED_BY_REDIS, "2") else {
         return;
@@ -75,6 +123,14 @@ fn the_primary_of_redis_leaves_a_node_whose_cable_is_pulled() {
     let redis = Redis::on(cluster, EVERY_WRITE_ON_DISK, "");
     let (site, first) = (&redis.0, redis.0.primary());
     redis.write(1..=100, 2);
-    site.cluster.lab.must("unplug", &[first, "--link", "0"]);
+    let unplug = || site.cluster.lab.must("unplug", &[first, "--link", "0"]);
+    let write = "timeout 5 redis-cli -r -1 -i 0.01 incr unconfirmed";
+    thread::scope(|scope| {
+        scope.spawn(|| site.cluster.lab.sh(first, write));
+        WAIT.until("the client writes", || {
+            !redis.ask("get unconfirmed").is_empty()
+        });
+        unplug();
+    });
     assert_eq!((redis.count(), site.cluster.fenced()), (100, 0));
 }
