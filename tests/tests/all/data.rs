@@ -6,6 +6,7 @@
 mod postgresql;
 mod redis_copies;
 mod redis_days;
+mod redis_upgrade;
 
 use crate::checks::assert_noticed;
 use std::{ops::RangeInclusive, path::Path, time::Duration};
@@ -367,10 +368,13 @@ fn redis_goes_on_without_its_last_primary_as_status_advises() {
     redis.write(1..=100, 2);
     let last = site.primary();
     let asked = other(last);
-    site.cluster.run(&format!(
-        "crm_resource -r db --meta -p target-role -v Stopped && crm_resource --wait && crm_standby -N {last} -v on && \
-         crm_resource -r db --meta -d target-role"
-    ));
+    // The others are not current when the last primary stops.
+    for node in NODES.into_iter().filter(|node| *node != last).chain([last]) {
+        site.cluster.run(&format!(
+            "crm_standby -N {node} -v on && crm_resource --wait"
+        ));
+    }
+    site.cluster.run(&format!("crm_standby -N {asked} -D"));
     let advice = WAIT.find("status says how to go on", || {
         let status = site.status(asked);
         let (_, advice) = status.split_once(&format!("db waits for {last}"))?;
