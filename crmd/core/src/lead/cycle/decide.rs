@@ -187,13 +187,15 @@ impl Lead<'_> {
         })
     }
 
-    /// All unfinished work: the `foreign` operations, what the transitions have left, their fencings, and what lost nodes had begun.
+    /// All unfinished work: the `foreign` operations, what the transitions have left, their fencings, and what lost members had begun.
     pub(super) fn unfinished(&self, mut foreign: Vec<Unfinished>) -> Vec<Unfinished> {
         foreign.extend(self.c.planner.work(&|action| self.may_begin(action)));
         let fenced = self.c.fencing.decided_targets();
         foreign.extend(fenced.map(|node| Unfinished::fencing(node)));
         let facts = &self.local.facts;
+        // The proof that a remote or guest node is down may need operations of resources, which must not wait for it in turn.
         let members = facts.state.members.keys();
+        let members = members.filter(|node| !facts.state.is_remote(node));
         for node in members.filter(|node| facts.standing(node) == Standing::Unclean) {
             let pending = self.pending_on(node);
             foreign.extend(pending.map(|(resource, entry)| {
