@@ -97,7 +97,7 @@ fn a_primary_on_a_remote_node_hands_over_after_an_upgrade() {
     // Only the remote copy gets the next writes.
     for node in ["alpha", "beta"] {
         cluster.run(&format!(
-            "crm_standby -N {node} -v on && crm_resource --wait"
+            "crm_resource --ban -r db -N {node} && crm_resource --wait"
         ));
     }
     assert_eq!(redis.count(), 100);
@@ -108,6 +108,6 @@ fn a_primary_on_a_remote_node_hands_over_after_an_upgrade() {
         .for_each(|node| redis.upgrade(node));
     assert_eq!(redis.count(), 200);
 
-    cluster.run("crm_standby -N alpha -D");
+    cluster.run("crm_resource --clear -r db -N alpha");
     assert_eq!((redis.0.primary(), redis.count()), ("alpha", 200));
 }
