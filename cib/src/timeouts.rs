@@ -19,8 +19,8 @@ macro_rules! with_core_timeouts {
             /// How long a member that is still heard may leave a coordinator's question unanswered before it counts as lost.
             /// Without a quorum, a request also fails after this time.
             pub answer_timeout_ms: u64 = 10_000,
-            /// Longest time that a returning machine waits for another node to take over its promoted role; three times as long while
-            /// that promotion is in progress.
+            /// Longest time that a returning machine waits for another node to take over its promoted role. It then serves, but its
+            /// copy of that resource stays stopped for as long as the promotion is in progress.
             pub promotion_patience_ms: u64 = 20_000,
             /// How long a node must have been silent if a trusted device has only acknowledged its fencing, not verified it,
             /// or if it was still heard after a device reported it off. A node is not admitted for as long after such an acknowledgement.
