@@ -28,6 +28,12 @@ const SETTLE: Duration = Duration::from_millis(20);
 /// A large transfer stays on its connection until it has stood still for this many times `link_stale_ms`.
 const CARRYING: u32 = 4;
 
+/// Messages move to another link when one has been under way for this many times `link_stale_ms`.
+const STUCK: u32 = 2;
+
+/// Each such move doubles that time, at most this often, because the messages may only be too large for slow links.
+const MOST_DOUBLINGS: u32 = 6;
+
 /// Everything that a task needs to keep up a connection.
 #[derive(Clone, Debug)]
 pub(super) struct Keeper {
@@ -58,6 +64,7 @@ impl Keeper {
         let mut log = ChangeLog::default();
         let mut calls = self.calls.clone();
         let mut was_reset = false;
+        let mut moves = 0;
         for (first, address) in self.node.addresses.iter().enumerate().cycle() {
             let began = Instant::now();
             let opened = tokio::select! {
@@ -90,6 +97,7 @@ impl Keeper {
                     how = deliver_until_end(connection, &outboxes) => End::Ended(how),
                     () = self.wire.dismissed(&same) => End::Ended(Ending::Here),
                     (link, connection) = self.better(link, &same) => End::Replaced(link, connection),
+                    (link, connection) = self.unstuck(link, &same, &outboxes, &mut moves) => End::Replaced(link, connection),
                 };
                 match end {
                     End::Ended(how) => {
@@ -150,6 +158,51 @@ impl Keeper {
         }
     }
 
+    /// Waits until messages stand still on `link`, then opens a connection over another one. A link that drops only large packets
+    /// passes every beat, and the kernel may keep retransmitting for longer than a member may take to answer. `moves` counts how
+    /// often that has happened since the messages last got through.
+    async fn unstuck(
+        &self,
+        link: usize,
+        old: &Connection,
+        outboxes: &Outboxes,
+        moves: &mut u32,
+    ) -> (usize, Connection) {
+        if self.health.len() == 1 {
+            return std::future::pending().await;
+        }
+        let stale = self.patience.stale;
+        loop {
+            let limit = stale * (STUCK << (*moves).min(MOST_DOUBLINGS));
+            tokio::select! {
+                () = outboxes.ordered.until_stuck(limit) => {}
+                () = outboxes.bulky.until_stuck(limit) => {}
+                () = tokio::time::sleep(stale), if *moves > 0 => {
+                    if outboxes.both().into_iter().all(Outbox::is_empty) {
+                        *moves = 0;
+                    }
+                    continue;
+                }
+            }
+            if !old.is_carrying(CARRYING * stale)
+                && let Some((other, new)) =
+                    self.try_fresh_links(link + 1, |other| other != link).await
+            {
+                *moves += 1;
+                if self.health.get(link).is_some_and(|h| h.fresh(stale)) {
+                    tracing::warn!(
+                        "link {link} to {} passes heartbeats, but a message has been under way for {} ms; \
+                         if this repeats, check the link's MTU",
+                        self.node.node,
+                        limit.as_millis()
+                    );
+                }
+                return (other, new);
+            }
+            tokio::time::sleep(self.patience.pause).await;
+        }
+    }
+
     /// Gives `link` a head start, then opens a connection over another one.
     async fn instead_of(&self, link: usize) -> (usize, Connection) {
         if self.health.len() == 1 {
@@ -162,15 +215,29 @@ impl Keeper {
     /// Opens a connection over the first `wanted` link whose beats are acknowledged, as soon as there is one.
     async fn over_a_fresh_link(&self, wanted: impl Fn(usize) -> bool) -> (usize, Connection) {
         loop {
-            let mut links = self.health.iter().zip(&self.node.addresses).enumerate();
-            let working = links.find(|(i, (h, _))| wanted(*i) && h.fresh(self.patience.stale));
-            if let Some((link, (_, address))) = working
-                && let Ok(connection) = self.open(address).await
-            {
-                return (link, connection);
+            if let Some(opened) = self.try_fresh_links(0, &wanted).await {
+                return opened;
             }
             tokio::time::sleep(self.patience.pause / 4).await;
         }
+    }
+
+    /// Tries each `wanted` link whose beats are acknowledged once, beginning with `first`.
+    async fn try_fresh_links(
+        &self,
+        first: usize,
+        wanted: impl Fn(usize) -> bool,
+    ) -> Option<(usize, Connection)> {
+        let links = self.health.iter().zip(&self.node.addresses).enumerate();
+        for (link, (health, address)) in links.cycle().skip(first).take(self.health.len()) {
+            if wanted(link)
+                && health.fresh(self.patience.stale)
+                && let Ok(connection) = self.open(address).await
+            {
+                return Some((link, connection));
+            }
+        }
+        None
     }
 
     pub(super) async fn keep_beats(self, link: usize, beats: watch::Receiver<Beat>) {

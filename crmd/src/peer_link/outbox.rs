@@ -4,6 +4,7 @@ use prost::bytes::Bytes;
 use std::{
     collections::VecDeque,
     sync::{Mutex, MutexGuard, PoisonError},
+    time::Duration,
 };
 use tokio::{sync::Notify, time::Instant};
 
@@ -22,6 +23,7 @@ const QUIET: u32 = 3;
 pub(super) struct Outbox {
     messages: Mutex<Messages>,
     filled: Notify,
+    sent: Notify,
 }
 
 #[derive(Debug, Default)]
@@ -57,6 +59,7 @@ impl Outbox {
     pub(super) async fn pop(&self) -> Bytes {
         loop {
             if let Some(body) = self.messages().next() {
+                self.sent.notify_one();
                 return body;
             }
             self.filled.notified().await;
@@ -76,6 +79,18 @@ impl Outbox {
             if body.len() >= LARGE {
                 let until = Instant::now() + QUIET * sent.elapsed();
                 messages.arrived.push((body, until));
+            }
+        }
+    }
+
+    /// Waits until a message has been under way for `limit`.
+    pub(super) async fn until_stuck(&self, limit: Duration) {
+        loop {
+            let oldest = self.messages().under_way.front().map(|(_, sent)| *sent);
+            match oldest {
+                Some(sent) if sent.elapsed() >= limit => return,
+                Some(sent) => tokio::time::sleep_until(sent + limit).await,
+                None => self.sent.notified().await,
             }
         }
     }
@@ -130,6 +145,7 @@ impl Messages {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use tokio::time::timeout;
 
     #[tokio::test]
     async fn what_a_silent_link_swallowed_goes_over_the_next_one() {
@@ -149,6 +165,21 @@ mod tests {
         outbox.ended();
         outbox.push(Bytes::from("5"));
         assert_eq!(outbox.pop().await, "5");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_message_that_stays_unacknowledged_is_stuck() {
+        let (outbox, limit) = (Outbox::default(), Duration::from_millis(700));
+        let is_stuck = async |within| timeout(within, outbox.until_stuck(limit)).await.is_ok();
+        outbox.push(Bytes::from("1"));
+        assert!(!is_stuck(10 * limit).await, "it waits for a connection");
+        outbox.pop().await;
+        assert!(!is_stuck(limit / 2).await);
+        outbox.push(Bytes::from("2"));
+        outbox.pop().await;
+        outbox.acked(1);
+        assert!(!is_stuck(limit * 3 / 4).await, "the second one is younger");
+        assert!(is_stuck(limit / 2).await);
     }
 
     #[tokio::test(start_paused = true)]
