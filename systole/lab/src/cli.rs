@@ -12,6 +12,7 @@ use crate::{
     remote::Lab,
     stand_in::Rehearsal,
     up,
+    wire::Slowness,
 };
 use clap::{Args, Parser, Subcommand};
 use std::{ffi::OsString, path::PathBuf, process::ExitCode};
@@ -189,6 +190,20 @@ enum Verb {
         /// Name of the node.
         node: String,
     },
+    /// Let the fence devices and the boots take their time, as on real machines. Without options, they are instant again.
+    Slow {
+        #[command(flatten)]
+        at: Where,
+        /// Time until a device has accepted a request. It drops the request of a caller that ends meanwhile.
+        #[arg(long, value_name = "MS", default_value_t = 0)]
+        login_ms: u32,
+        /// Time from then until the power is off. The device goes on without its caller.
+        #[arg(long, value_name = "MS", default_value_t = 0)]
+        off_ms: u32,
+        /// Time that a node spends in its firmware after a device has switched it on.
+        #[arg(long, value_name = "MS", default_value_t = 0)]
+        boot_ms: u32,
+    },
     /// Restore all links and fence devices.
     Heal {
         #[command(flatten)]
@@ -348,6 +363,16 @@ fn act(verb: Verb) -> Result<ExitCode, LabError> {
         Verb::Resume { at, node } => open(&at)?.pause(&node, false)?,
         Verb::Lose { at, percent } => open(&at)?.lose(percent)?,
         Verb::BreakDevice { at, node } => open(&at)?.break_device(&node)?,
+        Verb::Slow {
+            at,
+            login_ms,
+            off_ms,
+            boot_ms,
+        } => open(&at)?.slow(Slowness {
+            login_ms: login_ms.into(),
+            off_ms: off_ms.into(),
+            boot_ms: boot_ms.into(),
+        })?,
         Verb::Heal { at } => open(&at)?.heal()?,
         Verb::Audit { at, json } => return audit(&open(&at)?, json),
         Verb::Keep { at, tied } => isolate::keep(&at.layout(), tied)?,

@@ -9,8 +9,9 @@ use crate::{
     layout::{Layout, Power, Spec},
     network::{self, Cut, Faults},
     power::Machine,
-    wire::{self, Answer, Ask},
+    wire::{self, Answer, Ask, Slowness},
 };
+use rustix::net::RecvFlags;
 use std::{
     collections::BTreeMap,
     fs,
@@ -36,6 +37,7 @@ struct Lab {
     spec: Spec,
     machines: BTreeMap<String, Mutex<Machine>>,
     faults: Mutex<Faults>,
+    slowness: Mutex<Slowness>,
 }
 
 /// Runs the lab until it is told to end. If `tied`, it also ends when standard input is closed.
@@ -64,6 +66,7 @@ pub(crate) fn run(layout: Layout, tied: bool) -> Result<(), LabError> {
         spec,
         machines,
         faults: Mutex::default(),
+        slowness: Mutex::default(),
     });
     for node in lab.spec.machines() {
         lab.on(node)?;
@@ -121,7 +124,10 @@ impl Lab {
             self.caller(&stream)
         };
         let answer = match wire::receive_line::<Ask>(&stream) {
-            Ok(ask) if outside || for_nodes(&ask) => self.answer(&ask, &by),
+            Ok(ask) if outside => self.answer(&ask, &by),
+            Ok(ask) if for_nodes(&ask) => self
+                .take_time(&ask, &stream)
+                .and_then(|()| self.answer(&ask, &by)),
             Ok(_) => Err(LabError::Message(
                 "a node may only ask for off, on, status and list".into(),
             )),
@@ -137,6 +143,21 @@ impl Lab {
         if answer.ok && answer.power.as_deref() == Some("down") {
             std::process::exit(0);
         }
+    }
+
+    /// Takes as long over a node's request as its fence device would.
+    fn take_time(&self, ask: &Ask, stream: &UnixStream) -> Result<(), LabError> {
+        let slowness = *locked(&self.slowness);
+        if slowness.login_ms > 0 {
+            thread::sleep(Duration::from_millis(slowness.login_ms));
+            if has_hung_up(stream) {
+                return said("the caller ended during its login");
+            }
+        }
+        if matches!(ask, Ask::Off { .. }) {
+            thread::sleep(Duration::from_millis(slowness.off_ms));
+        }
+        Ok(())
     }
 
     /// Returns the node that a caller runs in, identified by its network namespace.
@@ -212,6 +233,10 @@ impl Lab {
                 let broken = |f: &mut Faults| f.broken_devices.extend([node.clone()]);
                 self.change_faults(event, broken).map(|()| done)
             }
+            Ask::Slow(slowness) => {
+                *locked(&self.slowness) = *slowness;
+                Ok(done)
+            }
             Ask::Heal => {
                 let healed = |f: &mut Faults| *f = Faults::default();
                 self.change_faults(Event::now("heal"), healed)
@@ -265,7 +290,8 @@ impl Lab {
         if kept {
             return said(format!("{node} is kept off by the operator of the lab"));
         }
-        if by == "operator" || !locked(self.machine(node)?).waits_in_firmware(&self.layout)? {
+        let boot = Duration::from_millis(locked(&self.slowness).boot_ms);
+        if by == "operator" || !locked(self.machine(node)?).waits_in_firmware(&self.layout, boot)? {
             self.on(node)?;
         }
         self.power(node)
@@ -415,6 +441,10 @@ impl Lab {
                 if let Err(e) = locked(machine).tick(&self.spec) {
                     eprintln!("lab: the network of {name} could not be removed: {e}");
                 }
+                let is_due = locked(machine).leaves_firmware();
+                if is_due && let Err(e) = self.on(name) {
+                    eprintln!("lab: {name} could not boot: {e}");
+                }
                 if self.has_starved(name)
                     && let Err(e) = self
                         .fence(name, "its watchdog")
@@ -443,6 +473,12 @@ impl Lab {
             eprintln!("lab: {}: {e}", file.display());
         }
     }
+}
+
+/// Whether the other end has closed a connection on which it has nothing more to send.
+fn has_hung_up(stream: &UnixStream) -> bool {
+    let flags = RecvFlags::PEEK | RecvFlags::DONTWAIT;
+    matches!(rustix::net::recv(stream, &mut [0_u8], flags), Ok((0, _)))
 }
 
 /// Whether a fence device inside a node may make this request.

@@ -36,8 +36,10 @@ pub(crate) struct Machine {
 
 enum State {
     Off,
-    /// Power is on, and the boot is held.
-    Firmware,
+    /// Power is on. The boot goes on at this moment, unless it is held.
+    Firmware {
+        until: Instant,
+    },
     Running(Running),
     /// Power is on but no process is running. The network stays until this moment, if there is one.
     Crashed {
@@ -75,7 +77,7 @@ impl Machine {
     pub(crate) fn power(&self) -> &'static str {
         match self.state {
             State::Off => "off",
-            State::Firmware | State::Running(_) | State::Crashed { .. } => "on",
+            State::Firmware { .. } | State::Running(_) | State::Crashed { .. } => "on",
         }
     }
 
@@ -91,7 +93,7 @@ impl Machine {
     pub(crate) fn describe(&self, spec: &Spec) -> wire::MachineState {
         let (state, pid) = match &self.state {
             State::Off => ("off", 0),
-            State::Firmware => ("booting", 0),
+            State::Firmware { .. } => ("booting", 0),
             State::Running(running) => ("running", running.booter.id() + 1),
             State::Crashed { .. } => ("crashed", 0),
         };
@@ -108,16 +110,28 @@ impl Machine {
     /// Sets whether the boot is held. Returns whether the node has waited for this, and is to boot now.
     pub(crate) fn hold_boot(&mut self, hold: bool) -> bool {
         self.boot_is_held = hold;
-        !hold && matches!(self.state, State::Firmware)
+        self.leaves_firmware()
     }
 
-    /// Switches the power on if the boot is held, and returns whether it is.
-    pub(crate) fn waits_in_firmware(&mut self, layout: &Layout) -> Result<bool, LabError> {
-        if self.boot_is_held && matches!(self.state, State::Off) {
+    /// Whether the node has spent its time in the firmware, and is to boot now.
+    pub(crate) fn leaves_firmware(&self) -> bool {
+        let is_due = matches!(self.state, State::Firmware { until } if until <= Instant::now());
+        is_due && !self.boot_is_held
+    }
+
+    /// Switches the power on if the boot is held or takes time, and returns whether it does.
+    pub(crate) fn waits_in_firmware(
+        &mut self,
+        layout: &Layout,
+        boot: Duration,
+    ) -> Result<bool, LabError> {
+        let waits = self.boot_is_held || !boot.is_zero();
+        if waits && matches!(self.state, State::Off) {
             self.stop_watchdog(layout)?;
-            self.state = State::Firmware;
+            let until = Instant::now() + boot;
+            self.state = State::Firmware { until };
         }
-        Ok(self.boot_is_held)
+        Ok(waits)
     }
 
     fn stop_watchdog(&self, layout: &Layout) -> Result<(), LabError> {
@@ -130,7 +144,7 @@ impl Machine {
         match self.state {
             State::Running(_) => return Ok(()),
             State::Crashed { .. } => self.off(spec)?,
-            State::Off | State::Firmware => {}
+            State::Off | State::Firmware { .. } => {}
         }
         self.unplug(spec)?;
         self.life += 1;
@@ -272,7 +286,7 @@ impl Machine {
     /// Removes the network of a node that is off, or of a crashed one after [`KERNEL_SURVIVES`].
     pub(crate) fn tick(&mut self, spec: &Spec) -> Result<(), LabError> {
         match &self.state {
-            State::Off | State::Firmware => self.unplug(spec),
+            State::Off | State::Firmware { .. } => self.unplug(spec),
             State::Crashed {
                 network: Some((_, until)),
             } if *until <= Instant::now() => {

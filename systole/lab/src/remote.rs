@@ -6,7 +6,7 @@ use crate::{
     events::{self, Event},
     exec::{self, CommandOutput},
     layout::{Layout, Spec},
-    wire::{self, Answer, Ask, MachineState},
+    wire::{self, Answer, Ask, MachineState, Slowness},
 };
 use std::time::Duration;
 
@@ -124,6 +124,11 @@ impl Lab {
     /// Lets a node's fence device stop answering: its management controller if it has one, else its switch.
     pub fn break_device(&self, node: &str) -> Result<(), LabError> {
         self.ask(&Ask::BreakDevice { node: node.into() }).map(drop)
+    }
+
+    /// Sets how long the fence devices and the boots take.
+    pub(crate) fn slow(&self, slowness: Slowness) -> Result<(), LabError> {
+        self.ask(&Ask::Slow(slowness)).map(drop)
     }
 
     /// Restores all links and fence devices.

@@ -96,10 +96,23 @@ pub(crate) enum Ask {
         /// Name of the node.
         node: String,
     },
+    /// Set how long the fence devices and the boots take (only from outside).
+    Slow(Slowness),
     /// Restore all links and fence devices (only from outside).
     Heal,
     /// End the lab (only from outside).
     Down,
+}
+
+/// How long real hardware would take, in milliseconds.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Slowness {
+    /// Until a fence device has accepted a request. It drops one whose caller has ended meanwhile.
+    pub login_ms: u64,
+    /// From then until the power is off, whatever becomes of the caller.
+    pub off_ms: u64,
+    /// From the moment at which a device switches a node on until its first process runs.
+    pub boot_ms: u64,
 }
 
 /// The answer.
