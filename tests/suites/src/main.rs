@@ -60,7 +60,7 @@ enum Task {
     Bench {
         /// What to measure.
         what: Benchmark,
-        /// For `stalls`, `busy`, `keepalived`, `patroni` and `sentinel`: measure only the rows whose names contain this text.
+        /// For `stalls`, `pair`, `busy`, `keepalived`, `patroni` and `sentinel`: measure only the rows whose names contain this text.
         #[arg(
             long,
             value_name = "TEXT",
@@ -68,7 +68,7 @@ enum Task {
             hide_default_value = true
         )]
         only: String,
-        /// Number of runs [default: 10, and 5 for `busy`, `keepalived`, `patroni` and `sentinel`].
+        /// Number of runs [default: 10, and 5 for `pair`, `busy`, `keepalived`, `patroni` and `sentinel`].
         #[arg(long)]
         runs: Option<u32>,
         #[command(flatten)]
@@ -100,6 +100,8 @@ enum Benchmark {
     Scheduler,
     /// The longest stall that is ridden out and the time to fail over, beside Debian's Pacemaker and keepalived.
     Stalls,
+    /// The time to fail over in a pair, beside Debian's Pacemaker with the same head start for the node that serves.
+    Pair,
     /// The time to recover or move a service beside an unrelated start, stop or probe of 60 s, beside Debian's Pacemaker.
     Busy,
     /// The time without an answer from HAProxy behind an address, in six faults of a pair, beside Debian's keepalived.
@@ -143,7 +145,8 @@ fn main() -> ExitCode {
             peer,
         } => {
             let runs = runs.unwrap_or(match what {
-                Benchmark::Busy
+                Benchmark::Pair
+                | Benchmark::Busy
                 | Benchmark::Keepalived
                 | Benchmark::Patroni
                 | Benchmark::Sentinel => 5,
@@ -153,6 +156,7 @@ fn main() -> ExitCode {
                 Benchmark::Cluster => bench_cluster::cluster(runs),
                 Benchmark::Scheduler => bench_scheduler::scheduler(runs, peer),
                 Benchmark::Stalls => beside::stalls::stalls(runs, &only),
+                Benchmark::Pair => beside::stalls::pair(runs, &only),
                 Benchmark::Busy => beside::stalls::busy(runs, &only),
                 Benchmark::Keepalived => beside::keepalived::keepalived(runs, &only),
                 Benchmark::Patroni => beside::patroni::patroni(runs, &only),

@@ -6,9 +6,11 @@
 
 mod busy;
 mod idle;
+mod pair;
 
 pub(crate) use busy::busy;
 pub(crate) use idle::idle;
+pub(crate) use pair::pair;
 
 use super::side::{Kind, NODES, Setup, Side, wait};
 use crate::{beside::sequence::Item, programs::executable, run};
@@ -131,16 +133,29 @@ pub(crate) fn stalls(runs: u32, only: &str) -> ExitCode {
     let Some(program) = program() else {
         return ExitCode::FAILURE;
     };
-    println!("| | {} |", CONTENDERS.map(|(name, _)| name).join(" | "));
-    println!("|{}", "---|".repeat(CONTENDERS.len() + 1));
+    let faults = FAULTS.into_iter().filter(|(row, _)| row.contains(only));
+    print_table(&CONTENDERS, faults, |contender, fault, dir| {
+        measure(fault, runs, || Cluster::up(contender, &program, dir))
+    })
+}
+
+/// Measures the cells of each row side by side, each in a folder of its own.
+fn print_table<Column: Copy + Send, Row: Copy + Send>(
+    columns: &[(&str, Column)],
+    rows: impl Iterator<Item = (&'static str, Row)>,
+    cell: impl Fn(Column, Row, &Path) -> Result<String, String> + Sync,
+) -> ExitCode {
+    let names = Vec::from_iter(columns.iter().map(|(name, _)| *name));
+    println!("| | {} |", names.join(" | "));
+    println!("|{}", "---|".repeat(columns.len() + 1));
     let mut code = ExitCode::SUCCESS;
-    for (row, fault) in FAULTS.into_iter().filter(|(row, _)| row.contains(only)) {
+    for (name, row) in rows {
         let cells = thread::scope(|scope| {
-            let measuring = (0..).zip(CONTENDERS).map(|(number, (_, contender))| {
+            let measuring = (0..).zip(columns).map(|(number, &(_, column))| {
                 let dir =
                     env::temp_dir().join(format!("systole-stalls-{}-{number}", process::id()));
-                let program = &program;
-                scope.spawn(move || measure(fault, runs, || Cluster::up(contender, program, &dir)))
+                let cell = &cell;
+                scope.spawn(move || cell(column, row, &dir))
             });
             let measuring: Vec<_> = measuring.collect();
             let joined = measuring.into_iter().map(|thread| thread.join());
@@ -154,7 +169,7 @@ pub(crate) fn stalls(runs: u32, only: &str) -> ExitCode {
         let cells = cells
             .into_iter()
             .map(|cell| cell.unwrap_or_else(|e| format!("FAILED: {e}")));
-        println!("| {row} | {} |", Vec::from_iter(cells).join(" | "));
+        println!("| {name} | {} |", Vec::from_iter(cells).join(" | "));
     }
     code
 }
@@ -203,25 +218,32 @@ struct Stamp {
 
 impl Cluster {
     fn up(contender: Contender, program: &Path, dir: &Path) -> Result<Self, String> {
+        let tolerance_ms = match contender {
+            Contender::Systole(ms) => ms,
+            Contender::Pacemaker(_) | Contender::Keepalived => None,
+        };
+        let items = configuration(tolerance_ms);
+        Self::up_with(contender, program, dir, Setup::USUAL, &items)
+    }
+
+    fn up_with(
+        contender: Contender,
+        program: &Path,
+        dir: &Path,
+        setup: Setup,
+        items: &[Item],
+    ) -> Result<Self, String> {
         let side = match contender {
-            Contender::Systole(_) => Side::up(Kind::Ours, program, dir, false)?,
-            Contender::Pacemaker(token_ms) => Side::up_with(
-                Kind::Peer,
-                program,
-                dir,
-                false,
-                Setup {
-                    token_ms,
-                    ..Setup::USUAL
-                },
-            )?,
-            Contender::Keepalived => Side::boot(Kind::Peer, program, dir, false, Setup::USUAL)?,
+            Contender::Systole(_) => Side::up_with(Kind::Ours, program, dir, false, setup)?,
+            Contender::Pacemaker(token_ms) => {
+                Side::up_with(Kind::Peer, program, dir, false, Setup { token_ms, ..setup })?
+            }
+            Contender::Keepalived => Side::boot(Kind::Peer, program, dir, false, setup)?,
         };
         side.add_agent("Stamp", STAMP)?;
         match contender {
             Contender::Keepalived => side.serve(KEEPALIVED)?,
-            Contender::Systole(tolerance_ms) => side.load(&configuration(tolerance_ms))?,
-            Contender::Pacemaker(_) => side.load(&configuration(None))?,
+            Contender::Systole(_) | Contender::Pacemaker(_) => side.load(items)?,
         }
         let cluster = Self { contender, side };
         cluster.recover()?;
@@ -281,7 +303,7 @@ impl Cluster {
     /// Switches every node on, and waits until the cluster is whole and at rest.
     fn recover(&self) -> Result<(), String> {
         let is_whole = || {
-            for node in NODES {
+            for node in self.side.nodes() {
                 // Refused while it is on or being fenced.
                 let _ = self.side.lab(&["on", node]);
             }
