@@ -52,7 +52,7 @@ macro_rules! with_core_timeouts {
             /// How long after its lease has ended a node that runs resources still feeds its watchdog. The stall tolerance is added,
             /// unless this setting is changed.
             pub watchdog_grace_ms: u64 = 3_000,
-            /// Wait after a cold start before nodes that were never seen are fenced.
+            /// Wait after a cold start before nodes that were never seen are fenced, unless `dc-deadtime` is longer.
             pub startup_grace_ms: u64 = 10_000,
             /// Time limit for probing a host's ports.
             pub probe_deadline_ms: u64 = 250,

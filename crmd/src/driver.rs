@@ -28,7 +28,7 @@ use crate::{
 };
 use crmd_core::{
     Node,
-    command::{Command, Severity},
+    command::{Command, FenceOrder, Severity},
     entry::Entry,
     input::{ClientId, Input},
     message::Message,
@@ -226,6 +226,11 @@ impl Driver {
         });
     }
 
+    fn fence(&self, order: FenceOrder, without: &[String]) {
+        let is_resumed = self.node.resumes_fencing(&order.intent);
+        self.effects.fencing.execute(order, without, is_resumed);
+    }
+
     fn take(&mut self, event: Event) {
         match event {
             Event::Input(input) => self.take_input(input),
@@ -395,8 +400,8 @@ impl Driver {
                 schedule::run(effects.work, events, known, run, cib, now_s);
             }
             Command::Transition(progress) => effects.inputs.tell(&progress),
-            Command::Fence(order) => effects.fencing.execute(order, &[]),
-            Command::FenceWithout { order, devices } => effects.fencing.execute(order, &devices),
+            Command::Fence(order) => self.fence(order, &[]),
+            Command::FenceWithout { order, devices } => self.fence(order, &devices),
             Command::Reply { client, response } => {
                 if let Some(reply) = self.clients.remove(&client) {
                     answer(reply, response);

@@ -13,7 +13,7 @@ use proto::fencing::{
 };
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
-use tonic::transport::Channel;
+use tonic::{metadata::MetadataValue, transport::Channel};
 use transport::local::{LocalConnector, LocalError};
 
 /// Extra time for the daemon's answer to arrive, beyond the order's own time-out.
@@ -50,15 +50,15 @@ impl Fencing {
     }
 
     /// Carries out an order without these devices. The outcome arrives as an event, at the latest when the order has timed
-    /// out and the daemon no longer says that it works on it.
-    pub(crate) fn execute(&self, order: FenceOrder, without: &[String]) {
+    /// out and the daemon no longer says that it works on it. `is_resumed`: an earlier coordinator may have given it too.
+    pub(crate) fn execute(&self, order: FenceOrder, without: &[String], is_resumed: bool) {
         let this = self.clone();
         let device: String = without.iter().flat_map(|id| ["!", id]).collect();
         tokio::spawn(async move {
             let intent = order.intent.clone();
             let outcome = tokio::select! {
                 biased;
-                outcome = this.ask(order.clone(), device) => outcome,
+                outcome = this.ask(order.clone(), device, is_resumed) => outcome,
                 waited = this.wait_for(&order) => failed(format!(
                     "the fencing daemon did not answer within {} ms",
                     waited.as_millis()
@@ -149,7 +149,7 @@ impl Fencing {
         }
     }
 
-    async fn ask(&self, order: FenceOrder, device: String) -> FenceOutcome {
+    async fn ask(&self, order: FenceOrder, device: String, is_resumed: bool) -> FenceOutcome {
         let channel = match self.connect_for(&order).await {
             Ok(channel) => channel,
             Err(error) => {
@@ -157,7 +157,7 @@ impl Fencing {
                 return FenceOutcome::Unreachable { reason };
             }
         };
-        let request = FenceRequest {
+        let mut request = tonic::Request::new(FenceRequest {
             intent: order.intent,
             target: order.target.to_string(),
             life_number: order.life_number,
@@ -169,7 +169,11 @@ impl Fencing {
             origin: order.origin,
             device,
             at_once: order.at_once,
-        };
+        });
+        if is_resumed {
+            let headers = request.metadata_mut();
+            headers.insert(proto::RESUMED_HEADER, MetadataValue::from_static("1"));
+        }
         match FencingClient::new(channel).execute(request).await {
             Ok(reply) => self.outcome(reply.into_inner()),
             Err(status) => failed(status.message().to_owned()),

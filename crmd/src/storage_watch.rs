@@ -6,18 +6,21 @@ use crate::{
     log_store::Health,
     raft_timers::Pace,
 };
-use crmd_core::input::Input;
+use crmd_core::{host::HostEvent, input::Input};
 use std::time::Duration;
 
 /// Runs until the daemon stops. A write that takes longer than `stall` counts as trouble.
 pub(crate) async fn watch(health: Health, pace: Pace, stall: Duration, events: Events) {
     let mut last_trouble = None;
     let mut steps_back = false;
+    let _ = events.send(Event::Host(HostEvent::LogIsWritable(true)));
     loop {
         let stalled = health.writing_for().filter(|taken| *taken >= stall);
         if stalled.is_some() != steps_back {
             steps_back = stalled.is_some();
             pace.hold(steps_back);
+            // A closed queue means that the daemon is stopping.
+            let _ = events.send(Event::Host(HostEvent::LogIsWritable(!steps_back)));
         }
         let trouble = health
             .trouble()

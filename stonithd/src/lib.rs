@@ -13,6 +13,7 @@ pub mod machine;
 mod peers;
 mod pending_power_on;
 mod relayed;
+mod resumed;
 mod secrets;
 mod service;
 mod turns;

@@ -7,7 +7,7 @@ use crate::{
     hardware,
     machine::Plugin,
     peers::{Peers, empty_answer},
-    relayed, secrets,
+    relayed, resumed, secrets,
 };
 use cib::acl;
 use crmd_core::{
@@ -367,6 +367,7 @@ impl Fencing for Service {
     ) -> Result<Response<FenceReply>, Status> {
         self.authorise_to_act(request.extensions()).await?;
         let is_trusted = local::caller(request.extensions()).is_ok_and(|c| local::is_free(&c));
+        let is_resumed = is_trusted && request.metadata().contains_key(proto::RESUMED_HEADER);
         let order = request.into_inner();
         let request = CoreFenceRequest {
             intent: order.intent,
@@ -395,6 +396,9 @@ impl Fencing for Service {
                 // A closed queue is noticed below.
                 let _ = self.events.send(Event::Input(Input::TermSeen(term)));
             }
+        }
+        if is_resumed && let Some(reply) = resumed::success(&request, &self.peers).await {
+            return Ok(Response::new(reply));
         }
         let reply = self
             .get(|reply| Event::Request {

@@ -106,7 +106,7 @@ async fn is_being_fenced(node: &str, crmd: &LocalConnector, peers: &Peers) -> bo
     if view.is_some_and(|view| view.intents.values().any(|target| **target == *node)) {
         return true;
     }
-    let mut entries = history(node, peers).await.into_iter();
+    let mut entries = history(node, peers, LIMIT).await.into_iter();
     entries.any(|e| e.state == HistoryState::Pending.name() && e.action != "on")
 }
 
@@ -117,17 +117,17 @@ async fn is_to_stay_off(node: &str, since: SystemTime, peers: &Peers) -> bool {
         let is_whole_off = e.action == "off" && !e.intent.contains('/');
         is_whole_off && !e.grade.is_empty() && e.at >= since.as_secs().cast_signed()
     };
-    history(node, peers).await.iter().any(is_later_off)
+    history(node, peers, LIMIT).await.iter().any(is_later_off)
 }
 
 /// Returns what the other fencing daemons have done to a node, as far as they answer.
-async fn history(node: &str, peers: &Peers) -> Vec<HistoryEntry> {
+pub(crate) async fn history(node: &str, peers: &Peers, limit: Duration) -> Vec<HistoryEntry> {
     let others = peers.nodes().into_iter().filter(|other| other != node);
     let ask = |mut client: FencingClient<Channel>| {
         let target = node.to_owned();
         async move { client.history(HistoryRequest { target }).await }
     };
-    let answers = peers.each(others.collect(), LIMIT, ask).await.into_iter();
+    let answers = peers.each(others.collect(), limit, ask).await.into_iter();
     let histories = answers.filter_map(|(_, answer)| answer.ok());
     histories
         .flat_map(|history: HistoryReply| history.entries)

@@ -22,6 +22,7 @@ use crate::{
     entry::Entry,
     ids::{NodeName, Term},
     input::ProposeError,
+    level::Level,
     member::{Local, fencing::backoff::Backoff, peers::remote_rights},
     membership::Event,
     message::Message,
@@ -184,45 +185,66 @@ impl Lead<'_> {
         self.c.proposals.is_due(ms, node, what, pause_ms)
     }
 
-    /// Hands the leadership to a node that hears more members (safety.md, 4), or away from this one while it is leaving
+    /// Hands the leadership to a member that hears more of the others (safety.md, 4), or away from this one while it is leaving
     /// or its disk fails (safety.md, 5).
     fn hand_over_if_better(&mut self) {
-        let ms = self.local.facts.ms();
-        let cannot_fence = self.c.fencing.cannot_fence();
-        let unfit = if self.local.facts.is_leaving(self.local.facts.me()) {
-            Some("it is leaving")
-        } else if self.local.facts.storage_fails(self.local.facts.me()) {
-            Some("its disk accepts no writes")
-        } else if self.local.facts.is_witness(self.local.facts.me()) {
-            Some("it is only a witness")
+        let facts = &self.local.facts;
+        let (to, why) = if facts.is_leaving(facts.me()) {
+            (self.successors(), "it is leaving")
+        } else if facts.storage_fails(facts.me()) {
+            (self.successors(), "its disk accepts no writes")
+        } else if self.c.fencing.cannot_fence() {
+            (self.successors(), "its fencing daemon does not answer")
+        } else if facts.is_witness(facts.me()) {
+            let mut nodes = self.successors();
+            nodes.retain(|node| !self.bridges_for(node));
+            (nodes, "it is only a witness")
         } else {
-            cannot_fence.then_some("its fencing daemon does not answer")
+            let better = |fit: &dyn Fn() -> BTreeSet<NodeName>| {
+                facts.membership.better_placed(facts.ms(), fit)
+            };
+            // The witness of an older release would hand the leadership back at once.
+            let witness =
+                || better(&|| self.fit_to_lead()).filter(|_| facts.state.level() >= Level::FIVE);
+            let better = better(&|| self.successors()).or_else(witness);
+            (
+                better.into_iter().collect(),
+                "it does not hear every member",
+            )
         };
-        if let Some(why) = unfit {
-            let successors = self.successors();
-            let (facts, out) = (&self.local.facts, &mut self.local.out);
-            return self.local.handed_over.ask(facts, &successors, why, out);
-        }
-        let better = self
-            .local
-            .facts
-            .membership
-            .better_placed(ms, || self.successors());
-        let better = better.into_iter().collect();
         let (facts, out) = (&self.local.facts, &mut self.local.out);
-        self.local
-            .handed_over
-            .ask(facts, &better, "it does not hear every member", out);
+        self.local.handed_over.ask(facts, &to, why, out);
     }
 
-    /// The other voters that are fit to lead.
+    /// Whether this member hears a living one that a node does not hear. As the coordinator, that node would fence it.
+    fn bridges_for(&self, node: &NodeName) -> bool {
+        let facts = &self.local.facts;
+        let is_alive = |other: &NodeName| {
+            let is_fresh =
+                facts.ms() < facts.membership.last_word_ms(other) + facts.roster().fresh_ms();
+            facts.membership.is_up(other) && (is_fresh || self.is_ready(other))
+        };
+        let is_heard = |other: &NodeName| facts.membership.heard_by(node).any(|n| n == other);
+        let mut others = facts.state.full_members().keys();
+        facts.state.level() >= Level::FIVE
+            && others.any(|n| n != node && is_alive(n) && !is_heard(n))
+    }
+
+    /// The other nodes that are fit to lead.
     fn successors(&self) -> BTreeSet<NodeName> {
+        let mut fit = self.fit_to_lead();
+        fit.retain(|n| !self.local.facts.is_witness(n));
+        fit
+    }
+
+    /// The same, and the witnesses that are.
+    fn fit_to_lead(&self) -> BTreeSet<NodeName> {
         let voters = self.local.facts.quorum().voter_names().into_iter();
         voters
             .filter(|n| {
                 n != self.local.facts.me() && self.is_ready(n) && !self.local.facts.is_leaving(n)
             })
-            .filter(|n| !self.local.facts.storage_fails(n) && !self.local.facts.is_witness(n))
+            .filter(|n| !self.local.facts.storage_fails(n))
             .collect()
     }
 

@@ -33,7 +33,7 @@ use cycle::{
 };
 use fencing::{
     backoff::Backoff, boots::Boots, devices::Devices, fence_times::Stopwatch,
-    own_orders::OwnOrders, power::Power, watchdog::Watchdog, wiring::Wiring,
+    own_orders::OwnOrders, power::Power, reboots::PowerOns, watchdog::Watchdog, wiring::Wiring,
 };
 use isolation::{no_quorum::Isolated, recovery_without_fencing::NoQuorumForecast};
 use log::{dampening::Dampened, quarantine::Quarantine, requests::Requests};
@@ -101,6 +101,7 @@ pub(crate) struct Local {
     pub(crate) backoff: Backoff,
     pub(crate) power: Power,
     pub(crate) boots: Boots,
+    pub(crate) power_ons: PowerOns,
     pub(crate) greetings: Greetings,
     pub(crate) stopwatch: Stopwatch,
     pub(crate) watchdog: Watchdog,
@@ -134,6 +135,7 @@ impl Local {
             backoff: Backoff::default(),
             power: Power::default(),
             boots: Boots::default(),
+            power_ons: PowerOns::default(),
             greetings: Greetings::default(),
             stopwatch: Stopwatch::default(),
             watchdog: Watchdog::default(),

@@ -21,6 +21,7 @@ use crate::{
     member::peers::remote_rights,
     member::{
         Identity, Local,
+        fencing::reboots,
         view_change::{pending::Pending, takeover::is_stranded},
     },
     membership::{Event, Reach},
@@ -190,6 +191,13 @@ impl Node {
         self.handle(now, Input::Tick);
     }
 
+    /// Whether an earlier coordinator has begun the fencing with this intent, so that a fencing daemon may already have carried it out.
+    #[must_use]
+    pub fn resumes_fencing(&self, intent: &str) -> bool {
+        let coordinator = self.coordinator.as_ref();
+        coordinator.is_some_and(|c| c.fencing.is_adopted(intent))
+    }
+
     /// Checks what holds after every input. For tests and simulators.
     ///
     /// # Errors
@@ -250,6 +258,7 @@ impl Node {
             local.probes.deadline(&local.facts),
             local.facts.departures_deadline(),
             local.takeover_deadline(),
+            local.power_ons.deadline(local.facts.ms()),
             local.facts.asks_removed_until_ms(),
             local.power.deadline(&local.facts.for_power()),
             local.wiring.messages.deadline(),
@@ -624,6 +633,7 @@ impl Node {
                 deadline_s,
                 ..
             } if self.local.facts.leads.is_none()
+                && !reboots::ends_a_reboot(intent)
                 && self.local.facts.raft.has_started()
                 && self.local.facts.clocks.fencing_date_s(intent, *deadline_s)
                     > self.local.facts.now.wall_s =>
@@ -930,6 +940,7 @@ impl Node {
             let (facts, out) = (&self.local.facts, &mut self.local.out);
             self.local.power.step(&facts.for_power(), out);
             self.local.view_change_step();
+            self.local.reboots_step();
             self.local.isolated_step();
             self.local.forecast_no_quorum();
             self.local.tell_unheard();

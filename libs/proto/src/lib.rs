@@ -35,6 +35,9 @@ pub mod tasks {
     include!("generated/systole.tasks.v1.rs");
 }
 
+/// The header of a fencing order that an earlier coordinator may have given too.
+pub const RESUMED_HEADER: &str = "systole-resumed";
+
 /// Version of the wire protocol. Members with different versions refuse each other.
 pub const PROTOCOL_VERSION: u32 = 1;
 

@@ -15,7 +15,7 @@ use crate::{
     abilities::Abilities,
     command::{Call, Command, Severity},
     device::{Device, HostCheck, OutOfService, Verb},
-    history::{Entry, History, State},
+    history::{Entry, History},
     input::{CallResult, ClientId, Input, Now, Reply, Request},
     operation::{Attempt, Next, Operation, Step},
     registrations::{Registration, Registrations},
@@ -23,7 +23,10 @@ use crate::{
     settings::Settings,
 };
 use calls::Calls;
-use cib::{ByNode, fencing::Action};
+use cib::{
+    ByNode,
+    fencing::{Action, Purpose},
+};
 use debts::Debts;
 pub use paths::{DeviceChecks, FencingPath};
 pub use power::PowerSource;
@@ -365,7 +368,10 @@ impl Fencer {
             self.waiting.push_back((client, request));
             return;
         }
-        self.begin(now, Some(client), request);
+        match self.switched_on_before(&request) {
+            Some(reply) => self.commands.push_back(Command::Reply { client, reply }),
+            None => self.begin(now, Some(client), request),
+        }
     }
 
     fn check(&self, request: &Request) -> Result<(), String> {
@@ -423,16 +429,17 @@ impl Fencer {
                 && e.target == request.target
                 && e.action == request.action
         })?;
-        match &entry.state {
-            State::Done(grade) => Some(Reply {
-                tried: String::new(),
-                result: Ok(*grade),
-                device: entry.device.clone(),
-                by_node: entry.by_node.clone(),
-                elapsed_ms: 0,
-            }),
-            _ => None,
-        }
+        entry.success()
+    }
+
+    /// Returns the answer to the order that ends a reboot, if this daemon has carried out that reboot up to its "on".
+    fn switched_on_before(&self, request: &Request) -> Option<Reply> {
+        let mut entries = self.history.entries();
+        let last = entries.find(|e| e.target == request.target)?;
+        let is_its_reboot = Purpose::EndOfReboot.id(&last.intent) == request.whole_intent()
+            && Action::of(&last.action) == Action::Reboot;
+        let has_ended_here = last.by_node == self.node && last.reason.is_empty();
+        last.success().filter(|_| is_its_reboot && has_ended_here)
     }
 
     fn is_busy(&self, request: &Request) -> bool {

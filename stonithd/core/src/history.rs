@@ -48,6 +48,22 @@ pub struct Entry {
     pub reason: String,
 }
 
+impl Entry {
+    /// The answer to the operation, if it has succeeded.
+    pub(crate) fn success(&self) -> Option<Reply> {
+        let State::Done(grade) = self.state else {
+            return None;
+        };
+        Some(Reply {
+            tried: String::new(),
+            result: Ok(grade),
+            device: self.device.clone(),
+            by_node: self.by_node.clone(),
+            elapsed_ms: 0,
+        })
+    }
+}
+
 /// The entries.
 #[derive(Debug, Default)]
 pub(crate) struct History {

@@ -236,6 +236,8 @@ impl World<'_> {
                 self.check_maintenance(node, &order);
                 self.fence(node, order);
             }
+            // The end of a reboot leaves out the devices that had no part in it.
+            Command::FenceWithout { order, .. } if order.action == "on" => self.fence(node, order),
             Command::FenceWithout { order, .. } => {
                 let reason = "there is no other device".to_owned();
                 let (intent, outcome) = (order.intent, FenceOutcome::Failed { reason });

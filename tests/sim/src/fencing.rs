@@ -58,6 +58,18 @@ impl World<'_> {
         else {
             return;
         };
+        if self.ended_reboots.remove(&(epoch, order.intent.clone())) {
+            // Its fencing daemon has switched the target on already, and asks no device again.
+            let outcome = FenceOutcome::Confirmed {
+                grade: Grade::VerifiedOff,
+                device: "fencing".to_owned(),
+                by: self.hosts[by].name.clone(),
+                tried: String::new(),
+            };
+            let (node, intent) = (by, order.intent);
+            let input = Input::FenceDone { intent, outcome };
+            return self.after(1, Event::ForDaemon { node, epoch, input });
+        }
         self.statistics.fencings += 1;
         if order.action != "on" {
             self.tell(ActualEvent::FencingOrdered(order.target.clone()));
@@ -332,8 +344,13 @@ impl World<'_> {
             // A device that cut the power and then failed leaves the node off until somebody notices it.
             return;
         }
-        if shot.order.action != "off" && off {
+        let is_booting = on && self.hosts[target].boot != 0;
+        if shot.order.action != "off" && off && !is_booting {
             self.boot_soon(target);
+        }
+        if shot.order.action == "reboot" {
+            let order = cib::fencing::Purpose::EndOfReboot.id(&shot.order.intent);
+            self.ended_reboots.insert((shot.epoch, order));
         }
         self.confirm(&shot, Grade::VerifiedOff);
     }

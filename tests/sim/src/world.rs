@@ -31,7 +31,7 @@ use crmd_core::{
     request::Response,
 };
 use scheduler::Decision;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// Makes a decision for a document and a time. Either the real scheduler, or a substitute in tests.
 pub type Schedule<'a> = &'a (dyn Fn(&Element, i64) -> Decision + Sync);
@@ -270,6 +270,8 @@ pub(crate) struct World<'a> {
     pub(crate) defects: Defects,
     /// Ended lives that were reported to a run of a daemon, and when.
     pub(crate) ended_lives: BTreeMap<(u64, NodeName, u64), u64>,
+    /// The orders to end a reboot that a fencing daemon has carried out unasked, each with the run of its node daemon.
+    pub(crate) ended_reboots: BTreeSet<(u64, String)>,
     /// Until when the cluster must not fence a node, or any node if there is no name.
     pub(crate) fencing_pause: Option<(Option<NodeName>, u64)>,
     /// By how many seconds the clock of each machine has been set during that pause, since its daemon started.
@@ -335,6 +337,7 @@ impl<'a> World<'a> {
             shots: BTreeMap::new(),
             defects: Defects::default(),
             ended_lives: BTreeMap::new(),
+            ended_reboots: BTreeSet::new(),
             fencing_pause: None,
             set_in_pause_s: BTreeMap::new(),
             acts_until_ms: 0,

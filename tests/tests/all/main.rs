@@ -42,6 +42,7 @@ mod security;
 mod seeing;
 mod service;
 mod sick_host;
+mod slow_machines;
 mod ssh;
 mod ssh_cluster;
 mod templates;

@@ -20,16 +20,20 @@ use crate::{
     history,
     ids::NodeName,
     input::{FenceOutcome, ProposeError},
-    member::fencing::{Record, backoff::LONGEST_MS},
+    level::Level,
+    member::fencing::{Record, backoff::LONGEST_MS, reboots},
     membership::Reach,
     message::OrderKind,
     request::{Refusal, RefusalKind, Response, refused},
 };
-use cib::fencing::{Action, Kind, Purpose};
+use cib::fencing::{Action, Kind};
 use operations::{Comeback, Context, Demand, Fencing, Operations};
 
 /// Delay after an intent that could not be committed.
 const INTENT_AGAIN_MS: u64 = 200;
+
+/// How long a coordinator that is to be fenced waits for another node to take the lead.
+const HAND_OVER_MS: u64 = 2_000;
 
 impl Lead<'_> {
     /// Starts an operation, or joins one already in progress against the same node.
@@ -50,10 +54,29 @@ impl Lead<'_> {
             step,
             client,
             stopped_machine: None,
+            deferred_until_ms: self.hand_over_own_fencing(target, action),
         };
         let term = self.term;
         let (operations, cx) = &mut self.operations();
         operations.begin(cx, term, demand);
+    }
+
+    /// Asks another node to lead if this one is the target, because the result of its own fencing would be lost with it. Returns
+    /// until when the intent waits for that.
+    fn hand_over_own_fencing(&mut self, target: &NodeName, action: Action) -> Option<u64> {
+        let (facts, now_ms) = (&self.local.facts, self.local.facts.ms());
+        // A node with a failing disk is handing over already, and other operations would be interrupted.
+        let is_fit_to_wait = !facts.storage_fails(target) && self.c.fencing.is_empty();
+        let may_ask = is_fit_to_wait && self.local.handed_over.next_ms() <= now_ms;
+        if target != facts.me() || !action.fences() || !may_ask {
+            return None;
+        }
+        let successors = self.successors();
+        let (facts, out) = (&self.local.facts, &mut self.local.out);
+        self.local
+            .handed_over
+            .ask(facts, &successors, "it is to be fenced", out);
+        (!successors.is_empty()).then_some(now_ms + HAND_OVER_MS)
     }
 
     /// Records that a guest's life has ended with the stop of its machine. That is weighed like the report of a device, because
@@ -75,6 +98,7 @@ impl Lead<'_> {
             step,
             client: None,
             stopped_machine: Some(machine),
+            deferred_until_ms: None,
         };
         let term = self.term;
         let (operations, cx) = &mut self.operations();
@@ -136,6 +160,22 @@ impl Lead<'_> {
                 self.fire(&intent);
             }
         }
+        self.close_reboots();
+    }
+
+    /// Commits which reboots need no further "on".
+    fn close_reboots(&mut self) {
+        for reboot in self.local.facts.open_reboots() {
+            if let Some(reason) = self.local.power_ons.end_of(&reboot)
+                && self.once(&reboot.record.target, "end of reboot")
+            {
+                self.propose(Entry::FenceCalledOff {
+                    intent: reboots::order_for(&reboot.record.intent),
+                    target: reboot.record.target,
+                    reason: reason.to_owned(),
+                });
+            }
+        }
     }
 
     /// Starts a committed operation.
@@ -169,8 +209,10 @@ impl Lead<'_> {
             .c
             .fencing
             .note_fired(self.local.facts.ms(), &order, under_way);
+        let logs_power =
+            order.action() == Action::Reboot && self.local.facts.state.level() >= Level::FIVE;
         if under_way.is_some() {
-            return;
+            return self.owe_power_if(logs_power, intent);
         }
         if let Some(machine) = self.c.fencing.stopped_machine(intent) {
             let (device, by) = (machine.to_owned(), self.local.facts.me().clone());
@@ -190,14 +232,16 @@ impl Lead<'_> {
             .proofs()
             .known_off(&order.target)
             .filter(|_| may_be_done);
-        if let Some(outcome) = self.local.facts.evidence.confirmation_of(intent).or(known) {
-            if self.local.facts.proofs().was_found_off(&order.target)
-                && order.action() == Action::Reboot
-            {
-                let (intent, action) = (Purpose::EndOfReboot.id(intent), Action::On.to_string());
+        let confirmed = self.local.facts.evidence.confirmation_of(intent);
+        let was_found_off = self.local.facts.proofs().was_found_off(&order.target);
+        // An earlier order or a person may have meant the node to stay off.
+        let is_off_by_others = confirmed.is_none() && known.is_some() && !was_found_off;
+        self.owe_power_if(logs_power && !is_off_by_others, intent);
+        if let Some(outcome) = confirmed.or(known) {
+            if was_found_off && order.action() == Action::Reboot && !logs_power {
                 let power_on = FenceOrder {
-                    intent,
-                    action,
+                    intent: reboots::order_for(intent),
+                    action: Action::On.to_string(),
                     ..order
                 };
                 self.local
@@ -225,6 +269,12 @@ impl Lead<'_> {
         }
     }
 
+    fn owe_power_if(&mut self, owes: bool, intent: &str) {
+        if owes {
+            self.c.fencing.owe_power(intent);
+        }
+    }
+
     pub(crate) fn fence_done(&mut self, intent: &str, outcome: FenceOutcome) {
         if !self.c.fencing.is_fired(intent) {
             // Ordered in an earlier term of this node: the evidence has it for when this operation starts.
@@ -236,6 +286,11 @@ impl Lead<'_> {
 
     /// A cancellation is in the log.
     pub(super) fn called_off(&mut self, intent: &str, target: &NodeName, reason: &str) {
+        if reboots::ends_a_reboot(intent) {
+            self.c.proposals.committed(target, "end of reboot");
+            let text = format!("the reboot of {target} has ended: {reason}");
+            return self.log(Severity::Info, text);
+        }
         let text = format!("fencing of {target} cancelled: {reason}");
         self.log(Severity::Info, text.clone());
         let Some(fencing) = self.c.fencing.remove(intent) else {

@@ -97,6 +97,8 @@ pub(crate) struct Facts {
     pub(crate) exiting: bool,
     /// What is wrong with the disk that holds the log, if anything.
     pub(crate) storage_trouble: Option<String>,
+    /// The log can be written in spite of that trouble.
+    pub(crate) is_log_writable: bool,
     pub(crate) evidence: Evidence,
     pub(crate) own_access: OwnAccess,
     pub(crate) pause_ends: PauseEnds,
@@ -156,6 +158,7 @@ impl Facts {
             leads: None,
             exiting: false,
             storage_trouble: None,
+            is_log_writable: false,
             evidence: Evidence::default(),
             pause_ends: PauseEnds::default(),
             possible_starts: PossibleStarts::default(),
@@ -228,11 +231,15 @@ impl Facts {
 
     /// Whether this node's log works, and the node stays in the cluster.
     pub(crate) fn is_fit(&self) -> bool {
-        let me = self.me();
-        let works = !self.is_untrusted() && self.storage_trouble.is_none();
-        let stays =
-            !self.exiting && !self.is_leaving(me) && !self.must_stop_all() && !self.is_refused();
-        works && stays
+        (self.storage_trouble.is_none() || self.is_log_writable) && self.is_fit_but_for_its_disk()
+    }
+
+    fn is_fit_but_for_its_disk(&self) -> bool {
+        let stays = !self.exiting
+            && !self.is_leaving(self.me())
+            && !self.must_stop_all()
+            && !self.is_refused();
+        stays && !self.is_untrusted()
     }
 
     /// Whether this node has no quorum, or one that can commit nothing.
@@ -278,6 +285,17 @@ impl Facts {
     /// This node's half, if it may take over with one.
     pub(crate) fn half(&self) -> Option<Half> {
         Half::find(&self.quorum(), self.options.fencing, self.is_fit())
+    }
+
+    /// Whether this is one of two voters, whose resources the other takes over only after proving it down. That does not depend on
+    /// this node's disk (safety.md, 20).
+    pub(crate) fn is_safe_in_pair(&self) -> bool {
+        let half = Half::find(
+            &self.quorum(),
+            self.options.fencing,
+            self.is_fit_but_for_its_disk(),
+        );
+        half.is_some_and(|half| half.with.is_empty())
     }
 
     /// This node's half, if it has lost the other.

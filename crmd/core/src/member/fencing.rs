@@ -20,12 +20,13 @@ pub(crate) mod own_orders;
 pub mod pauses;
 pub(crate) mod policy;
 pub(crate) mod power;
+pub(crate) mod reboots;
 pub(super) mod sbd;
 pub(crate) mod watchdog;
 pub(super) mod wiring;
 
 use crate::{
-    command::{FenceOrder, Severity},
+    command::{Command, FenceOrder, Severity},
     confirmation::Confirmation,
     entry::Grade,
     ids::NodeName,
@@ -113,6 +114,16 @@ impl Engine<'_> {
         };
         let given = self.wiring.order_fencing(&seen, &sbd, order, self.out);
         given.map_err(|reason| FenceOutcome::Failed { reason })
+    }
+
+    /// Gives the order that ends a reboot. It names the `level` that has switched the node off, by leaving out all other devices.
+    pub(crate) fn switch_on(&mut self, order: FenceOrder, level: &str) {
+        let is_other = |id: &&str| !devices::ids_in(level).any(|used| used == *id);
+        let devices = Vec::from_iter(self.devices.ids().filter(is_other).map(str::to_owned));
+        self.out.push(match devices.is_empty() {
+            true => Command::Fence(order),
+            false => Command::FenceWithout { order, devices },
+        });
     }
 
     /// Waits longer for an outcome, because the fencing daemon has not given up yet.

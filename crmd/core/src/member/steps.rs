@@ -36,6 +36,7 @@ impl Local {
                 missing,
                 has_cluster_link,
             } => self.carriers_changed(missing, has_cluster_link),
+            HostEvent::LogIsWritable(is) => self.facts.is_log_writable = is,
         }
     }
 

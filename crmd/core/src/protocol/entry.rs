@@ -66,7 +66,8 @@ pub enum Entry {
         /// Resources deliberately left running there (maintenance). They must not start anywhere else.
         detached: Vec<String>,
     },
-    /// A fencing attempt is about to start (safety.md, 23).
+    /// A fencing attempt is about to start (safety.md, 23). From feature level 5 on, the "on" that ends a reboot has such an entry
+    /// too, just before the result of that reboot.
     FenceIntent {
         /// Unique id.
         intent: String,
@@ -99,7 +100,7 @@ pub enum Entry {
         /// Seconds since the epoch.
         at_s: i64,
     },
-    /// A fencing operation was cancelled before it started because it is no longer needed.
+    /// A fencing operation was cancelled before it started because it is no longer needed, or the "on" that ends a reboot is settled.
     FenceCalledOff {
         /// Its intent.
         intent: String,

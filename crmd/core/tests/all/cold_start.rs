@@ -7,13 +7,17 @@ use crate::stage;
 use crmd_core::{
     entry::{Entry, Grade},
     input::{HostFinding, Input},
+    level::Level,
     settings::Settings,
 };
-use stage::{Stage, device, life, options};
+use stage::{Stage, device, life, option, options};
 
 /// Nodes a and b have booted; c, which was a member before the outage, is not heard yet. The log ends with `before`.
 fn two_of_three_have_booted(before: Vec<Entry>) -> Stage {
-    let mut stage = Stage::in_life(life(2, "a2"));
+    booted_without_c(Stage::in_life(life(2, "a2")), before)
+}
+
+fn booted_without_c(mut stage: Stage, before: Vec<Entry>) -> Stage {
     stage.obey = true;
     stage.heard.remove("c");
     let first = [admitted("a", 1), admitted("c", 1)];
@@ -102,6 +106,32 @@ fn a_node_that_stays_away_is_fenced_after_the_grace() {
     assert_eq!(stage.fenced, ["c"]);
     let state = format!("{:?}", stage.node.replicated());
     assert!(state.contains("not heard since this node started"));
+}
+
+#[test]
+fn the_default_of_dc_deadtime_counts_in_a_new_cluster_and_where_it_is_written_out() {
+    let usual_ms = Settings::default().startup_grace_ms;
+    for (level, startup_grace_ms, is_written, waits_ms) in [
+        (Level::FIVE, usual_ms, false, 20_000),
+        (Level::FIVE, 8_000, false, 8_000),
+        (Level::FOUR, usual_ms, false, usual_ms),
+        (Level::FOUR, usual_ms, true, 20_000),
+    ] {
+        let settings = Settings {
+            startup_grace_ms,
+            ..Settings::default()
+        };
+        let stage = Stage::founded(life(2, "a2"), settings, Some(level));
+        let mut stage = booted_without_c(stage, Vec::new());
+        coordinate(&mut stage, 2);
+        if is_written {
+            stage.ask(option("dc-deadtime", "20s"));
+        }
+        stage.pass(waits_ms - 2_000);
+        assert!(stage.fenced.is_empty(), "{level}, {waits_ms} ms");
+        stage.pass(3_000);
+        assert_eq!(stage.fenced, ["c"], "{level}, {waits_ms} ms");
+    }
 }
 
 /// c lost its power first, and the others lost theirs before they could fence it.

@@ -202,9 +202,10 @@ fn a_coordinator_without_its_storage_hands_over_and_stops_all_that_it_can() {
         "constraints",
         r#"<rsc_location id="g-a" score="-INFINITY"/>"#,
     ));
-    stage.pass(1_000);
+    // Nobody takes the lead before the fencing, and it asks again after 5 s.
+    stage.pass(6_000);
     assert_eq!(stage.fenced, ["a"]);
-    assert!(!stage.handed_to.is_empty());
+    assert_eq!(stage.handed_to, [2, 3]);
     assert!(
         stage
             .ran

@@ -135,7 +135,8 @@ fn one_of_two_keeps_feeding_because_the_other_has_no_majority() {
 fn a_node_that_is_to_be_fenced_stops_feeding() {
     let mut stage = watched("a");
     stage.ask(reboot("a"));
-    stage.pass(3_000);
+    // Nobody takes the lead, for which it waits 2 s.
+    stage.pass(5_000);
     assert!(starves(&stage));
 }
 

@@ -18,6 +18,7 @@ mod overlaps;
 mod pairs;
 mod pauses;
 mod races;
+mod reboots;
 mod reinstalled;
 mod remote_rights;
 mod removed_nodes;

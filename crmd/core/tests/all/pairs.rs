@@ -880,3 +880,33 @@ fn a_device_that_fails_against_a_hung_disk_is_tried_less_and_less_often() {
     stage.pass(31_000);
     assert_eq!(stage.fenced.len(), attempts + 1);
 }
+
+/// The pair, with r running on a, whose disk is in trouble when b is lost.
+fn b_is_lost_beside_a_full_disk(is_log_writable: bool) -> Stage {
+    let mut stage = Stage::pair();
+    stage.fences_with = Some(Grade::VerifiedOff);
+    stage.ask(stage::resource());
+    stage.ask(stage::prefers("a"));
+    stage.pass(2_000);
+    assert_eq!(stage.starts().last(), Some(&"a"));
+    stage.notice(crmd_core::host::HostEvent::LogIsWritable(is_log_writable));
+    let trouble = Some("the disk is full".to_owned());
+    stage.tell(Input::Storage { trouble });
+    stage.lose_b();
+    stage.pass(60_000);
+    assert!(!stage.ran.contains(&("r".into(), "stop".into())));
+    stage
+}
+
+#[test]
+fn a_survivor_with_a_full_disk_takes_over_with_its_reserve() {
+    let stage = b_is_lost_beside_a_full_disk(true);
+    assert_eq!(stage.fenced, ["b"]);
+    assert_eq!(stage.took_over, [[2].into()]);
+}
+
+#[test]
+fn a_survivor_that_cannot_write_keeps_its_resources_and_does_not_take_over() {
+    let stage = b_is_lost_beside_a_full_disk(false);
+    assert!(stage.fenced.is_empty() && stage.took_over.is_empty());
+}

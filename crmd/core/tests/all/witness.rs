@@ -139,3 +139,32 @@ fn who_is_left_after_an_orderly_stop_does_not_depend_on_the_witness() {
     stage.pass(10_000);
     assert_eq!(stage.voters.last(), Some(&[1].into()));
 }
+
+#[test]
+fn a_coordinator_that_does_not_hear_the_other_node_asks_the_witness_to_lead() {
+    let mut stage = witnessed();
+    stage.heard.remove("b");
+    stage.elsewhere.insert("b");
+    stage.pass(Settings::default().failure_timeout_ms + 500);
+    assert_eq!(stage.handed_to, [3]);
+    assert_eq!(stage.fenced, Vec::<String>::new());
+}
+
+#[test]
+fn a_witness_leads_for_as_long_as_only_it_hears_both_nodes() {
+    let mut stage = Stage::serving();
+    stage.cuts.push(["b", "c"]);
+    stage.pass(1_000);
+    stage.apply(Entry::TokenUsed {
+        digest: String::new(),
+        node: "a".into(),
+        key: String::new(),
+        raft_id: 1,
+        witness: true,
+    });
+    stage.pass(30_000);
+    assert!(stage.handed_to.is_empty(), "{:?}", stage.handed_to);
+    stage.cuts.clear();
+    stage.pass(1_000);
+    assert_eq!(stage.handed_to, [2]);
+}

@@ -198,9 +198,12 @@ impl Fencer {
             Phase::Off => true,
             Phase::Check => level.check.contains(id),
             Phase::On if op.answered => level.owed.contains(id),
-            // A delegated device is switched on only by name, which is how a level that has switched it off asks.
-            Phase::On if op.ends_a_reboot => !device
-                .is_some_and(|d| d.stays_off() || d.is_delegated() && op.request.device != id),
+            // A delegated device is switched on only if the reboot has switched it off: beside another supply, or if it is named.
+            Phase::On if op.ends_a_reboot => device.is_none_or(|d| {
+                let went_off =
+                    op.request.device == id || self.goes_off_with_others(&level.devices, d);
+                !d.stays_off() && (went_off || !d.is_delegated())
+            }),
             Phase::On => device.is_none_or(|d| {
                 d.gives_access() || !matches!(d.effect(), Kind::Evidence | Kind::Heuristic)
             }),

@@ -90,10 +90,7 @@ impl Fencer {
     /// What a device of a level is told first. Supplies that reboot one after the other would never be off together, so they
     /// are switched off if they can be.
     pub(super) fn order(&self, request: &Request, level: &[String], device: &Device) -> Verb {
-        let supplies = self
-            .known(level)
-            .filter(|d| !d.cuts_nothing() && !d.stays_off());
-        let goes_off_with_others = supplies.count() > 1 && !device.only_resets();
+        let goes_off_with_others = self.goes_off_with_others(level, device);
         // A node without a quorum may go on only after a verified "off", which a cycle cannot give.
         let cycles = device.cycles() && !(request.at_once && request.is_whole());
         match request.action() {
@@ -103,6 +100,14 @@ impl Fencer {
             }
             _ => Verb::Off,
         }
+    }
+
+    /// Whether a device can be switched off, and is one of several supplies in a level.
+    pub(super) fn goes_off_with_others(&self, level: &[String], device: &Device) -> bool {
+        let supplies = self
+            .known(level)
+            .filter(|d| !d.cuts_nothing() && !d.stays_off());
+        supplies.count() > 1 && !device.only_resets()
     }
 
     /// Returns why a level cannot fence a node, whatever its devices would answer.

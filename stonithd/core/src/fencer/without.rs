@@ -31,7 +31,8 @@ impl Fencer {
         let known = known.filter(|d| self.knows(d, &request.target).is_some());
         let why = known.filter_map(|device| {
             let (id, target) = (&device.id, &request.target);
-            if request.device.starts_with('!') && request.device.split('!').any(|out| out == id) {
+            let leaves_out = request.device.starts_with('!') && request.action().fences();
+            if leaves_out && request.device.split('!').any(|out| out == id) {
                 return Some(format!(
                     "{id} is not used: its success would not prove that {target} is down (see: systole fence status)"
                 ));

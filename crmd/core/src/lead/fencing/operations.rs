@@ -1,7 +1,7 @@
 //! The fencing operations of one term, each on its way from the intent to the committed result (safety.md, 9 and 23).
 //!
 //! ```text
-//! Proposed ─> Committed ─> Ordered (the lifecycle of every order) ─> Watchdog, if needed ─> Ended
+//! Deferred, if needed ─> Proposed ─> Committed ─> Ordered (the lifecycle of every order) ─> Watchdog, if needed ─> Ended
 //! ```
 
 mod watchdog;
@@ -24,6 +24,7 @@ use crate::{
             lifecycle::Phase,
             own_orders::LAST_NODE,
             policy::Policy,
+            reboots,
         },
         peers::{clocks::Clocks, roster::Roster},
     },
@@ -82,6 +83,8 @@ pub(super) struct Demand<'a> {
     pub(super) client: Option<Origin>,
     /// The target is a guest, and this resource, its machine, has been stopped. No device is needed.
     pub(super) stopped_machine: Option<String>,
+    /// The intent waits until then, because another node is about to coordinate.
+    pub(super) deferred_until_ms: Option<u64>,
 }
 
 /// One fencing operation in this coordinator's term.
@@ -95,6 +98,10 @@ pub(crate) struct Fencing {
     stopped_machine: Option<String>,
     /// The target was unreachable when this was requested.
     was_lost: bool,
+    /// An earlier coordinator has committed the intent.
+    is_adopted: bool,
+    /// If a device switches the target off, the log keeps the order to switch it on again.
+    owes_power: bool,
     /// When this coordinator started it, unless it has gone on to wait for a watchdog.
     fired_ms: Option<u64>,
     /// A device accepted the command without proof before the wait for a watchdog began.
@@ -109,6 +116,8 @@ pub(crate) struct Fencing {
 
 #[derive(Clone, Debug)]
 enum Stage {
+    /// The intent is not proposed before this time.
+    Deferred { until_ms: u64 },
     /// The intent is proposed but not committed.
     Proposed,
     /// The intent is committed; the fencing daemon has no order yet.
@@ -141,6 +150,17 @@ impl Fencing {
         }
     }
 
+    fn intent_entry(&self, intent: String, action: Action, now_s: i64) -> Entry {
+        Entry::FenceIntent {
+            intent,
+            target: self.target.clone(),
+            life_number: self.life_number,
+            action: action.to_string(),
+            deadline_s: now_s + i64::try_from(self.timeout_ms / 1_000 + 1).unwrap_or(60),
+            origin: self.origin.clone(),
+        }
+    }
+
     fn phase(&self) -> Option<&Phase> {
         match &self.stage {
             Stage::Ordered { phase, .. } => Some(phase),
@@ -162,6 +182,7 @@ impl Fencing {
             Stage::Ordered { phase, look_ms } => phase.deadline_ms().or(Some(*look_ms)),
             Stage::Ended { propose_ms, .. } => Some(*propose_ms),
             Stage::Watchdog(wait) => Some(wait.look_ms),
+            Stage::Deferred { until_ms } => Some(*until_ms),
             Stage::Proposed | Stage::Committed => None,
         }
     }
@@ -210,6 +231,17 @@ impl Operations {
 
     pub(crate) fn is_fired(&self, intent: &str) -> bool {
         self.fencing.get(intent).is_some_and(Fencing::is_fired)
+    }
+
+    pub(crate) fn is_adopted(&self, intent: &str) -> bool {
+        self.fencing.get(intent).is_some_and(|f| f.is_adopted)
+    }
+
+    /// Notes that this reboot is the one to switch its target on again.
+    pub(super) fn owe_power(&mut self, intent: &str) {
+        if let Some(f) = self.fencing.get_mut(intent) {
+            f.owes_power = true;
+        }
     }
 
     pub(crate) fn is_claimed(&self, intent: &str) -> bool {
@@ -273,8 +305,8 @@ impl Operations {
         deadline_ms
     }
 
-    /// Resumes the operations of an earlier coordinator. Their outcome is unknown, never assumed successful, so they
-    /// are done again.
+    /// Resumes the operations of an earlier coordinator. Their outcome is never assumed, so they are ordered again. The
+    /// fencing daemon repeats only what no other daemon has finished.
     pub(crate) fn adopt_intents(&mut self, cx: &Context<'_>) {
         let ms = cx.roster.ms();
         for (intent, i) in cx.intents.clone() {
@@ -302,6 +334,8 @@ impl Operations {
                 origin: i.origin,
                 stopped_machine: None,
                 was_lost: false,
+                is_adopted: true,
+                owes_power: false,
                 fired_ms: None,
                 may_act_late: false,
                 tried: String::new(),
@@ -330,9 +364,9 @@ impl Operations {
             step,
             client,
             stopped_machine,
+            deferred_until_ms,
         } = demand;
         let life_number = cx.roster.life_to_end(target);
-        let now_s = cx.wall_s;
         let me = cx.roster.me().clone();
         let is_lost = cx.roster.is_gone(target);
         let same = self.fencing.values_mut().find(|f| {
@@ -360,27 +394,33 @@ impl Operations {
             origin: origin.to_owned(),
             stopped_machine,
             was_lost: !cx.roster.may_return(target),
+            is_adopted: false,
+            owes_power: false,
             fired_ms: None,
             may_act_late: false,
             tried: String::new(),
-            stage: Stage::Proposed,
+            stage: Stage::Deferred {
+                until_ms: deferred_until_ms.unwrap_or(0),
+            },
             steps: step.into_iter().collect(),
             clients: client.into_iter().collect(),
         };
         self.fencing.insert(intent.clone(), fencing);
-        let deadline_s = now_s + i64::try_from(timeout_ms / 1_000 + 1).unwrap_or(60);
-        let text = entry::intent_line(target, action, origin);
-        let text = format!("{text} (life {life_number}, intent {intent})");
+        self.step(cx, &intent);
+    }
+
+    fn propose(&mut self, cx: &mut Context<'_>, intent: &str) {
+        let Some(f) = self.fencing.get_mut(intent) else {
+            return;
+        };
+        f.stage = Stage::Proposed;
+        let text = entry::intent_line(&f.target, f.action, &f.origin);
+        let text = format!("{text} (life {}, intent {intent})", f.life_number);
         cx.out.log(Severity::Warning, text);
-        let proposal = cx.out.propose(Entry::FenceIntent {
-            intent: intent.clone(),
-            target: target.clone(),
-            life_number,
-            action: action.to_string(),
-            deadline_s,
-            origin: origin.to_owned(),
-        });
-        cx.proposals.remember(proposal, Purpose::Intent(intent));
+        let entry = f.intent_entry(intent.to_owned(), f.action, cx.wall_s);
+        let proposal = cx.out.propose(entry);
+        cx.proposals
+            .remember(proposal, Purpose::Intent(intent.to_owned()));
     }
 
     pub(crate) fn intent_committed(&mut self, cx: &Context<'_>, intent: &str) {
@@ -399,7 +439,8 @@ impl Operations {
             return false;
         };
         match &f.stage {
-            Stage::Proposed => {}
+            Stage::Deferred { until_ms } if *until_ms <= ms => self.propose(cx, intent),
+            Stage::Deferred { .. } | Stage::Proposed => {}
             Stage::Committed => return true,
             Stage::Ordered { phase, .. }
                 if phase.deadline_ms().is_some_and(|at_ms| at_ms <= ms) =>
@@ -608,6 +649,9 @@ impl Operations {
         };
         *propose_ms = ms + 2_000;
         let target = f.target.clone();
+        let is_left_off = f.owes_power
+            && *result == Ok(Grade::VerifiedOff)
+            && cx.proofs.devices.switch_on_apart(device);
         let entry = match result {
             Err(reason) if *called_off => Entry::FenceCalledOff {
                 intent: intent.to_owned(),
@@ -624,6 +668,10 @@ impl Operations {
                 at_s,
             },
         };
+        if is_left_off {
+            let power_on = f.intent_entry(reboots::order_for(intent), Action::On, at_s);
+            cx.out.propose(power_on);
+        }
         let proposal = cx.out.propose(entry);
         cx.proposals
             .remember(proposal, Purpose::Result(intent.to_owned()));

@@ -100,6 +100,7 @@ impl Lead<'_> {
             }
         } else if !quiet
             || !self.c.fencing.is_empty()
+            || self.local.power_ons.is_ending_any()
             || leavers.clone().any(is_active)
             || !self.idle_minority().is_empty()
         {
@@ -144,7 +145,8 @@ impl Lead<'_> {
                 let is_last = together
                     && !concerned
                     && !self.local.facts.state.full_members().keys().any(is_here);
-                self.local.facts.exiting |= alone || is_last;
+                self.local.facts.exiting |=
+                    (alone || is_last) && !self.local.power_ons.is_ending_any();
             } else if !concerned {
                 self.dismiss(name);
             }

@@ -14,6 +14,7 @@ use crate::{
             pauses::ActivePauses,
             policy::Policy,
             power::{self, Power, Scope},
+            reboots,
             sbd::Sbd,
             watchdog, wiring,
         },
@@ -148,6 +149,16 @@ impl Facts {
             term: self.executor.term(),
             timeout_ms: self.fencing_policy().timeout_ms,
         }
+    }
+
+    /// The reboots that have switched their target off, and not yet on.
+    pub(crate) fn open_reboots(&self) -> Vec<reboots::Reboot> {
+        let seen = reboots::Observed {
+            roster: self.roster(),
+            history: self.fence_history(),
+            open: &self.state.reboots,
+        };
+        seen.reboots()
     }
 
     pub(crate) fn for_wiring(&self) -> wiring::Observed<'_> {

@@ -92,6 +92,12 @@ impl Devices {
         })
     }
 
+    /// Whether a reboot through this level switches off and on in two steps. A single delegated device gets one order for both.
+    pub(crate) fn switch_on_apart(&self, level: &str) -> bool {
+        let supplies = Vec::from_iter(self.among(level, Kind::Power));
+        supplies.len() > 1 || supplies.iter().any(|id| !self.is_delegated(id))
+    }
+
     /// Whether a device has no host list, or one that names a node.
     pub(super) fn may_serve(&self, id: &str, node: &str) -> bool {
         let list = self

@@ -32,6 +32,12 @@ impl<'a> FenceHistory<'a> {
             .any(|intent| intent.target == *node)
     }
 
+    /// The record of an operation that has its result.
+    pub(super) fn ended(&self, intent: &str) -> Option<&'a FenceRecord> {
+        let mut records = self.log.fencing.iter().rev();
+        records.find(|r| r.intent == intent && r.result.is_some())
+    }
+
     /// Whether an intent was to fence its target, and not to switch it on.
     pub(super) fn fences(&self, intent: &str) -> bool {
         let mut records = self.log.fencing.iter();

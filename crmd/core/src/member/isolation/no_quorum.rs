@@ -246,6 +246,7 @@ impl Facts {
     pub(crate) fn may_run_on(&self) -> bool {
         self.quorum().votes_alone() && !self.must_stop_all()
             || self.half().is_some()
+            || self.storage_trouble.is_some() && self.is_safe_in_pair()
             || self.waits_for_takeover()
                 && self
                     .state

@@ -17,7 +17,11 @@ use crate::{
     level::Level,
     member::{
         fencing::{
-            access::CutOff, delays::Delays, fence_times::FenceTimes, sbd::SbdDaemons,
+            access::CutOff,
+            delays::Delays,
+            fence_times::FenceTimes,
+            reboots::{self, OpenReboots},
+            sbd::SbdDaemons,
             wiring::Blamed,
         },
         view_change::{lineage::Lineage, sides::Takeovers},
@@ -170,6 +174,10 @@ pub struct Replicated {
     pub(crate) fence_times: FenceTimes,
     /// The delays of the fence devices at the last preference entry. Nodes that agree on that entry agree on these.
     pub(crate) delays: Delays,
+    /// The reboots that have yet to switch their target on.
+    pub(crate) reboots: OpenReboots,
+    /// The cluster was created at feature level 5 or later, so it waits longer at a cold start.
+    pub(crate) waits_out_deadtime: bool,
     /// Requests already carried out, oldest first.
     recent: Recent<()>,
     /// Why this member's state can no longer be trusted, if so.
@@ -231,6 +239,10 @@ pub struct Snapshot {
     fence_times: FenceTimes,
     #[serde(default, skip_serializing_if = "Delays::is_empty")]
     delays: Delays,
+    #[serde(default, skip_serializing_if = "OpenReboots::is_empty")]
+    reboots: OpenReboots,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    waits_out_deadtime: bool,
     recent: VecDeque<RequestId>,
     quarantined: Option<String>,
     #[serde(default)]
@@ -287,6 +299,8 @@ impl Default for Replicated {
             blamed: Blamed::default(),
             fence_times: FenceTimes::default(),
             delays: Delays::default(),
+            reboots: OpenReboots::default(),
+            waits_out_deadtime: false,
             recent: Recent::new(RECENT_REQUESTS),
             quarantined: None,
             level: Level::ONE,
@@ -318,6 +332,7 @@ impl Replicated {
         self.blamed.forgive(entry);
         self.fence_times.apply(entry);
         self.sbd.apply(entry);
+        self.reboots.apply(entry, &self.intents);
         match entry {
             Entry::Blank
             | Entry::FenceTook(_)
@@ -328,6 +343,7 @@ impl Replicated {
             Entry::FeatureLevel { level } => {
                 self.fix_positions(*level);
                 self.level = self.level.max(*level);
+                self.waits_out_deadtime |= *level >= Level::FIVE && self.last_raft_id == 0;
             }
             Entry::Tolerance { after, tolerance } if *after == self.tolerance.1 => {
                 self.tolerance = (*tolerance, index);
@@ -369,6 +385,7 @@ impl Replicated {
                     state.detached = detached.clone();
                 }
             }
+            Entry::FenceIntent { intent, .. } if reboots::ends_a_reboot(intent) => {}
             Entry::FenceIntent {
                 intent,
                 target,
@@ -734,6 +751,8 @@ impl Replicated {
             blamed: self.blamed.clone(),
             fence_times: self.fence_times.clone(),
             delays: self.delays.clone(),
+            reboots: self.reboots.clone(),
+            waits_out_deadtime: self.waits_out_deadtime,
             recent: self.recent.requests().cloned().collect(),
             quarantined: self.quarantined.clone(),
             level: self.level,
@@ -789,6 +808,8 @@ impl Replicated {
             blamed: s.blamed,
             fence_times: s.fence_times,
             delays: s.delays,
+            reboots: s.reboots,
+            waits_out_deadtime: s.waits_out_deadtime,
             recent,
             quarantined: s.quarantined.or(damage),
             level: s.level,

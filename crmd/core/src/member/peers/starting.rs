@@ -4,6 +4,7 @@ use crate::{
     ids::{Life, NodeName},
     member::Facts,
     membership::Reach,
+    settings::Settings,
 };
 use cib::options::cluster::DC_DEADTIME;
 use std::collections::BTreeMap;
@@ -51,23 +52,25 @@ impl Facts {
             && self.proofs().known_off(node).is_none()
     }
 
-    /// How long a starting cluster waits for a member that it has not heard.
+    /// How long a starting cluster waits for a member that it has not heard. The default of `dc-deadtime` counts if it is written
+    /// out, and in a cluster that was created with it, unless somebody has chosen a shorter `startup_grace_ms`.
     pub(crate) fn grace_ms(&self) -> u64 {
-        let least_ms = self
-            .settings
-            .startup_grace_ms
-            .max(self.membership.failure_timeout_ms());
-        self.deadtime_ms().map_or(least_ms, |ms| ms.max(least_ms))
+        let (options, own_ms) = (self.options.values(), self.settings.startup_grace_ms);
+        let is_shortened = own_ms < Settings::default().startup_grace_ms;
+        let has_deadtime = options.contains_key(DC_DEADTIME.name)
+            || self.state.waits_out_deadtime && !is_shortened;
+        let least_ms = own_ms.max(self.membership.failure_timeout_ms());
+        match has_deadtime {
+            true => least_ms.max(DC_DEADTIME.ms(options)),
+            false => least_ms,
+        }
     }
 
-    /// How long a machine that has power may take to boot.
+    /// How long a machine that has power may take to boot. The default of `dc-deadtime` is too short for that, even if it is
+    /// written out.
     pub(crate) fn boot_ms(&self) -> u64 {
-        self.deadtime_ms().unwrap_or(BOOTS_MS)
-    }
-
-    /// The option `dc-deadtime`, unless it has its default: writing that out changes nothing.
-    fn deadtime_ms(&self) -> Option<u64> {
         Some(DC_DEADTIME.ms(self.options.values()))
             .filter(|ms| *ms != DC_DEADTIME.ms(&BTreeMap::new()))
+            .unwrap_or(BOOTS_MS)
     }
 }

@@ -9,14 +9,17 @@ use crate::{
     level::Level,
     member::{
         Local,
-        fencing::{Engine, Record, open_orders, own_orders::FenceRequest, watchdog},
+        fencing::{Engine, Record, open_orders, own_orders::FenceRequest, reboots, watchdog},
         peers::roster::Roster,
     },
     membership::Event,
     message::{Beat, Message, Proof},
     pauses::PauseEnds,
     request::{RefusalKind, Response, refused},
+    view::Alone,
 };
+use cib::fencing::Action;
+use std::collections::BTreeSet;
 
 impl Local {
     pub(crate) fn fencing(&mut self) -> Engine<'_> {
@@ -84,6 +87,8 @@ impl Local {
 
     /// Handles the outcome of an order. Returns whether it is settled: no coordinator waits for it.
     pub(crate) fn shot_done(&mut self, intent: &str, outcome: &FenceOutcome) -> bool {
+        self.power_ons
+            .note_outcome(self.facts.ms(), intent, outcome);
         let is_parted = self.facts.parted_half().is_some();
         let finished = self.fencing().finish(intent, outcome, is_parted);
         let Some(attempt) = finished.attempt else {
@@ -110,6 +115,53 @@ impl Local {
             }
         }
         finished.is_settled
+    }
+
+    /// Switches on the nodes that a reboot has left off, if that is up to this node.
+    pub(crate) fn reboots_step(&mut self) {
+        let (open, now_ms) = (self.facts.open_reboots(), self.facts.ms());
+        self.power_ons.keep(&open);
+        for reboot in open {
+            let record = &reboot.record;
+            if !self.power_ons.is_due(now_ms, &reboot) || !self.may_switch_on(&record.target) {
+                continue;
+            }
+            let sender = self.facts.sender();
+            let order = FenceOrder {
+                intent: reboots::order_for(&record.intent),
+                target: record.target.clone(),
+                life_number: reboot.life_number,
+                action: Action::On.to_string(),
+                timeout_ms: sender.timeout_ms,
+                delay_ms: 0,
+                at_once: true,
+                term: sender.term,
+                origin: record.origin.clone(),
+            };
+            self.power_ons.note_order(now_ms, &reboot, order.timeout_ms);
+            self.fencing().switch_on(order, &record.device);
+        }
+    }
+
+    /// Whether this node may end the reboot of another now. Without a quorum it may only if the remaining voters have none either,
+    /// because they could have decided since that the node stays off.
+    fn may_switch_on(&self, target: &NodeName) -> bool {
+        let facts = &self.facts;
+        let is_up_to_this_node = || {
+            let are_too_few = |voters: &BTreeSet<NodeName>| {
+                let rest = voters.iter().filter(|n| *n != facts.me() && *n != target);
+                2 * rest.count() <= voters.len()
+            };
+            facts.may_coordinate()
+                || !facts.has_lease()
+                    && self.alone_state().is_some_and(|s| s != Alone::Disowned)
+                    && facts.quorum().voter_sets().iter().all(are_too_few)
+        };
+        facts.raft.has_started()
+            && is_up_to_this_node()
+            && facts.state.intent_against(target).is_none()
+            && !self.is_under_order(target)
+            && !facts.pauses().is_paused(target, Action::Off)
     }
 
     /// Notes that a device or an operator reported a node down without this node fencing it.

@@ -21,7 +21,8 @@ fn recovery(text: &str, is_stuck: bool) -> (Vec<String>, Vec<String>, Vec<String
     for request in [options(), device(), resource_on("a")] {
         stage.ask(request);
     }
-    stage.pass(1_000);
+    // A coordinator that is to be fenced first waits for another node to lead.
+    stage.pass(if is_stuck { 3_000 } else { 1_000 });
     let document = stage.node.document();
     assert_eq!(Element::parse(&document.to_xml()).as_ref(), Ok(&document));
     let ran = stage.ran.iter().filter(|(name, _)| name == "r");

@@ -184,6 +184,11 @@ impl Stage {
 
     /// The same with other settings.
     pub(crate) fn with(life: Life, settings: Settings) -> Self {
+        Self::founded(life, settings, None)
+    }
+
+    /// The same in a cluster that was created at this feature level, or before there were any.
+    pub(crate) fn founded(life: Life, settings: Settings, level: Option<Level>) -> Self {
         let identity = Identity {
             node: "a".into(),
             life,
@@ -265,6 +270,9 @@ impl Stage {
             voters: vec![[1, 2, 3].into()],
             learners: BTreeSet::new(),
         });
+        if let Some(level) = level {
+            stage.apply(Entry::FeatureLevel { level });
+        }
         for (raft_id, name) in (1..).zip(["a", "b", "c"]) {
             stage.apply(Entry::MemberAdded(member(name, raft_id)));
         }
@@ -435,6 +443,9 @@ impl Stage {
                     let intent = order.intent;
                     self.tell(Input::FenceDone { intent, outcome });
                 }
+            }
+            Command::FenceWithout { order, .. } if order.action == "on" => {
+                self.carry_out(Command::Fence(order));
             }
             Command::FenceWithout { devices, .. } => self.fenced_without.push(devices),
             Command::Send { to, message } => self.deliver(to, message),

@@ -1,0 +1,222 @@
+//! Ends the reboots whose target a device has switched off, and that nobody is known to have switched on again (safety.md, 23).
+//!
+//! The result of a fencing is committed at the "off", so that the recovery does not wait. The missing "on" is an order in the log
+//! until a fencing daemon has confirmed it. Normally that is the daemon that has just carried it out, and no device is asked twice.
+//! If that node is lost, another one gives the order. A fencing daemon whose device fails keeps trying by itself.
+
+use super::{history::FenceHistory, own_orders::AGAIN_MS};
+use crate::{
+    entry::{Entry, FenceRecord, Grade},
+    ids::NodeName,
+    input::FenceOutcome,
+    member::peers::roster::Roster,
+    state::Intent,
+};
+use cib::fencing::{Action, Purpose};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// After this time the node is left to the operator, who may have a reason to keep it off.
+const LAPSES_S: u64 = 3_600;
+/// The pause before an order is given again that has not reached the fencing daemon.
+const UNREACHABLE_MS: u64 = 5_000;
+
+/// The reboots that the log knows to lack their "on", by target.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct OpenReboots(BTreeMap<NodeName, OpenReboot>);
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct OpenReboot {
+    /// The intent of the reboot itself.
+    intent: String,
+    /// The life that it has ended.
+    life_number: u64,
+}
+
+/// Whether an intent is the second half of a reboot. Such a one is no operation of its own, and is in no history.
+pub(crate) fn ends_a_reboot(intent: &str) -> bool {
+    Purpose::of(intent) == Some(Purpose::EndOfReboot)
+}
+
+impl OpenReboots {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Follows an entry. `intents` are the operations that were in progress before it.
+    pub(crate) fn apply(&mut self, entry: &Entry, intents: &BTreeMap<String, Intent>) {
+        match entry {
+            Entry::FenceIntent {
+                intent: order,
+                target,
+                life_number,
+                ..
+            } if ends_a_reboot(order) => {
+                // An entry that is repeated after the result must not open the reboot again.
+                if let Some(intent) = intents.keys().find(|id| order_for(id) == *order) {
+                    let reboot = OpenReboot {
+                        intent: intent.clone(),
+                        life_number: *life_number,
+                    };
+                    self.0.insert(target.clone(), reboot);
+                }
+            }
+            Entry::FenceIntent { target, action, .. } if Action::of(action) == Action::Off => {
+                self.0.remove(target);
+            }
+            Entry::FenceResult {
+                intent,
+                target,
+                result,
+                ..
+            } => self.close_if(target, |open| match open == intent {
+                true => *result != Ok(Grade::VerifiedOff),
+                false => result.is_ok(),
+            }),
+            Entry::FenceCalledOff { intent, target, .. } => {
+                self.close_if(target, |open| open == intent || order_for(open) == *intent);
+            }
+            Entry::Admitted { node, life } => {
+                self.0
+                    .retain(|target, open| target != node || life.number <= open.life_number);
+            }
+            Entry::MemberRemoved { node } => drop(self.0.remove(node)),
+            Entry::MemberAdded(member) => drop(self.0.remove(&member.node)),
+            _ => {}
+        }
+    }
+
+    fn close_if(&mut self, target: &NodeName, is_over: impl Fn(&String) -> bool) {
+        self.0
+            .retain(|node, open| node != target || !is_over(&open.intent));
+    }
+}
+
+/// The id of the order that ends a reboot.
+pub(crate) fn order_for(reboot: &str) -> String {
+    Purpose::EndOfReboot.id(reboot)
+}
+
+/// What the reboots depend on.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Observed<'a> {
+    pub(crate) roster: Roster<'a>,
+    pub(crate) history: FenceHistory<'a>,
+    pub(crate) open: &'a OpenReboots,
+}
+
+/// An open reboot whose "off" is committed.
+#[derive(Clone, Debug)]
+pub(crate) struct Reboot {
+    pub(crate) record: FenceRecord,
+    pub(crate) life_number: u64,
+    /// Why it needs no "on" any more, whatever has become of the order.
+    moot: Option<&'static str>,
+}
+
+impl Observed<'_> {
+    pub(crate) fn reboots(&self) -> Vec<Reboot> {
+        let reboots = self.open.0.iter().filter_map(|(target, open)| {
+            let record = self.history.ended(&open.intent)?;
+            let life = self.roster.identity_of(target);
+            let has_booted = life.is_some_and(|i| i.life.number > open.life_number);
+            let has_lapsed = self.history.age_s(record) > LAPSES_S;
+            Some(Reboot {
+                record: record.clone(),
+                life_number: open.life_number,
+                moot: match has_booted {
+                    true => Some("it has booted"),
+                    false => has_lapsed.then_some("it is left to the operator after an hour"),
+                },
+            })
+        });
+        reboots.collect()
+    }
+}
+
+/// How far this node has come with each open reboot, by the id of its order.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct PowerOns(BTreeMap<String, Attempt>);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Attempt {
+    /// The fencing daemon has the order. Without an answer, it is given again at this time.
+    Ordered {
+        again_ms: u64,
+        is_first: bool,
+    },
+    /// The fencing daemon could not be reached.
+    Unreachable {
+        again_ms: u64,
+    },
+    /// The devices have failed, and the fencing daemon keeps trying.
+    Failed,
+    Done,
+}
+
+impl Attempt {
+    fn again_ms(self) -> Option<u64> {
+        match self {
+            Self::Ordered { again_ms, .. } | Self::Unreachable { again_ms } => Some(again_ms),
+            Self::Failed | Self::Done => None,
+        }
+    }
+}
+
+impl PowerOns {
+    /// Forgets the reboots that the log has closed.
+    pub(crate) fn keep(&mut self, open: &[Reboot]) {
+        self.0
+            .retain(|order, _| open.iter().any(|r| order_for(&r.record.intent) == *order));
+    }
+
+    fn of(&self, reboot: &Reboot) -> Option<Attempt> {
+        self.0.get(&order_for(&reboot.record.intent)).copied()
+    }
+
+    /// Whether the order is to be given now.
+    pub(crate) fn is_due(&self, now_ms: u64, reboot: &Reboot) -> bool {
+        let is_due = |attempt: Attempt| attempt.again_ms().is_some_and(|ms| ms <= now_ms);
+        reboot.moot.is_none() && self.of(reboot).is_none_or(is_due)
+    }
+
+    /// Notes that the order has been given.
+    pub(crate) fn note_order(&mut self, now_ms: u64, reboot: &Reboot, timeout_ms: u64) {
+        let attempt = Attempt::Ordered {
+            again_ms: now_ms + timeout_ms + AGAIN_MS,
+            is_first: self.of(reboot).is_none(),
+        };
+        self.0.insert(order_for(&reboot.record.intent), attempt);
+    }
+
+    /// Takes an outcome, if it belongs to one of these orders.
+    pub(crate) fn note_outcome(&mut self, now_ms: u64, order: &str, outcome: &FenceOutcome) {
+        if let Some(attempt) = self.0.get_mut(order) {
+            *attempt = match outcome {
+                FenceOutcome::Confirmed { .. } => Attempt::Done,
+                FenceOutcome::Failed { .. } => Attempt::Failed,
+                FenceOutcome::Unreachable { .. } => Attempt::Unreachable {
+                    again_ms: now_ms + UNREACHABLE_MS,
+                },
+            };
+        }
+    }
+
+    /// Why the log may close a reboot, if it may.
+    pub(crate) fn end_of(&self, reboot: &Reboot) -> Option<&'static str> {
+        let is_done = self.of(reboot) == Some(Attempt::Done);
+        is_done.then_some("it has been switched on").or(reboot.moot)
+    }
+
+    /// Whether an order is on its first try, or has succeeded and the log does not say so yet.
+    pub(crate) fn is_ending_any(&self) -> bool {
+        let mut attempts = self.0.values();
+        attempts.any(|a| matches!(a, Attempt::Ordered { is_first: true, .. } | Attempt::Done))
+    }
+
+    /// When an order is next given again.
+    pub(crate) fn deadline(&self, now_ms: u64) -> Option<u64> {
+        let times = self.0.values().filter_map(|attempt| attempt.again_ms());
+        times.filter(|ms| *ms > now_ms).min()
+    }
+}
