@@ -8,11 +8,12 @@ use super::{
     declaration::{Declaration, Kind, parameter},
     failed,
     secret::secret,
-    web::{Login, Web},
+    web::{Errors, Login, Meaning, Web},
 };
 use crate::fault::Fault;
 use futures::future::BoxFuture;
 use serde::Deserialize;
+use std::time::Duration;
 use stonithd_core::{Call, CallResult, Power, Verb};
 
 pub(super) static DECLARATION: Declaration = Declaration {
@@ -50,13 +51,20 @@ pub(super) static DECLARATION: Declaration = Declaration {
     ],
 };
 
+/// Take the codes from the vendor's own list. For any other error, the status of HTTP decides.
+static ERRORS: Errors = Errors {
+    codes: &[("switching", Meaning::Busy)],
+    patience: Duration::from_secs(10),
+    lockout: None,
+};
+
 /// One value serves all devices of this type.
 #[derive(Debug)]
 pub(super) struct Strip(Web);
 
 impl Strip {
     pub(super) fn new() -> Self {
-        Self(Web::new())
+        Self(Web::new(&ERRORS))
     }
 }
 
@@ -94,7 +102,7 @@ async fn run(web: &Web, call: &Call) -> Result<CallResult, Fault> {
         password,
     );
     // Basic authentication, over HTTPS with the system's trust store; plain HTTP only to this machine. Every request ends in time.
-    // Every good answer must be JSON; `post` sends a form. A refused login is not tried again for 11 minutes.
+    // Every good answer must be JSON; `post` sends a form.
     let strip = web.service(given.text("url").unwrap_or_default(), login, until)?;
     let outlet = format!("/outlets/{}", call.port);
     match call.verb {

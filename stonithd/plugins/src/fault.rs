@@ -13,6 +13,8 @@ pub struct Fault {
     /// Whether to try again.
     pub retry: Retry,
     text: String,
+    /// The other side was reached, and does not accept the credentials.
+    is_refused_login: bool,
 }
 
 /// Whether to try again.
@@ -32,7 +34,23 @@ impl Fault {
     /// Creates a fault.
     pub fn new(retry: Retry, text: impl Display) -> Self {
         let text = text.to_string();
-        Self { retry, text }
+        Self {
+            retry,
+            text,
+            is_refused_login: false,
+        }
+    }
+
+    /// The other side does not accept the credentials.
+    pub(crate) fn refused_login(text: impl Display) -> Self {
+        Self {
+            is_refused_login: true,
+            ..Self::lasting(text)
+        }
+    }
+
+    pub(crate) fn is_refused_login(&self) -> bool {
+        self.is_refused_login
     }
 
     /// See [`Retry::No`].
@@ -57,7 +75,8 @@ impl Fault {
 
     /// Returns the same fault, with the subject that it happened to before its message.
     pub fn about(self, subject: impl Display) -> Self {
-        Self::new(self.retry, format!("{subject}: {self}"))
+        let text = format!("{subject}: {self}");
+        Self { text, ..self }
     }
 }
 

@@ -3,6 +3,7 @@
 
 mod budget;
 mod cloud;
+mod errors;
 mod failover;
 mod robot;
 mod server;

@@ -6,18 +6,21 @@
 
 mod declaration;
 mod native;
+mod refusals;
 mod session;
 mod settings;
 mod tool;
 mod wire;
 
-use super::{Plugin, Until, VALIDATE, failed};
+use super::{Plugin, Until, VALIDATE, failed, refusal};
 use crate::fault::{Fault, Retry};
 pub(super) use declaration::DECLARATION;
 use futures::{
-    FutureExt,
+    FutureExt, StreamExt,
     future::{BoxFuture, join_all, select_ok},
+    stream::FuturesUnordered,
 };
+use refusals::Refusals;
 use settings::Settings;
 use std::{collections::BTreeMap, time::Duration};
 use stonithd_core::{Call, CallResult, Power, Verb, host_list};
@@ -45,13 +48,13 @@ enum Order {
 }
 
 /// The IPMI plugin.
-#[derive(Debug)]
-pub(super) struct Ipmi;
+#[derive(Debug, Default)]
+pub(super) struct Ipmi(Refusals);
 
 impl Plugin for Ipmi {
     fn call<'a>(&'a self, call: &'a Call) -> BoxFuture<'a, CallResult> {
         Box::pin(async move {
-            let answer = run(call).await;
+            let answer = run(&self.0, call).await;
             answer.unwrap_or_else(|e| failed(format!("device {}: {e}", call.device)))
         })
     }
@@ -78,6 +81,27 @@ pub(super) async fn machine(call: &Call) -> Option<String> {
     tool::machine(&settings, address, until).await
 }
 
+/// Logs in once to the BMC of every node. Returns a refusal, unless one of them accepts the login.
+pub(super) async fn refused_login(call: &Call) -> Option<String> {
+    let until = Until::after(call.timeout_ms);
+    let settings = &Settings::read(&call.parameters, until).await.ok()?;
+    let refusals = &Refusals::default();
+    let logins = call.known.values().filter_map(|port| {
+        let bmc = Bmc::of(settings, refusals, port, until);
+        let address = bmc.addresses.first()?.clone();
+        Some(async move { bmc.ask(&address, Order::Status).await })
+    });
+    let mut logins: FuturesUnordered<_> = logins.collect();
+    let mut refused = None;
+    while let Some(answer) = logins.next().await {
+        if answer.is_ok() {
+            return None;
+        }
+        refused = refused.or(refusal(answer));
+    }
+    refused
+}
+
 /// Checks that the configured privilege can switch. A lower one can read the status, so every other check would pass.
 ///
 /// # Errors
@@ -93,7 +117,7 @@ pub(super) fn check_privilege(call: &Call) -> Result<(), Fault> {
     }
 }
 
-async fn run(call: &Call) -> Result<CallResult, Fault> {
+async fn run(refusals: &Refusals, call: &Call) -> Result<CallResult, Fault> {
     let until = Until::after(call.timeout_ms);
     if call.verb == Verb::Monitor {
         DECLARATION.all_right(&call.parameters)?;
@@ -106,12 +130,8 @@ async fn run(call: &Call) -> Result<CallResult, Fault> {
     let settings = &Settings::read(&call.parameters, until).await?;
     check_targets(settings, &call.known)?;
     let bmc = |port: &str| Bmc {
-        settings,
-        addresses: match settings.addresses.as_slice() {
-            [] => host_list(port),
-            configured => configured.to_vec(),
-        },
-        until,
+        spares_logins: call.verb == Verb::Monitor,
+        ..Bmc::of(settings, refusals, port, until)
     };
     let target = bmc(&call.port);
     match call.verb {
@@ -155,12 +175,28 @@ fn check_targets(settings: &Settings, known: &BTreeMap<String, String>) -> Resul
 /// The BMC of one node.
 struct Bmc<'a> {
     settings: &'a Settings,
+    refusals: &'a Refusals,
+    /// A login that has just been refused is not repeated.
+    spares_logins: bool,
     /// All addresses of this BMC.
     addresses: Vec<String>,
     until: Until,
 }
 
-impl Bmc<'_> {
+impl<'a> Bmc<'a> {
+    fn of(settings: &'a Settings, refusals: &'a Refusals, port: &str, until: Until) -> Self {
+        Self {
+            settings,
+            refusals,
+            spares_logins: false,
+            addresses: match settings.addresses.as_slice() {
+                [] => host_list(port),
+                configured => configured.to_vec(),
+            },
+            until,
+        }
+    }
+
     async fn status(&self) -> Result<Power, Fault> {
         self.reach(Order::Status).await.map(|(power, _)| power)
     }
@@ -276,6 +312,18 @@ impl Bmc<'_> {
     /// Sends one order to one address. After switching, the new state is the ordered one, without a check.
     async fn ask(&self, address: &str, order: Order) -> Result<Power, Fault> {
         super::check_host(address)?;
+        if self.spares_logins
+            && let Some(fault) = self.refusals.recent(self.settings, address)
+        {
+            return Err(fault);
+        }
+        let answer = self.log_in_and_ask(address, order).await;
+        self.refusals
+            .note(self.settings, address, answer.as_ref().err());
+        answer
+    }
+
+    async fn log_in_and_ask(&self, address: &str, order: Order) -> Result<Power, Fault> {
         let (until, has_tool) = (self.until, tool::path().is_some());
         if !self.settings.is_native() {
             return tool::ask(self.settings, address, order, until).await;
@@ -289,7 +337,7 @@ impl Bmc<'_> {
             Err(fault) => {
                 tracing::debug!(address, "{fault}; trying ipmitool");
                 let answer = tool::ask(self.settings, address, order, until).await;
-                answer.map_err(|tool| Fault::new(tool.retry, format!("{fault}; {tool}")))
+                answer.map_err(|tool| tool.about(fault))
             }
         }
     }

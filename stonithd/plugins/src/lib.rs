@@ -62,7 +62,7 @@ type BuiltIn = (&'static Declaration, fn() -> Box<dyn Plugin>);
 const BUILT_IN: &[BuiltIn] = &[
     (&hetzner::CLOUD, || Box::new(hetzner::Cloud::new())),
     (&hetzner::ROBOT, || Box::new(hetzner::Robot::new())),
-    (&ipmi::DECLARATION, || Box::new(ipmi::Ipmi)),
+    (&ipmi::DECLARATION, || Box::<ipmi::Ipmi>::default()),
     (&lab::DECLARATION, || Box::new(lab::Lab)),
     (&ssh::DECLARATION, || Box::new(ssh::Ssh)),
 ];
@@ -96,6 +96,12 @@ pub trait Plugin: Debug + Send + Sync {
 
     /// Returns the id that the firmware gives the target's machine, if the device can report it.
     fn machine<'a>(&'a self, _call: &'a Call) -> BoxFuture<'a, Option<String>> {
+        Box::pin(std::future::ready(None))
+    }
+
+    /// Logs in once, with the call of a monitor. Returns the reason if the device refuses the credentials; `None` if it accepts
+    /// them, fails in another way, or is of a type whose failures cannot be told apart.
+    fn refused_login<'a>(&'a self, _call: &'a Call) -> BoxFuture<'a, Option<String>> {
         Box::pin(std::future::ready(None))
     }
 
@@ -183,6 +189,15 @@ impl Plugin for Plugins {
         }
     }
 
+    fn refused_login<'a>(&'a self, call: &'a Call) -> BoxFuture<'a, Option<String>> {
+        // Of the IPMI agents, only this one speaks IPMI 1.5 by default, which may have other users.
+        let is_older = call.kind == "fence_ipmilan" && !call.parameters.contains_key("lanplus");
+        match ipmi::AGENTS.contains(&&*call.kind) && !is_older {
+            true => self.marked(Box::pin(ipmi::refused_login(call))),
+            false => self.marked(self.speaks(&call.kind).refused_login(call)),
+        }
+    }
+
     fn route<'a>(
         &'a self,
         call: &'a Call,
@@ -231,6 +246,12 @@ fn is_inherited(name: &str) -> bool {
 /// Turns a reason into a failed call.
 fn failed(reason: impl std::fmt::Display) -> CallResult {
     CallResult::Failed(reason.to_string())
+}
+
+/// Returns the reason of a failure if that is a refused login.
+fn refusal<T>(result: Result<T, Fault>) -> Option<String> {
+    let fault = result.err().filter(Fault::is_refused_login);
+    fault.map(String::from)
 }
 
 /// Returns the last line of a program's output, without its log prefix. Usage hints are skipped.

@@ -1,11 +1,14 @@
 //! Requests to devices that speak JSON over HTTPS: login, time limits, retries and error messages. Errors in Hetzner's format
 //! are quoted; of others, the HTTP status is.
 
+mod errors;
+
 use crate::{
     Until,
     fault::{Fault, Retry},
     secret::Secret,
 };
+pub(super) use errors::{Errors, Meaning};
 use reqwest::{
     Client, Method, RequestBuilder, Response, StatusCode, Url, header, redirect::Policy,
 };
@@ -18,9 +21,8 @@ use std::{
 };
 use tokio::time::{sleep, timeout};
 
-/// How long a refused login is not tried again. After three refused logins Robot locks out this address, with all its
-/// devices, for ten minutes, so this time is longer than that.
-const REFUSED: Duration = Duration::from_secs(11 * 60);
+/// A refused login is not tried again for this much longer than a lockout would last.
+const BEYOND_LOCKOUT: Duration = Duration::from_secs(60);
 
 /// How long an accepted login is taken to be right. Any other is sent with one request at a time, so that it is refused only once.
 const ACCEPTED: Duration = Duration::from_secs(10);
@@ -37,15 +39,6 @@ const CONNECT: Duration = Duration::from_secs(5);
 /// Longest accepted answer, in bytes.
 const MAX_ANSWER: usize = 1024 * 1024;
 
-/// Error codes of temporary conditions: another action is running, the service is in maintenance, or too many requests came.
-const BUSY: &[&str] = &[
-    "locked",
-    "conflict",
-    "maintenance",
-    "unavailable",
-    "rate_limit_exceeded",
-];
-
 /// Credentials.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Login {
@@ -57,12 +50,20 @@ pub(super) enum Login {
 #[derive(Debug)]
 pub(super) struct Web {
     client: OnceLock<Result<Client, Fault>>,
-    /// Refused logins, by address, and when they were refused.
-    refused: Mutex<BTreeMap<(String, Login), Instant>>,
-    /// The same for accepted logins.
+    errors: &'static Errors,
+    /// Refused logins, by address. There are none if the service locks nobody out.
+    refused: Mutex<BTreeMap<(String, Login), RefusedLogin>>,
+    /// Accepted logins, by address, and when they were accepted.
     accepted: Mutex<BTreeMap<(String, Login), Instant>>,
     /// Held by the request that tries a login.
     trying: tokio::sync::Mutex<()>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct RefusedLogin {
+    at: Instant,
+    /// It was refused when a node had to be switched.
+    was_urgent: bool,
 }
 
 /// One webservice with one login.
@@ -72,12 +73,14 @@ pub(super) struct Service<'a> {
     base: String,
     login: Login,
     until: Until,
+    /// See [`Self::urgent`].
+    is_urgent: bool,
 }
 
 /// A failed request.
 #[derive(Debug)]
 pub(super) struct Problem {
-    /// The service's own error code; empty if there is none. A caller that knows it may know better whether to retry.
+    /// The service's own error code; empty if there is none.
     pub(super) code: String,
     /// The request may have reached the service, and counts against its limits.
     pub(super) has_arrived: bool,
@@ -136,8 +139,9 @@ struct Reason {
 }
 
 impl Web {
-    pub(super) fn new() -> Self {
+    pub(super) fn new(errors: &'static Errors) -> Self {
         Self {
+            errors,
             client: OnceLock::new(),
             refused: Mutex::default(),
             accepted: Mutex::default(),
@@ -168,6 +172,7 @@ impl Web {
             base: base.trim_end_matches('/').to_owned(),
             login,
             until,
+            is_urgent: false,
         })
     }
 
@@ -198,12 +203,21 @@ impl Service<'_> {
         }
     }
 
-    /// Sends a query. It is repeated while the service is busy.
+    /// Returns the same service for switching a node. That is worth a second of the three logins, if the first was refused for
+    /// a mere question.
+    pub(super) fn urgent(self) -> Self {
+        Self {
+            is_urgent: true,
+            ..self
+        }
+    }
+
+    /// Sends a query. It is repeated while the service is busy, and for a while after a fault of the service.
     ///
     /// # Errors
     /// The reason, with the service's own code.
     pub(super) async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, Problem> {
-        self.ask(Method::GET, path, "").await
+        self.ask(Method::GET, path, "", true).await
     }
 
     /// Sends an order. If no answer comes, it is unknown whether it was carried out, and it is not repeated.
@@ -215,7 +229,18 @@ impl Service<'_> {
         path: &str,
         form: &str,
     ) -> Result<T, Problem> {
-        self.ask(Method::POST, path, form).await
+        self.ask(Method::POST, path, form, false).await
+    }
+
+    /// Sends an order that does no harm if it is carried out twice. It is repeated like a query.
+    ///
+    /// # Errors
+    /// As for [`Self::get`].
+    pub(super) async fn post_harmless<T: DeserializeOwned>(
+        &self,
+        path: &str,
+    ) -> Result<T, Problem> {
+        self.ask(Method::POST, path, "", true).await
     }
 
     async fn ask<T: DeserializeOwned>(
@@ -223,7 +248,9 @@ impl Service<'_> {
         method: Method,
         path: &str,
         form: &str,
+        is_harmless: bool,
     ) -> Result<T, Problem> {
+        let begun = Instant::now();
         loop {
             let (status, body) = self.once(&method, path, form).await?;
             if status.is_success() {
@@ -237,8 +264,14 @@ impl Service<'_> {
                 });
             }
             let refusal: Refusal = serde_json::from_slice(&body).unwrap_or_default();
-            let problem = self.problem(path, status, refusal.error);
-            if problem.fault.retry != Retry::Later || self.until.left() <= PAUSE {
+            let meaning = self.web.errors.meaning(status, &refusal.error.code);
+            let problem = self.problem(path, status, meaning, refusal.error);
+            let repeats = match meaning {
+                Meaning::Busy => true,
+                Meaning::Uncertain => is_harmless && begun.elapsed() < self.web.errors.patience,
+                Meaning::NotNow | Meaning::Lasting => false,
+            };
+            if !repeats || self.until.left() <= PAUSE {
                 return Err(problem);
             }
             tracing::info!("{problem}; retrying");
@@ -286,6 +319,7 @@ impl Service<'_> {
             return Err(self.refuse().into());
         }
         let key = (self.base.clone(), self.login.clone());
+        self.refused().remove(&key);
         self.accepted().insert(key, Instant::now());
         drop(turn);
         Ok((status, body(answer).await.map_err(silent)?))
@@ -295,7 +329,7 @@ impl Service<'_> {
     async fn turn(&self) -> Option<tokio::sync::MutexGuard<'_, ()>> {
         let key = (self.base.clone(), self.login.clone());
         let is_right = || self.accepted().contains_key(&key);
-        if is_right() || matches!(self.login, Login::Token(_)) {
+        if is_right() || self.web.errors.lockout.is_none() {
             return None;
         }
         let turn = timeout(TURN.min(self.until.left() / 2), self.web.trying.lock()).await;
@@ -316,40 +350,47 @@ impl Service<'_> {
         }
     }
 
+    fn refused(&self) -> MutexGuard<'_, BTreeMap<(String, Login), RefusedLogin>> {
+        let refused = self.web.refused.lock();
+        refused.unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn was_refused(&self) -> Result<(), Fault> {
-        let key = (self.base.clone(), self.login.clone());
-        let mut refused = self
-            .web
-            .refused
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
-        refused.retain(|_, at| at.elapsed() < REFUSED);
-        match refused.get(&key) {
-            None => Ok(()),
-            Some(at) => Err(Fault::lasting(format!(
-                "{} refused these credentials {} s ago and they are not tried again for {} min, because three failures cause a lockout: correct them in the device",
-                self.base,
-                at.elapsed().as_secs(),
-                REFUSED.as_secs() / 60
-            ))),
+        let Some(lockout) = self.web.errors.lockout else {
+            return Ok(());
+        };
+        let (mut refused, pause) = (self.refused(), lockout + BEYOND_LOCKOUT);
+        refused.retain(|_, refusal| refusal.at.elapsed() < pause);
+        match refused.get(&(self.base.clone(), self.login.clone())) {
+            Some(refusal) if refusal.was_urgent || !self.is_urgent => {
+                Err(Fault::refused_login(format!(
+                    "{} refused these credentials {} s ago and they are not tried again for {} min, because three failures cause a lockout: correct them in the device",
+                    self.base,
+                    refusal.at.elapsed().as_secs(),
+                    pause.as_secs() / 60
+                )))
+            }
+            _ => Ok(()),
         }
     }
 
     fn refuse(&self) -> Fault {
-        let key = (self.base.clone(), self.login.clone());
-        let mut refused = self
-            .web
-            .refused
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
-        refused.insert(key, Instant::now());
-        Fault::lasting(format!(
+        if self.web.errors.lockout.is_some() {
+            let key = (self.base.clone(), self.login.clone());
+            let refusal = RefusedLogin {
+                at: Instant::now(),
+                was_urgent: self.is_urgent,
+            };
+            self.accepted().remove(&key);
+            self.refused().insert(key, refusal);
+        }
+        Fault::refused_login(format!(
             "{} refuses these credentials: correct them in the device",
             self.base
         ))
     }
 
-    fn problem(&self, path: &str, status: StatusCode, reason: Reason) -> Problem {
+    fn problem(&self, path: &str, status: StatusCode, meaning: Meaning, reason: Reason) -> Problem {
         let Reason { code, message, .. } = reason;
         let limit = match (reason.max_request, reason.interval) {
             (Some(most), Some(interval_s)) => {
@@ -364,19 +405,9 @@ impl Service<'_> {
         let text = format!("{}{path}: {words}{limit}", self.base);
         Problem {
             has_arrived: status != StatusCode::SERVICE_UNAVAILABLE,
-            fault: Fault::new(retry_after(status, &code), text),
+            fault: Fault::new(meaning.retry(), text),
             code,
         }
-    }
-}
-
-/// Returns whether to repeat a request that was answered with an error. One without a code may be a proxy's, which does not know
-/// what the service has done.
-fn retry_after(status: StatusCode, code: &str) -> Retry {
-    match code {
-        _ if status == StatusCode::SERVICE_UNAVAILABLE || BUSY.contains(&code) => Retry::Later,
-        "" => Retry::IfHarmless,
-        _ => Retry::No,
     }
 }
 
@@ -401,21 +432,4 @@ async fn body(mut answer: Response) -> Result<Vec<u8>, reqwest::Error> {
         }
     }
     Ok(body)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn status_and_code_say_whether_to_retry() {
-        for (status, code, retry) in [
-            (StatusCode::SERVICE_UNAVAILABLE, "", Retry::Later),
-            (StatusCode::LOCKED, "locked", Retry::Later),
-            (StatusCode::BAD_GATEWAY, "", Retry::IfHarmless),
-            (StatusCode::NOT_FOUND, "not_found", Retry::No),
-        ] {
-            assert_eq!(retry_after(status, code), retry, "{status} {code}");
-        }
-    }
 }

@@ -148,7 +148,7 @@ async fn what_is_busy_is_asked_again() {
 }
 
 #[tokio::test]
-async fn a_token_that_does_not_do_is_named_and_not_tried_again() {
+async fn a_token_that_does_not_do_is_named() {
     let service = StandIn::start();
     let mut device = Device::cloud(&service);
     device.set("token", "reads");
@@ -161,10 +161,65 @@ async fn a_token_that_does_not_do_is_named_and_not_tried_again() {
         let said = device.fails(Verb::Off).await;
         assert!(said.contains("refuse") && !said.contains("wrong"), "{said}");
     }
-    assert_eq!(service.state().asked.len(), 1);
+    assert_eq!(service.state().asked.len(), 3, "once for each call");
     device.set("api", "http://api.hetzner.cloud/v1");
     let said = device.fails(Verb::Status).await;
     assert!(said.contains("in the clear"), "{said}");
+}
+
+fn cloud_error(status: u16, code: &str) -> (u16, serde_json::Value) {
+    (status, json!({"error": {"code": code, "message": "no"}}))
+}
+
+#[tokio::test]
+async fn one_refusal_of_a_good_login_does_not_prevent_fencing() {
+    let service = StandIn::start();
+    for (device, refused) in [
+        (Device::cloud(&service), cloud_error(401, "unauthorized")),
+        (Device::robot(&service), refusal(401, "UNAUTHORIZED")),
+    ] {
+        service.state().next.push_back(refused);
+        device.fails(Verb::Monitor).await;
+        assert_eq!(device.ask(Verb::Reboot).await, CallResult::Done);
+        assert_eq!(device.ask(Verb::Monitor).await, CallResult::Done);
+    }
+}
+
+#[tokio::test]
+async fn a_fault_of_the_cloud_passes_but_a_reset_is_not_repeated() {
+    let faults = [
+        (500, "server_error"),
+        (502, "bad_gateway"),
+        (504, "timeout"),
+    ];
+    let played = faults.map(|(status, code)| async move {
+        let service = StandIn::start();
+        let (device, fault) = (Device::cloud(&service), cloud_error(status, code));
+        let found = json!({"servers": [{"id": 4711, "name": "n1", "status": "off"}]});
+        service.state().next = [fault.clone(), (200, found.clone()), fault.clone()].into();
+        assert_eq!(device.ask(Verb::On).await, CallResult::Done, "{code}");
+        assert_eq!(service.ordered().len(), 2);
+        service.state().next = [(200, found), fault].into();
+        assert!(device.fails(Verb::Reboot).await.contains(code));
+        assert_eq!(service.ordered().len(), 3);
+    });
+    futures::future::join_all(played).await;
+}
+
+#[tokio::test]
+async fn a_refused_login_is_told_from_other_failures() {
+    let service = StandIn::start();
+    for (mut device, secret) in [
+        (Device::cloud(&service), "token"),
+        (Device::robot(&service), "password"),
+    ] {
+        device.port = "9".into();
+        let no_server = device.call(Verb::Monitor);
+        assert_eq!(device.plugin.refused_login(&no_server).await, None);
+        device.set(secret, "guess");
+        let guess = device.call(Verb::Monitor);
+        assert!(device.plugin.refused_login(&guess).await.is_some());
+    }
 }
 
 #[tokio::test]
@@ -197,11 +252,11 @@ async fn a_refused_login_is_not_tried_again() {
     let service = StandIn::start();
     let mut device = Device::robot(&service);
     device.set("password", "guess");
-    for _ in 0..5 {
-        let said = device.fails(Verb::Reboot).await;
+    for verb in [Verb::Monitor, Verb::Reboot].repeat(5) {
+        let said = device.fails(verb).await;
         assert!(said.contains("refuse") && !said.contains("guess"), "{said}");
     }
-    assert_eq!(service.state().asked.len(), 1);
+    assert_eq!(service.state().asked.len(), 2, "the first order may try");
     device.set("password", "right");
     assert_eq!(device.ask(Verb::Reboot).await, CallResult::Done);
 }

@@ -76,7 +76,7 @@ impl Nodes {
             .into_iter()
             .find(|(number, _)| *number == server);
         let name = found.map(|(_, name)| name);
-        name.ok_or_else(|| api::error(404, "not_found", "server not found"))
+        name.ok_or_else(|| api::cloud_error(404, "not_found", "server not found"))
     }
 
     fn failover(&mut self) -> Failover<'static> {
@@ -126,7 +126,14 @@ impl Provider for Nodes {
 
     fn press(&mut self, server: u64, kind: &str) -> Result<(), Answer> {
         match kind {
-            "hw" => self.begin(server, "reset").map(drop),
+            "hw" => match self.begin(server, "reset") {
+                Ok(_) => Ok(()),
+                Err(_) => Err(api::error(
+                    500,
+                    "RESET_FAILED",
+                    "the power switch has failed",
+                )),
+            },
             _ => Err(api::error(
                 404,
                 "RESET_NOT_AVAILABLE",
@@ -147,5 +154,6 @@ impl Provider for Nodes {
 
 fn power_switch(ask: Ask) -> Result<wire::Answer, Answer> {
     let socket = Path::new(IN_NODE_SHARED).join("fence.sock");
-    wire::ask(&socket, &ask, SWITCH_LIMIT).map_err(|e| api::error(500, "failed", &e.to_string()))
+    let answer = wire::ask(&socket, &ask, SWITCH_LIMIT);
+    answer.map_err(|e| api::cloud_error(500, "server_error", &e.to_string()))
 }

@@ -168,7 +168,11 @@ impl Device {
 
     /// Calls the device as this device type.
     async fn ask_as(&self, kind: &str, verb: Verb) -> CallResult {
-        let call = Call {
+        Machine::real().plugin.call(&self.call(kind, verb)).await
+    }
+
+    fn call(&self, kind: &str, verb: Verb) -> Call {
+        Call {
             device: "bmc".into(),
             kind: kind.into(),
             verb,
@@ -179,8 +183,7 @@ impl Device {
             parameters: self.parameters.clone(),
             known: self.known.clone(),
             timeout_ms: 30_000,
-        };
-        Machine::real().plugin.call(&call).await
+        }
     }
 
     /// Returns the error message of a call.
@@ -580,14 +583,38 @@ async fn a_bmc_that_refuses_suite_3_is_asked_for_17() {
         println!("skipped: {test}: ipmitool or ipmi_sim is not installed");
         return;
     };
+    let no_suite_matches = wire(&bmc, refuse_session::<0x11>);
+    let suite_has_no_privilege = wire(&bmc, refuse_session::<0x09>);
+    for (port, _) in [no_suite_matches, suite_has_no_privilege] {
+        let said = bmc.device(&[("ipport", &port)]).fails(Verb::Status).await;
+        assert!(said.contains("with cipher suite 17"), "{said}");
+    }
+}
+
+#[allow(clippy::ptr_arg, reason = "the signature that `wire` takes")]
+fn refuse_session<const STATUS: u8>(_: usize, answer: &mut Vec<u8>) {
+    if answer[TYPE] == OPENED {
+        answer[PAYLOAD + 1] = STATUS;
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs ipmi_sim"]
+async fn a_monitor_does_not_repeat_a_refused_login_but_an_order_does() {
+    static LOGINS: AtomicUsize = AtomicUsize::new(0);
+    let Some(bmc) = Bmc::start("a wrong password") else {
+        return;
+    };
     let (port, _) = wire(&bmc, |_, answer| {
-        if answer[TYPE] == OPENED {
-            // No cipher suite matches.
-            answer[PAYLOAD + 1] = 0x11;
-        }
+        LOGINS.fetch_add(usize::from(answer[TYPE] == CHALLENGED), Ordering::Relaxed);
     });
-    let said = bmc.device(&[("ipport", &port)]).fails(Verb::Status).await;
-    assert!(said.contains("with cipher suite 17"), "{said}");
+    let device = bmc.device(&[("ipport", &port), ("password", "guess")]);
+    let plugin = Machine::real().plugin;
+    for (verb, logins) in [(Verb::Monitor, 1), (Verb::Monitor, 1), (Verb::Off, 2)] {
+        let answer = plugin.call(&device.call("ipmi", verb)).await;
+        assert!(matches!(answer, CallResult::Failed(_)), "{answer:?}");
+        assert_eq!(LOGINS.load(Ordering::Relaxed), logins, "{verb:?}");
+    }
 }
 
 /// Prints how long each takes, compared with `fence_ipmilan` when called as by a cluster.

@@ -1,10 +1,12 @@
 //! Fencing of servers of the Hetzner Cloud.
 
+use super::errors;
 use crate::{
     Plugin, Until, VALIDATE,
     declaration::{Declaration, Kind, parameter},
     failed,
     fault::Fault,
+    refusal,
     secret::secret,
     web::{Login, Service, Web},
 };
@@ -61,7 +63,7 @@ pub(crate) struct Cloud(Web);
 
 impl Cloud {
     pub(crate) fn new() -> Self {
-        Self(Web::new())
+        Self(Web::new(&errors::CLOUD))
     }
 }
 
@@ -71,6 +73,10 @@ impl Plugin for Cloud {
             let answer = run(&self.0, call).await;
             answer.unwrap_or_else(|e| failed(format!("device {}: {e}", call.device)))
         })
+    }
+
+    fn refused_login<'a>(&'a self, call: &'a Call) -> BoxFuture<'a, Option<String>> {
+        Box::pin(async move { refusal(run(&self.0, call).await) })
     }
 }
 
@@ -172,7 +178,11 @@ async fn names(cloud: &Service<'_>) -> Result<Vec<String>, Fault> {
 async fn act(cloud: &Service<'_>, port: &str, action: &str) -> Result<CallResult, Fault> {
     let server = server(cloud, port).await?;
     let path = format!("/servers/{}/actions/{action}", server.id);
-    let Started { mut action } = cloud.post(&path, "").await?;
+    let Started { mut action } = match action {
+        // A second reset would hit the server while it boots.
+        "reset" => cloud.post(&path, "").await?,
+        _ => cloud.post_harmless(&path).await?,
+    };
     while action.status == "running" {
         sleep(PAUSE).await;
         let path = format!("/actions/{}", action.id);

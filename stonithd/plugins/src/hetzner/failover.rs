@@ -34,15 +34,6 @@ const BETWEEN_ORDERS: Duration = Duration::from_secs(30);
 
 /// Error code: the address is already routed to this server.
 const DONE: &str = "FAILOVER_ALREADY_ROUTED";
-/// Error codes after which another order may succeed: another change is in progress, this one broke off, or Robot is
-/// overloaded.
-const PASSING: &[&str] = &[
-    "FAILOVER_LOCKED",
-    "FAILOVER_NOT_COMPLETE",
-    "FAILOVER_FAILED",
-    "INTERNAL_ERROR",
-    "RATE_LIMIT_EXCEEDED",
-];
 
 /// The servers that addresses were last seen routed to, and when.
 #[derive(Debug, Default)]
@@ -198,7 +189,7 @@ impl Routes {
 
 /// Whether an order is worth repeating. One that is carried out twice does no harm.
 fn may_pass(problem: &Problem) -> bool {
-    problem.is_passing() || problem.leaves_open() || PASSING.contains(&problem.code.as_str())
+    problem.is_passing() || problem.leaves_open()
 }
 
 /// In IPv6, Robot knows both failover addresses and servers by the address of their /64 subnet.

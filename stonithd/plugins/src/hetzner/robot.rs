@@ -2,6 +2,7 @@
 //! be switched off, and report whether they are on.
 
 use super::{
+    errors,
     failover::Routes,
     server::{Known, Server},
 };
@@ -10,6 +11,7 @@ use crate::{
     declaration::{Declaration, Kind, parameter},
     failed,
     fault::Fault,
+    refusal,
     secret::secret,
     web::{Login, Service, Web},
 };
@@ -30,7 +32,7 @@ pub(crate) static DECLARATION: Declaration = Declaration {
     summary: "Fences dedicated servers of Hetzner through the webservice Robot",
     text: "Resets a server in hardware. Set the number of each node's server in pcmk_host_map (\"node1:321;node2:322\").
 
-Needs a webservice user, created in Robot under Settings; this is not the customer's own login. Three refused logins lock out this address for ten minutes, so after the first one nothing is tried until the device has other credentials or eleven minutes have passed.
+Needs a webservice user, created in Robot under Settings; this is not the customer's own login. Three refused logins lock out this address for ten minutes, so a refused login is not tried again until the device has other credentials or eleven minutes have passed, except once to switch a server.
 
 A server that has a power button in Robot and reports whether it runs is switched off and on instead. Any other cannot be switched off: such a request is refused.",
     proves: "only that the reset was ordered, unless the server reports that it is off. The node's resources wait until it is seen to have rebooted, or a person confirms that it is down. With the meta attribute trusted=true the order counts as proof, once the node has been silent since.",
@@ -95,7 +97,7 @@ pub(crate) struct Robot {
 impl Robot {
     pub(crate) fn new() -> Self {
         Self {
-            web: Web::new(),
+            web: Web::new(&errors::ROBOT),
             seen: Mutex::default(),
             servers: Mutex::default(),
             routes: Routes::default(),
@@ -116,6 +118,10 @@ impl Robot {
             return Ok(CallResult::Done);
         }
         let robot = self.service(call, until).await?;
+        let robot = match call.verb {
+            Verb::Off | Verb::On | Verb::Reboot => robot.urgent(),
+            Verb::Status | Verb::List | Verb::Monitor => robot,
+        };
         let target = || self.server(&robot, call, &call.port, until);
         match call.verb {
             Verb::Reboot => target()?.reboot().await,
@@ -189,6 +195,10 @@ impl Plugin for Robot {
             let answer = self.run(call).await;
             answer.unwrap_or_else(|e| failed(format!("device {}: {e}", call.device)))
         })
+    }
+
+    fn refused_login<'a>(&'a self, call: &'a Call) -> BoxFuture<'a, Option<String>> {
+        Box::pin(async move { refusal(self.run(call).await) })
     }
 
     fn route<'a>(

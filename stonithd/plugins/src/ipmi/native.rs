@@ -16,6 +16,8 @@ use std::{
     convert::Infallible,
     io::ErrorKind,
     sync::{Arc, Weak},
+    thread::sleep,
+    time::Duration,
 };
 use stonithd_core::Power;
 use tokio::{sync::oneshot, time::timeout};
@@ -29,6 +31,10 @@ const SET_PRIVILEGE: u8 = 0x3b;
 const DOWN: u8 = 0;
 const UP: u8 = 1;
 const CYCLE: u8 = 0x02;
+
+/// How long a command is repeated while the BMC is busy, and the pause in between.
+const BUSY_MS: u64 = 10_000;
+const PAUSE: Duration = Duration::from_millis(500);
 
 type Answer = Result<Power, Fault>;
 
@@ -117,7 +123,7 @@ impl Caller {
     fn carry_out(&self, ipmi: &mut Ipmi<Link>, order: Order) -> Answer {
         if order != Order::Status {
             let level = vec![self.settings.level().into()];
-            match ipmi.send_recv(Raw(NetFn::App, SET_PRIVILEGE, level)) {
+            match self.send(ipmi, &Raw(NetFn::App, SET_PRIVILEGE, level)) {
                 // The user or the channel does not have that level.
                 Err(IpmiError::Failed {
                     completion_code: CompletionErrorCode::CommandSpecific(0x80 | 0x81),
@@ -132,7 +138,7 @@ impl Caller {
             Order::Switch(Power::On) => (UP, Power::On),
             Order::Cycle => (CYCLE, Power::On),
         };
-        match ipmi.send_recv(Raw(NetFn::Chassis, CHASSIS_CONTROL, vec![word])) {
+        match self.send(ipmi, &Raw(NetFn::Chassis, CHASSIS_CONTROL, vec![word])) {
             Ok(_) => Ok(wanted),
             // Some BMCs report an error if the machine is already in the wanted state.
             Err(e @ IpmiError::Failed { .. }) => match self.status(ipmi) {
@@ -144,7 +150,7 @@ impl Caller {
     }
 
     fn status(&self, ipmi: &mut Ipmi<Link>) -> Answer {
-        let state = ipmi.send_recv(Raw(NetFn::Chassis, CHASSIS_STATUS, Vec::new()));
+        let state = self.send(ipmi, &Raw(NetFn::Chassis, CHASSIS_STATUS, Vec::new()));
         match state.map_err(|e| self.failed(e))?.first().map(|s| s & 1) {
             Some(0) => Ok(Power::Off),
             Some(_) => Ok(Power::On),
@@ -152,6 +158,23 @@ impl Caller {
                 "the BMC at {} reports no power state",
                 self.address
             ))),
+        }
+    }
+
+    /// Sends a command, and repeats it for a while if the BMC is busy.
+    fn send(
+        &self,
+        ipmi: &mut Ipmi<Link>,
+        command: &Raw,
+    ) -> Result<Vec<u8>, IpmiError<Failure, Infallible>> {
+        let limit = self.until.within(BUSY_MS);
+        loop {
+            match ipmi.send_recv(command.clone()) {
+                Err(IpmiError::Failed {
+                    completion_code, ..
+                }) if is_busy(completion_code) && limit.left() > 2 * PAUSE => sleep(PAUSE),
+                answer => return answer,
+            }
         }
     }
 
@@ -183,6 +206,14 @@ impl Caller {
     }
 }
 
+/// Whether a completion code (table 5-2) says that the command was not carried out, and may succeed in a moment.
+fn is_busy(code: CompletionErrorCode) -> bool {
+    matches!(
+        code,
+        CompletionErrorCode::NodeBusy | CompletionErrorCode::ResponseUnavailable { .. }
+    )
+}
+
 fn explain(settings: &Settings, address: &str, failure: Failure) -> Fault {
     let bmc = format!("the BMC at {address}");
     match failure {
@@ -194,7 +225,7 @@ fn explain(settings: &Settings, address: &str, failure: Failure) -> Fault {
         Failure::Full => Fault::passing(format!(
             "{bmc} has no free session: something else is logged in to it too often"
         )),
-        Failure::Rejected => Fault::lasting(format!(
+        Failure::Rejected => Fault::refused_login(format!(
             "{bmc} rejects user '{}': the name or password is wrong, or the user is no {} there (see privlvl)",
             settings.user, settings.privilege
         )),
@@ -212,6 +243,7 @@ fn explain(settings: &Settings, address: &str, failure: Failure) -> Fault {
 }
 
 /// A command that the crate does not provide.
+#[derive(Clone)]
 struct Raw(NetFn, u8, Vec<u8>);
 
 impl From<Raw> for Message {

@@ -73,13 +73,15 @@ impl From<io::Error> for Failure {
 }
 
 impl Failure {
-    /// Translates a status of the login (13.24).
-    fn of_status(status: u8) -> Self {
-        match status {
-            0x01 | 0x0b => Self::Full,
-            0x09 | 0x0a | 0x0c | 0x0d | 0x0f => Self::Rejected,
-            0x04..=0x07 | 0x10 | 0x11 => Self::NoSuite,
-            other => Self::Refused(other),
+    /// Translates a status of the login (13.24), in answer to this step.
+    fn of_status(step: u8, status: u8) -> Self {
+        match (step, status) {
+            (_, 0x01 | 0x0b) => Self::Full,
+            (_, 0x04..=0x07 | 0x10 | 0x11) => Self::NoSuite,
+            // No user has been named yet, so it is the suite that lacks the privilege.
+            (OPEN, 0x09 | 0x0a) => Self::NoSuite,
+            (RAKP_1 | RAKP_3, 0x09 | 0x0a | 0x0c | 0x0d | 0x0f) => Self::Rejected,
+            _ => Self::Refused(status),
         }
     }
 }
@@ -290,7 +292,7 @@ impl Link {
         let read = |_: &Self, packet: &[u8]| match wire::payload(kind + 1, packet)? {
             [of, ..] if *of != tag => None,
             [_, 0, _, _, rest @ ..] => read(rest.strip_prefix(&ours)?).map(Ok),
-            [_, status @ 1..=u8::MAX, ..] => Some(Err(Failure::of_status(*status))),
+            [_, status @ 1..=u8::MAX, ..] => Some(Err(Failure::of_status(kind, *status))),
             _ => None,
         };
         let limit = self.until.within(self.timeout_ms);

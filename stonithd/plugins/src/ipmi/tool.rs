@@ -52,6 +52,7 @@ pub(super) async fn ask(
     };
     let complaint = match run(settings, address, &["chassis", "power", word], until).await {
         Ok(_) => return Ok(wanted),
+        Err(complaint) if complaint.is_refused_login() => return Err(complaint),
         Err(complaint) => complaint,
     };
     // Some BMCs report an error if the machine is already in the wanted state.
@@ -151,31 +152,33 @@ async fn run_once(
         program = program.env("IPMI_KGKEY", OsStr::from_bytes(&key.0));
     }
     let done = program.run().await.map_err(Fault::passing)?;
-    let said = done.stderr.text();
-    let mut lines = said.lines().map(str::trim).filter(|l| !l.is_empty());
     match done.end {
         End::Exited(0) => Ok(done.stdout.text()),
         End::TimedOut => Err(Fault::uncertain(format!(
             "ipmitool got no answer in time from the BMC at {address}"
         ))),
         _ => {
-            let (what, why) = (
-                command.last().unwrap_or(&""),
-                lines.next().unwrap_or("no error message"),
-            );
-            let text = format!("ipmitool failed with '{what}' at {address}: {why}");
-            Err(Fault::new(retry_after(why), text))
+            let (what, said) = (command.last().unwrap_or(&""), done.stderr.text());
+            let subject = format!("ipmitool failed with '{what}' at {address}");
+            Err(complaint(&said).about(subject))
         }
     }
 }
 
-/// Translates ipmitool's complaint, because its exit code is the same for every failure. The cipher suite is agreed on in the
-/// "open session" exchange, before a password is used.
-fn retry_after(complaint: &str) -> Retry {
-    match complaint.contains("open session response") {
-        true => Retry::OtherLogin,
-        false => Retry::IfHarmless,
+/// Translates what ipmitool has written, because its exit code is the same for every failure. Warnings may come first.
+fn complaint(said: &str) -> Fault {
+    let lines = || said.lines().map(str::trim).filter(|l| !l.is_empty());
+    let line_with = |words: &str| lines().find(|line| line.contains(words));
+    // The cipher suite is agreed on in this exchange, before a password is used.
+    if let Some(line) = line_with("open session response") {
+        return Fault::of_login(line);
     }
+    // The BMC has just answered a greeting, and has no objection to the suite.
+    if let Some(line) = line_with("Unable to establish") {
+        return Fault::refused_login(format!("{line}; check the user and the password"));
+    }
+    let cause = lines().find(|line| !line.contains("IANA PEN registry"));
+    Fault::uncertain(cause.unwrap_or("no error message"))
 }
 
 fn arguments(settings: &Settings, address: &str) -> Vec<String> {
@@ -215,6 +218,22 @@ mod tests {
             IP Address              : 192.0.2.11\nSubnet Mask             : 255.255.255.0\n";
         assert_eq!(address(said), Some("192.0.2.11".to_owned()));
         assert_eq!(address(&said.replace("192.0.2.11", "0.0.0.0")), None);
+    }
+
+    #[test]
+    fn a_warning_does_not_hide_the_cause() {
+        let after_warning = |cause: &str| {
+            complaint(&format!(
+                "IANA PEN registry open failed: No such file or directory\n{cause}\n"
+            ))
+        };
+        let no_session = "Error: Unable to establish IPMI v2 / RMCP+ session";
+        let no_suite =
+            format!("Error in open session response message : invalid role\n\n{no_session}");
+        assert_eq!(after_warning(&no_suite).retry, Retry::OtherLogin);
+        assert!(after_warning(no_session).is_refused_login());
+        let busy = "Set Chassis Power Control to Down/Off failed: Node busy";
+        assert_eq!(after_warning(busy), Fault::uncertain(busy));
     }
 
     #[tokio::test]

@@ -4,7 +4,7 @@
 #[path = "../../../../systole/lab/src/hetzner/api.rs"]
 mod api;
 
-use api::{Answer, Provider, Request, Route, error};
+use api::{Answer, Provider, Request, Route, cloud_error};
 use serde_json::json;
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -161,7 +161,7 @@ impl State {
 
     fn refuse_login(&mut self, request: &Request) -> Option<Answer> {
         match (request.is_for_cloud(), request.login.as_str()) {
-            (true, READ_ONLY) if request.is_order() => Some(error(
+            (true, READ_ONLY) if request.is_order() => Some(cloud_error(
                 403,
                 "token_readonly",
                 "token is only allowed to perform GET requests",
@@ -223,7 +223,7 @@ impl Provider for State {
             .iter()
             .any(|a| a.server == server && a.ends > now)
         {
-            return Err(error(423, "locked", "server is locked"));
+            return Err(cloud_error(423, "locked", "server is locked"));
         }
         self.actions.push(Action {
             server,

@@ -69,7 +69,13 @@ pub(crate) fn converse(
     stream.write_all((head + &body).as_bytes())
 }
 
-/// Returns an answer that refuses a request.
+/// Returns an answer with which the cloud refuses a request.
+pub(crate) fn cloud_error(status: u16, code: &str, message: &str) -> Answer {
+    let error = json!({"code": code, "message": message, "details": null});
+    (status, json!({ "error": error }))
+}
+
+/// Returns an answer with which Robot refuses a request.
 pub(crate) fn error(status: u16, code: &str, message: &str) -> Answer {
     let error = json!({"status": status, "code": code, "message": message});
     (status, json!({ "error": error }))
@@ -89,7 +95,7 @@ impl Request {
     /// Returns the answer to a login that is not accepted.
     pub(crate) fn unauthorized(&self) -> Answer {
         match self.is_for_cloud() {
-            true => error(401, "unauthorized", "unable to authenticate"),
+            true => cloud_error(401, "unauthorized", "unable to authenticate"),
             false => error(401, "UNAUTHORIZED", "Unauthorized"),
         }
     }
@@ -118,7 +124,8 @@ impl Request {
             (["v1", "actions", number], None) => Ok((200, action(provider, parsed(number)))),
             (["reset", number], _) => reset(provider, parsed(number), form),
             (["failover", address], _) => failover(provider, address, form),
-            _ => Err(error(404, "not_found", "not found")),
+            _ if self.is_for_cloud() => Err(cloud_error(404, "not_found", "not found")),
+            _ => Err(error(404, "NOT_FOUND", "Not found")),
         };
         answer.unwrap_or_else(|refusal| refusal)
     }
@@ -159,7 +166,7 @@ fn parsed(number: &str) -> u64 {
 fn find(provider: &mut impl Provider, number: &str) -> Result<(u64, String), Answer> {
     let mut servers = provider.servers()?.into_iter();
     let found = servers.find(|(known, _)| *known == parsed(number));
-    found.ok_or_else(|| error(404, "not_found", "server not found"))
+    found.ok_or_else(|| cloud_error(404, "not_found", "server not found"))
 }
 
 fn server(provider: &mut impl Provider, (number, name): &(u64, String)) -> Result<Value, Answer> {
