@@ -167,8 +167,9 @@ impl Daemon {
             ..service.clone()
         };
         let (failed, broken) = mpsc::channel(2);
+        let (left_off, failures) = mpsc::unbounded_channel();
         let tasks = vec![
-            tokio::spawn(driver.run(queue)),
+            tokio::spawn(driver.run(queue, left_off)),
             tokio::spawn(vouching),
             tokio::spawn(serve(service, local_listener, failed.clone())),
             tokio::spawn(serve(for_peers, peer_listener, failed)),
@@ -179,6 +180,7 @@ impl Daemon {
             )),
             tokio::spawn(unfinished::finish(
                 left,
+                failures,
                 crmd.clone(),
                 peers.clone(),
                 events.clone(),

@@ -4,15 +4,16 @@ use crate::{
     check::Ways,
     machine::{Clock, Machine, Plugin},
     peers::Peers,
-    pending_power_on::PendingPowerOn,
+    pending_power_on::{LeftOff, PendingPowerOn},
     turns::Turns,
+    unfinished,
 };
 use futures::{StreamExt, future::join_all, stream::FuturesUnordered};
 use proto::fencing::{Device, HistoryEntry, PowerSays};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
-    time::Duration,
+    time::{Duration, UNIX_EPOCH},
 };
 use stonithd_core::{
     Call, CallResult, ClientId, Command, Fencer, HistoryState, Input, PowerSource, Registration,
@@ -46,7 +47,13 @@ pub(crate) enum Event {
         registration: Registration,
         reply: oneshot::Sender<Result<(), String>>,
     },
-    /// A node that an earlier run left off is not to be switched on.
+    /// Corrects credentials of a configured device on this node.
+    Correct {
+        device: String,
+        changes: BTreeMap<String, String>,
+        reply: oneshot::Sender<Result<(), String>>,
+    },
+    /// A node that was left off is not to be switched on.
     StaysOff(String),
     /// Asks for the login of each device that is not banned from this node, even if it is paused. Those in service come first.
     Logins {
@@ -131,8 +138,12 @@ impl Driver {
         }
     }
 
-    /// Runs until every sender of events has been dropped.
-    pub(crate) async fn run(mut self, mut events: mpsc::UnboundedReceiver<Event>) {
+    /// Runs until every sender of events has been dropped. The nodes that could not be switched on again go to `failures`.
+    pub(crate) async fn run(
+        mut self,
+        mut events: mpsc::UnboundedReceiver<Event>,
+        failures: mpsc::UnboundedSender<unfinished::Failure>,
+    ) {
         loop {
             let due = self.fencer.poll_timeout();
             let event = tokio::select! {
@@ -152,6 +163,13 @@ impl Driver {
             }
             while let Some(command) = self.fencer.poll_command() {
                 self.carry_out(command);
+            }
+            while let Some((line, reason)) = self.fencer.poll_failed_power_on() {
+                let left = LeftOff {
+                    lines: vec![line],
+                    at: UNIX_EPOCH + Duration::from_secs(self.clock.now().wall_s.unsigned_abs()),
+                };
+                let _ = failures.send((left, reason));
             }
         }
     }
@@ -209,6 +227,14 @@ impl Driver {
                     self.fencer.handle(self.clock.now(), input);
                 }
                 let _ = reply.send(answer);
+            }
+            Event::Correct {
+                device,
+                changes,
+                reply,
+            } => {
+                let _ = reply.send(self.fencer.correct_credentials(&device, changes));
+                self.fencer.handle(self.clock.now(), Input::Tick);
             }
             Event::StaysOff(target) => self.fencer.stays_off(&target),
             // If the receiver of a reply is gone, the reply is dropped.

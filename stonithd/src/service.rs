@@ -223,6 +223,33 @@ impl Service {
         })
     }
 
+    /// Corrects credentials of a configured device on this node. With a quorum, they are changed in the configuration instead.
+    async fn correct_credentials(
+        &self,
+        caller: Caller,
+        asked: RegisterRequest,
+    ) -> Result<(), Status> {
+        let limit = Duration::from_millis(ANSWER_MARGIN_MS);
+        let view = tokio::time::timeout(limit, relayed::view(&self.crmd)).await;
+        if view.ok().flatten().is_some_and(|view| view.quorate) && !asked.parameters.is_empty() {
+            return Err(Status::failed_precondition(
+                "the cluster has a quorum, so credentials are changed in the configuration: run systole fence setup again",
+            ));
+        }
+        let what = format!(
+            "correction of the credentials of the fence device {}, on {} only",
+            asked.device, self.node
+        );
+        let answer = self.get(|reply| Event::Correct {
+            device: asked.device,
+            changes: asked.parameters.into_iter().collect(),
+            reply,
+        });
+        answer.await?.map_err(Status::invalid_argument)?;
+        self.record(caller, RecordKind::Done, what).await;
+        Ok(())
+    }
+
     async fn through_crmd(&self, ask: AskRequest, caller: String) -> Result<FenceReply, Status> {
         let timeout_ms = match ask.timeout_ms {
             0 => DEFAULT_ASK_TIMEOUT_MS,
@@ -445,6 +472,10 @@ impl Fencing for Service {
         }
         let caller = self.authorise_to_change(request.extensions()).await?;
         let asked = request.into_inner();
+        if asked.agent.is_empty() && !asked.device.is_empty() && !asked.remove {
+            self.correct_credentials(caller, asked).await?;
+            return Ok(Response::new(RegisterReply {}));
+        }
         let deed = if asked.remove {
             "removal"
         } else {

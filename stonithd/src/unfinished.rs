@@ -1,4 +1,4 @@
-//! Decides when a reboot that an earlier run left unfinished may be finished: not while anybody is fencing that node again.
+//! Decides when a reboot that an earlier run or a failed "on" left unfinished may be finished: not while anybody is fencing that node again.
 //! An outlet that came on then could keep the node running while its other outlet goes off (safety.md, 23).
 //! A node that was deliberately switched off meanwhile stays off.
 
@@ -8,16 +8,21 @@ use crate::{
     pending_power_on::LeftOff,
     relayed,
 };
+use crmd_core::request::{PRIVATE, Request};
 use futures::future::join_all;
-use proto::fencing::{HistoryEntry, HistoryReply, HistoryRequest, fencing_client::FencingClient};
+use proto::{
+    fencing::{HistoryEntry, HistoryReply, HistoryRequest, fencing_client::FencingClient},
+    local::{CallRequest, local_client::LocalClient},
+};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
-use stonithd_core::{HistoryState, Input};
+use stonithd_core::{FailedPowerOn, HistoryState, Input};
 use tokio::{
-    sync::oneshot,
+    sync::{mpsc, oneshot},
+    task::JoinSet,
     time::{sleep, timeout},
 };
 use tonic::transport::Channel;
-use transport::local::LocalConnector;
+use transport::{local::LocalConnector, log::one_line};
 
 /// How long crmd and the other fencing daemons may take to answer. One that does not is taken to fence nobody.
 const LIMIT: Duration = Duration::from_secs(2);
@@ -27,45 +32,126 @@ const AGAIN: Duration = Duration::from_millis(500);
 /// The pauses before each attempt to switch a node on, in seconds. After a power cut, a device may boot later than this host.
 const PAUSES_S: [u64; 10] = [0, 1, 5, 10, 15, 30, 60, 60, 120, 300];
 
-/// Lets the core switch on each node that was left off as soon as nobody is fencing it.
+/// The longest reason that is told to the other nodes.
+const REASON_CHARACTERS: usize = 300;
+
+/// A node that this run has failed to switch on, and the reason.
+pub(crate) type Failure = (LeftOff, String);
+
+/// Lets the core switch on each node that is left off as soon as nobody is fencing it: those that an earlier run has `left`, and
+/// those of the `failures`.
 pub(crate) async fn finish(
     left: Option<LeftOff>,
+    mut failures: mpsc::UnboundedReceiver<Failure>,
     crmd: LocalConnector,
     peers: Peers,
     events: Events,
 ) {
-    let Some(left) = left else { return };
-    let nodes = left.nodes().into_iter();
-    join_all(nodes.map(|node| switch_on(node, &left, &crmd, &peers, &events))).await;
+    let mut tasks = JoinSet::new();
+    let mut next = left.map(|left| (left, None));
+    loop {
+        if let Some((left, failure)) = next {
+            let (crmd, peers, events) = (crmd.clone(), peers.clone(), events.clone());
+            tasks.spawn(switch_all_on(left, failure, crmd, peers, events));
+        }
+        let Some((left, reason)) = failures.recv().await else {
+            return;
+        };
+        next = Some((left, Some(reason)));
+        while tasks.try_join_next().is_some() {}
+    }
 }
 
-/// Returns `None` if the daemon is stopping.
+async fn switch_all_on(
+    left: LeftOff,
+    failure: Option<String>,
+    crmd: LocalConnector,
+    peers: Peers,
+    events: Events,
+) {
+    let mut all = Vec::new();
+    for node in left.nodes() {
+        all.push(switch_on(
+            node,
+            &left,
+            failure.clone(),
+            &crmd,
+            &peers,
+            &events,
+        ));
+    }
+    join_all(all).await;
+}
+
+/// `failure`: why the last attempt has failed, if there was one. Returns `None` if the daemon is stopping.
 async fn switch_on(
     node: &str,
     left: &LeftOff,
+    mut failure: Option<String>,
     crmd: &LocalConnector,
     peers: &Peers,
     events: &Events,
 ) -> Option<()> {
     let tell = |input| events.send(Event::Input(input)).ok();
-    let mut failures = 0;
+    let mut life = None;
     for pause_s in PAUSES_S {
-        if failures > 0 {
-            tell(Input::LeftOff(left.lines_of(node)))?;
+        if let Some(reason) = &failure {
+            life = life_of(node, crmd, life).await;
+            report(node, life.map(|life| value(life, true, reason)), crmd).await;
             sleep(Duration::from_secs(pause_s)).await;
         }
+        let before = failures_at_rest(node, events).await?.len();
         wait_for_fencing(node, crmd, peers).await;
         if is_to_stay_off(node, left.at, peers).await {
             tracing::info!("{node} is not switched on: it has been switched off on purpose since");
+            report(node, None, crmd).await;
             return events.send(Event::StaysOff(node.to_owned())).ok();
         }
         tell(Input::MaySwitchOn(node.to_owned()))?;
-        let before = std::mem::replace(&mut failures, failures_at_rest(node, events).await?);
-        if failures <= before {
-            break;
+        let failures = failures_at_rest(node, events).await?;
+        if failures.len() <= before {
+            report(node, None, crmd).await;
+            return Some(());
         }
+        failure = failures.into_iter().next();
+        tell(Input::LeftOff(left.lines_of(node)))?;
     }
-    Some(())
+    let reason = failure.unwrap_or_default();
+    tracing::warn!("{node} stays off: {reason}; to try again: stonith_admin --unfence {node}");
+    report(node, life.map(|life| value(life, false, &reason)), crmd).await;
+    events.send(Event::StaysOff(node.to_owned())).ok()
+}
+
+/// Returns the life of a node that crmd knows, unless one is `known` already.
+async fn life_of(node: &str, crmd: &LocalConnector, known: Option<u64>) -> Option<u64> {
+    if known.is_some() {
+        return known;
+    }
+    let view = timeout(LIMIT, relayed::view(crmd)).await.ok()??;
+    let member = view.members.iter().find(|m| *m.node == *node)?;
+    Some(member.life)
+}
+
+fn value(life: u64, is_retried: bool, reason: &str) -> String {
+    FailedPowerOn::value(life, is_retried, &one_line(reason, REASON_CHARACTERS))
+}
+
+/// Sets or deletes the attribute from which the status of every node learns that a node is left off, if crmd answers.
+async fn report(node: &str, value: Option<String>, crmd: &LocalConnector) {
+    let setting = async {
+        let request = Request::Attribute {
+            node: relayed::view(crmd).await?.node.as_str().into(),
+            name: format!("{PRIVATE}{}", FailedPowerOn::attribute(node)),
+            value,
+        };
+        let call = CallRequest {
+            request: serde_json::to_vec(&request).ok()?,
+            ..CallRequest::default()
+        };
+        let mut client = LocalClient::new(crmd.connect().await.ok()?);
+        client.call(call).await.ok()
+    };
+    let _ = timeout(LIMIT, setting).await;
 }
 
 async fn wait_for_fencing(node: &str, crmd: &LocalConnector, peers: &Peers) {
@@ -77,8 +163,9 @@ async fn wait_for_fencing(node: &str, crmd: &LocalConnector, peers: &Peers) {
     }
 }
 
-/// Waits until this daemon does nothing to a node. Returns how often switching it on has failed since anything else was done to it.
-async fn failures_at_rest(node: &str, events: &Events) -> Option<usize> {
+/// Waits until this daemon does nothing to a node. Returns why switching it on has failed since anything else was done to it, the
+/// latest first.
+async fn failures_at_rest(node: &str, events: &Events) -> Option<Vec<String>> {
     loop {
         let (reply, answer) = oneshot::channel();
         events.send(Event::History(reply)).ok()?;
@@ -89,11 +176,8 @@ async fn failures_at_rest(node: &str, events: &Events) -> Option<usize> {
             .all(|e| e.state != HistoryState::Pending.name())
         {
             let latest = entries.iter().take_while(|e| e.action == "on");
-            return Some(
-                latest
-                    .filter(|e| e.state == HistoryState::Failed.name())
-                    .count(),
-            );
+            let failed = latest.filter(|e| e.state == HistoryState::Failed.name());
+            return Some(failed.map(|e| e.reason.clone()).collect());
         }
         sleep(AGAIN).await;
     }
@@ -115,7 +199,7 @@ async fn is_to_stay_off(node: &str, since: SystemTime, peers: &Peers) -> bool {
     let is_later_off = |e: &HistoryEntry| {
         // The part of one device has a `/` in its intent, and may belong to a reboot.
         let is_whole_off = e.action == "off" && !e.intent.contains('/');
-        is_whole_off && !e.grade.is_empty() && e.at >= since.as_secs().cast_signed()
+        is_whole_off && e.at >= since.as_secs().cast_signed()
     };
     history(node, peers).await.iter().any(is_later_off)
 }

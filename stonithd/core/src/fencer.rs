@@ -14,6 +14,7 @@ mod without;
 use crate::{
     abilities::Abilities,
     command::{Call, Command, Severity},
+    credentials::Corrections,
     device::{Device, HostCheck, OutOfService, Verb},
     history::{Entry, History, State},
     input::{CallResult, ClientId, Input, Now, Reply, Request},
@@ -47,6 +48,7 @@ pub struct Fencer {
     configured: Registry,
     /// Those that a person registered here.
     registrations: Registrations,
+    corrections: Corrections,
     problems: Vec<Problem>,
     /// Answers of the devices that were asked for their targets.
     lists: BTreeMap<String, Listed>,
@@ -91,6 +93,7 @@ impl Fencer {
             registry: Registry::default(),
             configured: Registry::default(),
             registrations: Registrations::default(),
+            corrections: Corrections::default(),
             problems: Vec::new(),
             lists: BTreeMap::new(),
             listed_ms: BTreeMap::new(),
@@ -229,6 +232,28 @@ impl Fencer {
         Registrations::check(change, &self.configured)
     }
 
+    /// Changes credentials of a configured device on this node, in place of any earlier correction. An empty value removes its
+    /// parameter. Nothing is ordered because of it.
+    ///
+    /// # Errors
+    /// There is no such device, or a parameter is [no credential](crate::is_credential).
+    pub fn correct_credentials(
+        &mut self,
+        device: &str,
+        changes: BTreeMap<String, String>,
+    ) -> Result<(), String> {
+        let text = match changes.is_empty() {
+            true => format!("{device} has the parameters of the configuration"),
+            false => format!(
+                "{device} has corrected credentials on this node only, until the configuration has others or stonithd restarts"
+            ),
+        };
+        self.corrections.set(&self.configured, device, changes)?;
+        self.log(Severity::Info, text);
+        self.use_devices();
+        Ok(())
+    }
+
     fn register(&mut self, change: Registration) {
         self.log(
             Severity::Info,
@@ -266,6 +291,7 @@ impl Fencer {
     /// Puts the configured devices and those registered by hand into use.
     fn use_devices(&mut self) {
         let mut registry = self.configured.clone();
+        self.corrections.apply(&mut registry);
         self.registrations.add_to(&mut registry);
         for device in registry.devices.values_mut() {
             if let Some(abilities) = self.abilities.get(&device.kind) {

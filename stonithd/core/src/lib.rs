@@ -7,7 +7,9 @@
 mod abilities;
 pub mod broken;
 mod command;
+mod credentials;
 mod device;
+mod failed_power_on;
 mod fencer;
 mod history;
 mod input;
@@ -20,9 +22,11 @@ mod topology;
 
 pub use abilities::Abilities;
 pub use command::{Call, Command, Order, Severity};
+pub use credentials::is_credential;
 pub use device::{
     Device, HostCheck, OUT_REASON, OUT_UNTIL, OutOfService, Verb, hypervisor, is_heartbeats,
 };
+pub use failed_power_on::FailedPowerOn;
 pub use fencer::{DeviceChecks, Fencer, FencingPath, PowerSource};
 pub use history::{Entry as HistoryEntry, State as HistoryState};
 pub use input::{

@@ -310,6 +310,32 @@ async fn a_fencer_that_is_killed_claims_nothing_and_leaves_nobody_off() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_power_on_that_fails_is_tried_again() {
+    let cluster = Cluster::new(&["n1"]);
+    let switch = cluster.switch();
+    let config = cluster.config("n1", &[]);
+    let once = r#"<nvpair id="r" name="pcmk_on_retries" value="0"/><nvpair id="t" name="pcmk_on_timeout" value="1s"/></instance_attributes>"#;
+    reconfigure(&config, "</instance_attributes>", once);
+    let _daemon = Daemon::start(&config).await.unwrap();
+    let mut client = client(&config).await;
+    listed(&mut client).await;
+    *switch.hangs_at.lock().unwrap() = "on";
+    assert!(execute(&mut client, order("i1", "n2", "reboot")).await.done);
+    eventually(|| switch.orders().iter().filter(|o| *o == "on n2").count() >= 2).await;
+    *switch.hangs_at.lock().unwrap() = "";
+    let begun = Instant::now();
+    loop {
+        let history = client.history(HistoryRequest::default()).await.unwrap();
+        let last = history.into_inner().entries.remove(0);
+        if (last.action.as_str(), last.state.as_str()) == ("on", "done") {
+            break;
+        }
+        assert!(begun.elapsed() < Duration::from_secs(60), "{last:?}");
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+}
+
 /// Adds to the configuration of a node that has not been started.
 fn reconfigure(config: &Config, old: &str, new: &str) {
     let text = fs::read_to_string(config.paths.cib()).unwrap();

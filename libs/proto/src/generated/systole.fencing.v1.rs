@@ -92,7 +92,7 @@ pub struct RegisterRequest {
     /// id of the device; empty: this is about a topology level
     #[prost(string, tag = "1")]
     pub device: ::prost::alloc::string::String,
-    /// plugin or fence agent
+    /// plugin or fence agent; empty: the parameters correct the credentials of a configured device
     #[prost(string, tag = "2")]
     pub agent: ::prost::alloc::string::String,
     #[prost(map = "string, string", tag = "3")]

@@ -11,7 +11,7 @@ use crate::{
     input::{CallResult, Grade, Now, Power, Reply},
     operation::{Attempt, Level, Next, Operation, Phase, Stage, Step, Unproven},
 };
-use cib::fencing::{Action, Kind};
+use cib::fencing::{Action, Kind, Purpose};
 
 /// The time for a list that an order can do without, while the target may be waiting for its turn to fence this node. The
 /// shortest turn has 3 s to spare.
@@ -525,13 +525,15 @@ impl Fencer {
             return self.next_call(now, op);
         }
         if op.answered {
+            let device = op.level.as_ref().and_then(Level::device);
+            self.still_owes(&op.request.target, device.unwrap_or_default(), &reason);
             let text = format!("switching on failed: {reason}");
             self.history
                 .note(&op.request.intent, &op.request.target, &text);
             self.log(
                 Severity::Warning,
                 format!(
-                    "{} was fenced but stays off: {text}; switch it on by hand",
+                    "{} was fenced but is still off: {text}; retrying",
                     op.request.target
                 ),
             );
@@ -666,8 +668,16 @@ impl Fencer {
             elapsed_ms: now.mono_ms.saturating_sub(op.started_ms),
         };
         let request = &op.request;
-        if request.action() == Action::Off && request.is_whole() && reply.result.is_ok() {
+        // Even an "off" that has failed says that the node is not wanted on.
+        if request.action() == Action::Off && request.is_whole() {
             self.stays_off(&request.target);
+        }
+        if let Err(reason) = &reply.result
+            && request.purpose() == Some(Purpose::EndOfReboot)
+            && op.ends_a_reboot
+            && !request.relayed
+        {
+            self.still_owes(&request.target, &request.device, reason);
         }
         self.history
             .ended(&request.intent, &request.target, &reply, now.wall_s);

@@ -1,5 +1,5 @@
 //! Nodes that a reboot has switched off and still has to switch on. They are written down, so that the next run of the daemon
-//! can finish the reboot with the same devices.
+//! can finish the reboot with the same devices. If switching on fails, the node waits like one that an earlier run left.
 
 use super::Fencer;
 use crate::{
@@ -19,10 +19,12 @@ type Devices = BTreeMap<String, BTreeSet<String>>;
 pub(super) struct Debts {
     /// What operations are switching on.
     running: Devices,
-    /// What an earlier run left, and no operation has begun with.
+    /// What an earlier run or a failure left, and no operation has begun with.
     inherited: Devices,
     /// Nodes of `inherited` that nobody else is fencing.
     due: BTreeSet<String>,
+    /// Nodes of `inherited` that a failure left, with its reason, until the shell has taken them.
+    failed: BTreeMap<String, String>,
     /// The lines that were last written down.
     saved: BTreeSet<String>,
 }
@@ -32,6 +34,22 @@ impl Fencer {
     #[must_use]
     pub fn left_off(&self) -> &BTreeSet<String> {
         &self.debts.saved
+    }
+
+    /// Returns a node that could not be switched on at the end of a reboot: its line for [`crate::Input::LeftOff`], and the
+    /// reason. The next attempt waits for [`crate::Input::MaySwitchOn`].
+    pub fn poll_failed_power_on(&mut self) -> Option<(String, String)> {
+        let is_busy = |node: &String| self.operations.values().any(|o| o.request.target == *node);
+        let target = self.debts.failed.keys().find(|n| !is_busy(n))?.clone();
+        let reason = self.debts.failed.remove(&target)?;
+        Some((line(&target, self.debts.inherited.get(&target)?), reason))
+    }
+
+    /// Keeps a node that a device has failed to switch on. An empty id stands for any device.
+    pub(super) fn still_owes(&mut self, target: &str, device: &str, reason: &str) {
+        self.inherit(&format!("{target} {device}"));
+        let failed = &mut self.debts.failed;
+        failed.insert(target.to_owned(), reason.to_owned());
     }
 
     /// Takes over a line of an earlier run, and returns its node.
@@ -51,9 +69,10 @@ impl Fencer {
         self.debts.due.insert(target);
     }
 
-    /// A node has been switched off for good, so an earlier reboot is not finished.
+    /// A node is to be off for good, so an earlier reboot is not finished.
     pub fn stays_off(&mut self, target: &str) {
         self.debts.inherited.remove(target);
+        self.debts.failed.remove(target);
         self.save_debts();
     }
 
@@ -68,7 +87,7 @@ impl Fencer {
                 action: Action::On.to_string(),
                 device: devices.first()?.clone(),
                 term: self.term,
-                origin: "an earlier run of stonithd that left it off".to_owned(),
+                origin: "an unfinished reboot".to_owned(),
                 ..Request::default()
             })
         });
@@ -144,10 +163,7 @@ impl Fencer {
                 .into_iter()
                 .flatten()
         };
-        let lines = all().map(|(target, devices)| {
-            let words: Vec<&str> = devices.iter().map(String::as_str).collect();
-            format!("{target} {}", words.join(" ")).trim().to_owned()
-        });
+        let lines = all().map(|(target, devices)| line(target, devices));
         let lines: BTreeSet<String> = lines.collect();
         let nodes = all().map(|(target, _)| target.clone()).collect();
         if lines != self.debts.saved {
@@ -155,4 +171,9 @@ impl Fencer {
             self.commands.push_back(Command::SavePendingPowerOn(nodes));
         }
     }
+}
+
+fn line(target: &str, devices: &BTreeSet<String>) -> String {
+    let words: Vec<&str> = devices.iter().map(String::as_str).collect();
+    format!("{target} {}", words.join(" ")).trim().to_owned()
 }

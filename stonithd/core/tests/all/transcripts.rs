@@ -129,6 +129,19 @@ impl Player {
             "left-off" => Input::LeftOff(vec![rest(1)]),
             "may-switch-on" => Input::MaySwitchOn(rest(1)),
             "written" => return format!("> {:?}\n", self.fencer.left_off()),
+            "failed-on" => return format!("> {:?}\n", self.fencer.poll_failed_power_on()),
+            "correct" => {
+                let pairs = words[2..].iter().filter_map(|pair| pair.split_once('='));
+                let changes = pairs.map(|(name, value)| (name.to_owned(), value.to_owned()));
+                if let Err(reason) = self.fencer.correct_credentials(words[1], changes.collect()) {
+                    return format!("> refused: {reason}\n");
+                }
+                Input::Tick
+            }
+            "parameters" => {
+                let device = self.fencer.devices().find(|d| d.id == words[1]).unwrap();
+                return format!("> {:?}\n", device.call(Verb::Off, "n2", 1).parameters);
+            }
             "metadata" => {
                 let mut abilities = Abilities::of(|action| words[2..].contains(&action));
                 abilities.on_gives_access = words.contains(&"automatic");
