@@ -619,6 +619,37 @@ fn a_person_fences_and_switches_on_without_a_quorum() {
     assert_eq!(stage.took_over.len(), 1, "and so maintenance can be ended");
 }
 
+/// The fencing itself ends the quorum, long before the device confirms it.
+#[test]
+fn a_requested_fencing_is_answered_although_its_device_is_slow() {
+    let mut stage = b_serves();
+    stage.fences_with = None;
+    stage.answers.clear();
+    stage.ask(Request::Fence {
+        target: "b".into(),
+        action: "reboot".to_owned(),
+        timeout_ms: 120_000,
+        origin: "root".to_owned(),
+    });
+    stage.pass(500);
+    assert_eq!(stage.fenced, ["b"]);
+    let intent = stage.node.replicated().intents.keys().next().unwrap();
+    let intent = intent.clone();
+    stage.lose_b();
+    stage.pass(90_000);
+    assert!(stage.answers.is_empty(), "{:?}", stage.answers);
+    let outcome = crmd_core::input::FenceOutcome::Confirmed {
+        grade: Grade::VerifiedOff,
+        device: "power".to_owned(),
+        by: "a".into(),
+        tried: String::new(),
+    };
+    stage.tell(Input::FenceDone { intent, outcome });
+    stage.pass(10_000);
+    let is_answered = matches!(&stage.answers[..], [Response::Fenced { .. }]);
+    assert!(is_answered, "{:?}", stage.answers);
+}
+
 /// It would stay off, and so would everything else that it runs.
 #[test]
 fn the_last_node_does_not_fence_itself() {

@@ -1,6 +1,7 @@
 //! Requests from local callers of this node that are not answered yet.
 
 use crate::{
+    cause,
     ids::{NodeName, RequestId, Term},
     input::ClientId,
     invariant::{Checked, ensure},
@@ -30,6 +31,8 @@ struct Open {
     sent: Option<(Term, NodeName)>,
     /// It was sent to a coordinator that was heard at that time.
     reached: bool,
+    /// It asks for a fencing, whose intent is committed.
+    is_ordered: bool,
     again_ms: u64,
     /// Delay before the resend after next.
     pause_ms: u64,
@@ -99,6 +102,7 @@ impl Requests {
             deadline_ms: facts.ms() + facts.settings.request_timeout_ms,
             sent: None,
             reached: false,
+            is_ordered: false,
             again_ms: facts.ms(),
             pause_ms: RESEND_MS[0],
         };
@@ -143,15 +147,28 @@ impl Requests {
         due.map(|(id, _)| *id).collect()
     }
 
-    /// Renews the time of a request to fence a node while that is in progress, because each device has a time of its own.
+    /// Renews the time of a request to fence a node while that is in progress, because each device has a time of its own. Once
+    /// its intent is committed, the request outlasts a loss of quorum: in a pair, the fencing itself causes one.
     pub(crate) fn extend_while_fencing(&mut self, facts: &Facts, id: u64) {
-        if let Some(open) = self.open.get_mut(&id)
-            && let Request::Fence { target, .. } = &open.request
-            && facts.has_lease()
-            && facts.state.intents.values().any(|i| i.target == *target)
-        {
-            open.deadline_ms = facts.ms() + facts.settings.request_timeout_ms;
+        let (request_id, intents) = (self.request_id(id), &facts.state.intents);
+        let Some(open) = self.open.get_mut(&id) else {
+            return;
+        };
+        let Request::Fence {
+            target, timeout_ms, ..
+        } = &open.request
+        else {
+            return;
+        };
+        let mut until_ms = facts.ms() + facts.settings.request_timeout_ms;
+        let is_ordered = intents.contains_key(&cause::requested_intent(&request_id));
+        if is_ordered && !open.is_ordered {
+            open.is_ordered = true;
+            until_ms = until_ms.saturating_add(*timeout_ms);
+        } else if !facts.has_lease() || intents.values().all(|i| i.target != *target) {
+            return;
         }
+        open.deadline_ms = open.deadline_ms.max(until_ms);
     }
 
     pub(crate) fn has_timed_out(&self, now_ms: u64, id: u64) -> bool {
@@ -161,7 +178,7 @@ impl Requests {
     /// Whether to give up on a request: no reachable coordinator received it in the time it may wait for a quorum.
     pub(crate) fn asks_in_vain(&self, facts: &Facts, id: u64, alone: Option<Alone>) -> bool {
         let settings = &facts.settings;
-        let open = self.open.get(&id).filter(|o| !o.reached);
+        let open = self.open.get(&id).filter(|o| !o.reached && !o.is_ordered);
         let since_ms = open.map(|o| o.deadline_ms.saturating_sub(settings.request_timeout_ms));
         let waits_ms = match alone {
             // This state does not end by itself, and the caller may be an agent with a time-out of its own.
