@@ -1,6 +1,7 @@
 //! `systole status`: the state of the cluster, what is wrong and what to do about it, on one screen.
 
 mod advice_cost;
+mod background;
 mod by_hand;
 mod checks;
 mod copies;
@@ -17,6 +18,7 @@ mod network;
 pub mod pauses;
 pub mod pending;
 mod problems;
+mod recorded;
 mod rooms;
 mod services;
 mod split_address;
@@ -35,12 +37,14 @@ use crate::{
     },
     waiting,
 };
+use background::Background;
 use cib::{Element, marks};
 use clap::Parser;
 use client::{
     CommonArguments, Failure, Tool, exit,
     output::Output,
     source::{self, Source},
+    time,
 };
 use crmd_core::record::Record;
 use crmd_core::view::{Alone, Awaited, NodeView, PauseView, Waits};
@@ -55,13 +59,18 @@ pub use network::is_cut;
 use network::{Cut, DownLink, Link};
 pub(crate) use problems::can_fence;
 pub use problems::{Problem, of_drill, problem, starts_nothing};
+use recorded::Recorded;
 use scheduler::view::{Kind, Node, NodeIndex, Resource, ResourceIndex, Role, View};
 use serde::Serialize;
 use services::Services;
 use std::{
-    collections::BTreeMap, ffi::OsString, net::IpAddr, process::ExitCode, thread, time::Duration,
+    collections::BTreeMap,
+    ffi::OsString,
+    net::IpAddr,
+    process::ExitCode,
+    thread,
+    time::{Duration, Instant},
 };
-use transport::corosync::Files;
 pub use votes::Votes;
 pub(crate) use votes::{Minority, has_majority};
 
@@ -112,7 +121,7 @@ impl Tool for Arguments {
                 let asked = Asked::of_view(past.view);
                 Answer::at(&past.document, asked, past.at_s).0
             }
-            None => Answer::now()?,
+            None => background::while_crmd_answers(|| Answer::now(background::BRIEFLY))?,
         };
         if self.json {
             output.json(&answer)?;
@@ -133,13 +142,28 @@ impl Tool for Arguments {
 /// The cluster cannot be asked.
 pub fn unintended_problems(cib: &Element, view: &View) -> Result<Vec<Problem>, Failure> {
     let intended = [by_hand::stops(view), by_hand::bans(cib, view)].concat();
-    let mut all = Answer::now()?.problems;
+    let mut all = Answer::now(background::PATIENTLY)?.problems;
     all.retain(|problem| !intended.iter().any(|i| i.what == problem.what));
     Ok(all)
 }
 
 /// The time after which all members hear a node that has just booted.
 const BOOTED: Duration = Duration::from_millis(1_500);
+
+/// The time after which the state of the cluster is read again.
+const OUTDATED: Duration = Duration::from_secs(1);
+
+/// The document, and whether a part of it is hidden from this user or node.
+fn visible_document(
+    source: &mut Source,
+    live: Option<&NodeView>,
+) -> Result<(Element, bool), Failure> {
+    let document = source.document()?;
+    Ok(match limited::applies(source, live) {
+        true => (limited::without_hidden(&document), true),
+        false => (document, false),
+    })
+}
 
 /// The cluster as this node's daemon sees it. `None` if the source is a file. `before`: the same, read a while ago.
 fn state(source: &mut Source, before: Option<&NodeView>) -> Result<Option<NodeView>, Failure> {
@@ -311,6 +335,9 @@ struct Answer {
     problems: Vec<Problem>,
     /// Not wrong now, but worth knowing before it matters.
     notes: Vec<Problem>,
+    /// Something did not answer in time. The first notes say what.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    is_incomplete: bool,
 }
 
 #[derive(Debug, Serialize)]
@@ -455,75 +482,74 @@ struct ResourceState {
 }
 
 impl Answer {
-    fn now() -> Result<Self, Failure> {
+    /// Asks the cluster. Devices, other nodes and files are asked side by side, and get the time of `patience`.
+    fn now(patience: Duration) -> Result<Self, Failure> {
         let mut source = Source::from_environment()?;
-        let mut live = state(&mut source, None)?;
-        let mut links = live.as_ref().map_or_else(Vec::new, network::ask);
-        if links.iter().any(|l| !l.answers) {
-            // Waiting for the nodes that do not answer took more than a second. They may have been declared lost meanwhile.
-            live = state(&mut source, live.as_ref())?;
-        }
-        if let Some(live) = &live {
-            network::note_states(&mut links, live);
-        }
-        let mut document = source.document()?;
-        let is_limited = limited::applies(&source, live.as_ref());
-        if is_limited {
-            document = limited::without_hidden(&document);
-        }
-        let now_s = jiff::Timestamp::now().as_second();
+        let Source::Live(daemon) = &mut source else {
+            let (document, is_limited) = visible_document(&mut source, None)?;
+            let asked = Asked {
+                is_limited,
+                has_plain_majority: lost_voters::has_plain_majority(&mut source),
+                waits: waiting::Waits::ask(&mut source, None),
+                ..Asked::default()
+            };
+            return Ok(Self::at(&document, asked, time::now_s()).0);
+        };
+        let (in_file, ports) = (
+            daemon.config().node.addresses.clone(),
+            daemon.config().ports,
+        );
+        let mut live = daemon.state().map_err(source::of_daemon)?;
+        let (begun, first) = (Instant::now(), live.clone());
+        let links = Background::start(move || network::ask(&first));
+        let (mut document, is_limited) = visible_document(&mut source, Some(&live))?;
+        let (mut now_s, copy) = (time::now_s(), document.clone());
         let mut view = View::of(&document, now_s);
-        if let Some(live) = &live {
-            mark_offline(&mut view, live, &links);
-        }
+        let until = Instant::now() + patience;
+        let recorded = Background::start(move || Recorded::read(&copy, is_limited, now_s));
         let mut fencing = Fencing::of(&view);
-        if live.is_some() {
-            fencing.ask(&view, &mut source);
+        fencing.ask_until(&view, &mut source, until);
+        let (links, recorded) = (links.wait(until), recorded.wait(until));
+        let mut unknown = fencing.unknown.clone();
+        unknown.extend(links.is_none().then(|| {
+            background::unknown("whether the links to the other nodes work", "ask again")
+        }));
+        unknown.extend(recorded.is_none().then(|| {
+            background::unknown(
+                "what the history says about failed starts and drills",
+                "check the disks of this node; to wait for it: systole history",
+            )
+        }));
+        let (mut links, recorded) = (links.unwrap_or_default(), recorded.unwrap_or_default());
+        // A node that has just booted is not heard by all others yet, which is no broken path.
+        if !network::cuts(&live).is_empty() {
+            thread::sleep(BOOTED.saturating_sub(begun.elapsed()));
         }
+        if begun.elapsed() > OUTDATED {
+            // Nodes may have been declared lost meanwhile.
+            live = state(&mut source, Some(&live))?.unwrap_or(live);
+            (document, now_s) = (visible_document(&mut source, Some(&live))?.0, time::now_s());
+            view = View::of(&document, now_s);
+        }
+        network::note_states(&mut links, &live);
+        mark_offline(&mut view, &live, &links);
         let asked = Asked {
             is_limited,
             down_links: network::reported_down_links(&mut source),
             has_plain_majority: lost_voters::has_plain_majority(&mut source),
             links,
-            revisions: match live {
-                Some(_) => history::before_failures(source.live()?, &view),
-                None => Vec::new(),
-            },
-            failed_starts: match live {
-                Some(_) if !is_limited => failed_starts::read(source.live()?),
-                _ => Vec::new(),
-            },
-            waits: waiting::Waits::ask(&mut source, live.as_ref().filter(|_| !is_limited)),
-            in_file: match live {
-                Some(_) => source.live()?.config().node.addresses.clone(),
-                None => Vec::new(),
-            },
-            ports_in_file: match live {
-                Some(_) => Some(source.live()?.config().ports),
-                None => None,
-            },
-            live,
+            revisions: recorded.revisions,
+            failed_starts: recorded.failed_starts,
+            waits: waiting::Waits::ask(&mut source, Some(&live).filter(|_| !is_limited)),
+            in_file,
+            ports_in_file: Some(ports),
+            live: Some(live),
             fencing: Some(fencing),
         };
         let mut answer = Self::of(&document, &view, asked, now_s);
-        if let Ok(daemon) = source.live() {
-            let next =
-                "mend the cause, and repeat the drill; to see what happened: systole history";
-            let key = Files::of(&daemon.config().paths).and_then(|files| files.exposed_key());
-            answer.notes.splice(
-                ..0,
-                key.map(|(what, next)| {
-                    problem(
-                        format!("{what}. With that key, they can join a machine to the cluster."),
-                        format!("replace the key on all nodes, and run: {next}"),
-                    )
-                }),
-            );
-            let drills = record::Results::of_latest(daemon, &view);
-            answer
-                .notes
-                .splice(..0, drills.failures().map(|what| problem(what, next)));
-        }
+        answer.is_incomplete = !unknown.is_empty();
+        unknown.extend(recorded.notes);
+        answer.notes.splice(..0, unknown);
         Ok(answer)
     }
 
@@ -715,6 +741,7 @@ impl Answer {
             cuts,
             problems,
             notes,
+            is_incomplete: false,
             cluster,
         }
     }
@@ -781,6 +808,7 @@ impl Answer {
         if self.problems.is_empty() {
             lines.push(match self.resources.is_empty() {
                 _ if self.cluster.is_limited => "Nothing is wrong in what you may see.".to_owned(),
+                _ if self.is_incomplete => "Nothing is wrong in what is known.".to_owned(),
                 true => "Nothing is wrong, but no resources are configured.".to_owned(),
                 false => "Nothing is wrong.".to_owned(),
             });

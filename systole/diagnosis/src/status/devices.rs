@@ -2,14 +2,18 @@
 
 use super::{Problem, fencing::Fencing, problem};
 use cib::{Element, marks::UNFENCEABLE};
-use client::nodes;
+use client::{nodes, source::Source};
 use crmd_core::view::NodeView;
 use proto::fencing::{
     CheckRequest, DevicesRequest, Lookout, MonitorRequest, fencing_client::FencingClient,
 };
 use serde::Serialize;
-use std::time::Duration;
-use tokio::{runtime::Builder, task::JoinSet};
+use std::{
+    collections::BTreeMap,
+    time::{Duration, Instant},
+};
+use stonithd_core::FailedPowerOn;
+use tokio::{runtime::Builder, task::JoinSet, time::timeout_at};
 use tonic::{Code, transport::Channel};
 use transport::config::Config;
 
@@ -36,8 +40,8 @@ pub(super) fn silent<'a>(live: &'a NodeView, fencing: &Fencing) -> Vec<&'a str> 
     names.filter(|node| fencing.can(node)).collect()
 }
 
-/// The nodes that have failed a `systole fence check`, and whose devices still do not answer for them.
-pub(super) fn unanswered(cib: &Element) -> Vec<String> {
+/// The nodes that have failed a `systole fence check`.
+pub(super) fn failed_check(cib: &Element) -> Vec<String> {
     let mut targets = Vec::new();
     for node in nodes::all(cib) {
         let attributes = nodes::transient_attributes(cib, &node);
@@ -46,13 +50,18 @@ pub(super) fn unanswered(cib: &Element) -> Vec<String> {
     }
     targets.sort();
     targets.dedup();
+    targets
+}
+
+/// Those of these nodes for which the devices still do not answer: to this node, or if `everywhere` is set, to any.
+pub(super) fn unanswered(mut targets: Vec<String>, everywhere: bool) -> Vec<String> {
     if targets.is_empty() {
         return targets;
     }
     let request = CheckRequest {
         targets: targets.clone(),
         timeout_ms: u64::try_from(LIMIT.as_millis()).unwrap_or(u64::MAX),
-        everywhere: true,
+        everywhere,
     };
     let looks = client::fencing::Fencing::connect().and_then(|mut daemon| daemon.check(request));
     let looks = looks.unwrap_or_default();
@@ -86,34 +95,75 @@ pub(super) fn silence(nodes: &[&str]) -> Option<Problem> {
     })
 }
 
-/// Checks those of these devices that this node may use. Returns nothing if the daemon does not answer, which is reported
-/// as another problem.
-pub(super) fn ask(config: &Config, devices: &[String]) -> Vec<Checked> {
+/// The nodes that are still off because a fencing daemon, on any node, has failed to switch them on again.
+pub(super) fn left_off(source: &mut Source, live: &NodeView) -> Vec<Problem> {
+    let attributes = crate::private_attributes::ask(source).unwrap_or_default();
+    let reports = attributes
+        .iter()
+        .filter_map(|(_, name, value)| FailedPowerOn::read(name, value));
+    let is_current = |report: &FailedPowerOn| {
+        let mut members = live.members.iter();
+        members.any(|m| *m.node == *report.node && m.life == report.life && !m.is_here())
+    };
+    let problems = reports.filter(is_current).map(|report| {
+        problem(
+            report.to_string(),
+            format!(
+                "check the device (systole fence check); to switch it on now: stonith_admin --unfence {}",
+                report.node
+            ),
+        )
+    });
+    problems.collect()
+}
+
+/// Checks those of these devices that this node may use. Returns their answers, and the devices that have given none by `until`.
+/// Returns nothing if the daemon does not answer, which is reported as another problem.
+pub(super) fn ask(
+    config: &Config,
+    devices: &[String],
+    until: Instant,
+) -> (Vec<Checked>, Vec<String>) {
     if devices.is_empty() {
-        return Vec::new();
+        return Default::default();
     }
     let runtime = Builder::new_current_thread().enable_all().build().ok();
-    let checked = runtime.and_then(|runtime| runtime.block_on(ask_all(config, devices)));
+    let checked = runtime.and_then(|runtime| runtime.block_on(ask_all(config, devices, until)));
     checked.unwrap_or_default()
 }
 
-async fn ask_all(config: &Config, devices: &[String]) -> Option<Vec<Checked>> {
-    let socket = config.paths.stonithd_socket();
-    let limit_ms = config.timing.local_connect_timeout_ms;
-    let channel = transport::local::connect(&socket, limit_ms).await.ok()?;
-    let mut client = FencingClient::new(channel);
-    let mut request = tonic::Request::new(DevicesRequest {});
-    request.set_timeout(LIMIT);
-    let known = client.devices(request).await.ok()?.into_inner().devices;
+async fn ask_all(
+    config: &Config,
+    devices: &[String],
+    until: Instant,
+) -> Option<(Vec<Checked>, Vec<String>)> {
+    let known = async {
+        let socket = config.paths.stonithd_socket();
+        let limit_ms = config.timing.local_connect_timeout_ms;
+        let channel = transport::local::connect(&socket, limit_ms).await.ok()?;
+        let mut client = FencingClient::new(channel);
+        let mut request = tonic::Request::new(DevicesRequest {});
+        request.set_timeout(LIMIT);
+        let known = client.devices(request).await.ok()?.into_inner().devices;
+        Some((client, known))
+    };
+    let (client, known) = timeout_at(until.into(), known).await.ok()??;
     let mut asking = JoinSet::new();
     for device in known {
         if device.runs_here && devices.contains(&device.id) {
-            asking.spawn(check(client.clone(), device.id));
+            let answer = timeout_at(until.into(), check(client.clone(), device.id.clone()));
+            asking.spawn(async move { (device.id, answer.await) });
         }
     }
-    let mut checked: Vec<Checked> = asking.join_all().await.into_iter().flatten().collect();
-    checked.sort_by(|one, other| one.device.cmp(&other.device));
-    Some(checked)
+    let answers = BTreeMap::from_iter(asking.join_all().await);
+    let (mut checked, mut late) = (Vec::new(), Vec::new());
+    for (device, answer) in answers {
+        match answer {
+            Ok(answer) => checked.extend(answer),
+            Err(_) => late.push(device),
+        }
+    }
+    Some((checked, late))
 }
 
 /// Returns `None` if this user may not use devices, which says nothing about the device.

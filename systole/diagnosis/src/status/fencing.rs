@@ -1,6 +1,7 @@
 //! The state of fencing: which devices work, which nodes none of them covers, and how the last attempt ended.
 
 use crate::status::{
+    background::{self, Background},
     device_times,
     devices::{self, Checked},
     failed_starts, fence_faults, loss, pauses,
@@ -25,8 +26,12 @@ use crmd_core::{
 };
 use scheduler::view::{Node, NodeIndex, NodeKind, ResourceIndex, View};
 use serde::Serialize;
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::BTreeMap,
+    time::{Duration, Instant},
+};
 use stonithd_core::{Device, Registry};
+use transport::config::Config;
 
 /// The time limit for asking the cluster for its fencing history.
 const ANSWER_LIMIT: Duration = Duration::from_secs(5);
@@ -50,6 +55,12 @@ pub(super) struct Fencing {
     /// Nodes that have failed a `systole fence check`, and would still fail it.
     #[serde(skip)]
     pub(super) unanswered: Vec<String>,
+    /// The problems of nodes that could not be switched on again.
+    #[serde(skip)]
+    pub(super) left_off: Vec<Problem>,
+    /// The notes on devices that did not answer in time.
+    #[serde(skip)]
+    pub(super) unknown: Vec<Problem>,
     /// The fencing daemon of this node does not answer.
     pub(super) silent: bool,
     /// Nodes that no device can power off. The node that answers is never among them: it does not fence itself.
@@ -96,6 +107,11 @@ impl Fencing {
 
     /// Asks the daemons for the rest. What does not answer is left out: that is reported as another problem.
     pub(super) fn ask(&mut self, view: &View, source: &mut Source) {
+        self.ask_until(view, source, Instant::now() + background::PATIENTLY);
+    }
+
+    /// The same, with a time by which the fencing daemon and the devices have to answer.
+    pub(super) fn ask_until(&mut self, view: &View, source: &mut Source, until: Instant) {
         let cib = source.document().ok();
         if let Some(cib) = &cib {
             self.resting = pauses::resting(cib, time::now_s());
@@ -104,20 +120,24 @@ impl Fencing {
         let own = source.own_node();
         let is_other = |n: &&Node| n.kind != NodeKind::Guest && n.name != own;
         let members = view.nodes.iter().filter(is_other);
-        let members: Vec<&str> = members.map(|n| n.name.as_str()).collect();
+        let members: Vec<String> = members.map(|n| n.name.clone()).collect();
+        let live = source.live().ok().and_then(|daemon| daemon.state().ok());
         if self.enabled && !self.devices.is_empty() {
-            let reach = fencing::unfenceable(&members);
-            self.silent = reach.is_err();
+            let reach = Background::start(move || {
+                fencing::unfenceable(&Vec::from_iter(members.iter().map(String::as_str))).ok()
+            });
+            if let (Ok(daemon), Some(cib), Some(live)) = (source.live(), &cib, &live) {
+                self.ask_devices(view, cib, live, daemon.config(), until);
+            }
+            let reach = reach.wait(until).flatten();
+            self.silent = reach.is_none();
             let reach = reach.unwrap_or_default();
             (self.out_of_reach, self.unproven) = (reach.out_of_reach, reach.unproven);
             self.only_trusted = reach.only_trusted;
-            if let Ok(daemon) = source.live() {
-                self.unanswered = cib.as_ref().map_or_else(Vec::new, devices::unanswered);
-                self.checked = devices::ask(daemon.config(), &unwatched(view));
-            }
         }
-        if let Some(live) = source.live().ok().and_then(|daemon| daemon.state().ok()) {
-            self.watchdogs = watchdogs::relied_on(&live);
+        if let Some(live) = &live {
+            self.watchdogs = watchdogs::relied_on(live);
+            self.left_off = devices::left_off(source, live);
         }
         let request = Request::FenceHistory { target: None };
         let live = source.live().ok();
@@ -135,6 +155,40 @@ impl Fencing {
                 .or_else(|| shots.next())
                 .map(|record| Shot::of(record, cib.as_ref()));
         }
+    }
+
+    /// Asks the devices that have no monitor, and those that have failed the last check.
+    fn ask_devices(
+        &mut self,
+        view: &View,
+        cib: &Element,
+        live: &NodeView,
+        config: &Config,
+        until: Instant,
+    ) {
+        let failed = devices::failed_check(cib);
+        // A lost member would be waited for in vain.
+        let everywhere = live.members.iter().all(|m| m.state != "lost");
+        let targets = failed.clone();
+        let unanswered = (!failed.is_empty())
+            .then(|| Background::start(move || devices::unanswered(targets, everywhere)));
+        let late;
+        (self.checked, late) = devices::ask(config, &unwatched(view), until);
+        let mut unknown = Vec::from_iter(
+            late.iter()
+                .map(|device| format!("whether the fence device {device} works")),
+        );
+        if let Some(unanswered) = unanswered {
+            self.unanswered = unanswered.wait(until).unwrap_or_else(|| {
+                unknown.push(format!(
+                    "whether the fence device of {} works again, so its last check counts",
+                    failed.join(" and ")
+                ));
+                failed
+            });
+        }
+        let note = |what: &String| background::unknown(what, "to wait for it: systole fence check");
+        self.unknown = unknown.iter().map(note).collect();
     }
 
     /// Finds out which devices work once the cluster is idle. A device that answers works, whether its resource runs or not.
@@ -276,6 +330,7 @@ impl Fencing {
                 "check its log; to restart it: systole cluster restart",
             ));
         }
+        found.extend(self.left_off.iter().cloned());
         let mut uncovered = self.out_of_reach.clone();
         uncovered.retain(|node| !self.watchdogs.contains(node));
         if self.works() && !uncovered.is_empty() {
@@ -425,6 +480,7 @@ impl Fenceable {
         problems.extend(loops(&live));
         let mut notes = notes(settled, live.quorate);
         notes.extend(fencing.unknown_times(&live));
+        notes.extend(fencing.unknown.iter().cloned());
         Ok(Self {
             pending: live
                 .pauses
@@ -607,6 +663,8 @@ mod tests {
             resting: Vec::new(),
             checked: Vec::new(),
             unanswered: Vec::new(),
+            left_off: Vec::new(),
+            unknown: Vec::new(),
             silent: false,
             out_of_reach: vec!["beta".to_owned()],
             unproven: Vec::new(),

@@ -73,6 +73,7 @@ impl Watcher {
             failed_starts: failed_starts.clone(),
             fencing: Some(Fencing {
                 last: None,
+                left_off: super::devices::left_off(source, &live),
                 ..fencing.clone()
             }),
             is_limited: super::limited::applies(source, Some(&live)),

@@ -172,7 +172,8 @@ fn problem_when_alone(view: &View, cluster: &Cluster, own: &str, alone: Alone) -
                  but starts nothing. {others} may still be serving."
             ),
             format!(
-                "look at {others} first, then check the cable and the fence device (systole fence check); to fence it now: {}; \
+                "look at {others} first, then check the cable and the fence device (systole fence check; systole fence setup \
+                 corrects its login even now); to fence it now: {}; \
                  once you have seen that it is off: {confirm}",
                 for_each("--reboot", &names)
             ),

@@ -1,0 +1,46 @@
+//! What the status takes from the history and from files. Reading them may hang with a disk.
+
+use super::{FailedStart, Problem, failed_starts, problems::problem};
+use crate::{drill::record, history};
+use cib::Element;
+use client::daemon::Daemon;
+use crmd_core::record::Record;
+use scheduler::view::View;
+use transport::corosync::Files;
+
+#[derive(Debug, Default)]
+pub(super) struct Recorded {
+    /// Configuration changes made before something failed.
+    pub(super) revisions: Vec<Record>,
+    pub(super) failed_starts: Vec<FailedStart>,
+    /// On failed drills, and on a key that others can read.
+    pub(super) notes: Vec<Problem>,
+}
+
+impl Recorded {
+    /// Returns nothing if the daemon has ended meanwhile.
+    pub(super) fn read(document: &Element, is_limited: bool, now_s: i64) -> Self {
+        let Ok(mut daemon) = Daemon::connect() else {
+            return Self::default();
+        };
+        let view = View::of(document, now_s);
+        let next = "mend the cause, and repeat the drill; to see what happened: systole history";
+        let drills = record::Results::of_latest(&mut daemon, &view);
+        let mut notes = Vec::from_iter(drills.failures().map(|what| problem(what, next)));
+        let key = Files::of(&daemon.config().paths).and_then(|files| files.exposed_key());
+        notes.extend(key.map(|(what, next)| {
+            problem(
+                format!("{what}. With that key, they can join a machine to the cluster."),
+                format!("replace the key on all nodes, and run: {next}"),
+            )
+        }));
+        Self {
+            revisions: history::before_failures(&mut daemon, &view),
+            failed_starts: match is_limited {
+                true => Vec::new(),
+                false => failed_starts::read(&mut daemon),
+            },
+            notes,
+        }
+    }
+}
