@@ -72,16 +72,27 @@ fn two_with_controllers_are_made_safe() {
     let all = steps(PAGE);
     read(
         &reader,
-        &all[..4],
+        &all[..2],
         &[
             &[],
             &["its BMC is at 192.0.2.101", "systole fence setup ipmi"],
+        ],
+    );
+    let typo = reader.types(&all[2].replace(PASSWORD, "open-sesam"));
+    tests::assert_has(&typo, "the device was not created");
+    let cib = reader.types("systole lab exec alpha cibadmin --query");
+    assert!(!cib.contains(r#"type="ipmi""#), "{cib}");
+    read(
+        &reader,
+        &all[2..4],
+        &[
             &["2 of 2 nodes can be fenced", "a BMC loses power"],
             &["2 of 2 nodes can be fenced", "being fenced"],
         ],
     );
     let cib = reader.types("systole lab exec alpha cibadmin --query");
     assert!(cib.contains("secrets/ipmi.password"), "{cib}");
+    assert!(cib.contains(r#"name="failure-timeout""#), "{cib}");
     let again = reader.types("systole lab exec alpha systole fence setup ipmi --json </dev/null");
     assert!(
         again.contains(r#""changed": false"#) && again.contains(r#""ok": true"#),

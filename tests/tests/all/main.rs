@@ -18,6 +18,7 @@ mod failover_address;
 mod failures;
 mod fence;
 mod fence_agents;
+mod fence_outage;
 mod fence_setup;
 mod first_steps;
 mod forming;

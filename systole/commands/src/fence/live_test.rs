@@ -11,13 +11,18 @@ use client::{
     source::{Source, of_daemon},
     values,
 };
-use crmd_core::{confirmation::Confirmation, request::Request, view::MemberView};
+use crmd_core::{
+    confirmation::Confirmation,
+    request::{Request, Response},
+    view::MemberView,
+};
 use diagnosis::status;
 use proto::fencing::{AskRequest, FenceReply};
 use std::{
     thread::sleep,
     time::{Duration, Instant},
 };
+use stonithd_core::FailedPowerOn;
 
 const POLL: Duration = Duration::from_millis(200);
 
@@ -134,6 +139,7 @@ impl LiveTest {
     ) -> Result<u8, Failure> {
         let node = &before.node;
         let until = begun + Duration::from_millis(self.wait);
+        let mut has_told = false;
         while Instant::now() < until {
             let members = daemon.state().map_err(of_daemon)?.members;
             let mut members = members.iter();
@@ -154,6 +160,17 @@ impl LiveTest {
                 ));
                 return Ok(exit::OK);
             }
+            match failed_power_on(daemon, before) {
+                Some(failure) if !failure.is_retried => {
+                    let text = format!("{failure} To try again: stonith_admin --unfence {node}");
+                    return Err(Failure::new(exit::ERROR, text));
+                }
+                Some(failure) if !has_told => {
+                    print(&format!("{failure}\n"));
+                    has_told = true;
+                }
+                _ => {}
+            }
             sleep(POLL);
         }
         let text = format!(
@@ -162,6 +179,17 @@ impl LiveTest {
         );
         Err(Failure::new(exit::TIMEOUT, text))
     }
+}
+
+/// What a fencing daemon reports if it cannot switch the node on again after this life.
+fn failed_power_on(daemon: &mut Daemon, fenced: &MemberView) -> Option<FailedPowerOn> {
+    let Ok(Response::PrivateAttributes(all)) = daemon.call(&Request::PrivateAttributes, None)
+    else {
+        return None;
+    };
+    all.iter()
+        .filter_map(|(_, name, value)| FailedPowerOn::read(name, value))
+        .find(|failure| *failure.node == *fenced.node && failure.life == fenced.life)
 }
 
 /// Describes how it is known that the node was fenced.

@@ -3,28 +3,33 @@
 
 mod device;
 pub(super) mod gaps;
+mod login;
 mod machines;
 mod sbd_disks;
 mod sbd_node;
 mod undo;
+mod without_quorum;
 
 use super::{check, evaluation};
 use crate::report::Report;
 use clap::Args;
 use client::{
-    Failure, ask, exit,
+    Failure, exit,
     fencing::Fencing,
     source::{Source, of_daemon},
     values,
 };
 use crmd_core::{request::Request, view::MemberView};
 use device::{Form, Parameters};
+use login::{Login, Password};
 use proto::fencing::{CheckRequest, KeepRequest, Machine};
 use sbd_node::SbdNode;
+use scheduler::view::View;
 use serde_json::json;
 use std::time::Duration;
 use transport::config::{self, Config};
 use undo::Earlier;
+use without_quorum::Correction;
 
 /// The time limit for the new device to start on some node.
 const START_LIMIT: Duration = Duration::from_secs(60);
@@ -33,7 +38,8 @@ const START_LIMIT: Duration = Duration::from_secs(60);
 ///
 /// Without TYPE this shows what the machines are and which type fits. The password is asked for, or read from standard input.
 /// It is never stored in the configuration, but in a file on every node that only root can read. Running the command again
-/// changes the device; without options it gives nodes that have joined since the files they need.
+/// changes the device; without options it gives nodes that have joined since the files they need. Without a quorum, only the
+/// credentials of a device can be corrected, and only on this node.
 #[derive(Debug, Args)]
 pub(super) struct Setup {
     /// The type of the device: ipmi, hetzner-cloud, hetzner-robot, ssh, sbd, fence_scsi, fence_apc, …
@@ -69,13 +75,21 @@ impl Setup {
     pub(super) fn run(&self, output: &mut Report) -> Result<u8, Failure> {
         output.set("changed", json!(false));
         let mut source = Source::from_environment()?;
-        let live = source.live()?.state().map_err(of_daemon)?;
-        let members = &live.members;
-        let nodes: Vec<String> = check::may_be_fenced(members, &source.document()?)
+        let mut live = source.live()?.state().map_err(of_daemon)?;
+        let nodes: Vec<String> = check::may_be_fenced(&live.members, &source.document()?)
             .map(str::to_owned)
             .collect();
         let mut fencing = Fencing::connect().map_err(of_daemon)?;
-        let machines = fencing.survey(nodes.clone()).map_err(of_daemon)?;
+        let mut surveyed = nodes.clone();
+        if !live.quorate && self.kind.is_some() {
+            // This is an outage, in which nobody should wait for a node that hangs.
+            surveyed.retain(|node| {
+                live.members
+                    .iter()
+                    .any(|m| *m.node == **node && m.is_here())
+            });
+        }
+        let machines = fencing.survey(surveyed).map_err(of_daemon)?;
         let Some(typed) = &self.kind else {
             let lines = machines::lines(&machines);
             lines.iter().for_each(|line| output.line(line));
@@ -84,7 +98,10 @@ impl Setup {
         };
         let kind = if typed == "sbd" { "fence_sbd" } else { typed };
         let form = Form::of(kind)?;
-        let id = self.id(kind);
+        let id = match (&self.name, live.quorate) {
+            (None, false) => without_quorum::device_of(&source.document()?, kind, self.id(kind))?,
+            _ => self.id(kind),
+        };
         let present = device::present(&source.document()?, &id);
         let mut given = present.clone();
         if self.new_password {
@@ -94,8 +111,59 @@ impl Setup {
         let limit = Duration::from_millis(self.timeout);
         let plan = |parameter| SbdNode::plan(parameter, &present, &mut given, limit);
         let sbd = sbd::settings::disks_parameter(kind).map(plan).transpose()?;
+        let document = source.document()?;
+        let present_kind = document.find_id(&id).and_then(|device| device.attr("type"));
+        let login = Login {
+            form: &form,
+            id: &id,
+            exists: present_kind.is_some(),
+            timeout_ms: (!self.no_undo).then_some(self.timeout),
+        };
+        let password = login.settle(&present, &mut given, output)?;
+        let is_named = self.name.is_some() || id != self.id(kind);
+        let name = is_named.then(|| format!(" --name {id}"));
+        let again = format!("systole fence setup {typed}{}", name.unwrap_or_default());
+        let is_new = given != present || password.is_some();
+        let is_correction =
+            present_kind == Some(kind) && without_quorum::is_possible(&present, &given);
+        let corrects_here = !live.quorate && is_new && is_correction;
+        if corrects_here {
+            let mut keeper = Keeper::new(&mut fencing, &live.members, &[], &id, output);
+            let mut corrected = given.clone();
+            keeper.store(&mut corrected, password.as_ref())?;
+            let secrets = keeper.replaced;
+            form.check(&corrected)?;
+            let mut correction = Correction {
+                fencing: &mut fencing,
+                id: &id,
+            };
+            correction.make(&present, &corrected)?;
+            if !self.no_undo {
+                let checked = correction.undo_if_useless(&nodes, self.timeout, secrets);
+                checked.inspect_err(|_| output.set("undone", json!(true)))?;
+            }
+            output.set("changed", json!(true));
+            output.set("device", json!(id));
+            output.line(&format!(
+                "There is no quorum, so only {} has the new credentials of {id}. Waiting for a quorum to store them.",
+                live.node
+            ));
+            live = without_quorum::wait_for_quorum(&mut source)?.ok_or_else(|| {
+                let text = format!(
+                    "there is still no quorum. This node uses the new credentials until its fencing daemon restarts. Once \
+                     there is a quorum, run this on {} with the same options: {again}",
+                    live.node
+                );
+                Failure::new(exit::QUORUM, text)
+            })?;
+        } else if !live.quorate && is_new {
+            output.line(
+                "Without a quorum, only the credentials of an existing device can be changed.",
+            );
+        }
+        let members = &live.members;
         // The disks of SBD are set up node by node, so its check may rightly fail in between.
-        let may_undo = given != present && sbd.is_none() && !self.no_undo;
+        let may_undo = is_new && sbd.is_none() && !self.no_undo && !corrects_here;
         let earlier = match source.document()?.find_id(&id).filter(|_| may_undo) {
             Some(device) => Some(Earlier::of(
                 device,
@@ -103,18 +171,9 @@ impl Setup {
             )),
             None => None,
         };
-        let mut keeper = Keeper {
-            fencing: &mut fencing,
-            members,
-            nodes: &nodes,
-            id: &id,
-            output,
-            has_changed: false,
-            replaced: Vec::new(),
-        };
-        keeper.files(&mut given)?;
-        keeper.password(&form, &mut given)?;
-        let (mut has_changed, secrets) = (keeper.has_changed, keeper.replaced);
+        let mut keeper = Keeper::new(&mut fencing, members, &nodes, &id, output);
+        keeper.store(&mut given, password.as_ref())?;
+        let (mut has_changed, secrets) = (keeper.has_changed || corrects_here, keeper.replaced);
         form.check(&given)?;
         if let Some(sbd) = &sbd {
             has_changed |= sbd.carry_out(output)?;
@@ -130,8 +189,7 @@ impl Setup {
         output.line(&format!(
             "The device {id} is {state}. Checking it from every node for every other node.\n"
         ));
-        let name = self.name.as_ref().map(|name| format!(" --name {name}"));
-        let again = format!("systole fence setup {typed}{}", name.unwrap_or_default());
+        forget_failures(&mut source, &id)?;
         if let Some(sbd) = &sbd {
             sbd.wait_until_known(&mut source, &id)?;
         }
@@ -145,6 +203,12 @@ impl Setup {
         }
         let mut gaps = sbd.map(|sbd| sbd.gaps(&nodes, &again)).unwrap_or_default();
         let is_complete = report.ok && gaps.is_empty();
+        let has_old_password = password.is_none() && given.keys().any(|n| device::holds_secret(n));
+        if has_old_password && undo::targets(&id, &report).is_empty() {
+            output.line(&format!(
+                "\nThe stored password was used. To give another: {again} --new-password"
+            ));
+        }
         gaps.extend(gaps::find(&mut source, &report, members, &id)?);
         gaps::lines(&gaps).iter().for_each(|line| output.line(line));
         output.set("gaps", json!(gaps));
@@ -235,7 +299,26 @@ impl Setup {
     }
 }
 
-/// Copies secrets to all nodes.
+/// Has a device that has failed started again: a new password in its file is no change that the cluster sees.
+fn forget_failures(source: &mut Source, id: &str) -> Result<(), Failure> {
+    let view = View::of(&source.document()?, client::time::now_s());
+    let mut failed = view
+        .failures
+        .iter()
+        .filter_map(|f| view.resources.get(f.resource));
+    if failed.any(|device| device.name == id) {
+        let request = Request::Cleanup {
+            resource: Some(id.to_owned()),
+            node: None,
+            failed_only: true,
+        };
+        // If that fails, the device still fences, and the status names the failure.
+        let _ = source.live()?.call(&request, Some(START_LIMIT));
+    }
+    Ok(())
+}
+
+/// Copies secrets to this node and the others in `nodes`.
 struct Keeper<'a> {
     fencing: &'a mut Fencing,
     members: &'a [MemberView],
@@ -248,7 +331,25 @@ struct Keeper<'a> {
     replaced: Vec<KeepRequest>,
 }
 
-impl Keeper<'_> {
+impl<'a> Keeper<'a> {
+    fn new(
+        fencing: &'a mut Fencing,
+        members: &'a [MemberView],
+        nodes: &'a [String],
+        id: &'a str,
+        output: &'a mut Report,
+    ) -> Self {
+        Self {
+            fencing,
+            members,
+            nodes,
+            id,
+            output,
+            has_changed: false,
+            replaced: Vec::new(),
+        }
+    }
+
     /// Copies the files named in parameters to every node, readable only by root.
     fn files(&mut self, given: &mut Parameters) -> Result<(), Failure> {
         for (name, value) in given.iter_mut() {
@@ -279,19 +380,17 @@ impl Keeper<'_> {
         Ok(())
     }
 
-    /// Asks for the password and stores it, unless the device already has one.
-    fn password(&mut self, form: &Form, given: &mut Parameters) -> Result<(), Failure> {
-        let Some(secret) = form.secret(given) else {
-            return Ok(());
-        };
-        if let Some(login) = form.login(given)
-            && let Some(name) = ask::name(login)?
-        {
-            given.insert(login.to_owned(), name);
+    /// Stores those files and a new password, and names them in the parameters.
+    fn store(
+        &mut self,
+        given: &mut Parameters,
+        password: Option<&Password>,
+    ) -> Result<(), Failure> {
+        self.files(given)?;
+        if let Some(Password { secret, text }) = password {
+            let path = self.keep(secret.what, format!("{text}\n").as_bytes())?;
+            given.insert(secret.parameter.clone(), format!("{}{path}", secret.before));
         }
-        let password = ask::secret(secret.what)?;
-        let path = self.keep(secret.what, format!("{password}\n").as_bytes())?;
-        given.insert(secret.parameter, format!("{}{path}", secret.before));
         Ok(())
     }
 

@@ -1,10 +1,10 @@
 //! Finds out which parameters a type of fence device takes, and writes the device into the configuration.
 
-use crate::fence::device_pause;
+use crate::{configuration, fence::device_pause};
 use cib::{
     Element,
     edit::{Action, Operation},
-    options::fencing,
+    options::{fencing, resource::FAILURE_TIMEOUT},
     value,
 };
 use client::{Failure, agents, exit, source::Source};
@@ -13,7 +13,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     time::Duration,
 };
-use stonithd_core::is_heartbeats;
+use stonithd_core::{Call, Registry, Verb, is_heartbeats};
 
 /// A device's parameters by name.
 pub(super) type Parameters = BTreeMap<String, String>;
@@ -40,6 +40,9 @@ const NODE: [&str; 4] = [fencing::HOST_LIST.name, "hostlist", "hostname", "plug"
 
 /// Time limit for an agent's metadata. Agents in Python are slow to start.
 const METADATA_LIMIT: Duration = Duration::from_secs(20);
+
+/// After this time, a new device that has failed is started again. It is the interval of its monitor.
+const RETRY_AFTER: &str = "60s";
 
 /// What a type of device takes.
 #[derive(Debug)]
@@ -224,11 +227,23 @@ pub(super) fn write(
     if form.unfences {
         set_meta(&mut device, "provides", "unfencing");
     }
+    if present.is_none() && !configuration::has_default(&document, FAILURE_TIMEOUT.name) {
+        set_meta(&mut device, FAILURE_TIMEOUT.name, RETRY_AFTER);
+    }
     if present == Some(&device) {
         return Ok(false);
     }
     source.apply(&Operation::new(action, Some(device)).in_section("resources"))?;
     Ok(true)
+}
+
+/// Returns the call that would monitor a device with these parameters.
+pub(super) fn monitor(form: &Form, id: &str, given: &Parameters, timeout_ms: u64) -> Option<Call> {
+    let resources =
+        Element::new("resources").with_child(element(None, &form.kind, id, given, false));
+    let cib = Element::new("cib").with_child(Element::new("configuration").with_child(resources));
+    let devices = Registry::read(&cib).0.devices;
+    Some(devices.get(id)?.call(Verb::Monitor, "", timeout_ms))
 }
 
 /// Leaves a meta attribute in its place if it has this value already.

@@ -25,7 +25,7 @@ impl Earlier {
     pub(super) fn of(device: &Element, check: &evaluation::Report) -> Self {
         Self {
             device: device.clone(),
-            targets: targets(device, check),
+            targets: targets(device.id().unwrap_or_default(), check),
         }
     }
 
@@ -41,7 +41,7 @@ impl Earlier {
         fencing: &mut Fencing,
         output: &mut Report,
     ) -> Result<(), Failure> {
-        let left = targets(&self.device, check);
+        let left = targets(self.device.id().unwrap_or_default(), check);
         let lost = &self.targets - &left;
         let is_narrowed_on_purpose = check.ok && !left.is_empty();
         if lost.is_empty() || is_narrowed_on_purpose {
@@ -68,8 +68,7 @@ impl Earlier {
 }
 
 /// The nodes for which a level with this device works.
-fn targets(device: &Element, check: &evaluation::Report) -> BTreeSet<String> {
-    let id = device.id().unwrap_or_default();
+pub(super) fn targets(id: &str, check: &evaluation::Report) -> BTreeSet<String> {
     let works = |level: &evaluation::Level| level.works && level.devices.contains_key(id);
     let found = check
         .targets
