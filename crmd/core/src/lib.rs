@@ -30,8 +30,9 @@ pub use member::{
 pub use node::Node;
 pub use protocol::successor::Successor;
 pub use protocol::{
-    agents, command, confirmation, copies, entry, generation, host, ids, input, journal, level,
-    message, pause, record, request, settings, sides, software, tolerance, unsupported, view,
+    agents, command, confirmation, copies, electorate, entry, generation, host, ids, input,
+    journal, level, message, pause, record, request, settings, sides, software, tolerance,
+    unsupported, view,
 };
 use protocol::{attributes, cause};
 

@@ -42,6 +42,7 @@ use client::{
     output::Output,
     source::{self, Source},
 };
+use crmd_core::electorate::Rules;
 use crmd_core::record::Record;
 use crmd_core::view::{Alone, Awaited, NodeView, PauseView, Waits};
 use failed_starts::FailedStart;
@@ -62,8 +63,8 @@ use std::{
     collections::BTreeMap, ffi::OsString, net::IpAddr, process::ExitCode, thread, time::Duration,
 };
 use transport::corosync::Files;
+pub(crate) use votes::Minority;
 pub use votes::Votes;
-pub(crate) use votes::{Minority, has_majority};
 
 /// Shows the state of the cluster and its problems. The exit code is 1 if something is wrong.
 #[derive(Debug, Parser)]
@@ -197,36 +198,23 @@ fn mark_offline(view: &mut View, live: &NodeView, links: &[Link]) {
 }
 
 /// The nodes that count towards quorum now.
-fn votes(
-    view: &View,
-    live: Option<&NodeView>,
-    fencing: &Fencing,
-    has_plain_majority: Option<bool>,
-) -> Votes {
+fn votes(view: &View, live: Option<&NodeView>, fencing: &Fencing, rules: Option<Rules>) -> Votes {
     let is_paused = live.is_some_and(|live| !live.pauses.is_empty());
-    let votes = Votes::of(view, live, fencing.parts_halves() && !is_paused);
-    match has_plain_majority {
-        Some(true) => votes.with_plain_majority(),
-        _ => votes,
-    }
+    let can_fence = fencing.parts_halves() && !is_paused;
+    Votes::of(view, live, rules.unwrap_or_default(), can_fence)
 }
 
 /// The same, for callers that have not asked the cluster yet.
 pub fn votes_now(cib: &Element, source: Option<&mut Source>, now_s: i64) -> Votes {
     let view = View::of(cib, now_s);
     let Some(source) = source else {
-        return Votes::of(&view, None, view.summary.options.fencing);
+        return Votes::of(&view, None, Rules::default(), view.summary.options.fencing);
     };
     let live = state(source, None).ok().flatten();
     let mut fencing = Fencing::of(&view);
     fencing.ask(&view, source);
     fencing.settle(&view);
-    votes(
-        &view,
-        live.as_ref(),
-        &fencing,
-        lost_voters::has_plain_majority(source),
-    )
+    votes(&view, live.as_ref(), &fencing, lost_voters::rules(source))
 }
 
 /// Returns what would block recovery if `node` failed and cannot be read from the document: no working fence device.
@@ -265,7 +253,7 @@ struct Asked {
     /// Links that other nodes report as down.
     down_links: Vec<DownLink>,
     /// Whether `last-man-standing` is false, if that is known.
-    has_plain_majority: Option<bool>,
+    rules: Option<Rules>,
     /// `None`: only what the document says is known.
     fencing: Option<Fencing>,
     /// Configuration changes made before something failed.
@@ -483,7 +471,7 @@ impl Answer {
         let asked = Asked {
             is_limited,
             down_links: network::reported_down_links(&mut source),
-            has_plain_majority: lost_voters::has_plain_majority(&mut source),
+            rules: lost_voters::rules(&mut source),
             links,
             revisions: match live {
                 Some(_) => history::before_failures(source.live()?, &view),
@@ -542,7 +530,7 @@ impl Answer {
             live,
             links,
             down_links,
-            has_plain_majority,
+            rules,
             fencing,
             revisions,
             failed_starts,
@@ -554,8 +542,9 @@ impl Answer {
         fencing.waived = crate::waiver::holds(cib, view);
         let live = live.as_ref();
         let rolling = by_hand::rolling(cib, now_s);
-        let keeps_votes = has_plain_majority == Some(true)
-            && live.is_some_and(|live| votes::full_members(live).count() > 2);
+        let keeps_votes = rules
+            .zip(live)
+            .is_some_and(|(rules, live)| rules.keeps_votes(live));
         let cluster = Cluster {
             keeps_votes,
             is_rolling: rolling.is_some(),
@@ -631,7 +620,7 @@ impl Answer {
         problems.extend(problems::unmanaged(view));
         problems.extend(by_hand::stops(view));
         problems.extend(by_hand::bans(cib, view));
-        let votes = self::votes(view, live, &fencing, has_plain_majority);
+        let votes = self::votes(view, live, &fencing, rules);
         let loss = loss::find(
             cib,
             view,
@@ -675,11 +664,9 @@ impl Answer {
             notes.extend(runs_twice.or_else(|| problems::ignores_quorum(view)));
         }
         notes.extend(live.and_then(|live| lost_voters::waits_unasked(cib, live, now_s)));
-        notes.extend(
-            live.and_then(|live| {
-                lost_voters::shrinks_unasked(cib, live, has_plain_majority, now_s)
-            }),
-        );
+        notes.extend(live.and_then(|live| {
+            lost_voters::shrinks_unasked(cib, live, rules.map(|r| r.has_plain_majority), now_s)
+        }));
         notes.extend(problems::stays_off(view, cib));
         notes.extend(problems::first_step(view).filter(|_| !fencing.waived));
         notes.extend(fencing::notes(settled, cluster.quorum));

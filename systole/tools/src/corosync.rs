@@ -18,7 +18,11 @@ use client::{
     nodes::{self, Node},
     time,
 };
-use crmd_core::view::{MemberView, NodeView};
+use crmd_core::{
+    electorate::{Majority, Rules},
+    request::{Request, Response},
+    view::{MemberView, NodeView},
+};
 use std::{
     ffi::OsString,
     io::{IsTerminal as _, Write as _},
@@ -113,6 +117,7 @@ fn tell(tool: &str, what: impl Fn(&Cluster) -> (String, u8)) -> ExitCode {
 struct Cluster {
     config: Config,
     view: NodeView,
+    rules: Rules,
     nodes: Vec<Node>,
 }
 
@@ -124,10 +129,17 @@ impl Cluster {
         view.members.retain(|member| !member.is_remote());
         let document: Element = daemon.document()?;
         let nodes = nodes::all(&document);
+        let may_be_pair =
+            view.members.len() > 2 && view.members.iter().filter(|m| m.votes).count() == 2;
+        let rules = match may_be_pair.then(|| daemon.call(&Request::PrivateAttributes, None)) {
+            Some(Ok(Response::PrivateAttributes(all))) => Rules::told_by(&view.node, &all),
+            _ => Rules::default(),
+        };
         let config = daemon.config().clone();
         Ok(Self {
             config,
             view,
+            rules,
             nodes,
         })
     }
@@ -148,10 +160,11 @@ impl Cluster {
         let votes = votes.count();
         let own = self.id(&self.view.node);
         let leader = self.view.coordinator.as_ref().map_or("0", |c| self.id(c));
-        // Either of two voters may stop, and pcs refuses that unless the quorum is 1.
-        let (quorate, flags) = match (self.view.quorate, all) {
-            (true, 2) => ("Yes", "2Node Quorate"),
-            (true, _) => ("Yes", "Quorate"),
+        // Either node of a pair may stop, and pcs refuses that unless the quorum is 1.
+        let is_pair = all == 2 && !self.rules.keeps_votes(&self.view);
+        let (quorate, flags) = match (self.view.quorate, is_pair) {
+            (true, true) => ("Yes", "2Node Quorate"),
+            (true, false) => ("Yes", "Quorate"),
             (false, _) => ("No", ""),
         };
         format!(
@@ -172,10 +185,10 @@ impl Cluster {
              Flags:            {flags}\n\n",
             date = dates::show_written(time::now_s()),
             term = self.view.term,
-            majority = if all == 2 && self.view.quorate {
+            majority = if is_pair && self.view.quorate {
                 1
             } else {
-                all / 2 + 1
+                Majority::of(all).needed()
             },
         )
     }

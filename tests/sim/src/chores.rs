@@ -28,6 +28,8 @@ pub(crate) enum Chore {
     Join,
     /// A member is removed, and is not told.
     Remove,
+    /// A running member gets the consent to leave for good, and begins to leave.
+    Depart,
     /// A member gets an empty disk, and joins under its old name.
     Reinstall,
     /// A member boots with an empty disk, and asks for its former place by itself.
@@ -41,9 +43,10 @@ pub(crate) enum Chore {
 }
 
 impl Chore {
-    pub(crate) const ALL: [Self; 7] = [
+    pub(crate) const ALL: [Self; 8] = [
         Self::Join,
         Self::Remove,
+        Self::Depart,
         Self::Reinstall,
         Self::Reimage,
         Self::Renew,
@@ -56,6 +59,7 @@ impl Chore {
         match self {
             Self::Join => "join",
             Self::Remove => "remove",
+            Self::Depart => "depart",
             Self::Reinstall => "reinstall",
             Self::Reimage => "reimage",
             Self::Renew => "renew",
@@ -73,6 +77,7 @@ impl World<'_> {
             Chore::Join | Chore::Reinstall => self.install(node),
             Chore::Reimage => self.reimage(node),
             Chore::Remove => self.remove(node),
+            Chore::Depart => self.depart(node),
             Chore::Renew => self.renew_key(node),
             Chore::Snapshot => {
                 self.take_image(node);
@@ -102,6 +107,8 @@ impl World<'_> {
                 Chore::Reimage => self.is_replaceable(node),
                 Chore::Remove => takes_changes && self.is_dispensable(node),
                 Chore::Reinstall => takes_changes && self.may_lose_disk(node),
+                // It is only the first step of a removal, so a script has to complete it.
+                Chore::Depart => false,
                 Chore::Renew => self.is_quorate(node),
                 Chore::Snapshot => self.hosts.iter().all(|h| h.image.is_none()),
                 Chore::Rollback => self.is_rollback_covered(node),

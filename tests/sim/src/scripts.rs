@@ -98,6 +98,32 @@ mod tests {
     }
 
     #[test]
+    fn a_departure_keeps_the_service_whoever_coordinates() {
+        for [one, other] in [["n1", "n2"], ["n2", "n3"], ["n3", "n1"]] {
+            for story in [
+                format!("nodes 4 majority; shutdown n4; depart {one}; expect done"),
+                format!("nodes 3 majority; depart {one} +0; depart {other}; expect refused"),
+            ] {
+                let script =
+                    format!("{story}; remove {one}; expect done; expect service; expect shots 0");
+                assert_eq!(violation(&script), None, "{script}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_cluster_recovers_from_a_crash_at_any_step_of_a_departure() {
+        for ms in (0..2_000).step_by(100) {
+            for crashed in ["n1", "n2", "n1 n2 n3"] {
+                let script = format!(
+                    "nodes 3 majority; depart n2 +{ms}; crash {crashed}; boot n1 n2 n3; expect service"
+                );
+                assert_eq!(violation(&script), None, "{script}");
+            }
+        }
+    }
+
+    #[test]
     fn dc_deadtime_is_the_wait_for_a_node_on_every_path() {
         for outage in ["shutdown", "crash"] {
             let script = |deadtime| {

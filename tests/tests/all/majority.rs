@@ -63,6 +63,21 @@ fn of_three_nodes_two_must_run_and_any_two_start_again() {
 
 #[test]
 #[ignore = "needs a lab"]
+fn one_of_four_nodes_leaves_for_good_while_another_is_off() {
+    let Some(program) = executable("a node votes for its removal") else {
+        return;
+    };
+    let on_alpha = r#"<rsc_location id="web-on-alpha" rsc="web" node="alpha" score="100"/>"#;
+    let cluster = Cluster::with(&program, &["--nodes", "4"], WEB, on_alpha);
+    shut_down(&cluster, "delta");
+    cluster.on("gamma", "systole cluster leave");
+    cluster.on("beta", "crm_attribute -n later -v yes");
+    assert!(!cluster.on("beta", "crm_node -l").contains("gamma"));
+    assert_eq!(cluster.place("web"), "alpha");
+}
+
+#[test]
+#[ignore = "needs a lab"]
 fn the_rollback_of_the_last_node_of_a_pair_undoes_no_change() {
     let Some(program) = executable("a rollback") else {
         return;

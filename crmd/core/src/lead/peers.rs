@@ -2,6 +2,7 @@
 
 mod addresses;
 pub(super) mod admission;
+mod departures;
 mod feature_level;
 pub(super) mod full_stop;
 mod leaving;

@@ -10,6 +10,7 @@
 
 use crate::{
     attributes::Attribute,
+    electorate::Majority,
     entry::Entry,
     ids::{Life, NodeName, RaftId},
     level::Level,
@@ -190,7 +191,7 @@ impl<'a> Quorum<'a> {
             .clone()
             .map(|node| self.log.lineage.removals_missed_by(node));
         let removed = missed.max().unwrap_or(0);
-        2 * (counted.count() + removed) > self.roster.members.len() + removed
+        Majority::of(self.roster.members.len() + removed).is_met_by(counted.count() + removed)
     }
 
     /// The members that this log has left out. Theirs may give them a quorum, so a person may have let them go on. One of two
@@ -253,9 +254,9 @@ impl<'a> Quorum<'a> {
     /// Whether this node should call an election: it is the first of the voters that are up, and those are a majority.
     pub(crate) fn is_first_voter_up(&self) -> bool {
         let sets = self.voter_sets();
-        let is_up = |n: &&NodeName| self.roster.membership.is_up(n);
-        let majority = |set: &BTreeSet<NodeName>| 2 * set.iter().filter(is_up).count() > set.len();
-        let first = self.voter_names().into_iter().find(|n| is_up(&n));
+        let is_up = |n: &NodeName| self.roster.membership.is_up(n);
+        let majority = |set: &BTreeSet<NodeName>| Majority::holds(set, is_up);
+        let first = self.voter_names().into_iter().find(is_up);
         !sets.is_empty() && sets.iter().all(majority) && first.as_deref() == Some(self.roster.me())
     }
 }
@@ -263,9 +264,11 @@ impl<'a> Quorum<'a> {
 impl Local {
     /// Lets the tools know which quorum the cluster has, because its configuration need not say so.
     pub(crate) fn tell_quorum(&mut self) {
-        if self.told_plain_majority != Some(self.facts.state.plain_majority) {
-            self.told_plain_majority = Some(self.facts.state.plain_majority);
-            self.publish(Attribute::PlainMajority(self.facts.state.plain_majority));
+        let is_plain = self.facts.state.plain_majority;
+        let keeps_votes = self.facts.quorum().keeps_votes();
+        if self.told_quorum.replace((is_plain, keeps_votes)) != Some((is_plain, keeps_votes)) {
+            self.publish(Attribute::PlainMajority(is_plain));
+            self.publish(Attribute::KeepsVotes(is_plain.then_some(keeps_votes)));
         }
     }
 }

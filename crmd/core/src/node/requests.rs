@@ -3,6 +3,7 @@
 use super::Node;
 use crate::{
     Successor,
+    attributes::{self, Attribute},
     broken::{self, Breakage},
     command::Severity,
     entry::FenceRecord,
@@ -94,7 +95,9 @@ impl Node {
             }
             // A monitor that reports about its own node needs nobody's consent, and does not wait.
             Request::Attribute { node, name, value }
-                if node == *self.name() && self.local.alone_state().is_some() =>
+                if node == *self.name()
+                    && self.local.alone_state().is_some()
+                    && !attributes::needs_consent(&name) =>
             {
                 self.local.dampened.forget(&node, &name);
                 self.local.set_own_attribute(&name, value);
@@ -292,6 +295,7 @@ impl Node {
             let text = format!("{} is no longer leaving: {why}", self.local.facts.me());
             self.local.out.log(Severity::Info, text);
             self.local.set_attribute("shutdown", None);
+            self.local.publish(Attribute::Departs(false));
             self.mark_dirty("this node stays");
         }
     }

@@ -27,12 +27,14 @@ const CARRIED: &str = "private:systole-carried";
 const CLOCK: &str = "private:systole-clock";
 const COMMITTED: &str = "private:systole-committed";
 const CONCERNS: &str = "private:systole-concerns";
+const DEPARTS: &str = "private:systole-departs";
 const DOUBTS: &str = "private:systole-doubts";
 const EXPECTS: &str = "private:systole-expects";
 const EXTRA_DELAY: &str = "private:systole-patience";
 const FORGOTTEN_PROMOTIONS: &str = "private:systole-forgotten-promotions";
 const HALF: &str = "private:systole-half";
 const IMPORTANCE: &str = "private:systole-importance";
+const KEEPS_VOTES: &str = "private:systole-keeps-votes";
 const LOST_CARRIER: &str = "private:systole-lost-carrier";
 const LOST_PROMOTIONS: &str = "private:systole-lost-promotions";
 const NEXT_VOTERS: &str = "private:systole-next-voters";
@@ -84,6 +86,8 @@ pub(crate) enum Attribute {
     Committed(Index),
     /// What this node cannot mend by itself.
     Concerns(Vec<Concern>),
+    /// A coordinator has agreed that this node leaves for good.
+    Departs(bool),
     /// What a coordinator's orders may have started on nodes that cannot be asked.
     Doubts(DoubtList<'static>),
     /// The migrations to this node that may begin, by the transition keys of their `migrate_to`.
@@ -97,6 +101,8 @@ pub(crate) enum Attribute {
     Importance(i64),
     /// This node and others are half of the voters, and have lost the rest.
     InHalf(bool),
+    /// Whether members keep their votes while they are away, if the cluster has a plain majority. The tools read this.
+    KeepsVotes(Option<bool>),
     /// An interface of this node has lost its carrier within the failure timeout.
     LostCarrier(bool),
     /// The resources that were promoted on machines whose lives have ended.
@@ -157,6 +163,7 @@ impl Attribute {
             Self::Clock(zero_s) => (CLOCK, Some(text(zero_s))),
             Self::Committed(index) => (COMMITTED, Some(text(index))),
             Self::Concerns(all) => (CONCERNS, (!all.is_empty()).then_some(all).and_then(json)),
+            Self::Departs(departs) => (DEPARTS, flag(departs)),
             Self::Doubts(DoubtList(places)) => {
                 (DOUBTS, (!places.is_empty()).then(|| places.into_owned()))
             }
@@ -168,6 +175,7 @@ impl Attribute {
             ),
             Self::Importance(sum) => (IMPORTANCE, unless_zero(sum)),
             Self::InHalf(is_in) => (HALF, flag(is_in)),
+            Self::KeepsVotes(keeps) => (KEEPS_VOTES, keeps.map(text)),
             Self::LostCarrier(has_lost) => (LOST_CARRIER, flag(has_lost)),
             Self::LostPromotions(resources) => (LOST_PROMOTIONS, list(resources)),
             Self::NextVoters(voters) => (NEXT_VOTERS, voters.map(joined)),
@@ -199,7 +207,21 @@ impl Attribute {
 
 /// Whether a change of this attribute is no news for an alert agent.
 pub(crate) fn is_routine(name: &str) -> bool {
-    [BRIEFING, CLOCK, COMMITTED, CONCERNS, WAITS].contains(&name)
+    [
+        BRIEFING,
+        CLOCK,
+        COMMITTED,
+        CONCERNS,
+        DEPARTS,
+        KEEPS_VOTES,
+        WAITS,
+    ]
+    .contains(&name)
+}
+
+/// Whether only a coordinator may set this attribute, because it has to judge the request.
+pub(crate) fn needs_consent(name: &str) -> bool {
+    name == DEPARTS
 }
 
 /// Whether an attribute says something about other nodes, or about the log. A remote node is not believed in that.
@@ -209,6 +231,7 @@ pub(crate) fn speaks_for_others(name: &str) -> bool {
         CARRIED,
         COMMITTED,
         HALF,
+        KEEPS_VOTES,
         NEXT_VOTERS,
         PLAIN_MAJORITY,
         PREFERENCE,
@@ -270,6 +293,10 @@ impl<'a> Published<'a> {
     pub(crate) fn concerns(self) -> Result<Vec<Concern>, serde_json::Error> {
         self.get(CONCERNS)
             .map_or(Ok(Vec::new()), serde_json::from_str)
+    }
+
+    pub(crate) fn departs(self) -> bool {
+        self.get(DEPARTS).is_some()
     }
 
     pub(crate) fn doubts(self) -> DoubtList<'a> {

@@ -2,6 +2,7 @@
 
 use crate::{
     cause::Cause,
+    electorate::Majority,
     entry::Entry,
     generation::Founding,
     ids::{NodeName, RaftId, Term},
@@ -250,7 +251,8 @@ impl Takeover {
 
 /// Whether this voter and those `with` it are at least half of the set.
 pub(crate) fn is_half(own: RaftId, with: &BTreeSet<RaftId>, voters: &BTreeSet<RaftId>) -> bool {
-    voters.contains(&own) && 2 * (1 + with.intersection(voters).count()) >= voters.len()
+    voters.contains(&own)
+        && Majority::of(voters.len()).is_blocked_by(1 + with.intersection(voters).count())
 }
 
 /// What a coordinator logs when it never got the result of an action.

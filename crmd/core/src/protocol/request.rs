@@ -1,6 +1,7 @@
 //! What a local caller (tool, stonithd or the daemon's shell) can request from a core, and the answers.
 
 use crate::{
+    attributes::Attribute,
     entry::{Keys, Member, Ports},
     ids::NodeName,
     record::{History, RecordKind},
@@ -194,6 +195,15 @@ pub enum Request {
 }
 
 impl Request {
+    /// Asks the coordinator whether a running node may leave for good. If it agrees, and [`Self::Leave`] follows within ten seconds,
+    /// the node gives up its vote before it exits. A coordinator below feature level 5 may agree without judging.
+    #[must_use]
+    pub fn departure(node: NodeName) -> Self {
+        let (name, value) = Attribute::Departs(true).encode();
+        let name = name.to_owned();
+        Self::Attribute { node, name, value }
+    }
+
     /// The node that the request is about, as the caller spelled it.
     pub(crate) fn node_mut(&mut self) -> Option<&mut NodeName> {
         match self {

@@ -5,6 +5,7 @@ mod cold_start;
 mod confirmations;
 mod coordinator;
 mod cores;
+mod departures;
 mod device_kinds;
 mod fencing;
 mod halves;

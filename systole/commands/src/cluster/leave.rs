@@ -3,6 +3,7 @@
 use super::{
     Failure,
     call::{self, call},
+    drain::LeaveError,
     init::forget_everything,
     majority,
     output::say,
@@ -11,7 +12,7 @@ use super::{
 };
 use crate::report::Report;
 use clap::Args;
-use crmd_core::{request::Request, view::MemberView};
+use crmd_core::{electorate::Majority, request::Request, view::MemberView};
 use std::{
     net::{IpAddr, SocketAddr},
     path::Path,
@@ -70,7 +71,8 @@ async fn is_not_undone(config: &Config, node: &str) -> Result<(), Failure> {
     let full = view.members.iter().filter(|m| !m.is_remote());
     let away = full.clone().filter(|m| m.life > 0 && !m.is_here());
     let away = Vec::from_iter(away.map(|m| &*m.node));
-    let may_go_on = view.continues_without_voters == Some(true) && 2 * away.len() > full.count();
+    let may_go_on = view.continues_without_voters == Some(true)
+        && Majority::of(full.count()).is_met_by(away.len());
     if !may_go_on || !away.iter().any(|name| name.eq_ignore_ascii_case(node)) {
         return Ok(());
     }
@@ -102,7 +104,7 @@ async fn remove(config: &Config, node: &str, limit: Duration) -> Result<(), Fail
     Ok(())
 }
 
-/// Stops this node cleanly, then has another member remove it from the member list.
+/// Gets the coordinator's consent, stops this node cleanly, then has another member remove it from the member list.
 async fn remove_self(
     config: &Config,
     path: &Path,
@@ -110,17 +112,21 @@ async fn remove_self(
     report: &Report,
 ) -> Result<(), Failure> {
     let own = &config.node.name;
-    if let Some(why) = majority::ends_with_this_node(config).await {
-        return Err(format!("'{own}' stays a member, because the others could not record its removal: {why}; first start the \
-             members that are away, or remove them: systole cluster leave --node NAME").into());
-    }
     let others = others(config).await;
     let identity = Identity::load(&config.paths.identity_dir, own, &config.cluster.id)?;
-    match others.is_empty() {
-        true => is_not_the_last(config).await?,
-        false => leaves_nothing_running(config).await?,
+    if !others.is_empty() {
+        leaves_nothing_running(config).await?;
     }
-    stop::stop(config, Some(limit)).await?;
+    majority::may_depart(config, limit).await?;
+    let stopped = stop::stop(config, Some(limit)).await;
+    stopped.map_err(|error| match error.downcast_ref() {
+        Some(LeaveError::Stays) => format!(
+            "'{own}' stays a member, because too few of the others run now to record its removal, \
+             or `systole cluster start` was run in the meantime: see `systole status`"
+        )
+        .into(),
+        _ => error,
+    })?;
     struck_off(config, &identity, &others).await?;
     forget_everything(path, &config.paths, report)?;
     say(format_args!(
@@ -128,21 +134,6 @@ async fn remove_self(
         config.cluster.name
     ));
     Ok(())
-}
-
-/// The last running member has the only current log, and nobody could record its removal. One without a quorum may leave,
-/// because the others may have removed it already.
-async fn is_not_the_last(config: &Config) -> Result<(), Failure> {
-    let Some(view) = call::state(config).await.ok().filter(|view| view.quorate) else {
-        return Ok(());
-    };
-    let others = view.members.iter().filter(|m| *m.node != *view.node);
-    let names = Vec::from_iter(others.map(|m| &*m.node)).join(", ");
-    if names.is_empty() {
-        return Ok(());
-    }
-    Err(format!("'{}' stays a member, because no other member runs that could record its removal: first start {names}, or \
-         remove them: systole cluster leave --node NAME", view.node).into())
 }
 
 /// The others do not remove a node that has left something running. That is better said while its daemons still run.

@@ -1,9 +1,14 @@
-//! Whether the other members have a quorum without this node.
+//! Asks whether the other members can do without this node.
 
-use super::call::{self, call};
+use super::{
+    Failure,
+    call::{self, call},
+};
 use crmd_core::{
+    electorate::{Absence, Electorate, Rules},
+    level::Level,
     request::{Request, Response},
-    view::PLAIN_MAJORITY,
+    view::NodeView,
 };
 use std::time::Duration;
 use transport::config::Config;
@@ -14,25 +19,43 @@ const SILENT_MS: u64 = 2_000;
 /// Says how many members must run, if this node has a quorum and takes it along when it stops.
 pub(super) async fn ends_with_this_node(config: &Config) -> Option<String> {
     let view = call::state(config).await.ok().filter(|view| view.quorate)?;
-    let voters = view.members.iter().filter(|m| m.votes);
-    let all = voters.clone().count();
-    let others = voters
-        .filter(|m| m.is_here() && m.silent_ms < SILENT_MS && *m.node != *view.node)
-        .count();
-    if all <= 2 || others == 0 || 2 * others > all {
-        return None;
-    }
-    let limit = Duration::from_millis(config.timing.local_connect_timeout_ms);
-    let Ok(Response::PrivateAttributes(attributes)) =
-        call(config, &Request::PrivateAttributes, limit).await
-    else {
-        return None;
+    electorate(config, &view)
+        .await
+        .shortfall_without(&view.node)
+}
+
+/// Gets the coordinator's consent to the removal of this node. A node without a quorum needs none, because the others may have
+/// removed it already.
+pub(super) async fn may_depart(config: &Config, limit: Duration) -> Result<(), Failure> {
+    let Some(view) = call::state(config).await.ok().filter(|view| view.quorate) else {
+        return Ok(());
     };
-    let mut own = attributes.iter().filter(|(node, ..)| **node == *view.node);
-    own.any(|(_, name, _)| name == PLAIN_MAJORITY).then(|| {
-        format!(
-            "{} of the {all} members must run, and only {others} would be left",
-            all / 2 + 1
+    let mut members = view.members.iter();
+    if members.len() == 1 || members.any(|m| *m.node == *view.node && m.is_remote()) {
+        return Ok(());
+    }
+    if view.feature_level >= Some(Level::FIVE.number()) {
+        call(
+            config,
+            &Request::departure(view.node.as_str().into()),
+            limit,
         )
-    })
+        .await?;
+        return Ok(());
+    }
+    // An older coordinator does not judge, and lets the node exit before it has voted.
+    let electorate = electorate(config, &view).await;
+    let obstacle = electorate.obstacle_to_removal(&view.node, Absence::Stop);
+    obstacle.map_or(Ok(()), |text| Err(text.into()))
+}
+
+async fn electorate(config: &Config, view: &NodeView) -> Electorate {
+    let limit = Duration::from_millis(config.timing.local_connect_timeout_ms);
+    let rules = match call(config, &Request::PrivateAttributes, limit).await {
+        Ok(Response::PrivateAttributes(all)) => Rules::told_by(&view.node, &all),
+        _ => Rules::default(),
+    };
+    let others = view.members.iter().filter(|m| *m.node != *view.node);
+    let silent = others.filter(|m| m.silent_ms >= SILENT_MS);
+    Electorate::of(view, rules).without(silent.map(|m| &*m.node), Absence::Failure)
 }

@@ -12,15 +12,12 @@ use scheduler::base_name;
 use scheduler::explain::{self, Explanation, NodeReasons, Place, Reason, Why};
 
 use super::reasons;
-use crate::{
-    status::has_majority,
-    what_if::{
-        Edit,
-        status::{NodeChange, TicketChange},
-    },
+use crate::what_if::{
+    Edit,
+    status::{NodeChange, TicketChange},
 };
 use client::nodes;
-use crmd_core::generation::is_hold;
+use crmd_core::{electorate::Majority, generation::is_hold};
 
 /// The most proposals that are tried; each runs the scheduler.
 const MAX_TRIES: usize = 40;
@@ -612,7 +609,7 @@ fn quorum(cib: &Element) -> Vec<Vec<Edit>> {
     let members = nodes::all(cib).into_iter().filter(|n| !n.is_remote());
     let (up, down): (Vec<_>, Vec<_>) = members.partition(|n| nodes::is_in_membership(cib, n));
     let all = up.len() + down.len();
-    let missing = (up.len()..all).take_while(|here| !has_majority(*here, all));
+    let missing = up.len()..Majority::of(all).needed();
     let back = down.into_iter().zip(missing);
     let mut edits: Vec<Edit> = back
         .map(|(node, _)| Edit::Node(NodeChange::Up, node.name))

@@ -514,8 +514,8 @@ pub fn loss_costs(source: &mut Source, node: &str) -> Result<Vec<loss::LossCost>
         return Ok(of_cluster(lines.collect()));
     }
     let can_fence = |node: &str| fencing.can(node);
-    let has_plain_majority = super::has_plain_majority(source);
-    let votes = super::votes(&view, Some(&live), &fencing, has_plain_majority);
+    let rules = super::lost_voters::rules(source);
+    let votes = super::votes(&view, Some(&live), &fencing, rules);
     let failed = match source.is_partial() {
         true => Vec::new(),
         false => failed_starts::forgotten(failed_starts::read(source.live()?), &view),

@@ -78,7 +78,7 @@ impl Watcher {
             is_limited: super::limited::applies(source, Some(&live)),
             links: self.blocked.clone(),
             down_links: network::reported_down_links(source),
-            has_plain_majority: super::lost_voters::has_plain_majority(source),
+            rules: super::lost_voters::rules(source),
             waits: Waits::ask(source, Some(&live)),
             ..Asked::of_view(live)
         };

@@ -92,7 +92,7 @@ pub(super) fn find(
     let there: Vec<&Node> = view.nodes.iter().filter(|n| is_member(n)).collect();
     if votes.are_all_needed() {
         return Some(Loss {
-            away: votes.away.iter().cloned().collect(),
+            away: votes.away(),
             asked: there.iter().map(|n| n.name.clone()).collect(),
             without_quorum: true,
             of_two: there.len() == 2

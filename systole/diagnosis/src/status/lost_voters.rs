@@ -6,16 +6,18 @@ use cib::{
     options::cluster::{LAST_MAN_STANDING, LOST_VOTER_POLICY},
 };
 use client::source::Source;
-use crmd_core::view::{NodeView, PLAIN_MAJORITY};
+use crmd_core::{electorate::Rules, view::NodeView};
 use scheduler::{Options, view::View};
 
 /// Whether `last-man-standing` is false. `None` if the daemon cannot be asked.
 pub fn has_plain_majority(source: &mut Source) -> Option<bool> {
+    rules(source).map(|rules| rules.has_plain_majority)
+}
+
+/// Which quorum the cluster has. `None` if the daemon cannot be asked.
+pub(super) fn rules(source: &mut Source) -> Option<Rules> {
     let all = crate::private_attributes::ask(source)?;
-    Some(
-        all.iter()
-            .any(|(node, name, _)| name == PLAIN_MAJORITY && **node == *source.own_node()),
-    )
+    Some(Rules::told_by(&source.own_node(), &all))
 }
 
 /// The note on a cluster whose quorum shrinks although nobody has chosen that.
@@ -30,7 +32,7 @@ pub(super) fn shrinks_unasked(
         has_plain_majority == Some(false) && !Options::of(cib, now_s).values().contains_key(name);
     (is_unasked && super::votes::full_members(live).count() > 2).then(|| {
         problem(
-            "An earlier release created this cluster, so nodes that stop lose their votes, and the last one can serve alone. A plain majority is safer, but needs more than half of the members to run.",
+            "The option last-man-standing is not set but still in force, so nodes that stop lose their votes, and the last one can serve alone. A plain majority is safer, but needs more than half of the members to run.",
             format!("once all nodes are upgraded and online, switch to it: crm_attribute -n {name} -v false; or keep it as it is: crm_attribute -n {name} -v true"),
         )
     })

@@ -1,12 +1,12 @@
 //! Checks whether the other members can be reached from this node, on each network between them.
 
 use super::votes::full_members;
-use crate::status::{
-    problems::{Problem, problem},
-    votes::has_majority,
-};
+use crate::status::problems::{Problem, problem};
 use client::{source::Source, time::lasting};
-use crmd_core::view::{ADDRESSES_WAIT, MemberView, NodeView};
+use crmd_core::{
+    electorate::Majority,
+    view::{ADDRESSES_WAIT, MemberView, NodeView},
+};
 use serde::Serialize;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -285,7 +285,7 @@ pub(super) fn missed(live: &NodeView, links: &[Link]) -> Vec<String> {
     let (heard, missed): (Vec<_>, Vec<_>) = others(live)
         .filter(|m| !m.is_remote())
         .partition(|m| is_heard(m, links));
-    if live.quorate || !has_majority(heard.len() + 1, full_members(live).count()) {
+    if live.quorate || !Majority::of(full_members(live).count()).is_met_by(heard.len() + 1) {
         return Vec::new();
     }
     missed.iter().map(|m| m.node.to_string()).collect()

@@ -8,7 +8,10 @@ use cib::{
     Element,
     options::{self, cluster, node, resource},
 };
-use crmd_core::view::{Alone, Concern};
+use crmd_core::{
+    electorate::Majority,
+    view::{Alone, Concern},
+};
 use scheduler::view::{Kind, Node, NodeIndex, NodeKind, Resource, ResourceIndex, Role, View};
 use serde::Serialize;
 use std::fmt;
@@ -266,7 +269,10 @@ fn witnesses(cluster: &Cluster) -> Option<Problem> {
 fn no_majority(view: &View, cluster: &Cluster, own: &str) -> Option<Problem> {
     let all = cluster.members.as_ref()?.len();
     let stopped = cluster.stopped.iter().map(String::as_str);
-    let (needed, stopped) = (all / 2 + 1, Vec::from_iter(stopped.filter(|n| *n != own)));
+    let (needed, stopped) = (
+        Majority::of(all).needed(),
+        Vec::from_iter(stopped.filter(|n| *n != own)),
+    );
     let to_start = match (needed + stopped.len()).saturating_sub(all) {
         0 if cluster.hears_nobody && !stopped.is_empty() => {
             format!("{} of the other members", needed - 1)

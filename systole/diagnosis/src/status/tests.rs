@@ -149,8 +149,10 @@ fn a_minority_is_told_how_many_nodes_to_start() {
         ..member(node, silent_ms)
     };
     let says = |alpha, gamma, remedy: &str| {
+        let mut rules = Rules::default();
+        rules.has_plain_majority = true;
         let asked = Asked {
-            has_plain_majority: Some(true),
+            rules: Some(rules),
             ..Asked::default()
         };
         let output = shown_with(asked, alpha, &text, [left("beta", 90_000), gamma]);

@@ -1,11 +1,14 @@
-//! Which nodes count towards quorum, and whether the rest keeps it when some of them fail or leave.
+//! Puts into words whether the rest keeps the quorum when nodes fail or leave. [`Electorate`] gives the answers.
 
 use super::{
     loss::is_member,
     lost_voters,
     network::{self, Cut},
 };
-use crmd_core::view::{MemberView, NodeView};
+use crmd_core::{
+    electorate::{Absence, Electorate, Majority, Outcome, Rules},
+    view::{MemberView, NodeView},
+};
 use scheduler::view::View;
 use std::{collections::BTreeSet, fmt};
 
@@ -15,20 +18,11 @@ const MOST_AT_ONCE: usize = 3;
 /// The nodes that vote, witnesses included.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Votes {
-    /// Online, with a vote.
-    pub(super) here: BTreeSet<String>,
-    /// Online, but without a vote until another node has left: of four nodes three vote.
-    spare: BTreeSet<String>,
-    /// Off, lost or shut down, but still with a vote.
-    pub(super) away: BTreeSet<String>,
-    /// Pairs of nodes that do not hear each other.
+    electorate: Electorate,
+    /// Its cuts, with their directions.
     cuts: Vec<Cut>,
-    /// Half of the voters can prove by fencing that the other half is down.
-    can_fence: bool,
-    /// Any node goes on alone: fencing is disabled, and `no-quorum-policy` is `ignore`.
-    ignores_quorum: bool,
-    /// A node that is away keeps its vote.
-    are_kept: bool,
+    /// The members that are away without a vote, but keep two voters from being a pair.
+    voteless: Vec<String>,
 }
 
 /// The votes of remaining nodes that have no quorum.
@@ -36,112 +30,70 @@ pub struct Votes {
 pub(crate) struct Minority(Votes);
 
 /// The members that count in a majority: all but the remote nodes.
-pub(super) fn full_members(live: &NodeView) -> impl Iterator<Item = &crmd_core::view::MemberView> {
+pub(super) fn full_members(live: &NodeView) -> impl Iterator<Item = &MemberView> {
     live.members.iter().filter(|member| !member.is_remote())
 }
 
 impl Votes {
     /// Reads the votes from the daemon of a running cluster. In a file every online node counts.
-    pub(crate) fn of(view: &View, live: Option<&NodeView>, can_fence: bool) -> Self {
-        let members = &Vec::from_iter(live.into_iter().flat_map(full_members).cloned())[..];
-        if !members.iter().any(|m| m.votes) {
+    pub(crate) fn of(view: &View, live: Option<&NodeView>, rules: Rules, can_fence: bool) -> Self {
+        let (mut electorate, mut voteless) = (Electorate::default(), Vec::new());
+        if let Some(live) = live.filter(|live| full_members(live).any(|m| m.votes)) {
+            electorate = Electorate::of(live, rules);
+            electorate.ignores_quorum = lost_voters::every_side_serves(view, live);
+            let away = full_members(live).filter(|m| !m.votes && !m.is_here());
+            let counted = away.filter(|_| electorate.keeps_votes && electorate.votes() <= 2);
+            voteless.extend(counted.map(|m| m.node.to_string()));
+        } else {
             let there = view.nodes.iter().filter(|n| is_member(n));
-            return Self {
-                here: there.map(|n| n.name.clone()).collect(),
-                cuts: live.map_or_else(Vec::new, network::cuts),
-                can_fence,
-                ..Self::default()
-            };
+            electorate.here = there.map(|n| n.name.clone()).collect();
+            electorate.keeps_votes = live.is_some_and(|live| rules.keeps_votes(live));
         }
-        let named = |is_meant: fn(&MemberView) -> bool| {
-            let some = members.iter().filter(|m| is_meant(m));
-            some.map(|m| m.node.to_string()).collect()
-        };
+        let cuts = live.map_or_else(Vec::new, network::cuts);
+        let ends = |cut: &Cut| [cut.deaf.clone(), cut.unheard.clone()];
+        (electorate.cuts, electorate.can_fence) = (cuts.iter().map(ends).collect(), can_fence);
         Self {
-            here: named(|m| m.votes && m.is_here()),
-            spare: named(|m| !m.votes && m.is_here()),
-            away: named(|m| m.votes && !m.is_here()),
-            cuts: live.map_or_else(Vec::new, network::cuts),
-            can_fence,
-            ignores_quorum: live.is_some_and(|live| lost_voters::every_side_serves(view, live)),
-            are_kept: false,
+            electorate,
+            cuts,
+            voteless,
         }
     }
 
-    /// Returns the same votes in a cluster with `last-man-standing=false`. A pair is like any other.
-    pub(super) fn with_plain_majority(self) -> Self {
-        let are_kept = self.all() > 2;
-        Self {
-            are_kept,
-            can_fence: self.can_fence && !are_kept,
-            ..self
-        }
-    }
-
-    fn all(&self) -> usize {
-        self.here.len() + self.away.len()
+    /// The nodes that are off but still count.
+    pub(super) fn away(&self) -> Vec<String> {
+        let away = self.electorate.away.iter().chain(&self.voteless);
+        away.cloned().collect()
     }
 
     /// The node fails. Its vote still counts.
     pub(crate) fn fails(&mut self, node: &str) {
-        self.spare.remove(node);
-        if let Some(name) = self.here.take(node) {
-            self.away.insert(name);
-        }
+        self.electorate = self.electorate.without([node], Absence::Failure);
     }
 
-    /// The node is shut down cleanly, or is known to be down. Unless votes are kept, the others become the voters. If their number is even, one
-    /// absent node keeps its vote, unless half of them could take over (`wanted_voters` in crmd-core).
+    /// The node is shut down cleanly, or is known to be down.
     pub(crate) fn leaves(&mut self, node: &str) {
-        if self.are_kept {
-            return self.fails(node);
-        }
-        let mut left: Vec<String> = self.away.iter().cloned().collect();
-        left.retain(|name| name != node);
-        self.here.append(&mut self.spare);
-        left.extend(self.here.take(node));
-        let may_be_even = self.can_fence && (self.here.len() == 2 || self.cuts.is_empty());
-        let is_even = self.here.len().is_multiple_of(2) && !self.here.is_empty();
-        let counted = usize::from(is_even && !may_be_even);
-        self.away = left.into_iter().rev().take(counted).collect();
+        self.electorate = self.electorate.without([node], Absence::Stop);
     }
 
     /// The node comes back.
     pub(crate) fn returns(&mut self, node: &str) {
-        self.away.remove(node);
-        self.here.insert(node.to_owned());
+        self.electorate.away.remove(node);
+        self.electorate.here.insert(node.to_owned());
     }
 
-    /// The largest number of online voters that hear one another.
-    fn together(&self) -> usize {
-        let is_cut = |one: &str, other: &str| self.cuts.iter().any(|c| c.is_between(one, other));
-        let heard_by = |one: &String| self.here.iter().filter(|n| !is_cut(one, n)).count();
-        self.here.iter().map(heard_by).max().unwrap_or(0)
-    }
-
-    /// Whether the remaining nodes keep working: as a majority, or as a half that can prove the other one down. Also true
-    /// if all nodes have left cleanly.
-    fn go_on(&self) -> bool {
-        let are_more = has_majority(self.together(), self.all());
-        are_more
-            || self.ignores_quorum && !self.here.is_empty()
-            || self.can_fence && self.is_half()
-            || self.all() == 0
-    }
-
-    /// Whether exactly half of the voters are left, and no other node.
-    fn is_half(&self) -> bool {
-        2 * self.together() == self.all() && self.together() == self.here.len() + self.spare.len()
+    fn survive<'n>(&self, lost: impl IntoIterator<Item = &'n str>) -> bool {
+        self.electorate.without(lost, Absence::Failure).outcome() == Outcome::GoOn
     }
 
     /// Says in one line which losses leave a quorum.
     pub fn survives(&self) -> String {
+        let Electorate { here, away, .. } = &self.electorate;
         match self.needed().as_slice() {
-            _ if !self.away.is_empty() && !has_majority(self.together(), self.all()) => {
-                let away = Vec::from_iter(self.away.iter().map(String::as_str));
+            _ if !away.is_empty() && !self.electorate.has_majority() => {
+                let away = Vec::from_iter(away.iter().map(String::as_str));
                 format!("there is none now, without {}", away.join(" and "))
             }
-            _ if self.here.len() < 2 => "only one node is online".to_owned(),
+            _ if here.len() < 2 => "only one node is online".to_owned(),
             [] => self
                 .at_once()
                 .unwrap_or_else(|| "either node can be lost".to_owned()),
@@ -151,27 +103,29 @@ impl Votes {
 
     /// Says how many nodes can be lost at the same time as far as quorum goes. `None` for fewer than three.
     pub(crate) fn at_once(&self) -> Option<String> {
-        let nodes: Vec<&String> = self.here.iter().chain(&self.spare).collect();
+        let all = &self.electorate;
+        let nodes: Vec<&String> = all.here.iter().chain(&all.spare).collect();
         let says = |most: usize, more: String| {
             (most > 0)
                 .then(|| format!("at once, any {most} of {} can be lost; {more}", nodes.len()))
         };
-        if self.are_kept && self.cuts.is_empty() && !self.ignores_quorum {
-            let most = self.here.len().saturating_sub(self.all() / 2 + 1);
+        if all.keeps_votes && all.cuts.is_empty() && !all.ignores_quorum {
+            let most = all
+                .here
+                .len()
+                .saturating_sub(Majority::of(all.votes()).needed());
             return says(most, format!("{} together cannot", most + 1));
         }
-        let without = |lost: &[&String]| {
-            let mut rest = self.clone();
-            lost.iter().for_each(|node| rest.fails(node));
-            rest.go_on()
-        };
         let mut groups: Vec<Vec<&String>> = vec![Vec::new()];
         for size in 1..nodes.len().min(MOST_AT_ONCE + 2) {
             groups = groups
                 .iter()
                 .flat_map(|group| with_one_more(group, &nodes))
                 .collect();
-            let fatal: Vec<_> = groups.iter().filter(|group| !without(group)).collect();
+            let fatal: Vec<_> = groups
+                .iter()
+                .filter(|group| !self.survive(group.iter().map(|node| node.as_str())))
+                .collect();
             let Some(first) = fatal.first() else {
                 continue;
             };
@@ -187,29 +141,26 @@ impl Votes {
 
     /// Returns `None` if the remaining nodes keep quorum.
     pub(crate) fn minority(self) -> Option<Minority> {
-        (!self.go_on()).then_some(Minority(self))
+        (self.electorate.outcome() != Outcome::GoOn).then_some(Minority(self))
     }
 
     /// Whether the others keep quorum without this node.
     pub(super) fn can_lose(&self, node: &str) -> bool {
-        let mut rest = self.clone();
-        rest.fails(node);
-        rest.go_on()
+        self.survive([node])
     }
 
     /// The nodes that must not be lost. Empty if there is only one node.
     pub fn needed(&self) -> Vec<String> {
-        let are_several = self.here.len() > 1;
-        let needed = self
-            .here
+        let here = &self.electorate.here;
+        let needed = here
             .iter()
-            .filter(|node| are_several && !self.can_lose(node));
+            .filter(|node| here.len() > 1 && !self.can_lose(node));
         needed.cloned().collect()
     }
 
     /// Whether no node can be lost.
     pub(super) fn are_all_needed(&self) -> bool {
-        !self.here.iter().any(|node| self.can_lose(node))
+        !self.electorate.here.iter().any(|node| self.can_lose(node))
     }
 }
 
@@ -219,21 +170,16 @@ fn with_one_more<'n>(group: &[&'n String], nodes: &[&'n String]) -> Vec<Vec<&'n 
     later.map(|node| [group, &[*node]].concat()).collect()
 }
 
-/// Whether `rest` voters are more than half of `all`.
-pub(crate) fn has_majority(rest: usize, all: usize) -> bool {
-    2 * rest > all
-}
-
 impl Minority {
     /// Whether one of two nodes is left. It keeps its own resources.
     pub(crate) fn is_half(&self) -> bool {
-        self.0.is_half() && self.0.all() == 2
+        self.0.electorate.outcome() == Outcome::OneOfPair
     }
 }
 
 impl fmt::Display for Minority {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (votes, all) = (&self.0, self.0.all());
+        let (votes, all) = (&self.0.electorate, self.0.electorate.votes());
         let here: Vec<&str> = votes.here.iter().map(String::as_str).collect();
         let names = here.join(", ");
         match here.len() {
@@ -241,15 +187,15 @@ impl fmt::Display for Minority {
                 f,
                 "QUORUM WOULD BE LOST: none of {all} nodes would be left."
             ),
-            1 if votes.is_half() => write!(
+            _ if self.is_half() => write!(
                 f,
                 "QUORUM WOULD BE LOST: {names} would be half of the cluster. It would keep its own resources but take nothing \
                  over until you confirm that the other node is off (stonith_admin --confirm)."
             ),
-            left if has_majority(left, all) => write!(
+            _ if votes.outcome() == Outcome::Parted => write!(
                 f,
                 "QUORUM WOULD BE LOST: only {names} would be left, and {}.",
-                among(&votes.cuts, &votes.here)
+                among(&self.0.cuts, &votes.here)
             ),
             left => write!(
                 f,
@@ -273,11 +219,10 @@ mod tests {
     use expect_test::expect;
 
     fn three() -> Votes {
-        Votes {
-            here: ["alpha", "beta", "gamma"].map(str::to_owned).into(),
-            can_fence: true,
-            ..Votes::default()
-        }
+        let mut votes = Votes::default();
+        votes.electorate.here = ["alpha", "beta", "gamma"].map(str::to_owned).into();
+        votes.electorate.can_fence = true;
+        votes
     }
 
     /// Each step is a node name after `-` (it fails) or `<` (it leaves cleanly).
@@ -307,10 +252,8 @@ mod tests {
         );
         expect!["QUORUM WOULD BE LOST: none of 2 nodes would be left."]
             .assert_eq(&outcome_of(three(), &["<beta", "-gamma", "-alpha"]));
-        let without_fencing = Votes {
-            can_fence: false,
-            ..three()
-        };
+        let mut without_fencing = three();
+        without_fencing.electorate.can_fence = false;
         expect![
             "QUORUM WOULD BE LOST: only 1 of 3 voting nodes would be left (alpha), which is no majority."
         ]
@@ -320,8 +263,10 @@ mod tests {
     #[test]
     fn a_plain_majority_counts_the_nodes_that_have_left() {
         let of = |count: u8| {
-            let here = (0..count).map(|n| n.to_string()).collect();
-            Votes { here, ..three() }.with_plain_majority()
+            let mut votes = three();
+            votes.electorate.here = (0..count).map(|n| n.to_string()).collect();
+            votes.electorate.keeps_votes = count > 2;
+            votes
         };
         expect!["QUORUM WOULD BE LOST: only 1 of 3 voting nodes would be left (0), which is no majority."]
             .assert_eq(&outcome_of(of(3), &["<1", "<2"]));
@@ -331,19 +276,43 @@ mod tests {
             .assert_eq(&of(32).survives());
     }
 
+    /// beta lost its vote as one of a pair, and gamma has joined since.
+    #[test]
+    fn two_voters_of_three_members_are_a_pair_only_if_the_daemon_says_so() {
+        let member = |name: &str| MemberView {
+            node: name.into(),
+            state: if name == "beta" { "off" } else { "online" }.to_owned(),
+            votes: name != "beta",
+            ..MemberView::default()
+        };
+        let live = NodeView {
+            members: ["alpha", "beta", "gamma"].map(member).into(),
+            ..NodeView::default()
+        };
+        let told = |keeps_votes: Option<&str>| {
+            let own = |name: &str, value: &str| ("alpha".into(), name.to_owned(), value.to_owned());
+            let mut attributes = vec![own(crmd_core::view::PLAIN_MAJORITY, "true")];
+            attributes.extend(keeps_votes.map(|value| own("systole-keeps-votes", value)));
+            let rules = Rules::told_by("alpha", &attributes);
+            Votes::of(&View::default(), Some(&live), rules, true)
+        };
+        for votes in [told(Some("true")), told(None)] {
+            assert_eq!(votes.needed(), ["alpha", "gamma"]);
+            assert_eq!(votes.away(), ["beta"]);
+            expect!["QUORUM WOULD BE LOST: only 1 of 2 voting nodes would be left (alpha), which is no majority."]
+                .assert_eq(&outcome_of(votes, &["<gamma"]));
+        }
+        assert!(told(Some("false")).needed().is_empty());
+    }
+
     #[test]
     fn how_many_can_be_lost_at_once() {
         let of = |here: &str, spare: &str, can_fence| {
             let names = |text: &str| text.split_whitespace().map(str::to_owned).collect();
-            let (here, spare) = (names(here), names(spare));
-            Votes {
-                here,
-                spare,
-                can_fence,
-                ..Votes::default()
-            }
-            .at_once()
-            .unwrap_or_default()
+            let mut votes = Votes::default();
+            let all = &mut votes.electorate;
+            (all.here, all.spare, all.can_fence) = (names(here), names(spare), can_fence);
+            votes.at_once().unwrap_or_default()
         };
         assert_eq!(of("a b", "", true), "");
         assert_eq!(
@@ -376,7 +345,7 @@ mod tests {
             members: ["alpha", "beta", "delta", "gamma"].map(member).into(),
             ..NodeView::default()
         };
-        let votes = Votes::of(&View::default(), Some(&live), true);
+        let votes = Votes::of(&View::default(), Some(&live), Rules::default(), true);
         let needed = ["alpha", "beta", "delta", "gamma"].map(|n| !votes.can_lose(n));
         assert_eq!(needed, [false, false, false, true]);
         expect!["QUORUM WOULD BE LOST: only beta, delta would be left, and beta and delta do not hear each other."]

@@ -91,6 +91,13 @@ impl World<'_> {
         };
     }
 
+    pub(super) fn depart(&mut self, node: usize) -> Option<()> {
+        self.call(node, Request::departure(self.hosts[node].name.clone()))?;
+        self.hosts[node].away = true;
+        self.ask_to_leave(node);
+        Some(())
+    }
+
     pub(super) fn remove(&mut self, node: usize) -> Option<()> {
         let via = self.members().find(|n| *n != node && self.is_quorate(*n))?;
         if self.could_absent_undo_removal(via, node) {

@@ -14,7 +14,8 @@
 //! | `join n4`, `reinstall n1` | it loses its power, gets an empty disk, and joins under a new id. It stays off until `boot`. |
 //! | `reimage n1` | it boots with an empty disk and `corosync.conf`, and asks for its former place. If that fails for 30 s, it is switched off. |
 //! | `remove n1`, `renew n1` | this member is removed without being told; it gets a new key |
-//! | `expect done`, `expect refused` | the last join, removal or renewal was completed, or was not |
+//! | `depart n1` | it gets the consent to leave for good, and begins to stop the cluster. `remove` completes that. |
+//! | `expect done`, `expect refused` | the last join, departure, removal or renewal was completed, or was not |
 //! | `cut n1 n2`, `heal` | these reach only each other; all reach each other again |
 //! | `standby n1`, `online n1` | a node's standby begins or ends |
 //! | `maintain`, `resume` | maintenance mode begins or ends |

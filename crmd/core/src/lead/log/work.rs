@@ -2,8 +2,9 @@
 //! request has taken effect.
 
 use crate::{
-    cause,
+    attributes, cause,
     command::{ProposalId, Severity},
+    electorate::Majority,
     entry::{Entry, Grade, Keys, Member},
     ids::{NodeName, RaftId, RequestId},
     input::ProposeError,
@@ -63,9 +64,16 @@ struct Cleanup {
 struct Piece {
     origin: Origin,
     remaining: usize,
-    /// It erases histories.
-    erases: bool,
+    effect: Effect,
     failed: Option<String>,
+}
+
+/// What the orders of a [`Piece`] change in the statuses.
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Effect {
+    SetsAttribute,
+    ErasesHistories,
+    GrantsDeparture(NodeName),
 }
 
 impl Default for Work {
@@ -97,7 +105,15 @@ impl Work {
 
     /// Whether the statuses may still show histories that a clean-up has erased.
     pub(in crate::lead) fn is_erasing(&self) -> bool {
-        self.pieces.values().any(|piece| piece.erases)
+        self.pieces
+            .values()
+            .any(|piece| piece.effect == Effect::ErasesHistories)
+    }
+
+    /// Whether this node may depart, although its status may not show that yet.
+    pub(in crate::lead) fn is_granting_departure(&self, node: &NodeName) -> bool {
+        let mut pieces = self.pieces.values();
+        pieces.any(|piece| matches!(&piece.effect, Effect::GrantsDeparture(of) if of == node))
     }
 
     pub(in crate::lead) fn is_idle(&self) -> bool {
@@ -376,7 +392,12 @@ impl Lead<'_> {
             );
             return;
         }
-        let work = self.piece(origin, 1, false);
+        let effect = match attributes::needs_consent(&name) && value.is_some() {
+            true if !self.may_depart(&origin, node) => return,
+            true => Effect::GrantsDeparture(node.clone()),
+            false => Effect::SetsAttribute,
+        };
+        let work = self.piece(origin, 1, effect);
         self.order(
             node,
             OrderKind::SetAttribute { name, value },
@@ -386,7 +407,7 @@ impl Lead<'_> {
         );
     }
 
-    fn piece(&mut self, origin: Origin, remaining: usize, erases: bool) -> u64 {
+    fn piece(&mut self, origin: Origin, remaining: usize, effect: Effect) -> u64 {
         self.c.work.next_piece += 1;
         let id = self.c.work.next_piece;
         self.c.work.pieces.insert(
@@ -394,7 +415,7 @@ impl Lead<'_> {
             Piece {
                 origin,
                 remaining,
-                erases,
+                effect,
                 failed: None,
             },
         );
@@ -493,7 +514,7 @@ impl Lead<'_> {
             }
             return;
         }
-        let work = self.piece(origin, orders.len(), true);
+        let work = self.piece(origin, orders.len(), Effect::ErasesHistories);
         for (name, kind) in orders {
             self.order(&name, kind, BY_OPERATOR.to_owned(), None, Some(work));
         }
@@ -857,16 +878,13 @@ impl Lead<'_> {
     /// vote away afterwards.
     fn needs_vote_of(&self, node: &NodeName) -> Option<String> {
         let mut sets = self.local.facts.raft.in_log.iter();
-        let is_here = |id: &&RaftId| {
-            let name = self.local.facts.state.name_of(**id);
+        let is_here = |id: &RaftId| {
+            let name = self.local.facts.state.name_of(*id);
             name.is_some_and(|name| name != node && self.local.facts.roster().may_return(name))
         };
-        sets.any(|set| 2 * set.iter().filter(is_here).count() <= set.len())
-            .then(|| {
-                format!(
-                    "the members that run are no majority without {node}: start more of them first"
-                )
-            })
+        sets.any(|set| !Majority::holds(set, is_here)).then(|| {
+            format!("the members that run are no majority without {node}: start more of them first")
+        })
     }
 
     fn remove_member(&mut self, origin: Origin, node: NodeName) {

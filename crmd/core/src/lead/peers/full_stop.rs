@@ -4,8 +4,10 @@
 //! have followed `no-quorum-policy`. Elsewhere it is so when all nodes stop together. They then keep their votes, so that any majority
 //! of them can start the cluster.
 
+use super::departures;
 use crate::{
     document::Standing,
+    electorate::Majority,
     generation::FULL_STOP,
     ids::{NodeName, RaftId},
     member::Facts,
@@ -21,6 +23,8 @@ pub(crate) struct FullStop {
     /// Since when all nodes have been about to leave, where votes are not kept.
     since_ms: Option<u64>,
     ends_quorum: bool,
+    /// The quorum would end, but a member is being removed, and fewer votes may do afterwards.
+    awaits_removal: bool,
 }
 
 impl FullStop {
@@ -28,12 +32,14 @@ impl FullStop {
     pub(in crate::lead) fn step(&mut self, facts: &Facts) -> bool {
         let members = facts.state.full_members();
         let keeps_votes = facts.quorum().keeps_votes();
-        let ends_quorum = keeps_votes
+        let are_too_few = keeps_votes
             && (self.ends_quorum
                 || members
                     .keys()
                     .any(|node| facts.is_present(node) && facts.is_leaving(node)))
             && !majority_stays(facts);
+        self.awaits_removal = are_too_few && departures::is_any_under_way(facts);
+        let ends_quorum = are_too_few && !self.awaits_removal;
         let here = members
             .iter()
             .filter(|(node, m)| m.is_active() || facts.is_present(node));
@@ -53,6 +59,11 @@ impl FullStop {
     /// Whether nodes are leaving, or have just left, without which the others have no quorum.
     pub(in crate::lead) fn ends_quorum(&self) -> bool {
         self.ends_quorum
+    }
+
+    /// Whether the nodes that stop lend their votes until a member is removed.
+    pub(in crate::lead) fn awaits_removal(&self) -> bool {
+        self.awaits_removal
     }
 
     /// Whether the scheduler is to decide as if the quorum were gone already. Resources that the policy leaves running are better
@@ -78,17 +89,21 @@ impl FullStop {
     }
 }
 
-/// Whether most voters stay. A daemon that is away for a moment counts, unless it has left.
 fn majority_stays(facts: &Facts) -> bool {
-    let stays = |id: &&RaftId| {
-        facts.state.name_of(**id).is_some_and(|node| {
-            let has_left = facts.state.members.get(node).is_some_and(|m| m.left);
-            !facts.is_leaving(node)
-                && (facts.is_present(node) || facts.roster().may_return(node) && !has_left)
+    let stays = |id: &RaftId| {
+        let name = facts.state.name_of(*id);
+        name.is_some_and(|node| {
+            !facts.is_leaving(node) && !facts.departs(node) && is_around(facts, node)
         })
     };
     let mut sets = facts.raft.voters.iter();
-    sets.all(|set| 2 * set.iter().filter(stays).count() > set.len())
+    sets.all(|set| Majority::holds(set, stays))
+}
+
+/// Whether a member can vote. A daemon that is away for a moment counts, unless it has left.
+pub(super) fn is_around(facts: &Facts, node: &NodeName) -> bool {
+    let has_left = facts.state.members.get(node).is_some_and(|m| m.left);
+    facts.is_present(node) || facts.roster().may_return(node) && !has_left
 }
 
 fn announces(facts: &Facts, node: &NodeName) -> bool {

@@ -5,6 +5,7 @@
 
 use crate::{
     command::{ProposalId, Severity},
+    electorate::Majority,
     entry::Entry,
     history,
     ids::{NodeName, RaftId},
@@ -17,6 +18,7 @@ use cib::Element;
 impl Lead<'_> {
     /// Lets members leave once everything they ran is stopped.
     pub(in crate::lead) fn leavers(&mut self) {
+        self.review_departures();
         let now_ms = self.local.facts.ms();
         // While another node cannot be fenced, no decision is ever complete: a member without resources may leave all
         // the same.
@@ -132,7 +134,11 @@ impl Lead<'_> {
         let id = member.member.raft_id;
         let concerned = match together {
             true => self.c.full_stop.needs_votes(&self.local.facts),
-            false => self.c.voters.involves(&self.local.facts, id) || self.needs_silent_voter(id),
+            false => {
+                self.c.voters.involves(&self.local.facts, id)
+                    || self.needs_silent_voter(id)
+                    || self.votes_on_removal(name, id)
+            }
         };
         if !member.is_active() {
             if name == self.local.facts.me() {
@@ -158,13 +164,20 @@ impl Lead<'_> {
         }
     }
 
+    /// Whether a node's vote is needed for its own removal, or for that of another member.
+    fn votes_on_removal(&self, name: &NodeName, id: RaftId) -> bool {
+        let facts = &self.local.facts;
+        facts.quorum().keeps_votes()
+            && facts.raft.may_vote(id)
+            && (facts.departs(name) || self.c.full_stop.awaits_removal())
+    }
+
     /// Whether the voters besides this one are a majority only with one that has fallen silent. If that has failed, the leaving
     /// node's vote is needed to fence it. The wait ends when it is heard again, or counts as lost.
     fn needs_silent_voter(&self, leaving: RaftId) -> bool {
-        let is_heard = |id: &&RaftId| **id != leaving && voters::is_heard(&self.local.facts, **id);
+        let is_heard = |id: &RaftId| *id != leaving && voters::is_heard(&self.local.facts, *id);
         let mut sets = self.local.facts.raft.voters.iter();
-        self.local.facts.quorum().keeps_votes()
-            && sets.any(|set| 2 * set.iter().filter(is_heard).count() <= set.len())
+        self.local.facts.quorum().keeps_votes() && sets.any(|set| !Majority::holds(set, is_heard))
     }
 
     /// Commits that a member runs nothing that the cluster manages. `next` is what it does then, for people.

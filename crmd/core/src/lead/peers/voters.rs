@@ -4,6 +4,7 @@ mod rooms;
 
 use crate::{
     command::{Command, Severity},
+    electorate::Majority,
     ids::{NodeName, RaftId},
     invariant::{Checked, ensure},
     lead::RETRY_MS,
@@ -71,7 +72,8 @@ impl Voters {
         self.note_cuts(facts, out);
         let voters = self.wanted(facts, power);
         // A change counts as soon as it is in the log. If the new voters cannot commit it, nothing can be undone either.
-        let can_end = facts.raft.is_settled(&voters) || is_majority_heard(facts, &voters);
+        let can_end =
+            facts.raft.is_settled(&voters) || Majority::holds(&voters, |id| is_heard(facts, *id));
         if voters.is_empty() || !can_end {
             return;
         }
@@ -140,10 +142,12 @@ impl Voters {
         rooms::spread(voters, &members.collect::<Vec<_>>())
     }
 
-    /// Every member keeps its vote. One that has none gets it once it runs, because it must catch up first.
+    /// Every member keeps its vote until it departs. One that has none gets it once it runs, because it must catch up first.
     fn every_member(&self, facts: &Facts) -> BTreeSet<RaftId> {
         let voters = facts.state.full_members().iter().filter(|(name, m)| {
-            facts.raft.may_vote(m.member.raft_id)
+            let is_dismissed = m.left && facts.is_present(name) && *name != facts.me();
+            let gives_up = is_dismissed && facts.is_leaving(name) && facts.departs(name);
+            facts.raft.may_vote(m.member.raft_id) && !gives_up
                 || facts.is_present(name) && self.may_vote(facts, name, m.is_active())
         });
         voters.map(|(_, m)| m.member.raft_id).collect()
@@ -304,10 +308,6 @@ impl Voters {
             .is_some_and(|i| i.life.number > ended);
         active || (facts.is_present(name) && alive && !facts.is_leaving(name))
     }
-}
-
-fn is_majority_heard(facts: &Facts, voters: &BTreeSet<RaftId>) -> bool {
-    2 * voters.iter().filter(|id| is_heard(facts, **id)).count() > voters.len()
 }
 
 /// Whether a member has just been heard. One that has failed still counts as up for the whole stall tolerance.

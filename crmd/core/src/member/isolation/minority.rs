@@ -5,6 +5,7 @@
 
 use super::recovery_without_fencing::without_instance;
 use crate::{
+    electorate::Majority,
     history,
     ids::NodeName,
     member::{Facts, view_change::holds::section},
@@ -33,7 +34,8 @@ impl Facts {
                 .iter()
                 .filter(|other| *other != node && !self.state.is_remote(other))
                 .count();
-            self.is_present(node) && 2 * (heard + 1) <= self.state.full_members().len()
+            self.is_present(node)
+                && !Majority::of(self.state.full_members().len()).is_met_by(heard + 1)
         })
     }
 

@@ -1,6 +1,7 @@
 //! Requests from local callers of this node that are not answered yet.
 
 use crate::{
+    attributes,
     ids::{NodeName, RequestId, Term},
     input::ClientId,
     invariant::{Checked, ensure},
@@ -225,7 +226,11 @@ impl Local {
         // The lost coordinator may have had it carried out, and an increment must not count twice.
         let is_increment = evaluated(None, value.clone()) != *value;
         let expects_answer = self.facts.has_lease() && self.alone_state().is_none();
-        if node != self.facts.me() || is_increment || expects_answer {
+        if node != self.facts.me()
+            || is_increment
+            || expects_answer
+            || attributes::needs_consent(name)
+        {
             return false;
         }
         let (name, value) = (name.clone(), value.clone());

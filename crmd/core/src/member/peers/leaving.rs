@@ -1,6 +1,7 @@
 //! Leaving: a member that shuts down or restarts its daemon (safety.md, 14).
 
 use crate::{
+    attributes::Attribute,
     command::Command,
     history,
     ids::NodeName,
@@ -12,6 +13,9 @@ use crate::{
 };
 use cib::Element;
 
+/// How long the consent to a departure lasts while the node is not leaving. The command that asked for it may have been killed.
+const CONSENT_MS: u64 = 10_000;
+
 /// The callers that have asked this node to leave.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LeaveRequests {
@@ -20,6 +24,8 @@ pub(crate) struct LeaveRequests {
     left_alone_ms: u64,
     /// The callers have been told that the daemon exits.
     is_done: bool,
+    /// Since when this node may depart, but is not leaving.
+    consent_unused_ms: Option<u64>,
 }
 
 impl LeaveRequests {
@@ -37,6 +43,13 @@ impl LeaveRequests {
 
     pub(crate) fn is_empty(&self) -> bool {
         self.clients.is_empty()
+    }
+
+    fn has_consent_lapsed(&mut self, facts: &Facts) -> bool {
+        let is_unused = facts.departs(facts.me()) && !facts.is_leaving(facts.me());
+        let since_ms = self.consent_unused_ms.unwrap_or(facts.ms());
+        self.consent_unused_ms = is_unused.then_some(since_ms);
+        is_unused && since_ms + CONSENT_MS <= facts.ms()
     }
 
     /// Answers the callers if the node stays or exits. Returns true once when it exits.
@@ -88,6 +101,11 @@ impl Facts {
         !earlier
     }
 
+    /// Whether a coordinator has agreed that a node leaves for good (`lead/peers/departures.rs`).
+    pub(crate) fn departs(&self, node: &NodeName) -> bool {
+        self.statuses().published(node).departs()
+    }
+
     /// Whether the daemon of a node that has left in the log runs, and is admitted as soon as a majority is there.
     pub(crate) fn awaits_quorum(&self, node: &NodeName) -> bool {
         self.quorum().keeps_votes()
@@ -120,6 +138,9 @@ impl Local {
     }
 
     pub(crate) fn leave_if_done(&mut self) {
+        if self.leavers.has_consent_lapsed(&self.facts) {
+            self.publish(Attribute::Departs(false));
+        }
         self.facts.exiting |=
             self.facts.is_leaving(self.facts.me()) && self.leavers.may_go_unasked(&self.facts);
         if !self.leavers.answer(&self.facts, &mut self.out) {

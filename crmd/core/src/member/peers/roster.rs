@@ -5,6 +5,7 @@ use super::{
     membership::{Membership, Reach},
 };
 use crate::{
+    electorate::Majority,
     generation,
     ids::{NodeName, RaftId, Stamp},
     member::Identity,
@@ -170,11 +171,10 @@ impl<'a> Roster<'a> {
         &self,
         nodes: impl IntoIterator<Item = &'n NodeName>,
     ) -> bool {
-        2 * nodes
+        let counted = nodes
             .into_iter()
-            .filter(|node| self.was_ever_admitted(node))
-            .count()
-            > self.members.len()
+            .filter(|node| self.was_ever_admitted(node));
+        Majority::of(self.members.len()).is_met_by(counted.count())
     }
 
     pub(crate) fn is_majority_of(
@@ -182,12 +182,15 @@ impl<'a> Roster<'a> {
         voters: &BTreeSet<RaftId>,
         nodes: &BTreeSet<NodeName>,
     ) -> bool {
-        2 * self.raft_ids_of(nodes).intersection(voters).count() > voters.len()
+        Majority::holds(voters, |id| {
+            self.name_of(*id).is_some_and(|node| nodes.contains(node))
+        })
     }
 
     /// Whether more than half of these voters are up, or only their daemons are briefly away.
     pub(crate) fn is_majority_here(&self, voters: &BTreeSet<RaftId>) -> bool {
-        let names = voters.iter().filter_map(|id| self.name_of(*id));
-        2 * names.filter(|node| self.may_return(node)).count() > voters.len()
+        Majority::holds(voters, |id| {
+            self.name_of(*id).is_some_and(|node| self.may_return(node))
+        })
     }
 }

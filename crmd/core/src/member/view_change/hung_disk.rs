@@ -4,6 +4,7 @@
 
 use super::own_state::OwnState;
 use crate::{
+    electorate::Majority,
     ids::{NodeName, RaftId},
     member::{
         fencing::{
@@ -85,13 +86,13 @@ pub(crate) fn blocking_voter<'a>(
         .raft
         .in_log
         .iter()
-        .any(|set| 2 * set.intersection(&ids).count() <= set.len());
+        .any(|set| !Majority::holds(set, |id| ids.contains(id)));
     // Fewer than half could not go on afterwards.
     let is_half = quorum
         .raft
         .in_log
         .iter()
-        .all(|set| 2 * set.intersection(&ids).count() >= set.len());
+        .all(|set| Majority::of(set.len()).is_blocked_by(set.intersection(&ids).count()));
     let (first, _) = healthy.find(|(node, _)| !quorum.roster.is_witness(node))?;
     let is_own = first == quorum.roster.me() && quorum.roster.is_admitted() && state.is_fit;
     (is_blocked && (is_half || state.has_lease) && is_own && quorum.goes_on_without_voters())

@@ -3,7 +3,7 @@ use crate::{
     ids::{Life, Stamp},
     level::Level,
     request::PRIVATE,
-    view::PLAIN_MAJORITY,
+    view::{KEEPS_VOTES, PLAIN_MAJORITY},
 };
 use cib::fencing::Action;
 use expect_test::expect;
@@ -34,12 +34,14 @@ fn examples() -> BTreeMap<String, String> {
         Carried(Some("[]".into())),
         Clock(-5),
         Committed(7),
+        Departs(true),
         Doubts(DoubtList::of(&doubts)),
         Expects(vec!["1:2:0:x".into()]),
         ExtraDelayMs(5_000),
         ForgottenPromotions("b".into(), run(), vec!["db".into()]),
         Importance(-3),
         InHalf(true),
+        KeepsVotes(Some(false)),
         LostCarrier(true),
         LostPromotions(["db".into()].into()),
         NextVoters(Some([2, 10].into())),
@@ -62,6 +64,7 @@ fn examples() -> BTreeMap<String, String> {
 fn the_bytes_are_those_of_earlier_releases() {
     let all = examples();
     assert!(all.contains_key(&format!("{PRIVATE}{PLAIN_MAJORITY}")));
+    assert!(all.contains_key(&format!("{PRIVATE}{KEEPS_VOTES}")));
     let lines = all.iter().map(|(name, value)| format!("{name}={value}\n"));
     expect![[r#"
         #node-unfenced=1000
@@ -71,11 +74,13 @@ fn the_bytes_are_those_of_earlier_releases() {
         private:systole-carried=[]
         private:systole-clock=-5
         private:systole-committed=7
+        private:systole-departs=true
         private:systole-doubts=b/db b/web
         private:systole-expects=1:2:0:x
         private:systole-forgotten-promotions=b boot 2 db
         private:systole-half=true
         private:systole-importance=-3
+        private:systole-keeps-votes=false
         private:systole-lost-carrier=true
         private:systole-lost-promotions=db
         private:systole-next-voters=2 10

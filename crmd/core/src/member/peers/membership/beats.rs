@@ -1,6 +1,7 @@
 //! Heartbeats to the other members, and the lease that their acknowledgements give.
 
 use super::*;
+use crate::electorate::Majority;
 
 impl Membership {
     /// Whether it is time for this node's heartbeats.
@@ -105,7 +106,7 @@ impl Membership {
         };
         let mut times: Vec<u64> = known.filter_map(acked).collect();
         times.sort_unstable_by(|a, b| b.cmp(a));
-        let oldest = times.get(all / 2)?;
+        let oldest = times.get(Majority::of(all).needed() - 1)?;
         Some(oldest + self.settings.lease_ms)
     }
 

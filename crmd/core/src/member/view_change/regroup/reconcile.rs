@@ -4,6 +4,7 @@
 use super::positions::Positions;
 use crate::{
     command::{Command, Severity},
+    electorate::Majority,
     evaluate,
     generation::{self, Position, Service},
     ids::NodeName,
@@ -183,12 +184,9 @@ fn of_later_member<'a>(
 /// How this node's side ranks when it serves.
 pub(super) fn service(quorum: &Quorum<'_>) -> Service {
     let members = quorum.roster.members;
+    let present = members.keys().filter(|n| quorum.roster.is_present(n));
     Service {
-        is_majority: 2 * members
-            .keys()
-            .filter(|n| quorum.roster.is_present(n))
-            .count()
-            > members.len(),
+        is_majority: Majority::of(members.len()).is_met_by(present.count()),
         version: evaluate::version(&quorum.log.cib),
     }
 }

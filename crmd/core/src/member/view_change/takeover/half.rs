@@ -3,6 +3,7 @@
 use crate::{
     broken::{self, Breakage},
     command::is_half,
+    electorate::Majority,
     ids::{NodeName, RaftId},
     member::{
         peers::roster::Roster, quorum::Quorum,
@@ -35,7 +36,9 @@ impl Half {
             .filter(|(_, p)| matches!(p.reach, Reach::Lost { .. }))
             .count();
         let may_be_parted = has_fencing
-            && sets.clone().any(|set| 2 * lost >= set.len())
+            && sets
+                .clone()
+                .any(|set| Majority::of(set.len()).is_blocked_by(lost))
             && sets.clone().any(|set| set.len().is_multiple_of(2));
         if quorum.raft.voters.is_empty()
             || !are_pairs && !may_be_parted
@@ -93,7 +96,7 @@ impl Half {
     fn is_majority(&self, roster: &Roster<'_>, voters: &BTreeSet<RaftId>) -> bool {
         let mut side = roster.raft_ids_of(&self.with);
         side.insert(roster.identity.member.raft_id);
-        2 * side.intersection(voters).count() > voters.len()
+        Majority::holds(voters, |id| side.contains(id))
     }
 }
 
