@@ -110,6 +110,8 @@ impl Change {
         let record = Applied::read(present);
         let (result, new_record) = reconcile(&wanted, &actual, &record, origin, reach);
         merged.configuration = standing::merge(present, &result.configuration).configuration;
+        let quorum = standing::unswitched_quorum(present, &merged.configuration);
+        merged.kept.extend(quorum);
         Self {
             lines: differences(present, &merged.configuration, |old, new| {
                 describe::changes(old, new, usize::MAX)
@@ -538,6 +540,30 @@ mod tests {
         let refused = second.write(&mut source).unwrap_err();
         assert_eq!(refused.code, exit::OLD, "{}", refused.text);
         assert!(source.document().unwrap().find_id("first").is_some());
+    }
+
+    #[test]
+    fn a_change_that_deletes_last_man_standing_says_that_the_quorum_stays() {
+        let with = |pairs: &[(&str, &str)]| {
+            let set = crate::configuration::set("cluster_property_set", "s", pairs);
+            let set = Operation::new(Action::Create, Some(set)).in_section("crm_config");
+            edit::apply(&edit::empty_document(), &set).unwrap()
+        };
+        let kept_by_rollback_to = |old: Element| {
+            let (old, now) = (
+                old.child("configuration").unwrap(),
+                with(&[("last-man-standing", "true")]),
+            );
+            Change::to(old, now, &Origin::Past, Reach::AllButProtections)
+                .merged
+                .kept
+        };
+        let kept = kept_by_rollback_to(edit::empty_document()).concat();
+        assert!(
+            kept.ends_with("crm_attribute -n last-man-standing -v false"),
+            "{kept}"
+        );
+        assert!(kept_by_rollback_to(with(&[("last-man-standing", "false")])).is_empty());
     }
 
     #[test]

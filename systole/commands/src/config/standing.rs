@@ -53,6 +53,24 @@ pub(super) fn merge(present: &Element, wanted: &Element) -> Merged {
     }
 }
 
+/// Says that the quorum stays as it is, if a change deletes `last-man-standing`. Only another value switches it.
+pub(super) fn unswitched_quorum(present: &Element, wanted: &Element) -> Option<String> {
+    let name = cluster::LAST_MAN_STANDING.name;
+    let value_in = |configuration: &Element| {
+        let mut pairs = configuration.child("crm_config")?.descendants();
+        cib::value::boolean(
+            pairs
+                .find(|e| e.attr("name") == Some(name))?
+                .attr("value")?,
+        )
+    };
+    let is_on = value_in(present).filter(|_| value_in(wanted).is_none())?;
+    Some(format!(
+        "{name}={is_on} stays in force without the option; to switch it: crm_attribute -n {name} -v {}",
+        !is_on
+    ))
+}
+
 /// The configuration without its standing settings.
 pub(super) fn without(configuration: &Element) -> Element {
     let mut rest = configuration.clone();
