@@ -3,6 +3,7 @@
 use crate::{
     attributes::Attribute,
     command::{FenceOrder, Severity},
+    electorate::Majority,
     entry::{Entry, Grade},
     ids::NodeName,
     input::{ClientId, DeviceSays, FenceOutcome},
@@ -149,8 +150,7 @@ impl Local {
         let facts = &self.facts;
         let is_up_to_this_node = || {
             let are_too_few = |voters: &BTreeSet<NodeName>| {
-                let rest = voters.iter().filter(|n| *n != facts.me() && *n != target);
-                2 * rest.count() <= voters.len()
+                !Majority::holds(voters, |n| n != facts.me() && n != target)
             };
             facts.may_coordinate()
                 || !facts.has_lease()
