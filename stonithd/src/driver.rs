@@ -6,7 +6,6 @@ use crate::{
     peers::Peers,
     pending_power_on::{LeftOff, PendingPowerOn},
     turns::Turns,
-    unfinished,
 };
 use futures::{StreamExt, future::join_all, stream::FuturesUnordered};
 use proto::fencing::{Device, HistoryEntry, PowerSays};
@@ -138,11 +137,12 @@ impl Driver {
         }
     }
 
-    /// Runs until every sender of events has been dropped. The nodes that could not be switched on again go to `failures`.
+    /// Runs until every sender of events has been dropped. The nodes that could not be switched on again go to `failures`, with the
+    /// reason.
     pub(crate) async fn run(
         mut self,
         mut events: mpsc::UnboundedReceiver<Event>,
-        failures: mpsc::UnboundedSender<unfinished::Failure>,
+        failures: mpsc::UnboundedSender<(LeftOff, String)>,
     ) {
         loop {
             let due = self.fencer.poll_timeout();

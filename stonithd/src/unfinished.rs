@@ -35,14 +35,11 @@ const PAUSES_S: [u64; 10] = [0, 1, 5, 10, 15, 30, 60, 60, 120, 300];
 /// The longest reason that is told to the other nodes.
 const REASON_CHARACTERS: usize = 300;
 
-/// A node that this run has failed to switch on, and the reason.
-pub(crate) type Failure = (LeftOff, String);
-
 /// Lets the core switch on each node that is left off as soon as nobody is fencing it: those that an earlier run has `left`, and
-/// those of the `failures`.
+/// the `failures` of this run, each with its reason.
 pub(crate) async fn finish(
     left: Option<LeftOff>,
-    mut failures: mpsc::UnboundedReceiver<Failure>,
+    mut failures: mpsc::UnboundedReceiver<(LeftOff, String)>,
     crmd: LocalConnector,
     peers: Peers,
     events: Events,
