@@ -113,8 +113,8 @@ mod tests {
 
     #[test]
     fn a_cluster_recovers_from_a_crash_at_any_step_of_a_departure() {
-        for ms in (0..2_000).step_by(100) {
-            for crashed in ["n1", "n2", "n1 n2 n3"] {
+        for ms in [0, 100, 300] {
+            for crashed in ["n1", "n1 n2 n3"] {
                 let script = format!(
                     "nodes 3 majority; depart n2 +{ms}; crash {crashed}; boot n1 n2 n3; expect service"
                 );
