@@ -225,7 +225,7 @@ impl Lead<'_> {
             facts.membership.is_up(other) && (is_fresh || self.is_ready(other))
         };
         let is_heard = |other: &NodeName| facts.membership.heard_by(node).any(|n| n == other);
-        let mut others = facts.state.full_members().keys();
+        let mut others = facts.state.members.keys();
         facts.state.level() >= Level::FIVE
             && others.any(|n| n != node && is_alive(n) && !is_heard(n))
     }

@@ -149,6 +149,17 @@ fn with_a_witness_a_cut_between_the_nodes_costs_neither() {
     cluster.lab.must("cut", &["alpha", "beta"]);
     sleep(Duration::from_secs(25));
     assert_eq!((cluster.fenced(), cluster.events(before)), (0, Vec::new()));
+    cluster.tells(
+        "crm_mon -1",
+        &["Current DC: guest1", "partition with quorum"],
+    );
+    cluster.run(&format!(
+        "crm_attribute -N {serving} -l reboot -n colour -v blue"
+    ));
+    eventually("the nodes see each other through the witness", || {
+        let query = format!("crm_attribute -N {serving} -l reboot -n colour -G -q");
+        cluster.lab.sh(idle, &query).text.contains("blue")
+    });
     // The witness can also fence, and recover the service.
     cluster.lab.must("kill", &[serving]);
     LONG.until("the other node serves", || runs_web(&cluster, idle));

@@ -175,6 +175,11 @@ impl Cores {
         self.active.retain(|(id, _), _| id != resource);
     }
 
+    /// The document that the tools get on a node.
+    pub(crate) fn document_on(&self, node: &str) -> cib::Element {
+        self.nodes[node].document()
+    }
+
     pub(crate) fn places(&self, resource: &str) -> BTreeSet<&'static str> {
         let places = self.active.keys().filter(|(id, _)| id == resource);
         places.map(|(_, node)| *node).collect()

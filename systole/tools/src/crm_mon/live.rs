@@ -4,8 +4,9 @@ use cib::Element;
 use crmd_core::{
     request::{Request, Response},
     state::FenceRecord,
+    view::NodeView,
 };
-use scheduler::view::{NodeKind, View};
+use scheduler::view::{Node, NodeKind, View};
 
 use super::options::Wanted;
 use client::{
@@ -25,6 +26,7 @@ pub(super) fn read(
     wanted: &Wanted,
 ) -> Result<Live, DaemonError> {
     let state = daemon.state()?;
+    view.nodes.extend(coordinating_witness(&state));
     let summary = &mut view.summary;
     summary
         .stack
@@ -49,6 +51,20 @@ pub(super) fn read(
             .map(pauses::line)
             .chain(resting)
             .collect(),
+    })
+}
+
+/// A witness is in no document. While it coordinates, it is shown as a node, because programs take a cluster without a DC for broken.
+fn coordinating_witness(state: &NodeView) -> Option<Node> {
+    let name = state.coordinator.as_ref()?;
+    let member = state.members.iter().find(|m| *m.node == **name)?;
+    member.witness.then(|| Node {
+        id: member.raft_id.to_string(),
+        name: name.to_string(),
+        online: true,
+        expected_up: true,
+        is_dc: true,
+        ..Node::default()
     })
 }
 

@@ -1,5 +1,5 @@
-//! Passes statuses on between members that do not hear each other (safety.md, 4), while one of them is an end of a live
-//! migration: source and target agree on it through their statuses.
+//! Passes statuses on between members that do not hear each other (safety.md, 4). Their tools and agents would otherwise read an
+//! old state, and the source and the target of a live migration agree on it through their statuses.
 
 use crate::{ids::NodeName, lead::Lead, message::Message};
 use std::collections::BTreeSet;
@@ -7,10 +7,13 @@ use std::collections::BTreeSet;
 impl Lead<'_> {
     /// Exchanges the statuses of such pairs, and again every `order_resend_ms`, because a message may be lost.
     pub(in crate::lead) fn relay(&mut self) {
-        let members = self.local.facts.state.full_members();
-        let ends = members.keys().filter(|n| self.local.facts.is_migrating(n));
-        let pairs = ends.flat_map(|end| members.keys().map(move |other| (end, other)));
-        let cut = pairs.filter(|(a, b)| self.misses(a, b) || self.misses(b, a));
+        let facts = &self.local.facts;
+        let members = facts.state.full_members();
+        let up = members.keys().filter(|n| facts.membership.is_up(n));
+        let cut = up.flat_map(|node| {
+            let unheard = facts.statuses().published(node).unheard();
+            unheard.filter_map(move |other| Some((node, members.get_key_value(other)?.0)))
+        });
         let both_ways = cut.flat_map(|(a, b)| [(a.clone(), b.clone()), (b.clone(), a.clone())]);
         let ways: BTreeSet<(NodeName, NodeName)> = both_ways.collect();
         if ways.is_empty() || !self.every("", "relay", self.local.facts.settings.order_resend_ms) {
@@ -22,17 +25,5 @@ impl Lead<'_> {
                 self.local.out.send(&to, Message::StatusOf { node, status });
             }
         }
-    }
-
-    /// Whether a member that is up has reported that it does not hear another.
-    fn misses(&self, node: &NodeName, other: &str) -> bool {
-        self.local.facts.membership.is_up(node)
-            && self
-                .local
-                .facts
-                .statuses()
-                .published(node)
-                .unheard()
-                .any(|n| n == other)
     }
 }

@@ -14,14 +14,6 @@ use crate::{
     recovery_without_fencing::without_instance,
 };
 
-impl Facts {
-    /// Whether a node is the source or the target of a migration that is not settled.
-    pub(crate) fn is_migrating(&self, node: &str) -> bool {
-        let known = self.status_of(node);
-        known.is_some_and(|k| !k.moves.is_empty() || k.published().arriving().next().is_some())
-    }
-}
-
 // The target.
 impl Facts {
     /// The transition keys of the migrations in progress that this node's journal covers.

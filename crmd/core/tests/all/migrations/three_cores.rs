@@ -53,6 +53,23 @@ fn source_and_target_need_not_hear_each_other() {
 }
 
 #[test]
+fn a_node_sees_what_happens_on_one_that_it_does_not_hear() {
+    let mut cluster = with_machine();
+    cluster.cuts = vec![["b", "c"], ["c", "b"]];
+    cluster.pass(10_000);
+    let runs_on = |cluster: &Cores, asked| {
+        let view = scheduler::view::View::of(&cluster.document_on(asked), 0);
+        let busy = view.nodes.iter().filter(|node| !node.running.is_empty());
+        Vec::from_iter(busy.map(|node| node.name.clone()))
+    };
+    assert_eq!(runs_on(&cluster, "c"), ["b"]);
+    let stopped = r#"<primitive id="r"><meta_attributes id="m"><nvpair id="m-t" name="target-role" value="Stopped"/></meta_attributes></primitive>"#;
+    cluster.ask(change("modify", "resources", stopped));
+    cluster.pass(5_000);
+    assert!(cluster.places("r").is_empty() && runs_on(&cluster, "c").is_empty());
+}
+
+#[test]
 fn a_target_without_a_quorum_stops_what_arrives_after_its_first_stop() {
     let mut cluster = with_machine();
     cluster.prefer("r", "c");
