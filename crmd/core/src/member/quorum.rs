@@ -265,10 +265,13 @@ impl Local {
     /// Lets the tools know which quorum the cluster has, because its configuration need not say so.
     pub(crate) fn tell_quorum(&mut self) {
         let is_plain = self.facts.state.plain_majority;
-        let keeps_votes = self.facts.quorum().keeps_votes();
-        if self.told_quorum.replace((is_plain, keeps_votes)) != Some((is_plain, keeps_votes)) {
+        let is_still_pair = is_plain
+            && self.facts.raft.has_started()
+            && self.facts.state.full_members().len() > 2
+            && !self.facts.quorum().keeps_votes();
+        if self.told_quorum.replace((is_plain, is_still_pair)) != Some((is_plain, is_still_pair)) {
             self.publish(Attribute::PlainMajority(is_plain));
-            self.publish(Attribute::KeepsVotes(is_plain.then_some(keeps_votes)));
+            self.publish(Attribute::KeepsVotes(is_still_pair.then_some(false)));
         }
     }
 }

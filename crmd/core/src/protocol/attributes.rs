@@ -101,7 +101,7 @@ pub(crate) enum Attribute {
     Importance(i64),
     /// This node and others are half of the voters, and have lost the rest.
     InHalf(bool),
-    /// Whether members keep their votes while they are away, if the cluster has a plain majority. The tools read this.
+    /// Whether members keep their votes while they are away, if their number does not show that. The tools read this.
     KeepsVotes(Option<bool>),
     /// An interface of this node has lost its carrier within the failure timeout.
     LostCarrier(bool),

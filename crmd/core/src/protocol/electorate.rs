@@ -229,7 +229,7 @@ impl Electorate {
 pub struct Rules {
     /// `last-man-standing` is false.
     pub has_plain_majority: bool,
-    /// Release 0.4.0 does not say it.
+    /// A daemon says it only if the number of members does not show it, and release 0.4.0 never does.
     keeps_votes: Option<bool>,
 }
 

@@ -75,7 +75,7 @@ pub const MISSING_SECRETS: &str = "systole-missing-secrets";
 /// The private attribute, likewise, that a daemon sets while `last-man-standing` is false.
 pub const PLAIN_MAJORITY: &str = "systole-plain-majority";
 
-/// The private attribute, likewise, in which such a daemon says whether the cluster is more than a pair.
+/// The private attribute, likewise, in which such a daemon says that the cluster is still a pair, although it has more members.
 pub(crate) const KEEPS_VOTES: &str = "systole-keeps-votes";
 
 /// The private attribute, likewise, in which the coordinator lists the [`Wait`]s in JSON.
