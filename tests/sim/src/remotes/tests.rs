@@ -80,14 +80,18 @@ fn without_fencing_of(initial: char, cib: &Element) -> Element {
 
 #[test]
 fn a_lost_remote_or_guest_that_counts_as_down_is_noticed() {
-    // The core's own doubts hold most such starts back, so few seeds show one.
-    for (initial, seed) in [('x', 10), ('g', 1018)] {
+    // The core's own doubts hold most such starts back, so few seeds show one. Any change to the messages moves those seeds: the
+    // search then takes longer, until it begins with the seed that is printed.
+    for (initial, first) in [('x', 10), ('g', 1018)] {
         let schedule =
             |cib: &Element, now_s| scheduler::schedule(&without_fencing_of(initial, cib), now_s);
-        let found = play(seed, &schedule).violation;
-        let is_noticed = found.as_ref().is_some_and(|v| {
-            v.checker == "start-before-down" && v.saw.contains(&format!("on {initial}"))
-        });
-        assert!(is_noticed, "for {initial}: {found:?}");
+        let is_noticed = |seed: &u64| {
+            play(*seed, &schedule).violation.is_some_and(|v| {
+                v.checker == "start-before-down" && v.saw.contains(&format!("on {initial}"))
+            })
+        };
+        let found = (first..first + 200).find(is_noticed);
+        println!("for {initial}: seed {found:?}");
+        assert!(found.is_some(), "for {initial}");
     }
 }
