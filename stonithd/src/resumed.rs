@@ -41,6 +41,13 @@ pub(crate) async fn success(order: &Request, peers: &Peers) -> Option<FenceReply
 }
 
 fn known(order: &Request, entries: &[HistoryEntry]) -> Known {
+    // The part of one device has a `/` in its intent. A result must not be committed while any daemon may still switch.
+    let is_at_work = |e: &HistoryEntry| {
+        e.state == HistoryState::Pending.name() && e.intent.split('/').next() == Some(&order.intent)
+    };
+    if entries.iter().any(is_at_work) {
+        return Known::InProgress;
+    }
     // An order that leaves out devices does not believe them.
     let is_believed = |device: &str| !order.device.split('!').any(|out| out == device);
     let success = entries.iter().find(|e| {
@@ -48,23 +55,15 @@ fn known(order: &Request, entries: &[HistoryEntry]) -> Known {
             && !e.grade.is_empty()
             && e.device.split(',').all(is_believed)
     });
-    if let Some(entry) = success {
-        return Known::Succeeded(FenceReply {
+    success.map_or(Known::Unproven, |entry| {
+        Known::Succeeded(FenceReply {
             done: true,
             grade: entry.grade.clone(),
             device: entry.device.clone(),
             by_node: entry.by_node.clone(),
             ..FenceReply::default()
-        });
-    }
-    // The part of one device has a `/` in its intent.
-    let is_at_work = |e: &HistoryEntry| {
-        e.state == HistoryState::Pending.name() && e.intent.split('/').next() == Some(&order.intent)
-    };
-    match entries.iter().any(is_at_work) {
-        true => Known::InProgress,
-        false => Known::Unproven,
-    }
+        })
+    })
 }
 
 #[cfg(test)]
@@ -114,8 +113,12 @@ mod tests {
     #[test]
     fn an_order_or_a_part_of_it_that_is_in_progress_is_waited_for() {
         for intent in ["a-1-1:loss", "a-1-1:loss/pdu1"] {
-            let pending = [entry(intent, "off", "pending")];
-            assert_eq!(known(&order(""), &pending), Known::InProgress);
+            let entries = [
+                entry("a-1-1:loss", "reboot", "done"),
+                entry(intent, "off", "pending"),
+            ];
+            assert_eq!(known(&order(""), &entries[1..]), Known::InProgress);
+            assert_eq!(known(&order(""), &entries), Known::InProgress);
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Decides when a reboot that an earlier run or a failed "on" left unfinished may be finished: not while anybody is fencing that node again.
 //! An outlet that came on then could keep the node running while its other outlet goes off (safety.md, 23).
-//! A node that was deliberately switched off meanwhile stays off.
+//! A node stays off if it was deliberately switched off or removed meanwhile, or its fencing was disabled.
 
 use crate::{
     driver::{Event, Events},
@@ -99,8 +99,8 @@ async fn switch_on(
         }
         let before = failures_at_rest(node, events).await?.len();
         wait_for_fencing(node, crmd, peers).await;
-        if is_to_stay_off(node, left.at, peers).await {
-            tracing::info!("{node} is not switched on: it has been switched off on purpose since");
+        if let Some(why) = reason_to_stay_off(node, left.at, crmd, peers).await {
+            tracing::info!("{node} is not switched on: {why} since");
             report(node, None, crmd).await;
             return events.send(Event::StaysOff(node.to_owned())).ok();
         }
@@ -191,14 +191,33 @@ async fn is_being_fenced(node: &str, crmd: &LocalConnector, peers: &Peers) -> bo
     entries.any(|e| e.state == HistoryState::Pending.name() && e.action != "on")
 }
 
-async fn is_to_stay_off(node: &str, since: SystemTime, peers: &Peers) -> bool {
+/// Returns what somebody has done since then that leaves a node to that person.
+async fn reason_to_stay_off(
+    node: &str,
+    since: SystemTime,
+    crmd: &LocalConnector,
+    peers: &Peers,
+) -> Option<&'static str> {
     let since = since.duration_since(UNIX_EPOCH).unwrap_or_default();
+    let since_s = since.as_secs().cast_signed();
+    let view = timeout(LIMIT, relayed::view(crmd)).await.ok().flatten();
+    if let Some(view) = view.filter(|view| view.keeps_up) {
+        if view.members.iter().all(|m| *m.node != *node) {
+            return Some("it has been removed");
+        }
+        let mut later = view.pauses.iter().filter(|p| p.since_s >= since_s);
+        if later.any(|p| p.node.as_ref().is_none_or(|n| **n == *node)) {
+            return Some("its fencing has been disabled");
+        }
+    }
     let is_later_off = |e: &HistoryEntry| {
         // The part of one device has a `/` in its intent, and may belong to a reboot.
         let is_whole_off = e.action == "off" && !e.intent.contains('/');
-        is_whole_off && e.at >= since.as_secs().cast_signed()
+        is_whole_off && e.at >= since_s
     };
-    history(node, peers, LIMIT).await.iter().any(is_later_off)
+    let entries = history(node, peers, LIMIT).await;
+    let is_off = entries.iter().any(is_later_off);
+    is_off.then_some("it has been switched off on purpose")
 }
 
 /// Returns what the other fencing daemons have done to a node, as far as they answer.

@@ -77,6 +77,25 @@ fn a_failed_power_on_is_reported_on_every_node_and_made_good() {
 
 #[test]
 #[ignore = "needs a lab"]
+fn a_failed_power_on_is_given_up_when_fencing_is_disabled() {
+    let Some(cluster) = with_moody_device("an outlet that is stuck, and a pause") else {
+        return;
+    };
+    cluster.lab.share("on", "");
+    cluster.on("alpha", "stonith_admin --reboot gamma");
+    eventually("the status tells of it", || {
+        let status = cluster.lab.sh("alpha", "systole status").text;
+        status.contains("could not be switched on again")
+    });
+    cluster.on("alpha", "systole fence disable --node gamma --for 1h");
+    eventually("the node is left to the operator", || {
+        let logs = ["alpha", "beta"].map(|node| cluster.lab.log(node)).concat();
+        logs.contains("gamma is not switched on: its fencing has been disabled")
+    });
+}
+
+#[test]
+#[ignore = "needs a lab"]
 fn the_survivor_of_a_pair_corrects_its_password() {
     let test = "a password that is corrected without a quorum";
     let Some(program) = executable(test) else {
