@@ -1,6 +1,6 @@
 //! Decides when a reboot that an earlier run or a failed "on" left unfinished may be finished: not while anybody is fencing that node again.
 //! An outlet that came on then could keep the node running while its other outlet goes off (safety.md, 23).
-//! A node stays off if it was deliberately switched off or removed meanwhile, or its fencing was disabled.
+//! A node stays off if it was deliberately switched off or removed meanwhile, if its fencing was disabled, or if it has booted.
 
 use crate::{
     driver::{Event, Events},
@@ -8,7 +8,7 @@ use crate::{
     pending_power_on::LeftOff,
     relayed,
 };
-use crmd_core::request::{PRIVATE, Request};
+use crmd_core::request::{PRIVATE, Request, Response};
 use futures::future::join_all;
 use proto::{
     fencing::{HistoryEntry, HistoryReply, HistoryRequest, fencing_client::FencingClient},
@@ -28,6 +28,9 @@ use transport::{local::LocalConnector, log::one_line};
 const LIMIT: Duration = Duration::from_secs(2);
 
 const AGAIN: Duration = Duration::from_millis(500);
+
+/// How long crmd may take to get a quorum after its start. It may need the node that is off for that.
+const JOINS_WITHIN: Duration = Duration::from_secs(5);
 
 /// The pauses before each attempt to switch a node on, in seconds. After a power cut, a device may boot later than this host.
 const PAUSES_S: [u64; 10] = [0, 1, 5, 10, 15, 30, 60, 60, 120, 300];
@@ -96,10 +99,12 @@ async fn switch_on(
             life = life_of(node, crmd, life).await;
             report(node, life.map(|life| value(life, true, reason)), crmd).await;
             sleep(Duration::from_secs(pause_s)).await;
+        } else {
+            wait_for_log(crmd).await;
         }
         let before = failures_at_rest(node, events).await?.len();
         wait_for_fencing(node, crmd, peers).await;
-        if let Some(why) = reason_to_stay_off(node, left.at, crmd, peers).await {
+        if let Some(why) = reason_to_stay_off(node, left.at, life, crmd, peers).await {
             tracing::info!("{node} is not switched on: {why} since");
             report(node, None, crmd).await;
             return events.send(Event::StaysOff(node.to_owned())).ok();
@@ -135,20 +140,14 @@ fn value(life: u64, is_retried: bool, reason: &str) -> String {
 
 /// Sets or deletes the attribute from which the status of every node learns that a node is left off, if crmd answers.
 async fn report(node: &str, value: Option<String>, crmd: &LocalConnector) {
-    let setting = async {
+    if let Ok(Some(view)) = timeout(LIMIT, relayed::view(crmd)).await {
         let request = Request::Attribute {
-            node: relayed::view(crmd).await?.node.as_str().into(),
+            node: view.node.as_str().into(),
             name: format!("{PRIVATE}{}", FailedPowerOn::attribute(node)),
             value,
         };
-        let call = CallRequest {
-            request: serde_json::to_vec(&request).ok()?,
-            ..CallRequest::default()
-        };
-        let mut client = LocalClient::new(crmd.connect().await.ok()?);
-        client.call(call).await.ok()
-    };
-    let _ = timeout(LIMIT, setting).await;
+        call(crmd, &request).await;
+    }
 }
 
 async fn wait_for_fencing(node: &str, crmd: &LocalConnector, peers: &Peers) {
@@ -191,10 +190,22 @@ async fn is_being_fenced(node: &str, crmd: &LocalConnector, peers: &Peers) -> bo
     entries.any(|e| e.state == HistoryState::Pending.name() && e.action != "on")
 }
 
-/// Returns what somebody has done since then that leaves a node to that person.
+/// Gives a crmd that has started together with this daemon a moment to learn what the cluster has decided meanwhile.
+async fn wait_for_log(crmd: &LocalConnector) {
+    let waiting = async {
+        sleep(AGAIN).await;
+        while relayed::view(crmd).await.is_some_and(|view| !view.keeps_up) {
+            sleep(AGAIN).await;
+        }
+    };
+    let _ = timeout(JOINS_WITHIN, waiting).await;
+}
+
+/// Returns what has happened since then that leaves a node to the operator. `life` is the one that the reboot has ended.
 async fn reason_to_stay_off(
     node: &str,
     since: SystemTime,
+    life: Option<u64>,
     crmd: &LocalConnector,
     peers: &Peers,
 ) -> Option<&'static str> {
@@ -202,8 +213,11 @@ async fn reason_to_stay_off(
     let since_s = since.as_secs().cast_signed();
     let view = timeout(LIMIT, relayed::view(crmd)).await.ok().flatten();
     if let Some(view) = view.filter(|view| view.keeps_up) {
-        if view.members.iter().all(|m| *m.node != *node) {
+        let Some(member) = view.members.iter().find(|m| *m.node == *node) else {
             return Some("it has been removed");
+        };
+        if life.is_some_and(|life| life > 0 && life < member.life) {
+            return Some("it has booted");
         }
         let mut later = view.pauses.iter().filter(|p| p.since_s >= since_s);
         if later.any(|p| p.node.as_ref().is_none_or(|n| **n == *node)) {
@@ -216,8 +230,34 @@ async fn reason_to_stay_off(
         is_whole_off && e.at >= since_s
     };
     let entries = history(node, peers, LIMIT).await;
-    let is_off = entries.iter().any(is_later_off);
+    let is_off = entries.iter().any(is_later_off) || is_off_in_log(node, since_s, crmd).await;
     is_off.then_some("it has been switched off on purpose")
+}
+
+/// Whether the cluster has ordered an "off" since then. The daemon that carried it out may have restarted.
+async fn is_off_in_log(node: &str, since_s: i64, crmd: &LocalConnector) -> bool {
+    let target = Some(node.into());
+    let answer = call(crmd, &Request::FenceHistory { target }).await;
+    let Some(Response::FenceHistory(records)) = answer else {
+        return false;
+    };
+    records
+        .iter()
+        .any(|r| r.action == "off" && r.at_s >= since_s)
+}
+
+/// Returns crmd's answer to a request, if it comes in time.
+async fn call(crmd: &LocalConnector, request: &Request) -> Option<Response> {
+    let calling = async {
+        let call = CallRequest {
+            request: serde_json::to_vec(request).ok()?,
+            ..CallRequest::default()
+        };
+        let mut client = LocalClient::new(crmd.connect().await.ok()?);
+        let reply = client.call(call).await.ok()?;
+        serde_json::from_slice(&reply.into_inner().response).ok()
+    };
+    timeout(LIMIT, calling).await.ok()?
 }
 
 /// Returns what the other fencing daemons have done to a node, as far as they answer.

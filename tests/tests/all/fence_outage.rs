@@ -96,6 +96,25 @@ fn a_failed_power_on_is_given_up_when_fencing_is_disabled() {
 
 #[test]
 #[ignore = "needs a lab"]
+fn a_failed_power_on_is_given_up_when_the_node_has_booted() {
+    let Some(cluster) = with_moody_device("an outlet that is stuck, and a power button") else {
+        return;
+    };
+    cluster.lab.share("on", "");
+    cluster.on("alpha", "stonith_admin --reboot gamma");
+    eventually("the status tells of it", || {
+        let status = cluster.lab.sh("alpha", "systole status").text;
+        status.contains("could not be switched on again")
+    });
+    cluster.lab.must("on", &["gamma"]);
+    eventually("the node is left alone", || {
+        let logs = ["alpha", "beta"].map(|node| cluster.lab.log(node)).concat();
+        logs.contains("gamma is not switched on: it has booted")
+    });
+}
+
+#[test]
+#[ignore = "needs a lab"]
 fn the_survivor_of_a_pair_corrects_its_password() {
     let test = "a password that is corrected without a quorum";
     let Some(program) = executable(test) else {

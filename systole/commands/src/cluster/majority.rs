@@ -5,10 +5,10 @@ use super::{
     call::{self, call},
 };
 use crmd_core::{
-    electorate::{Absence, Electorate, Rules},
+    electorate::{Absence, Electorate, Outcome, Rules},
     level::Level,
     request::{Request, Response},
-    view::NodeView,
+    view::{MemberView, NodeView},
 };
 use std::time::Duration;
 use transport::config::Config;
@@ -16,12 +16,22 @@ use transport::config::Config;
 /// A member that has been silent for this long may have failed, although it does not count as lost yet.
 const SILENT_MS: u64 = 2_000;
 
-/// Says how many members must run, if this node has a quorum and takes it along when it stops.
+/// Says why the others have no quorum, if this node has a quorum and takes it along when it stops.
 pub(super) async fn ends_with_this_node(config: &Config) -> Option<String> {
     let view = call::state(config).await.ok().filter(|view| view.quorate)?;
-    electorate(config, &view)
-        .await
-        .shortfall_without(&view.node)
+    let mut electorate = electorate(config, &view).await;
+    let ends = |m: &MemberView| {
+        let ends = m
+            .unheard
+            .iter()
+            .map(|other| [m.node.to_string(), other.clone()]);
+        ends.collect::<Vec<_>>()
+    };
+    electorate.cuts = view.members.iter().flat_map(ends).collect();
+    match electorate.without([&*view.node], Absence::Stop).outcome() {
+        Outcome::Parted => Some("the members that are left do not hear each other".to_owned()),
+        _ => electorate.shortfall_without(&view.node),
+    }
 }
 
 /// Gets the coordinator's consent to the removal of this node. A node without a quorum needs none, because the others may have
