@@ -1,11 +1,18 @@
 //! Asks in other threads, so that whatever hangs cannot hold up the status. A thread that never ends is left behind.
 
 use super::{Problem, problem};
-use client::{Failure, exit, source::Source};
+use client::{
+    Failure, agents, exit,
+    source::{Source, of_daemon},
+};
 use std::{
     sync::mpsc::{self, Receiver},
     thread,
     time::{Duration, Instant},
+};
+use transport::{
+    config::{self, Config},
+    local::{self, LocalError},
 };
 
 /// How long `systole status` waits for devices, other nodes and files.
@@ -52,12 +59,26 @@ pub(super) fn while_crmd_answers<T: Send + 'static>(
         }
     };
     while_answered(work, answers, SILENCE).unwrap_or_else(|| {
-        Err(Failure::new(
-            exit::TIMEOUT,
-            "crmd on this node does not answer, so nothing is known about the cluster: run this on another node, and \
-             check the log, the disks and the load of this one",
-        ))
+        let absence = Background::start(absence_of_crmd).wait(Instant::now() + PAUSE);
+        Err(absence.flatten().unwrap_or_else(|| {
+            Failure::new(
+                exit::TIMEOUT,
+                "crmd on this node does not answer, so nothing is known about the cluster: run this on another node, and \
+                 check the log, the disks and the load of this one",
+            )
+        }))
     })
+}
+
+/// Says why crmd is not running, if it is not. The work has then waited for its restart, and would say so only later.
+fn absence_of_crmd() -> Option<Failure> {
+    let config = Config::load(&config::path(None)).ok()?;
+    let (socket, runtime) = (config.paths.crmd_socket(), agents::runtime().ok()?);
+    let connecting = local::connect(&socket, config.timing.local_connect_timeout_ms);
+    match runtime.block_on(connecting) {
+        Err(error @ LocalError::NotRunning { .. }) => Some(of_daemon(error.into())),
+        _ => None,
+    }
 }
 
 /// Returns `None` once neither the work has ended nor `ask` has returned for the time of `silence`.
