@@ -87,7 +87,10 @@ fn a_failed_power_on_is_given_up_when_fencing_is_disabled() {
         let status = cluster.lab.sh("alpha", "systole status").text;
         status.contains("could not be switched on again")
     });
-    cluster.on("alpha", "systole fence disable --node gamma --for 1h");
+    cluster.on(
+        "alpha",
+        "systole fence disable --node gamma --for 1h --reason repair",
+    );
     eventually("the node is left to the operator", || {
         let logs = ["alpha", "beta"].map(|node| cluster.lab.log(node)).concat();
         logs.contains("gamma is not switched on: its fencing has been disabled")

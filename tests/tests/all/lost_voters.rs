@@ -173,7 +173,9 @@ fn a_node_that_the_witness_heard_fall_silent_gets_no_time_to_boot() {
     cluster.lab.must("on", &["alpha"]);
     // The history need not show it: beta may be back and lead before the others have voted.
     let before = cluster.fenced();
-    eventually("beta is fenced", || cluster.fenced() > before);
+    // alpha waits as at any cold start, and once more after it has copied the witness's log. A boot would get three minutes.
+    tests::Wait::up_to(std::time::Duration::from_secs(90))
+        .until("beta is fenced", || cluster.fenced() > before);
     assert!(!cluster.lab.log("alpha").contains("may be booting"));
 }
 

@@ -31,12 +31,14 @@ impl Lead<'_> {
         };
         let stays = |other: &NodeName| !goes_too(other) && full_stop::is_around(facts, other);
         if let Some(mut text) = obstacle(facts, node, stays, goes_too) {
-            let members = facts.state.full_members().keys();
-            let others = members.filter(|other| goes_too(other) && facts.is_present(other));
-            let others = Vec::from_iter(others.map(|other| &**other)).join(" and ");
-            if !others.is_empty() {
+            let members = facts.state.full_members().iter();
+            // One that has just stopped still counts as up for a while.
+            let mut others = members.filter(|(other, m)| {
+                goes_too(other) && facts.is_present(other) && (!m.left || facts.departs(other))
+            });
+            if let Some((other, _)) = others.next() {
                 text = format!(
-                    "'{node}' stays a member, because too few would be left while {others} leaves too: try again afterwards"
+                    "'{node}' stays a member, because too few would be left while {other} leaves too: try again afterwards"
                 );
             }
             self.reply(origin, refused(RefusalKind::Other, text));

@@ -53,12 +53,12 @@ impl Facts {
     }
 
     /// How long a starting cluster waits for a member that it has not heard. The default of `dc-deadtime` counts if it is written
-    /// out, and in a cluster that was created with it, unless somebody has chosen a shorter `startup_grace_ms`.
+    /// out, and in a fencing cluster that was created with it, unless somebody has chosen a shorter `startup_grace_ms`.
     pub(crate) fn grace_ms(&self) -> u64 {
         let (options, own_ms) = (self.options.values(), self.settings.startup_grace_ms);
         let is_shortened = own_ms < Settings::default().startup_grace_ms;
         let has_deadtime = options.contains_key(DC_DEADTIME.name)
-            || self.state.waits_out_deadtime && !is_shortened;
+            || self.state.waits_out_deadtime && self.options.fencing && !is_shortened;
         let least_ms = own_ms.max(self.membership.failure_timeout_ms());
         match has_deadtime {
             true => least_ms.max(DC_DEADTIME.ms(options)),
