@@ -23,3 +23,4 @@ mod recoveries;
 mod small;
 mod spellings;
 mod stated_defaults;
+mod unannounced;

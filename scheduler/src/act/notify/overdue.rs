@@ -39,11 +39,13 @@ fn changed_instance(c: &Cluster, name: &str, node: NodeIx, task: Task) -> Option
     let mut all = c.rscs.indices().filter(is_named);
     let here = all.find(|rsc| c.rscs[*rsc].running_on.contains(&node));
     let is_in = |role: Role| move |rsc: &RscIx| c.rscs[*rsc].role == role;
-    let healthy = here.filter(|rsc| !c.rscs[*rsc].has_failed() && c.clean_online(node));
+    let here_online = here.filter(|_| c.clean_online(node));
+    let healthy = here_online.filter(|rsc| !c.rscs[*rsc].has_failed());
     match task {
         Task::Start => healthy,
         Task::Promote => healthy.filter(is_in(Role::Promoted)),
-        Task::Demote => healthy.filter(is_in(Role::Unpromoted)),
+        // The recovery of a failed primary begins with a demotion, after which the instance still counts as failed.
+        Task::Demote => here_online.filter(is_in(Role::Unpromoted)),
         Task::Stop if here.is_none() => instances.find(|rsc| c.rscs[*rsc].running_on.is_empty()),
         _ => None,
     }
@@ -56,7 +58,8 @@ fn announce(c: &mut Cluster, clone: RscIx, task: Task, changed: &BTreeSet<(RscIx
     values.push(("notify_operation", name.to_owned()));
     for rsc in c.primitives(clone) {
         for node in c.rscs[rsc].running_on.clone() {
-            if !c.clean_online(node) || c.rscs[rsc].has_failed() {
+            let is_out = c.rscs[rsc].has_failed() && !changed.contains(&(rsc, node));
+            if !c.clean_online(node) || is_out {
                 continue;
             }
             // The same decision may have the usual notification after another change of this kind.
