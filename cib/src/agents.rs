@@ -41,6 +41,10 @@ pub enum Capability {
     ChangesServerSettings,
     /// What it notes about its copies is in attributes whose names begin like this, and do not mention its resource.
     NotesUnder(&'static [&'static str]),
+    /// It also brings up the addresses in this parameter. Commas separate them, and each is written as for `ip address add`.
+    HasMoreAddresses(&'static str),
+    /// Its monitor can be told that it may put a removed address back.
+    RestoresAddress,
 }
 
 /// Stands for every provider, because people copy agents into a folder of their own.
@@ -53,11 +57,13 @@ const TABLE: &[(&str, &str, &[Capability])] = &[
     (ANY, "IPaddr IPaddr2", &[HasAddress("ip"), IsOnlyAddress, UsesLink]),
     (ANY, "IPv6addr", &[HasAddress("ipv6addr"), IsOnlyAddress, UsesLink]),
     (ANY, "vip", &[HasAddress("ip"), IsOnlyAddress, UsesLink, TakesAddressHints]),
+    (ANY, "vip", &[HasMoreAddresses("more_addresses"), RestoresAddress]),
     (ANY, "hetzner-failover-ip", &[RoutesAddress("ip"), IsOnlyAddress]),
     (ANY, "IPsrcaddr aws-vpc-move-ip", &[IsOnlyAddress]),
     (ANY, "ethmonitor ping", &[UsesLink]),
-    // Checks.
+    // Checks, and the scripts that are told of their results.
     ("systole", "check", &[AsksAsClient, WaitsWhenSilent, KeepsNoData]),
+    ("systole", "notify", &[KeepsNoData]),
     // Databases and storage.
     ("systole", "postgresql", &[WaitsForStandbys, SetsOldDataAside, ChangesServerSettings]),
     ("systole", "postgresql redis", &[WaitsWhenSilent, NeedsPromotionScore, ReportsCopies]),

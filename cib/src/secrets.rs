@@ -139,6 +139,36 @@ pub fn must_hide(name: &str, value: &str) -> bool {
         || is_command_with_secret(value)
 }
 
+/// Returns what an agent has said, without the values of those of its parameters that [must be hidden](must_hide), and without any
+/// word that has a secret inside. Values such as `1` and `true` occur everywhere, and stay.
+///
+/// ```
+/// let said = "GET http://host/?token=abc has failed for me with sesame";
+/// let shown = cib::secrets::hidden_in(said, [("password", "sesame"), ("user", "me")]);
+/// assert_eq!(shown, "GET (secret) has failed for me with (secret)");
+/// ```
+#[must_use]
+pub fn hidden_in<'p>(
+    text: &str,
+    parameters: impl IntoIterator<Item = (&'p str, &'p str)>,
+) -> String {
+    const MASK: &str = "(secret)";
+    let is_distinct = |value: &str| value.len() > 3 && crate::value::boolean(value).is_none();
+    let hidden = parameters
+        .into_iter()
+        .filter(|(name, value)| is_distinct(value) && must_hide(name, value));
+    let mut values = Vec::from_iter(hidden.map(|(_, value)| value));
+    // One value may be a part of another.
+    values.sort_by_key(|value| std::cmp::Reverse(value.len()));
+    let text = values
+        .into_iter()
+        .fold(text.to_owned(), |text, value| text.replace(value, MASK));
+    let words = text
+        .split(' ')
+        .map(|word| if must_hide("", word) { MASK } else { word });
+    Vec::from_iter(words).join(" ")
+}
+
 /// Recognises `--token x`, a header such as `Authorization: x`, and programs that are given a password in a way of their own.
 fn is_command_with_secret(value: &str) -> bool {
     /// How the name of a program begins, and how its option for a password does.

@@ -147,7 +147,8 @@ impl Agents {
         let runs = verify::run(&ordered, journal, grace, |action| {
             self.attempt(&execution, action)
         });
-        let (outcome, ()) = futures::join!(runs, declares);
+        let (mut outcome, ()) = futures::join!(runs, declares);
+        hide_secrets(&ordered, &mut outcome);
         self.observers.after(&self.runner, &action, outcome.rc);
         let lines = complaint(&outcome);
         log_complaint(&ordered, &outcome, &lines);
@@ -296,6 +297,19 @@ fn to_runner(action: AgentAction, mark: String) -> Action {
         timeout_ms: action.timeout_ms,
         parameters: action.parameters,
         mark,
+    }
+}
+
+/// More people read the status and the log than the configuration.
+fn hide_secrets(action: &Action, outcome: &mut Outcome) {
+    let own = action.parameters.iter();
+    let own = own.filter(|(name, _)| !scheduler::digest::is_meta(name));
+    let own = own.map(|(name, value)| (name.as_str(), value.as_str()));
+    for text in [&mut outcome.reason, &mut outcome.stderr] {
+        let lines = text
+            .lines()
+            .map(|it| cib::secrets::hidden_in(it, own.clone()));
+        *text = Vec::from_iter(lines).join("\n");
     }
 }
 

@@ -1,4 +1,4 @@
-//! Watches the carriers of this host's network interfaces through rtnetlink(7), and tells the core of every change.
+//! Watches the carriers and addresses of this host's network interfaces through rtnetlink(7), and tells the core of every change.
 
 use crate::events::{Event, Events};
 use crmd_core::host::HostEvent;
@@ -26,6 +26,14 @@ struct Interface {
     addresses: Vec<IpAddr>,
 }
 
+impl Interface {
+    /// Every interface has a link-local address, such as those of containers, so these say nothing about its use.
+    fn routable(&self) -> impl Iterator<Item = &IpAddr> {
+        let is_local = |ip: &&IpAddr| matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local());
+        self.addresses.iter().filter(move |ip| !is_local(ip))
+    }
+}
+
 /// What earlier looks have shown. An interface that is set down loses its IPv6 addresses.
 #[derive(Debug, Default)]
 struct Seen {
@@ -33,6 +41,8 @@ struct Seen {
     in_use: BTreeSet<String>,
     /// This node's addresses in the cluster, each with the interface on which it was last found.
     links: BTreeMap<IpAddr, Option<String>>,
+    /// All addresses of the last look, each with its interface.
+    addresses: BTreeSet<(IpAddr, String)>,
 }
 
 /// Reports the carriers at once, and then whenever they change. `links` are this node's addresses in the cluster.
@@ -58,8 +68,12 @@ fn keep_looking(mut seen: Seen, events: &Events) -> nix::Result<()> {
         if let Ok(interfaces) = interfaces() {
             let report = seen.report(&interfaces);
             let is_news = told.replace(report.clone()).as_ref() != Some(&report);
-            if is_news && events.send(Event::Host(report)).is_err() {
-                return Ok(());
+            // The carriers come first, because their loss excuses a monitor.
+            let news = [is_news.then_some(report), seen.removals(&interfaces)];
+            for event in news.into_iter().flatten() {
+                if events.send(Event::Host(event)).is_err() {
+                    return Ok(());
+                }
             }
             thread::sleep(PAUSE);
             wait(&changes)?;
@@ -104,8 +118,6 @@ fn interfaces() -> nix::Result<BTreeMap<String, Interface>> {
         let v6 = address
             .and_then(|it| it.as_sockaddr_in6())
             .map(|it| it.ip());
-        // Every interface has a link-local address, such as those of containers.
-        let v6 = v6.filter(|ip| !ip.is_unicast_link_local());
         interface
             .addresses
             .extend(v4.map(IpAddr::V4).or(v6.map(IpAddr::V6)));
@@ -118,13 +130,23 @@ impl Seen {
         Self {
             in_use: BTreeSet::new(),
             links: links.iter().map(|address| (*address, None)).collect(),
+            addresses: BTreeSet::new(),
         }
+    }
+
+    fn removals(&mut self, interfaces: &BTreeMap<String, Interface>) -> Option<HostEvent> {
+        let present = interfaces
+            .iter()
+            .flat_map(|(name, it)| it.addresses.iter().map(|ip| (*ip, name.clone())));
+        let before = std::mem::replace(&mut self.addresses, present.collect());
+        let removed = BTreeSet::from_iter(before.difference(&self.addresses).map(|it| it.0));
+        (!removed.is_empty()).then_some(HostEvent::AddressesRemoved(removed))
     }
 
     fn report(&mut self, interfaces: &BTreeMap<String, Interface>) -> HostEvent {
         self.in_use.retain(|name| interfaces.contains_key(name));
         for (name, interface) in interfaces {
-            for address in &interface.addresses {
+            for address in interface.routable() {
                 self.in_use.insert(name.clone());
                 let link = self.links.get_mut(address).into_iter();
                 link.for_each(|found| *found = Some(name.clone()));
@@ -182,6 +204,27 @@ mod tests {
             report(&mut seen, &both_down),
             ("eth0 eth1".to_owned(), false)
         );
+    }
+
+    #[test]
+    fn an_address_is_reported_when_it_leaves_an_interface() {
+        let (mut seen, address) = (Seen::default(), "fe80::1".parse().unwrap());
+        let mut look = |names: &[&str]| {
+            let interface = || Interface {
+                has_carrier: true,
+                addresses: vec![address],
+            };
+            seen.removals(
+                &names
+                    .iter()
+                    .map(|it| (it.to_string(), interface()))
+                    .collect(),
+            )
+        };
+        assert_eq!(look(&["eth0", "eth1"]), None);
+        let removed = HostEvent::AddressesRemoved([address].into());
+        assert_eq!(look(&["eth0"]), Some(removed));
+        assert_eq!(look(&["eth0"]), None);
     }
 
     #[test]

@@ -130,6 +130,27 @@ for address in 192.0.2.1 192.0.2.3 2001:db8::2; do
 	OCF_RESKEY_ip=$address expect 0 '' stop
 done
 
+# A list is taken at once, even from another machine. Its monitor puts an address back if it may, but not for ever.
+has() { ip -o address show dev net1 | grep -q "$1"; }
+(
+	export OCF_RESKEY_ip=192.0.2.2 OCF_RESKEY_options='label net1:a' OCF_RESKEY_assume_free=true
+	export OCF_RESKEY_more_addresses='192.0.2.3/24 dev net1, 2001:db8::9/128 dev net1 preferred_lft 0'
+	OCF_RESKEY_more_addresses=192.0.2.3 expect 6 'dev eth0' start
+	expect 0 '' start
+	has '192.0.2.2/24 .*net1:a' && has 192.0.2.3/24 && has '::9/128 .*deprecated' || fail "$(ip address show dev net1)"
+	expect 0 '' monitor
+	for _ in 1 2 3 4 5; do
+		ip address delete 192.0.2.3/24 dev net1
+		expect 1 'one of more_addresses is gone' monitor
+		OCF_RESKEY_CRM_meta_may_restore=true expect 0 'has been put back' monitor
+	done
+	ip address delete 192.0.2.2/24 dev net1
+	OCF_RESKEY_CRM_meta_may_restore=true expect 1 '192.0.2.2 is gone' monitor
+	expect 0 '' stop
+	expect 7 '' monitor
+	has 192.0.2.251 && ! has 192.0.2.3/ && ! has ::9/ || fail "$(ip address show dev net1)"
+) || exit
+
 # Real servers have the address of the virtual service on lo, and do not announce it.
 export OCF_RESKEY_ip=192.0.2.1 OCF_RESKEY_nic=lo
 expect 5 'arp_ignore=1' start

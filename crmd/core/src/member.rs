@@ -228,6 +228,7 @@ impl Local {
             .collect();
         self.alerts.log_mistakes(&self.facts, &mut self.out);
         self.power.ask_anew(have_devices_changed);
+        self.facts.executor.knows_left_alone = false;
         self.rehearse_soon();
     }
 

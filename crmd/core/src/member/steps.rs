@@ -36,6 +36,10 @@ impl Local {
                 missing,
                 has_cluster_link,
             } => self.carriers_changed(missing, has_cluster_link),
+            HostEvent::AddressesRemoved(addresses) => {
+                let now_ms = self.facts.ms();
+                self.facts.executor.addresses_removed(now_ms, &addresses);
+            }
             HostEvent::LogIsWritable(is) => self.facts.is_log_writable = is,
         }
     }
@@ -281,6 +285,7 @@ impl Local {
         let left_alone = decision.left_alone.iter();
         let here = left_alone.filter(|(node, _)| **node == **self.facts.me());
         self.facts.executor.left_alone = here.map(|(_, name)| name.clone()).collect();
+        self.facts.executor.knows_left_alone |= self.forecast.is_current();
         let answer = self.facts.promise_without_quorum(decision);
         self.publish(Attribute::WithoutQuorum(Some(answer)));
         true

@@ -1,6 +1,6 @@
 //! What the kernel and systemd report about this host between two monitors.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, net::IpAddr};
 
 /// A change on this host, passed to [`crate::Node::notice`]. None of them fails a resource: monitors run early, and their results decide.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,4 +21,6 @@ pub enum HostEvent {
     /// Whether the log can still be written, whatever [`crate::input::Input::Storage`] says of its disk. On a full disk it can, for
     /// as long as the reserved space lasts.
     LogIsWritable(bool),
+    /// These addresses are gone from their interfaces.
+    AddressesRemoved(BTreeSet<IpAddr>),
 }

@@ -96,6 +96,8 @@ pub(crate) struct Executor {
     pub(crate) stop_limits_ms: BTreeMap<String, u64>,
     /// Resources running here that the scheduler leaves alone (maintenance, unmanaged).
     pub(crate) left_alone: BTreeSet<String>,
+    /// Whether that was worked out after the last change of the configuration, and after the last probe.
+    pub(crate) knows_left_alone: bool,
 }
 
 /// The operations of one resource.
@@ -186,6 +188,7 @@ impl Executor {
             all_seen: None,
             stop_limits_ms: BTreeMap::new(),
             left_alone: BTreeSet::new(),
+            knows_left_alone: false,
         }
     }
 
@@ -486,7 +489,9 @@ impl Executor {
             out.push(Command::Journal(job.began(exec)));
         } else {
             // `Command::RunAgent`. It carries the journal record, which the shell writes before it runs the agent.
-            out.push(job.command(exec));
+            let mut command = job.command(exec);
+            self.allow_restoring(&job, &mut command);
+            out.push(command);
         }
         self.running.insert(exec, resource.to_owned());
         if let Some(slot) = self.slots.get_mut(resource) {
@@ -562,6 +567,7 @@ impl Executor {
         });
         let outcome = killed.as_ref().unwrap_or(outcome);
         self.reports.count(&current.job, outcome);
+        self.knows_left_alone &= !(current.job.is_probe() && outcome.rc != started::NOT_RUNNING);
         let ran = current.job.run_as();
         self.arrivals.ended(&ran, outcome, out);
         // A resource that is being migrated here may not have arrived yet.

@@ -155,6 +155,11 @@ impl NoQuorumForecast {
         self.premises == Some(Premises::of(facts))
     }
 
+    /// Whether nothing has changed since the latest calculation began.
+    pub(crate) fn is_current(&self) -> bool {
+        self.due_ms.is_none()
+    }
+
     /// Notes that the scheduler runs.
     pub(crate) fn awaits(&mut self, run: RunId) {
         self.run = Some(run);

@@ -1,5 +1,5 @@
-//! What the host reports between two monitors: a unit that has ended, and a link that has lost or regained its carrier. And what the
-//! start of an address is told about duplicates.
+//! What the host reports between two monitors: a unit that has ended, a removed address, and a link that has lost or regained its
+//! carrier. And what the start of an address is told about duplicates.
 
 use super::stage::{Stage, change, device, options, prefers};
 use crmd_core::{entry::Grade, host::HostEvent, journal::JournalRecord};
@@ -96,6 +96,56 @@ fn a_failure_with_another_cause_outlasts_the_return_of_a_carrier() {
     stage.lacks_carriers(&[]);
     stage.pass(10_000);
     assert!(has_failures(&stage));
+}
+
+/// Removes r's address, and returns what this node then runs.
+fn after_removal(prepare: impl FnOnce(&mut Stage)) -> String {
+    let ip = r#"<instance_attributes id="p"><nvpair id="ip" name="ip" value="192.0.2.100"/></instance_attributes>"#;
+    let resource = format!(r#"<primitive id="r" {VIP}>{ip}{MONITOR}</primitive>"#);
+    let mut stage = serving_as("a", &resource);
+    prepare(&mut stage);
+    stage.ran.clear();
+    stage.crashed.insert("r");
+    for address in ["192.0.2.7", "192.0.2.100"] {
+        assert_eq!(ran(&stage), "", "another address concerns nobody");
+        let removed = [address.parse().unwrap()].into();
+        stage.notice(HostEvent::AddressesRemoved(removed));
+    }
+    let is_back = if stage.crashed.is_empty() {
+        "back"
+    } else {
+        "gone"
+    };
+    format!("{}: {is_back}", ran(&stage))
+}
+
+#[test]
+fn a_removed_address_is_put_back_by_its_monitor() {
+    assert_eq!(after_removal(|_| {}), "monitor: back");
+}
+
+#[test]
+fn an_unmanaged_address_is_not_put_back() {
+    let unmanaged = r#"<primitive id="r"><meta_attributes id="u"><nvpair id="v" name="is-managed" value="false"/></meta_attributes></primitive>"#;
+    for wait_ms in [0, 10_000] {
+        let seen = after_removal(|stage| {
+            stage.ask(change("modify", "resources", unmanaged));
+            stage.pass(wait_ms);
+        });
+        assert_eq!(seen, "monitor: gone", "after {wait_ms} ms");
+    }
+}
+
+#[test]
+fn an_address_is_not_put_back_without_a_lease() {
+    let freeze = r#"<cluster_property_set id="f"><nvpair id="g" name="no-quorum-policy" value="freeze"/></cluster_property_set>"#;
+    let seen = after_removal(|stage| {
+        stage.ask(change("create", "crm_config", freeze));
+        stage.pass(10_000);
+        stage.heard.clear();
+        stage.pass(10_000);
+    });
+    assert_eq!(seen, "monitor: gone");
 }
 
 /// The other nodes say that they have lost a carrier too.

@@ -401,7 +401,10 @@ impl Stage {
                     "stop" => self.stuck.contains(&*action.resource),
                     _ => false,
                 };
-                if action.operation == "start" {
+                let restores = action.parameters.contains_key("CRM_meta_may_restore");
+                if action.operation == "start"
+                    || restores && !self.failing.contains(&*action.resource)
+                {
                     self.crashed.remove(&*action.resource);
                 }
                 let is_gone =

@@ -9,7 +9,13 @@ use crate::{
 };
 use cib::agents::{Agent, Capability};
 use scheduler::history::NO_CARRIER;
-use std::collections::{BTreeSet, VecDeque};
+use std::{
+    collections::{BTreeSet, VecDeque},
+    net::IpAddr,
+};
+
+/// The hint that a monitor may put a removed address back.
+const MAY_RESTORE: &str = "CRM_meta_may_restore";
 
 /// The end of a unit has its monitor run early this often within [`BURST_MS`]. By default, systemd refuses the sixth start in that time,
 /// and a failed start bars the node.
@@ -55,18 +61,64 @@ impl LinkTrouble {
     }
 }
 
+fn agent(action: &AgentAction) -> Agent<'_> {
+    let provider = action.provider.as_deref().filter(|_| action.class == "ocf");
+    Agent::new(provider, &action.kind)
+}
+
 fn uses_link(action: &AgentAction) -> bool {
-    action.class == "ocf"
-        && Agent::new(action.provider.as_deref(), &action.kind).has(Capability::UsesLink)
+    agent(action).has(Capability::UsesLink)
 }
 
 impl Executor {
     /// Has a resource monitored, because its unit has ended. After a stop, there is no monitor.
     pub(crate) fn unit_ended(&mut self, now_ms: u64, resource: &str) {
+        self.monitor_early(now_ms, resource);
+    }
+
+    /// Has the resources monitored that bring up one of these addresses.
+    pub(crate) fn addresses_removed(&mut self, now_ms: u64, removed: &BTreeSet<IpAddr>) {
+        let is_meant = |action: &AgentAction| {
+            let own = cib::addresses::in_parameters(agent(action), &action.parameters);
+            own.iter().any(|address| removed.contains(address))
+        };
+        let owners = self.slots.iter().filter(|(_, slot)| {
+            let mut monitors = slot.recurring.values();
+            monitors.any(|monitor| is_meant(&monitor.job.action))
+        });
+        for resource in Vec::from_iter(owners.map(|(name, _)| name.clone())) {
+            self.monitor_early(now_ms, &resource);
+        }
+    }
+
+    fn monitor_early(&mut self, now_ms: u64, resource: &str) {
         let slot = self.slots.get_mut(resource);
         if let Some(slot) = slot.filter(|slot| !slot.recurring.is_empty()) {
             let at_ms = slot.early_runs.take(now_ms);
             self.monitor_by(at_ms, resource);
+        }
+    }
+
+    /// Lets the monitor of an address put it back. That is a start, so it needs a lease (safety.md, 7), and the address must be
+    /// managed and started here. After a failure that is recorded, the coordinator decides.
+    pub(super) fn allow_restoring(&self, job: &Job, command: &mut Command) {
+        let resource = &job.action.resource;
+        let is_at_rest = |slot: &super::Slot| {
+            let mut results = slot.recurring.values().filter_map(|it| it.last.as_ref());
+            !slot.queue.iter().any(Job::changes_state) && results.all(|(rc, ..)| *rc == 0)
+        };
+        if let Command::RunAgent { action, .. } = command
+            && action.interval_ms > 0
+            && job.target_rc == 0
+            && agent(action).has(Capability::RestoresAddress)
+            && self.lease
+            && self.knows_left_alone
+            && !self.left_alone.contains(resource)
+            && !self.started.is_stopped(resource)
+            && self.slots.get(resource).is_some_and(is_at_rest)
+        {
+            let parameters = &mut action.parameters;
+            parameters.insert(MAY_RESTORE.to_owned(), "true".to_owned());
         }
     }
 
