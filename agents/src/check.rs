@@ -3,26 +3,33 @@
 //! Its meta attribute `container` names the server, so the cluster counts the check's failures as the server's. A failed monitor
 //! restarts the server, and a failed start moves it. The agent must never fail if that would leave the service without a node, or send
 //! it to a node on which the check has failed since it last passed anywhere. It then calls itself degraded, which changes nothing.
+//! It does the same while the server is not to blame: its address is gone, or somebody else has just restarted it.
 //!
 //! With the parameter `attribute`, it has no server, and is a `tracker`.
 
 mod listeners;
+mod restart;
+mod retries;
 pub mod settings;
 mod tracker;
+mod watched;
 
 use crate::{
     call::{Call, Failure},
     cluster::Cluster,
     outlook::{Outlook, Weight},
     probe::Trier,
+    scratch::{self, now_ms},
+    watcher,
 };
 use client::time;
 use ocf_runner::OcfCode;
 use scheduler::view::View;
+use serde::{Deserialize, Serialize};
 use settings::Settings;
 use std::{
     env, fs, io,
-    net::UdpSocket,
+    net::{IpAddr, UdpSocket},
     path::PathBuf,
     thread,
     time::{Duration, Instant},
@@ -36,7 +43,7 @@ pub const AGENT: &str = "ocf:systole:check";
 pub const SERVER: &str = "container";
 
 /// What follows the id of a check in the name of its node attribute. A node has that attribute if a newly started server has failed the
-/// check there, and the check has not passed on any node since.
+/// check there, and the check has neither passed on any node since nor had that node tried again.
 pub const FAILED: &str = "-failed";
 
 /// The pause between two attempts of a start.
@@ -50,6 +57,14 @@ const LAST_MOMENTS: Duration = Duration::from_secs(2);
 /// The contents of the file that a started check has.
 const PASSING: &str = "passing";
 const FAILING: &str = "failing";
+
+/// What a check with a server remembers, in milliseconds since the boot.
+#[derive(Default, Serialize, Deserialize)]
+struct Times {
+    passed_ms: u64,
+    /// Since when it has been waiting to have the other nodes tried again.
+    waits_ms: Option<u64>,
+}
 
 struct Check<'c> {
     call: &'c Call,
@@ -65,6 +80,7 @@ pub(crate) fn run(action: &str, call: &Call) -> Result<OcfCode, Failure> {
         ("stop", state) => stop(call, state == Some(FAILING)),
         ("monitor", None) => return Ok(OcfCode::NotRunning),
         ("monitor", Some(state)) => Check::of(call)?.monitor(state == FAILING),
+        (watcher::ACTION, Some(_)) => Check::of(call).map(|it| it.watch()),
         ("validate-all", _) => Check::of(call)?.validate(),
         _ => Err(Failure::new(
             OcfCode::ErrUnimplemented,
@@ -77,8 +93,11 @@ pub(crate) fn run(action: &str, call: &Call) -> Result<OcfCode, Failure> {
 /// The server's own stop comes next.
 fn stop(call: &Call, has_failed: bool) -> Result<(), Failure> {
     if let Some(attribute) = call.parameter(settings::ATTRIBUTE) {
+        watched::stop(call);
         tracker::stop(call, attribute);
     }
+    // A tracker has none.
+    let _ = fs::remove_file(times_file(call));
     if let Some(program) = call.parameter(settings::PROGRAM).filter(|_| has_failed)
         && let Ok(Settings { probe, .. }) = Settings::of(|name| call.parameter(name))
         && let Some(address) = probe.address()
@@ -114,6 +133,10 @@ fn file(call: &Call) -> PathBuf {
     call.scratch_dir.join(format!("check-{}.state", call.id))
 }
 
+fn times_file(call: &Call) -> PathBuf {
+    file(call).with_extension("times")
+}
+
 impl<'c> Check<'c> {
     fn of(call: &'c Call) -> Result<Self, Failure> {
         let settings = Settings::of(|name| call.parameter(name));
@@ -129,19 +152,25 @@ impl<'c> Check<'c> {
     /// Waits for the server's first answers.
     fn start(&self) -> Result<(), Failure> {
         if let Some(attribute) = self.call.parameter(settings::ATTRIBUTE) {
-            return tracker::start(self, attribute);
+            return match self.settings.every {
+                Some(_) => watched::start(self),
+                None => tracker::start(self, attribute),
+            };
         }
         let until = Instant::now() + self.settings.grace;
         let why = loop {
             match self.passes_in_a_row(START_PAUSE) {
                 Ok(()) => return self.has_passed(),
+                // The monitor of the address has it recovered, which this start must not hold up.
+                Err(_) if self.missing_address().is_some() => return self.note(FAILING),
                 Err(why) if Instant::now() >= until || self.is_late() => break why,
                 Err(_) => thread::sleep(START_PAUSE),
             }
         };
         self.note(FAILING)?;
         let moves = Cluster::connect(self.call).and_then(|mut cluster| {
-            cluster.set(&self.attribute(), Some("true"))?;
+            let value = retries::value(self.retries(&cluster));
+            cluster.set(&self.attribute(), Some(&value))?;
             self.has_untried_node(&mut cluster)
         });
         match moves {
@@ -157,7 +186,10 @@ impl<'c> Check<'c> {
             .filter(|ms| *ms > 0)
             .map_or(PROBE_INTERVAL, Duration::from_millis);
         if let Some(attribute) = self.call.parameter(settings::ATTRIBUTE) {
-            return tracker::monitor(self, attribute, was_failing, interval);
+            return match self.settings.every {
+                Some(_) => watched::monitor(self.call, attribute),
+                None => tracker::monitor(self, attribute, was_failing, interval),
+            };
         }
         if was_failing && !self.call.is_recurring() {
             // A clean-up ends with a probe: somebody wants every node to be tried again.
@@ -170,7 +202,10 @@ impl<'c> Check<'c> {
             },
             false => match self.fails_in_a_row(interval) {
                 Some(why) => why,
-                None => return Ok(()),
+                None => {
+                    self.note_pass();
+                    return Ok(());
+                }
             },
         };
         self.note(FAILING)?;
@@ -180,6 +215,13 @@ impl<'c> Check<'c> {
         {
             Some(reason) => Err(Failure::new(OcfCode::Degraded, format!("{reason}; {why}"))),
             None => Err(why.into()),
+        }
+    }
+
+    fn watch(&self) {
+        let attribute = self.call.parameter(settings::ATTRIBUTE);
+        if let Some((attribute, every)) = attribute.zip(self.settings.every) {
+            watched::watch(self, attribute, every);
         }
     }
 
@@ -208,14 +250,23 @@ impl<'c> Check<'c> {
         Cluster::connect(self.call).ok().and_then(runs) == Some(true)
     }
 
+    /// The address at which the server is asked, if this node does not have it.
+    fn missing_address(&self) -> Option<IpAddr> {
+        let ip = self.settings.probe.address()?.ip();
+        let error = UdpSocket::bind((ip, 0)).err()?;
+        (error.kind() == io::ErrorKind::AddrNotAvailable).then_some(ip)
+    }
+
     fn attempt(&self) -> Result<(), String> {
         let probe = &self.settings.probe;
-        let is_foreign = |ip| {
-            UdpSocket::bind((ip, 0)).is_err_and(|e| e.kind() == io::ErrorKind::AddrNotAvailable)
+        let result = match self.missing_address() {
+            Some(ip) => Err(format!("{ip} is not an address of this node")),
+            None => self.runtime.block_on(self.trier.attempt()),
         };
-        let result = match probe.address().map(|address| address.ip()) {
-            Some(ip) if is_foreign(ip) => Err(format!("{ip} is not an address of this node")),
-            _ => self.runtime.block_on(self.trier.attempt()),
+        let result = match (result, self.settings.is_reversed) {
+            (Ok(()), true) => Err("it succeeds, and is meant to fail".to_owned()),
+            (Err(_), true) => Ok(()),
+            (result, false) => result,
         };
         // A command may have a password in it, and more people read the status than the configuration.
         result.map_err(|why| match probe.is_command() {
@@ -256,7 +307,21 @@ impl<'c> Check<'c> {
 
     /// Says why a failed monitor would do no good, if so.
     fn reason_to_stay(&self) -> Result<Option<String>, String> {
+        if self.missing_address().is_some() {
+            return Ok(Some("the server is not to blame".to_owned()));
+        }
         let mut cluster = Cluster::connect(self.call)?;
+        let view = View::of_status(&cluster.document()?, time::now_s());
+        let server = self.call.meta(SERVER).and_then(|name| view.find(name));
+        let times: Times = scratch::read(&times_file(self.call));
+        if let Some(server) = server.and_then(|at| view.resources.get(at))
+            && restart::has_grace(&server.agent, times.passed_ms, self.settings.grace)
+        {
+            let grace_s = self.settings.grace.as_secs();
+            return Ok(Some(format!(
+                "the server was restarted, and has {grace_s} s for its first answer"
+            )));
+        }
         let tried = self.tried(&cluster);
         if !tried.contains(&cluster.me) {
             let is_homeless = self.next_node(&mut cluster, Weight::One)?.is_none();
@@ -265,7 +330,34 @@ impl<'c> Check<'c> {
             }));
         }
         let stays = !self.has_untried_node(&mut cluster)?;
+        if stays && tried.len() > 1 && server.is_some_and(|it| !retries::moves_data(&view, it)) {
+            self.retry_if_due(&mut cluster, times)?;
+        }
         Ok(stays.then(|| format!("new starts on {} have not helped", tried.join(", "))))
+    }
+
+    /// Opens the other nodes to the service again, once a pause is over. The next monitor then fails.
+    fn retry_if_due(&self, cluster: &mut Cluster, mut times: Times) -> Result<(), String> {
+        let Some(first) = self.settings.retry_after else {
+            return Ok(());
+        };
+        let count = self.retries(cluster);
+        let since_ms = *times.waits_ms.get_or_insert_with(now_ms);
+        if Duration::from_millis(now_ms().saturating_sub(since_ms)) >= retries::pause(first, count)
+        {
+            let (attribute, me) = (self.attribute(), cluster.me.clone());
+            for node in self.tried(cluster).iter().filter(|it| **it != me) {
+                cluster.clean_up(node)?;
+                cluster.set_on(node, &attribute, None)?;
+            }
+            cluster.set(&attribute, Some(&retries::value(count.saturating_add(1))))?;
+            times.waits_ms = None;
+        }
+        scratch::write(&times_file(self.call), &times)
+    }
+
+    fn retries(&self, cluster: &Cluster) -> u32 {
+        retries::count(cluster.attribute(&self.attribute()).into_values())
     }
 
     fn has_untried_node(&self, cluster: &mut Cluster) -> Result<bool, String> {
@@ -289,7 +381,20 @@ impl<'c> Check<'c> {
         nodes.map(str::to_owned).collect()
     }
 
+    fn note_pass(&self) {
+        let (passed_ms, waits_ms) = (now_ms(), None);
+        // Without the file, a restarted server gets its grace even if it has answered since.
+        let _ = scratch::write(
+            &times_file(self.call),
+            &Times {
+                passed_ms,
+                waits_ms,
+            },
+        );
+    }
+
     fn has_passed(&self) -> Result<(), Failure> {
+        self.note_pass();
         // If the cluster does not answer now, the next monitor tells it.
         self.note(if self.forget_failures() {
             PASSING

@@ -202,6 +202,24 @@ impl Cluster {
         .collect()
     }
 
+    /// Whether the cluster is being stopped on this node.
+    pub(crate) fn is_leaving(&self) -> bool {
+        let since = self.attribute("shutdown").remove(&*self.me);
+        since.is_some_and(|since| since != "0")
+    }
+
+    /// Erases the failures of the agent's primitive on a node.
+    pub(crate) fn clean_up(&mut self, node: &str) -> Result<(), String> {
+        let request = Request::Cleanup {
+            resource: Some(self.id.clone()),
+            node: Some(node.into()),
+            failed_only: true,
+        };
+        let daemon = self.source.live().map_err(|failure| failure.text)?;
+        let answer = daemon.call(&request, Some(LIMIT));
+        answer.map(drop).map_err(|error| error.to_string())
+    }
+
     /// What each node on which the primitive runs says about its copy.
     pub(crate) fn reports(&self) -> BTreeMap<String, Report> {
         let name = copies::attribute(&self.id);

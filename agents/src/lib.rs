@@ -6,11 +6,15 @@
 #[macro_use(eprintln)]
 extern crate anstream;
 
+mod announce;
 mod call;
 pub mod check;
 mod cluster;
+pub mod data;
 pub mod hang;
+mod interfaces;
 mod listening;
+pub mod notify;
 mod observe;
 mod outlook;
 pub mod postgresql;
@@ -19,6 +23,8 @@ mod programs;
 mod record;
 pub mod redis;
 mod scratch;
+pub mod script;
+mod watcher;
 
 use call::{Call, Failure};
 use ocf_runner::OcfCode;
@@ -33,6 +39,10 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
     let call = Call::from_environment();
     let result = match words.as_slice() {
         ["check", action] => check::run(action, &call),
+        ["notify", action] => notify::run(action, &call),
+        ["announce", count, pause_ms, places @ ..] => announce::run(count, pause_ms, places)
+            .map(|()| OcfCode::Success)
+            .map_err(Failure::from),
         ["redis", action] => redis::run(action, &call),
         ["postgresql", action] => postgresql::run(action, &call),
         ["observe", kind] => observe::report(kind, &call),

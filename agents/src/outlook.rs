@@ -1,9 +1,10 @@
-//! Asks the scheduler what would become of a resource if an agent reported a failure now. Nothing is changed.
+//! Asks the scheduler what would become of a resource if an agent reported a failure now, or after its stop. Nothing is changed.
 
+use crate::{call::Call, cluster::Cluster};
 use cib::Element;
-use client::nodes;
+use client::{nodes, time};
 use scheduler::{
-    Failing,
+    Failing, base_name,
     view::{Resource, Role, View},
 };
 
@@ -66,4 +67,27 @@ impl Outlook {
             .flat_map(|it| &it.running_on);
         Some(self.0.nodes.get(*nodes.next()?)?.name.clone())
     }
+}
+
+/// Whether the resource that is being stopped starts again on this node, as after a change of its parameters.
+pub(crate) fn starts_again(cluster: &mut Cluster, call: &Call) -> Result<bool, String> {
+    Ok(!cluster.is_leaving() && would_start(cluster.document()?, &call.id, &cluster.me))
+}
+
+/// Whether the cluster would start a primitive on this node if it ran nowhere.
+fn would_start(mut document: Element, id: &str, node: &str) -> bool {
+    forget(document.child_or_insert("status"), id);
+    let synapses = scheduler::schedule(&document, time::now_s()).graph.synapses;
+    let mut actions = synapses.into_iter().flat_map(|synapse| synapse.actions);
+    actions.any(|it| {
+        it.operation == "start"
+            && it.node.as_deref() == Some(node)
+            && it.resource.is_some_and(|it| base_name(&it.id) == id)
+    })
+}
+
+/// Removes the histories of a primitive, in which the stop that is under way would hide the start.
+fn forget(parent: &mut Element, id: &str) {
+    parent.retain_children(|it| it.name() != "lrm_resource" || it.id().map(base_name) != Some(id));
+    parent.children_mut().for_each(|child| forget(child, id));
 }

@@ -1,5 +1,9 @@
 //! Tries a service once, as a client would. Drills measure outages with it, and checks decide whether a server works.
 
+use crate::{
+    interfaces,
+    script::{Invocation, Script},
+};
 use process::{End, Program};
 use reqwest::{Client, Url, redirect::Policy};
 use std::{
@@ -29,7 +33,9 @@ enum Kind {
     /// The server also reacts to the connection. The kernel alone accepts one for a server that hangs.
     Reaction(SocketAddr),
     /// A shell command exits with 0.
-    Command(String),
+    Command(Script),
+    /// A network interface of this node is up, and has a carrier.
+    Interface(String),
 }
 
 impl Probe {
@@ -50,7 +56,20 @@ impl Probe {
     /// Returns the probe that runs a shell command.
     #[must_use]
     pub fn of_command(line: &str) -> Self {
-        Self(Kind::Command(line.to_owned()))
+        Self::of_command_as(line, None)
+    }
+
+    pub(crate) fn of_command_as(line: &str, user: Option<&str>) -> Self {
+        let (line, user) = (line.to_owned(), user.map(str::to_owned));
+        Self(Kind::Command(Script { line, user }))
+    }
+
+    pub(crate) fn of_interface(name: &str) -> Self {
+        Self(Kind::Interface(name.to_owned()))
+    }
+
+    pub(crate) fn is_interface(&self) -> bool {
+        matches!(self.0, Kind::Interface(_))
     }
 
     pub(crate) fn of_url_at(url: Url, ip: IpAddr) -> Self {
@@ -117,11 +136,18 @@ impl fmt::Display for Probe {
             Kind::Http(url) | Kind::HttpAt(url, _) => {
                 let mut url = url.clone();
                 let _ = url.set_password(None);
+                if url
+                    .query()
+                    .is_some_and(|it| cib::secrets::must_hide("", it))
+                {
+                    url.set_query(None);
+                }
                 url.fmt(f)
             }
             Kind::Tcp(address) => write!(f, "tcp://{address}"),
             Kind::Reaction(address) => write!(f, "tcp://{address}"),
-            Kind::Command(command) => write!(f, "'{command}'"),
+            Kind::Command(script) => write!(f, "'{}'", script.line),
+            Kind::Interface(name) => write!(f, "the interface {name}"),
         }
     }
 }
@@ -142,7 +168,8 @@ impl Trier {
     pub async fn attempt(&self) -> Result<(), String> {
         let in_words = |error: io::Error| error.to_string();
         match &self.kind {
-            Kind::Command(command) => run(command, self.limit).await,
+            Kind::Command(script) => run(script, self.limit).await,
+            Kind::Interface(name) => interfaces::works(name),
             Kind::Http(url) | Kind::HttpAt(url, _) => self.in_time(self.get(url)).await?,
             Kind::Tcp(address) => {
                 let connected = self.in_time(TcpStream::connect(address)).await?;
@@ -177,10 +204,22 @@ async fn provoke(address: SocketAddr) -> io::Result<()> {
     Ok(())
 }
 
-async fn run(command: &str, limit: Duration) -> Result<(), String> {
-    let program = Program::new("/bin/sh").args(["-c", command]);
-    let ended = program.deadline(limit).run().await;
-    let ended = ended.map_err(|error| error.to_string())?;
+async fn run(script: &Script, limit: Duration) -> Result<(), String> {
+    let program = |it: Invocation| {
+        let program = Program::new(it.program).args(it.arguments).clear_env();
+        let variables = it.environment.into_iter();
+        variables
+            .fold(program, |program, (name, value)| program.env(name, value))
+            .deadline(limit)
+    };
+    // The shell also runs a script that names no interpreter, and says why something cannot be run.
+    let ended = match script.directly().and_then(|it| program(it).spawn().ok()) {
+        Some(running) => running.wait().await.map_err(|error| error.to_string())?,
+        None => {
+            let ended = program(script.in_shell()?).run().await;
+            ended.map_err(|error| error.to_string())?
+        }
+    };
     match ended.end {
         End::Exited(0) => Ok(()),
         End::Exited(code) => {
@@ -216,9 +255,18 @@ mod tests {
         let shown = |text| Probe::of_url(text).map(|probe| probe.to_string());
         assert_eq!(shown("tcp://[::1]:5432").unwrap(), "tcp://[::1]:5432");
         assert_eq!(shown("http://me:secret@site/").unwrap(), "http://me@site/");
+        assert_eq!(shown("http://site/?a=1&token=x").unwrap(), "http://site/");
         for wrong in ["site:80", "tcp://site", "ftp://site/", ""] {
             assert!(shown(wrong).is_err(), "{wrong}");
         }
+    }
+
+    #[test]
+    fn a_command_does_not_find_itself_among_the_processes() {
+        // The brackets keep grep from finding its own arguments.
+        let line = ": 4f1c9e; cat /proc/[0-9]*/cmdline 2>/dev/null | grep -qa '4f1c9[e]'";
+        let result = attempt(&Probe::of_command(line), 20_000);
+        assert_eq!(result, Err("exit code 1".to_owned()));
     }
 
     #[test]

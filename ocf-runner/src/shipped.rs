@@ -17,6 +17,7 @@ pub const SHIPPED: &[(&str, &str)] = &[
     ("systole/hetzner-failover-ip", FAILOVER_IP),
     ("systole/ipvs", IPVS),
     ("systole/job", JOB),
+    ("systole/notify", NOTIFY),
     ("systole/ping", PING),
     ("systole/postgresql", POSTGRESQL),
     ("systole/redis", REDIS),
@@ -54,6 +55,7 @@ const HEALTH: &str = include_str!("../../agents/ocf/systole/health");
 const FAILOVER_IP: &str = include_str!("../../agents/ocf/systole/hetzner-failover-ip");
 const IPVS: &str = include_str!("../../agents/ocf/systole/ipvs");
 const JOB: &str = include_str!("../../agents/ocf/systole/job");
+const NOTIFY: &str = include_str!("../../agents/ocf/systole/notify");
 const PING: &str = include_str!("../../agents/ocf/systole/ping");
 const POSTGRESQL: &str = include_str!("../../agents/ocf/systole/postgresql");
 const REDIS: &str = include_str!("../../agents/ocf/systole/redis");

@@ -14,6 +14,16 @@ pub const URL: &str = "url";
 pub const PORT: &str = "port";
 /// The parameter with a shell command to run.
 pub const COMMAND: &str = "command";
+/// The parameter with the user for the command.
+pub const USER: &str = "user";
+/// The parameter with a network interface that must have a carrier.
+pub const INTERFACE: &str = "interface";
+/// The parameter that reverses the result of every attempt.
+pub const REVERSE: &str = "reverse";
+/// The parameter with the first pause before the other nodes are tried again.
+pub const RETRY_AFTER: &str = "retry_after";
+/// The parameter with the time between the attempts that a tracker makes in the background.
+pub const EVERY: &str = "every";
 /// The parameter with the address of this node at which a URL or port is asked.
 pub const IP: &str = "ip";
 /// The parameter with the time for one attempt.
@@ -29,7 +39,7 @@ pub const PROGRAM: &str = "stateless_program";
 /// The parameter with the node attribute that gets the result. A check that has it restarts nothing.
 pub const ATTRIBUTE: &str = "attribute";
 /// The parameter that keeps the failures of such a check out of the status.
-pub(super) const QUIET: &str = "quiet";
+pub const QUIET: &str = "quiet";
 
 /// The most attempts in a row that can be asked for.
 const MOST_ATTEMPTS: u32 = 100;
@@ -44,6 +54,9 @@ pub struct Settings {
     pub(super) failures: u32,
     pub(super) successes: u32,
     pub(super) grace: Duration,
+    pub(super) is_reversed: bool,
+    pub(super) retry_after: Option<Duration>,
+    pub(super) every: Option<Duration>,
 }
 
 impl Settings {
@@ -61,12 +74,16 @@ impl Settings {
             let number = parameter(name).map_or(Ok(usual), attempts);
             number.map_err(|expected| format!("{name}: {expected}"))
         };
+        let optional = |name| parameter(name).map(|_| time(name, 0)).transpose();
         Ok(Self {
             probe: probe(&parameter)?,
             timeout: time(TIMEOUT, 2)?,
             failures: count(FAILURES, 3)?,
             successes: count(SUCCESSES, 1)?,
             grace: time(GRACE, 10)?,
+            is_reversed: parameter(REVERSE).and_then(cib::value::boolean) == Some(true),
+            retry_after: optional(RETRY_AFTER)?,
+            every: optional(EVERY)?,
         })
     }
 
@@ -110,8 +127,8 @@ fn probe<'p>(parameter: &impl Fn(&str) -> Option<&'p str>) -> Result<Probe, Stri
     let ip = parameter(IP).map(str::parse::<IpAddr>).transpose();
     let ip = ip.map_err(|_| format!("{IP}: expected an address such as 192.0.2.100"))?;
     let or_loopback = |ip: Option<IpAddr>| ip.unwrap_or(Ipv4Addr::LOCALHOST.into());
-    match [URL, PORT, COMMAND].map(parameter) {
-        [Some(text), None, None] => {
+    match [URL, PORT, COMMAND, INTERFACE].map(parameter) {
+        [Some(text), None, None, None] => {
             let url = Url::parse(text)
                 .ok()
                 .filter(|url| ["http", "https"].contains(&url.scheme()));
@@ -126,14 +143,15 @@ fn probe<'p>(parameter: &impl Fn(&str) -> Option<&'p str>) -> Result<Probe, Stri
             }
             Ok(Probe::of_url_at(url, ip))
         }
-        [None, Some(port), None] => {
+        [None, Some(port), None, None] => {
             let port = port.parse().ok().filter(|port| *port > 0);
             let port = port.ok_or(format!("{PORT}: expected a number from 1 to 65535"))?;
             Ok(Probe::of_port(SocketAddr::new(or_loopback(ip), port)))
         }
-        [None, None, Some(line)] => Ok(Probe::of_command(line)),
+        [None, None, Some(line), None] => Ok(Probe::of_command_as(line, parameter(USER))),
+        [None, None, None, Some(name)] => Ok(Probe::of_interface(name)),
         _ => Err(format!(
-            "a check needs exactly one of the parameters {URL}, {PORT} and {COMMAND}"
+            "a check needs exactly one of the parameters {URL}, {PORT}, {COMMAND} and {INTERFACE}"
         )),
     }
 }

@@ -6,11 +6,9 @@ use super::{Check, FAILING, PASSING, START_PAUSE, settings};
 use crate::{
     call::{Call, Failure},
     cluster::Cluster,
+    outlook,
 };
-use cib::Element;
-use client::time;
 use ocf_runner::OcfCode;
-use scheduler::base_name;
 use std::time::Duration;
 
 pub(super) fn start(check: &Check<'_>, attribute: &str) -> Result<(), Failure> {
@@ -34,48 +32,39 @@ pub(super) fn monitor(
     if was_failing != why.is_some() {
         check.note(if why.is_none() { PASSING } else { FAILING })?;
     }
-    let degraded = |text: String| Failure::new(OcfCode::Degraded, text);
-    publish(check.call, attribute, why.is_none())
-        .map_err(|text| degraded(format!("cannot set {attribute}: {text}")))?;
-    let is_quiet = check
-        .call
+    let untold = publish(check.call, attribute, why.is_none()).err();
+    report(check.call, attribute, why, untold)
+}
+
+/// The result of a monitor, from the reasons for which the check fails and for which its attribute is not set.
+pub(super) fn report(
+    call: &Call,
+    attribute: &str,
+    why: Option<String>,
+    untold: Option<String>,
+) -> Result<(), Failure> {
+    let is_quiet = call
         .parameter(settings::QUIET)
         .and_then(cib::value::boolean);
-    match why.filter(|_| is_quiet != Some(true)) {
-        Some(why) => Err(degraded(format!("{attribute} is 0; {why}"))),
-        None => Ok(()),
-    }
+    let text = match (untold, why.filter(|_| is_quiet != Some(true))) {
+        (Some(untold), _) => format!("cannot set {attribute}: {untold}"),
+        (None, Some(why)) => format!("{attribute} is 0; {why}"),
+        (None, None) => return Ok(()),
+    };
+    Err(Failure::new(OcfCode::Degraded, text))
 }
 
 /// Deletes the attribute, unless the check starts again at once: a change of its parameters must not move what follows it.
 pub(super) fn stop(call: &Call, attribute: &str) {
-    // If this fails, the attribute ends when the node leaves the cluster.
+    // The attribute also ends when the node leaves the cluster.
     let _ = Cluster::connect(call).and_then(|mut cluster| {
-        match would_start(cluster.document()?, &call.id, &cluster.me) {
+        match cluster.is_leaving() || outlook::starts_again(&mut cluster, call)? {
             true => Ok(()),
             false => cluster.set(attribute, None),
         }
     });
 }
 
-/// Whether the cluster would start a primitive on this node if it ran nowhere.
-fn would_start(mut document: Element, id: &str, node: &str) -> bool {
-    forget(document.child_or_insert("status"), id);
-    let synapses = scheduler::schedule(&document, time::now_s()).graph.synapses;
-    let mut actions = synapses.into_iter().flat_map(|synapse| synapse.actions);
-    actions.any(|it| {
-        it.operation == "start"
-            && it.node.as_deref() == Some(node)
-            && it.resource.is_some_and(|it| base_name(&it.id) == id)
-    })
-}
-
-/// Removes the histories of a primitive, in which the stop that is under way would hide the start.
-fn forget(parent: &mut Element, id: &str) {
-    parent.retain_children(|it| it.name() != "lrm_resource" || it.id().map(base_name) != Some(id));
-    parent.children_mut().for_each(|child| forget(child, id));
-}
-
-fn publish(call: &Call, attribute: &str, passes: bool) -> Result<(), String> {
+pub(super) fn publish(call: &Call, attribute: &str, passes: bool) -> Result<(), String> {
     Cluster::connect(call)?.set(attribute, Some(if passes { "1" } else { "0" }))
 }

@@ -7,7 +7,8 @@ use crmd_core::{
     view::NodeView,
 };
 use proto::local::{
-    CallRequest, QueryRequest, RecordedRequest, StateRequest, local_client::LocalClient,
+    CallRequest, QueryRequest, RecordedRequest, StateRequest, WatchRequest,
+    local_client::LocalClient,
 };
 use proto::tasks::{DispatchReply, DispatchRequest, Task, dispatcher_client::DispatcherClient};
 use recorder::{Answer, Question, Reply};
@@ -320,6 +321,33 @@ impl Daemon {
         })?;
         self.is_partial = is_partial;
         Element::parse(&answer.xml).map_err(|e| DaemonError::Answer(e.to_string()))
+    }
+
+    /// Calls `take` with the document now and after every change, and with `None` whenever nothing has changed for a `pause`. It
+    /// goes on for as long as `take` returns true.
+    ///
+    /// # Errors
+    /// The daemon does not answer, or has ended.
+    pub fn follow(
+        &mut self,
+        pause: Duration,
+        mut take: impl FnMut(Option<Element>) -> bool,
+    ) -> Result<(), DaemonError> {
+        let mut documents = self.ask(true, |mut client| async move {
+            client.watch(WatchRequest { status: true }).await
+        })?;
+        loop {
+            let next = async { tokio::time::timeout(pause, documents.message()).await };
+            let document = match self.runtime.block_on(next) {
+                Err(_) => None,
+                Ok(Ok(Some(answer))) => Some(Element::parse(&answer.xml)),
+                Ok(_) => return Err(DaemonError::Lost),
+            };
+            let document = document.transpose();
+            if !take(document.map_err(|e| DaemonError::Answer(e.to_string()))?) {
+                return Ok(());
+            }
+        }
     }
 
     /// Returns the daemon's view of the cluster.

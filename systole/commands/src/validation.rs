@@ -86,11 +86,16 @@ pub(crate) fn rejected_changes(before: &Element, after: &Element, node: &str) ->
     rejected.collect()
 }
 
-/// With `nodad`, a start does not check whether another machine has the address. So a new address is checked now.
+/// With `nodad` or `assume_free`, a start does not check whether another machine has the address. So a new address is checked now.
 fn taken_address(before: &Element, after: &Element, id: &str, node: &str) -> Option<Objection> {
     let [old, new] = [before, after].map(|document| document.child("configuration")?.find_id(id));
     let [old_ip, new_ip] = [old?, new?].map(|primitive| config::parameter(primitive, "ip"));
+    let is_on = |name| {
+        new.and_then(|it| config::parameter(it, name))
+            .and_then(cib::value::boolean)
+            == Some(true)
+    };
     let is_unchecked = new?.attr("type") == Some(config::agent_parts(config::ADDRESS_AGENT).2)
-        && config::parameter(new?, "nodad").and_then(cib::value::boolean) == Some(true);
+        && ["nodad", "assume_free"].into_iter().any(is_on);
     (is_unchecked && old_ip != new_ip).then(|| objection(after, id, node, Some("20")))?
 }

@@ -4,6 +4,7 @@ mod advice_cost;
 mod background;
 mod by_hand;
 mod checks;
+mod converted;
 mod copies;
 mod device_times;
 mod devices;
@@ -610,6 +611,7 @@ impl Answer {
         problems.extend(copies::without_primary(&reported));
         problems.extend(copies::blocked(cib, view).filter(|_| cluster.quorum));
         problems.extend(checks::silent(cib, view));
+        problems.extend(converted::problems(cib, view));
         problems.extend(services.down);
         problems.extend(copies::incomplete(&reported));
         problems.extend(copies::held_and_starting(view));
@@ -698,6 +700,7 @@ impl Answer {
         notes.extend(fencing::notes(settled, cluster.quorum));
         notes.extend(copies::notes(&reported));
         notes.extend(checks::note(cib));
+        notes.extend(converted::note(cib));
         notes.extend(split_address::notes(view));
         notes.extend(by_hand::notes(cib, view));
         notes.extend(Claim::find(cib).map(|claim| of_drill(&claim, now_s)));

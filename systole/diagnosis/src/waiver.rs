@@ -3,10 +3,8 @@
 //! It changes only what people are told: no daemon reads it. It must never hold while a resource may have data.
 
 use crate::view::in_service::is_device;
-use cib::{
-    Element,
-    agents::{Agent, Capability},
-};
+use cib::Element;
+use ocf_agents::data::{Data, data};
 use scheduler::{
     base_name,
     view::{Kind, Resource, ResourceIndex, View},
@@ -18,16 +16,6 @@ pub const PROPERTY: &str = "systole-fencing-waived";
 
 /// The value of [`PROPERTY`] if the user's word was needed for no resource.
 const NO_SERVERS: &str = "true";
-
-/// The units and init scripts of proxies and web servers.
-const STATELESS_UNITS: [&str; 5] = ["haproxy", "nginx", "apache2", "httpd", "varnish"];
-
-/// How the names of units begin that are known to have data.
-const DATA_UNITS: &str = "postgres mysql mariadb redis valkey mongo etcd influx elasticsearch opensearch rabbitmq slapd \
-                          dovecot cyrus postfix exim nfs smb samba drbd iscsi tgt lvm zfs libvirt virtqemu qemu lxc";
-
-/// The kinds of units that stand for storage.
-const STORAGE_UNITS: [&str; 3] = [".mount", ".automount", ".swap"];
 
 /// A declaration, with the servers that its author has said to be without data.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,15 +40,6 @@ enum Cause {
     Agent(String),
     /// This agent may run anything, and nobody has said that it has no data.
     Undeclared(String),
-}
-
-/// What the name of an agent says about its data.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Data {
-    Absent,
-    /// Only the user knows.
-    Unknown,
-    Assumed,
 }
 
 impl Waiver {
@@ -176,26 +155,6 @@ fn parts(view: &View, top: ResourceIndex) -> impl Iterator<Item = &Resource> {
 fn entry(part: &Resource) -> String {
     let agent = part.agent.replace(char::is_whitespace, "_");
     format!("{}={agent}", base_name(&part.id))
-}
-
-fn data(agent: &str) -> Data {
-    match agent.split_once(':') {
-        Some(("systemd" | "service" | "lsb", unit)) => data_of_unit(unit),
-        _ if Agent::named(agent).has(Capability::RunsAnyProgram) => Data::Unknown,
-        _ if Agent::named(agent).has(Capability::KeepsNoData) => Data::Absent,
-        _ => Data::Assumed,
-    }
-}
-
-fn data_of_unit(unit: &str) -> Data {
-    let is_storage = STORAGE_UNITS.iter().any(|kind| unit.ends_with(kind));
-    if is_storage || DATA_UNITS.split(' ').any(|start| unit.starts_with(start)) {
-        Data::Assumed
-    } else if STATELESS_UNITS.contains(&unit.trim_end_matches(".service")) {
-        Data::Absent
-    } else {
-        Data::Unknown
-    }
 }
 
 #[cfg(test)]

@@ -157,6 +157,8 @@ fn a_check_that_fails_everywhere_leaves_the_server_up() {
     let Some(site) = Site::up("a backend that is down", options) else {
         return;
     };
+    site.0
+        .run("crm_resource -r web-check -d retry_after && crm_resource --wait");
     site.0.run("touch /run/lab/down");
     let status = site.wait_for_status("new starts on alpha, beta have not helped");
     assert_has(&status, "HTTP status 503");
@@ -197,6 +199,32 @@ fn a_check_that_fails_everywhere_leaves_the_server_up() {
         let (code, node) = site.get();
         code == "200" && node != home
     });
+}
+
+#[test]
+#[ignore = "needs a lab"]
+fn a_service_returns_to_a_node_that_works_again_and_keeps_its_server_when_its_address_is_removed() {
+    let options = format!(
+        "--check '{URL}?token=sesame' --check-interval 500ms --check-grace 1s --meta failure-timeout=1h"
+    );
+    let Some(site) = Site::up("a backend that returns", &options) else {
+        return;
+    };
+    site.0.run("crm_resource -r web-check -p retry_after -v 3s");
+    let home = site.server();
+    let other = if home == "alpha" { "beta" } else { "alpha" };
+    for node in [other, &home] {
+        site.0.on(node, "touch /run/down");
+    }
+    let status = site.wait_for_status("have not helped");
+    assert!(!(status + &site.0.run("systole history")).contains("sesame"));
+    site.0.on(&home, "rm /run/down");
+    assert_eq!(site.server(), home);
+
+    let starts = site.starts();
+    site.0
+        .on(&home, "ip address delete 192.0.2.100/24 dev link0");
+    assert_eq!((site.server(), site.starts()), (home, starts));
 }
 
 #[test]

@@ -23,6 +23,8 @@ use ocf_agents::check::{
 use std::{collections::BTreeMap, net::IpAddr, time::Duration};
 
 const INTERVAL: &str = "2s";
+/// The first pause before the other nodes are tried again, if the check has failed on all of them.
+const RETRY_AFTER: &str = "30s";
 const STOP_TIMEOUT_S: u64 = 20;
 /// The first failure restarts the server, and the second moves it.
 const FAILURES_ON_A_NODE: &str = "2";
@@ -264,6 +266,7 @@ fn create(
     let parameters = [
         (agent::IP, addresses(main).next().map(|(_, ip)| ip)),
         (agent::PROGRAM, program.map(|it| it.1)),
+        (agent::RETRY_AFTER, Some(RETRY_AFTER)),
     ];
     let parameters = Vec::from_iter(
         parameters

@@ -6,7 +6,7 @@ use crate::{
     parts,
     report::Report,
 };
-use cib::Element;
+use cib::{Element, agents::Agent};
 use client::{Failure, exit, source::Source, time};
 use diagnosis::{
     checks,
@@ -16,7 +16,7 @@ use diagnosis::{
 use scheduler::view::{Resource, ResourceIndex, Role, View};
 use serde::Serialize;
 use serde_json::json;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug, Serialize)]
 pub(super) struct Service {
@@ -154,7 +154,7 @@ impl Service {
             && !is_silent
             && parts::places(view, &resources).all(|top| serves(view, top));
         let inside = tops.iter().copied().flat_map(config::with_descendants);
-        let addresses: Vec<String> = inside.filter_map(address).collect();
+        let addresses: Vec<String> = inside.flat_map(addresses).collect();
         let template = tops.iter().find_map(|r| config::meta(r, TEMPLATE));
         Self {
             name: name.to_owned(),
@@ -222,9 +222,21 @@ fn serves(view: &View, top: ResourceIndex) -> bool {
     }
 }
 
-fn address(primitive: &Element) -> Option<String> {
-    let is_address = primitive.attr("type") == Some(config::agent_parts(ADDRESS_AGENT).2);
-    let mut parameters = config::pairs(primitive, "instance_attributes");
-    let (_, ip) = parameters.find(|(name, _)| is_address && *name == "ip")?;
-    Some(ip.to_owned())
+fn addresses(primitive: &Element) -> Vec<String> {
+    if primitive.attr("type") != Some(config::agent_parts(ADDRESS_AGENT).2) {
+        return Vec::new();
+    }
+    let mut parameters = BTreeMap::new();
+    for (name, value) in config::pairs(primitive, "instance_attributes") {
+        parameters
+            .entry(name.to_owned())
+            .or_insert_with(|| value.to_owned());
+    }
+    // The first stays as it is written.
+    let first = parameters.remove("ip");
+    let more = cib::addresses::in_parameters(Agent::named(ADDRESS_AGENT), &parameters);
+    first
+        .into_iter()
+        .chain(more.iter().map(ToString::to_string))
+        .collect()
 }

@@ -1,6 +1,9 @@
 //! Problems of servers that run but do not answer, and the note on services that have no check.
 
-use super::problems::{Problem, problem};
+use super::{
+    converted::failing_tracker,
+    problems::{Problem, problem},
+};
 use crate::checks;
 use cib::Element;
 use ocf_agents::check;
@@ -13,10 +16,7 @@ pub(super) fn silent(cib: &Element, view: &View) -> Vec<Problem> {
         let top = view.resources.get(view.top_of(at))?;
         let (name, node) = (&top.name, &node.name);
         Some(match part.agent == check::AGENT {
-            true if top.kind == Kind::Clone => problem(
-                format!("The check {} FAILS on {node}, so the services that follow it avoid that node: {why}.", part.name),
-                "repair the server there; the cluster does not restart it, and the check goes on",
-            ),
+            true if top.kind == Kind::Clone => failing_tracker(&part.name, node, why),
             true => problem(
                 format!("The check {} FAILS on {node}, where the service stays up without a restart: {why}.", part.name),
                 format!("repair the server or what it depends on; the check goes on. To try every node again: systole service cleanup {name}"),

@@ -340,10 +340,9 @@ impl Failures {
         let all = view.failures.iter().filter(|f| parts.contains(&f.resource));
         // A server that is left alone has a problem of its own, for as long as it is silent.
         let all = all.filter(|f| {
-            !view
-                .resources
-                .get(f.resource)
-                .is_some_and(|it| checks::says_silent(it, f.rc))
+            !view.resources.get(f.resource).is_some_and(|it| {
+                checks::says_silent(it, f.rc) || super::converted::is_of_script(it, f.rc)
+            })
         });
         let mut kinds: Vec<Vec<&Failure>> = Vec::new();
         for failure in all {

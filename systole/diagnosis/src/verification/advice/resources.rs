@@ -27,13 +27,19 @@ fn pairs<'e>(owner: &'e Element, sets: &'e str) -> impl Iterator<Item = &'e Elem
 
 /// Reports two resources with the same address: they would take it from each other.
 fn addresses(configuration: &Element, found: &mut Vec<Advice>) {
-    let mut first = BTreeMap::new();
-    for claim in cib::addresses::claimed(configuration) {
+    let mut earlier: BTreeMap<_, Vec<(&str, Option<&str>)>> = BTreeMap::new();
+    for (claim, nic) in cib::addresses::with_interfaces(configuration) {
         // One address has several notations.
         let parsed = claim.address.trim().parse::<IpAddr>();
-        let address = parsed.map_err(|_| claim.address);
-        let owner = *first.entry(address).or_insert(claim.resource);
-        if owner != claim.resource {
+        let owners = earlier
+            .entry(parsed.map_err(|_| claim.address))
+            .or_default();
+        owners.push((claim.resource, nic));
+        // On another interface, it is an address of another network.
+        let mut rivals = owners
+            .iter()
+            .filter(|it| it.1.zip(nic).is_none_or(|(a, b)| a == b));
+        if let Some((owner, _)) = rivals.next().filter(|it| it.0 != claim.resource) {
             let text = format!("{owner} already brings up the address {}", claim.address);
             let expected = "give every resource its own address".to_owned();
             found.push(slip(claim.pair, text, expected));

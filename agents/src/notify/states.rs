@@ -1,0 +1,124 @@
+//! Works out which of keepalived's states a node is in, and which states lead there.
+
+use cib::Element;
+use client::nodes;
+use scheduler::view::View;
+use serde::{Deserialize, Serialize};
+
+/// A state of a `vrrp_instance`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum State {
+    Master,
+    Backup,
+    Fault,
+    Stop,
+}
+
+/// What the cluster shows of a service on this node.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Sight {
+    /// Whether it runs here; `None`: only a part does, or it is being started or stopped.
+    serves: Option<bool>,
+    /// Whether a tracker bars this node; `None`: one has no result.
+    is_barred: Option<bool>,
+    /// The node is giving up all its resources, so the stop of this one comes next.
+    is_leaving: bool,
+    /// What the weights add to the priority.
+    pub(super) bonus: i64,
+}
+
+impl Sight {
+    /// `trackers` has the node attribute and the weight of each. Returns `None` while the service is not managed.
+    pub(super) fn of(
+        document: &Element,
+        service: &str,
+        me: &str,
+        trackers: &[(String, i64)],
+        now_s: i64,
+    ) -> Option<Self> {
+        let view = View::of_status(document, now_s);
+        let (here, node) = view.nodes.indexed().find(|(_, it)| it.name == me)?;
+        let parts = view.primitives(view.find(service)?).into_iter();
+        let parts = Vec::from_iter(parts.filter_map(|at| view.resources.get(at)));
+        if node.maintenance || parts.iter().any(|it| !it.managed || it.maintenance) {
+            return None;
+        }
+        let running = parts.iter().filter(|it| it.running_on.contains(&here));
+        let is_sound = |it: &&&scheduler::view::Resource| {
+            !it.failed && !["Starting", "Stopping"].contains(&&*it.shown_role)
+        };
+        let serves = match (running.clone().count(), running.filter(is_sound).count()) {
+            (0, _) => Some(false),
+            (_, sound) => (sound == parts.len()).then_some(true),
+        };
+        let attributes = nodes::transient_attributes(document, &nodes::find(document, me)?);
+        let passes = |name: &String| Some(attributes.iter().find(|it| it.0 == *name)?.1 == "1");
+        let barring = || {
+            trackers
+                .iter()
+                .filter(|it| it.1 == 0)
+                .map(|it| passes(&it.0))
+        };
+        let counts = |(name, weight): &&(String, i64)| passes(name) == Some(*weight > 0);
+        Some(Self {
+            serves,
+            is_barred: match barring().any(|it| it == Some(false)) {
+                true => Some(true),
+                false => barring().all(|it| it.is_some()).then_some(false),
+            },
+            is_leaving: node.shutdown || node.standby,
+            bonus: trackers.iter().filter(counts).map(|it| it.1).sum(),
+        })
+    }
+
+    /// The states to announce, in order. As under keepalived, only a backup becomes a master.
+    pub(super) fn after(self, last: Option<State>) -> Vec<State> {
+        let now = match (self.serves, self.is_barred) {
+            (Some(true), _) => State::Master,
+            (None, _) => return Vec::new(),
+            _ if self.is_leaving => return Vec::new(),
+            (_, Some(true)) => State::Fault,
+            (_, Some(false)) => State::Backup,
+            (_, None) if last == Some(State::Master) => State::Backup,
+            (_, None) => return Vec::new(),
+        };
+        match now {
+            _ if last == Some(now) => Vec::new(),
+            State::Master if last != Some(State::Backup) => vec![State::Backup, now],
+            _ => vec![now],
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{State::*, *};
+
+    #[test]
+    fn the_states_follow_each_other_as_under_keepalived() {
+        let (yes, no) = (Some(true), Some(false));
+        for (last, serves, is_barred, is_leaving, expected) in [
+            (None, no, None, false, &[][..]),
+            (None, no, no, false, &[Backup]),
+            (None, no, yes, false, &[Fault]),
+            (Some(Stop), yes, no, false, &[Backup, Master]),
+            (Some(Fault), yes, no, false, &[Backup, Master]),
+            (Some(Backup), yes, no, false, &[Master]),
+            // The scripts run once the addresses are gone.
+            (Some(Master), yes, yes, false, &[]),
+            (Some(Master), None, yes, false, &[]),
+            (Some(Master), no, yes, false, &[Fault]),
+            (Some(Master), no, None, false, &[Backup]),
+            (Some(Master), no, no, true, &[]),
+            (Some(Backup), no, no, false, &[]),
+        ] {
+            let sight = Sight {
+                serves,
+                is_barred,
+                is_leaving,
+                bonus: 0,
+            };
+            assert_eq!(sight.after(last), expected, "{last:?} {sight:?}");
+        }
+    }
+}
