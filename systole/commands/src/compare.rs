@@ -8,6 +8,7 @@ pub(crate) mod legacy;
 mod machine;
 mod schedule;
 pub(crate) mod survey;
+mod switch_over;
 
 use crate::report::{self, Report};
 use clap::Parser;

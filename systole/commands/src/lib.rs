@@ -14,6 +14,7 @@ mod configuration;
 pub mod drill;
 mod failures;
 pub mod fence;
+mod first_start;
 mod forecast;
 mod instances;
 mod interruption;

@@ -3,7 +3,9 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // nothing here but tests
 
 use std::path::Path;
-use tests::{CommandLab, cluster::eventually, executable, is_root, reader::steps, sshd};
+use tests::{
+    CommandLab, assert_has, cluster::eventually, executable, is_root, reader::steps, sshd,
+};
 
 const PAGE: &str = "docs/keepalived.md";
 const TEXT: &str = include_str!("../../../docs/keepalived.md");
@@ -32,6 +34,13 @@ while (my $client = $listener->accept) {
 }
 "#;
 
+/// The page's notify script. It fails while `/run/broken` exists, and hangs while `/run/stuck` does.
+const TELL: &str = r#"#!/bin/sh
+echo "$* $(ip -o address | grep -c 192.0.2.100/)" >>/run/told
+while [ -e /run/stuck ]; do sleep 0.2; done
+[ ! -e /run/broken ]
+"#;
+
 /// Gives each node the page's file, a server and a running keepalived. What is mounted here, only that node sees.
 fn prepare(lab: &CommandLab) {
     let example = TEXT
@@ -44,6 +53,7 @@ fn prepare(lab: &CommandLab) {
         lab.share("systemctl", SYSTEMCTL),
         lab.share("server", SERVER),
     );
+    let tell = lab.share("tell", TELL);
     for (node, priority) in PAIR {
         let file = lab.share(
             node,
@@ -55,7 +65,7 @@ fn prepare(lab: &CommandLab) {
             node,
             &format!(
                 "mount -t tmpfs own /etc/keepalived && install -m 644 {file} /etc/keepalived/keepalived.conf && \
-                 mount -t tmpfs own /usr/local/bin && cp {systemctl} /usr/local/bin && \
+                 mount -t tmpfs own /usr/local/bin && cp {systemctl} {tell} /usr/local/bin && \
                  setsid -f {server} >/dev/null 2>&1 && systemctl enable --now keepalived"
             ),
         );
@@ -69,10 +79,30 @@ fn prepare(lab: &CommandLab) {
 #[track_caller]
 fn is_served_by(lab: &CommandLab, node: &str) {
     eventually(&format!("{node} has the address"), || {
-        let has = |it: &str| lab.on(it, "ip address").contains("192.0.2.100/24");
-        PAIR.iter().all(|(it, _)| has(it) == (*it == node))
+        let has = |it: &str| lab.on(it, "ip address").matches("inet 192.0.2.10").count();
+        PAIR.iter()
+            .all(|(it, _)| has(it) == if *it == node { 2 } else { 0 })
             && lab.sh(CLIENT, "curl -s -m 2 http://192.0.2.100/").text == node
     });
+}
+
+/// Waits until the notify script has been called on a node in just this way, and forgets that. Each call is written as its state, its
+/// priority, and whether the node had the address.
+#[track_caller]
+fn was_told(lab: &CommandLab, node: &str, calls: &[&str]) {
+    let expected = String::from_iter(calls.iter().map(|it| format!("INSTANCE front {it}\n")));
+    let told = || lab.on(node, "touch /run/told; cat /run/told");
+    eventually(&format!("{node} is told {calls:?}"), || {
+        told().lines().count() >= calls.len()
+    });
+    assert_eq!(told().trim(), expected.trim(), "{node}");
+    lab.on(node, "rm /run/told");
+}
+
+fn forget_calls(lab: &CommandLab) {
+    for (node, _) in PAIR {
+        lab.on(node, "rm -f /run/told");
+    }
 }
 
 #[test]
@@ -103,11 +133,27 @@ fn a_reader_gets_from_keepalived_to_a_drill_and_back() {
     );
     types(&set_up, &["all nodes are online"]);
     is_served_by(&lab, "alpha");
-    types(&switch, &["runs on alpha at 192.0.2.100"]);
+    was_told(&lab, "alpha", &["BACKUP 110 0", "MASTER 110 1"]);
+
+    // The comparison names a script that cannot be run, and a holder that would lose the addresses.
+    lab.on("beta", "chmod 644 /usr/local/bin/tell");
+    lab.on("alpha", "crm_resource --ban --resource front --node alpha");
+    let findings = [
+        "On beta: notify of front-notify-scripts cannot be run",
+        "will move to beta",
+    ];
+    lab.sh("alpha", "systole compare").ends(1, &findings);
+    lab.on("beta", "chmod 755 /usr/local/bin/tell");
+    lab.on("alpha", "crm_resource --clear --resource front");
+
+    types(&switch, &["runs on alpha at 192.0.2.100, 192.0.2.101"]);
     is_served_by(&lab, "alpha");
+    eventually("alpha is told that it is the master", || {
+        lab.on("alpha", "cat /run/told").contains("MASTER")
+    });
     types(
         &drill,
-        &["http://192.0.2.100/  clients ", "every expectation held"],
+        &["http://192.0.2.100/   clients ", "every expectation held"],
     );
     is_served_by(&lab, "alpha");
 
@@ -123,6 +169,18 @@ fn a_reader_gets_from_keepalived_to_a_drill_and_back() {
         "systole service set answers-check answer_timeout=5s --yes",
     );
     assert_eq!(stops(), before);
+
+    // A removed address is put back, and neither that nor a new parameter of the scripts is a change of state.
+    forget_calls(&lab);
+    lab.on("alpha", "ip address delete 192.0.2.101/24 dev link0");
+    is_served_by(&lab, "alpha");
+    lab.on(
+        "alpha",
+        "systole service set front-notify-scripts notify_fault=true --yes",
+    );
+    assert_eq!(stops(), before);
+    was_told(&lab, "alpha", &[]);
+
     let plan = lab.on("alpha", "systole service stop link-link0 --dry-run");
     assert!(
         plan.lines()
@@ -138,16 +196,34 @@ fn a_reader_gets_from_keepalived_to_a_drill_and_back() {
     is_served_by(&lab, "alpha");
 
     // The weight moves the address. If the script fails everywhere, the priorities decide again.
-    lab.on("alpha", "touch /run/sick");
-    is_served_by(&lab, "beta");
-    eventually("the status names the check", || {
-        let status = lab.sh("beta", "systole status").text;
-        status.contains("answers-check FAILS on alpha")
+    eventually("beta is a backup again", || {
+        lab.on("beta", "cat /run/told").contains("BACKUP")
     });
+    eventually("alpha is the master again", || {
+        lab.on("alpha", "cat /run/told").contains("MASTER")
+    });
+    forget_calls(&lab);
+    lab.on("beta", "touch /run/stuck");
+    lab.on("alpha", "touch /run/broken /run/sick");
+    is_served_by(&lab, "beta");
+    was_told(&lab, "alpha", &["BACKUP 90 0"]);
+    was_told(&lab, "beta", &["MASTER 100 1"]);
+    eventually("the status names the check and the scripts", || {
+        let status = lab.sh("beta", "systole status").text;
+        let status = Vec::from_iter(status.split_whitespace()).join(" ");
+        let all = [
+            "answers-check FAILS on alpha",
+            "notify has failed with exit code 1",
+            "notify has not ended",
+        ];
+        all.iter().all(|it| status.contains(it))
+    });
+    lab.on("alpha", "rm /run/broken");
     lab.on("beta", "touch /run/sick");
     is_served_by(&lab, "alpha");
+    was_told(&lab, "beta", &["BACKUP 80 0"]);
     for (node, _) in PAIR {
-        lab.on(node, "rm /run/sick");
+        lab.on(node, "rm -f /run/sick /run/stuck");
     }
 
     // Without fencing, the other node takes over from one that is cut off.
@@ -166,8 +242,12 @@ fn a_reader_gets_from_keepalived_to_a_drill_and_back() {
         PAIR.iter().all(|(node, _)| online(node))
     });
 
+    forget_calls(&lab);
     types(&back, &[]);
     is_served_by(&lab, "alpha");
+    for (node, _) in PAIR {
+        assert_has(&lab.on(node, "cat /run/told"), " STOP ");
+    }
     lab.on("alpha", "systemctl disable --now keepalived");
     is_served_by(&lab, "beta");
 }

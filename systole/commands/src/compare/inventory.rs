@@ -4,7 +4,7 @@ use super::{
     databases::Database,
     durability,
     machine::{self, Unit},
-    survey,
+    survey, switch_over,
 };
 use crate::{
     configuration as config,
@@ -105,6 +105,13 @@ impl Inventory {
         let needs = Need::all(document, node);
         let mut taker = Taker::new(&needs);
         needs.iter().for_each(|need| taker.resource(need));
+        let ids = Vec::from_iter(needs.iter().map(|need| need.id.as_str()));
+        let obstacles = switch_over::remarks(document, node, &ids).into_iter();
+        taker.remarks.extend(obstacles.map(|(what, next)| Remark {
+            fails: true,
+            what,
+            next,
+        }));
         taker.finish()
     }
 
@@ -151,6 +158,7 @@ impl Need {
         let here = |at: NodeIndex| view.nodes.get(at).is_some_and(|n| n.name == node);
         let bans = view.bans.iter().filter(|ban| here(ban.node));
         let bans = bans.filter(|ban| ban.score <= -cib::value::INFINITY && !ban.promoted_only);
+        let bans = bans.filter(|ban| !switch_over::follows_tracker(document, &ban.id));
         let banned: BTreeSet<ResourceIndex> = bans.map(|ban| view.top_of(ban.resource)).collect();
         let tops = view.top.iter().filter(|top| !banned.contains(*top));
         let primitives = tops.flat_map(|top| view.primitives(*top));

@@ -3,31 +3,18 @@
 use super::{
     document,
     elements::PING,
-    elements::set,
     installation::Stack,
     nodes::Member,
     report::{Fate, Report},
 };
-use crate::configuration as config;
+use crate::first_start;
 use cib::{
     Element,
-    options::cluster,
     schema::{self, Severity},
 };
-use diagnosis::{
-    checks::is_check,
-    verification::mistakes,
-    what_if::status::{NodeChange, change_node},
-};
-use ocf_agents::check::settings;
-use scheduler::{
-    Options, Reading, base_name,
-    view::{Role, Values},
-};
+use diagnosis::verification::mistakes;
+use scheduler::{Options, Reading, base_name, view::Role};
 use std::collections::{BTreeMap, BTreeSet};
-
-/// The most transitions that are simulated. Starts, promotions and what waits for them may each need one.
-const ROUNDS: usize = 5;
 
 /// What the check has found, beside its entries in the report.
 #[derive(Debug)]
@@ -53,7 +40,8 @@ pub(super) fn check(
 ) -> Checked {
     verify(document, now_s, report);
     references(document, members, report);
-    let mut checked = placed(&started(document, members, now_s), now_s);
+    let nodes = Vec::from_iter(members.iter().map(|it| it.name.as_str()));
+    let mut checked = placed(&first_start::simulate(document, &nodes, now_s), now_s);
     if stack == Stack::Keepalived {
         return checked;
     }
@@ -111,58 +99,6 @@ fn references(document: &Element, members: &[Member], report: &mut Report) {
             ));
         }
     }
-}
-
-/// Returns the document after maintenance has ended, with all nodes up and every action successful.
-fn started(document: &Element, members: &[Member], now_s: i64) -> Element {
-    let mut cib = document.clone().with_attr("have-quorum", "1");
-    let assumed = assumed(document, now_s);
-    let assumed: Vec<(&str, &String)> = assumed.iter().map(|(n, v)| (n.as_str(), v)).collect();
-    let configuration = cib.child_or_insert("configuration");
-    document::set_option(configuration, cluster::MAINTENANCE_MODE.name, "false");
-    for (number, node) in (1..).zip(configuration.child_or_insert("nodes").children_mut()) {
-        let id = format!("assumed-{number}");
-        node.push(set("instance_attributes", &id, &id, &assumed));
-    }
-    for member in members {
-        change_node(&mut cib, NodeChange::Up, &member.name);
-    }
-    for _ in 0..ROUNDS {
-        let graph = scheduler::schedule(&cib, now_s).graph;
-        let executed = scheduler::simulate(&cib, &graph, now_s);
-        if executed.steps.is_empty() {
-            break;
-        }
-        cib = executed.cib;
-    }
-    cib
-}
-
-/// The attributes that agents set on a healthy node: every instance may be promoted, every host answers pings, and every check passes.
-fn assumed(document: &Element, now_s: i64) -> BTreeMap<String, String> {
-    let mut attributes = BTreeMap::new();
-    let all = document.descendants();
-    let clones = all.filter(|e| matches!(e.name(), "clone" | "master" | "bundle"));
-    for id in clones
-        .flat_map(document::definitions)
-        .filter_map(Element::id)
-    {
-        attributes.insert(format!("master-{id}"), "1".to_owned());
-    }
-    let checks = document::definitions(document).filter(|it| is_check(it));
-    for name in checks.filter_map(|check| config::parameter(check, settings::ATTRIBUTE)) {
-        attributes.insert(name.to_owned(), "1".to_owned());
-    }
-    let is_ping = |e: &&Element| matches!(e.attr("type"), Some("ping" | "pingd"));
-    let pings = document::definitions(document).filter(is_ping);
-    for values in pings.filter_map(|ping| Values::of(document, now_s, ping.id()?, None)) {
-        let get = |name: &str| values.parameters.get(name).map(String::as_str);
-        let hosts = get("host_list").map_or(1, |list| list.split_whitespace().count());
-        let each = get("multiplier").and_then(|n| n.parse().ok()).unwrap_or(1);
-        let name = get("name").unwrap_or("pingd").to_owned();
-        attributes.insert(name, hosts.saturating_mul(each).to_string());
-    }
-    attributes
 }
 
 fn placed(cib: &Element, now_s: i64) -> Checked {

@@ -3,10 +3,13 @@
 //! `files` reads, `lines` and `syntax` parse, `router` makes sense of one node's file, `services` matches the nodes' instances, and
 //! `resources` builds the result. The cluster gets the addresses, never the servers behind them, which keepalived did not manage either.
 
+mod addresses;
 mod balancer;
+mod commands;
 mod fates;
 mod files;
 mod lines;
+mod notify;
 mod peers;
 mod placement;
 mod resources;
@@ -52,7 +55,9 @@ pub(super) fn read(nodes: &[Given], root: &Path) -> Result<Installation, Failure
             }
         }
         let statements = syntax::parse(&expanded.lines, report);
-        routers.push(router::read(&node.name, &statements, report));
+        let router = router::read(&node.name, &statements, report);
+        commands::check(&router, node, report);
+        routers.push(router);
     }
     let document = convert(&routers, &mut found);
     Ok(Installation {
@@ -71,9 +76,10 @@ fn convert(routers: &[Router], found: &mut Found) -> Element {
     found.machines = peers::machines(routers, &mut found.report);
     let services = services::of(routers, &mut found.report);
     let mut document = resources::document(routers, &services, &mut found.report);
-    let instances = routers.iter().flat_map(|router| &router.instances);
-    if let Some(ms) = instances.map(|instance| instance.silence_ms).min() {
-        let setting = "the time after which a silent master was replaced (advert_int)";
+    // The node that waits longest is a backup.
+    let patience = |router: &Router| router.instances.iter().map(|it| it.silence_ms).min();
+    if let Some(ms) = routers.iter().filter_map(patience).max() {
+        let setting = "the silence of a master that was always ridden out (advert_int)";
         found.tolerates(setting.to_owned(), Some(ms));
     }
     let configuration = document.child_or_insert("configuration");

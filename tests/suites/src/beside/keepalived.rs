@@ -1,7 +1,8 @@
 //! `bench keepalived`: for how long HAProxy behind an address gives no answer, under Systole and under Debian's keepalived in one run.
 //!
 //! Each has a pair of hosts with a real systemd and no fencing. Both use the same check, and ride out the same silence. An outage is
-//! counted from the fault until the pair is whole again, so it includes what the return of a node costs.
+//! counted from the fault until the pair is whole again, so it includes what the return of a node costs. One pair runs what
+//! `systole migrate` makes of keepalived's file.
 
 pub(crate) mod client;
 
@@ -45,8 +46,11 @@ frontend front
 END";
 
 /// A node takes over after three intervals and 0.61 s without an advertisement. A silence may begin just before one is due, so 2.6 s are
-/// always ridden out.
-const KEEPALIVED: &str = r#"mkdir -p /etc/keepalived && cat >/etc/keepalived/keepalived.conf <<END
+/// always ridden out. The client's address is the last of 25, and with ten more interfaces, there are twelve trackers.
+const KEEPALIVED: &str = r#"for n in 1 2 3 4 5; do
+ ip link show a$n || ip link add a$n type veth peer name b$n; ip link set a$n up; ip link set b$n up
+done
+mkdir -p /etc/keepalived && cat >/etc/keepalived/keepalived.conf <<END
 vrrp_script answers {
  script "/usr/bin/curl -sf -m 1 -o /dev/null http://127.0.0.1/"
  interval 2
@@ -59,14 +63,23 @@ vrrp_instance front {
  virtual_router_id 51
  nopreempt
  virtual_ipaddress {
-  192.0.2.100/24
+$(seq -f 192.0.2.%g/24 124 -1 100)
+ }
+ track_interface {
+$(seq -f a%g 5; seq -f b%g 5)
  }
  track_script {
   answers
  }
 }
 END
-systemctl enable --now haproxy keepalived"#;
+systemctl enable --now haproxy"#;
+
+const CONVERT: &str = "cd /tmp && systole migrate --keepalived alpha=/etc/keepalived --keepalived beta=/etc/keepalived --strict && \
+    cibadmin --replace --scope configuration --xml-file migrated.xml && crm_attribute -n maintenance-mode -D";
+
+/// The row for the processor time, and for how long that is measured.
+const IDLE: (&str, Duration) = ("idle, in % of a core", Duration::from_secs(30));
 
 const SYSTOLE: &str = "crm_attribute -n stonith-enabled -v false && crm_attribute -n no-quorum-policy -v ignore && \
     crm_attribute -n stall-tolerance -v 2600ms && \
@@ -76,12 +89,14 @@ const SYSTOLE: &str = "crm_attribute -n stonith-enabled -v false && crm_attribut
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Contender {
     Keepalived,
+    Converted,
     /// With this many links between the nodes. The clients are on the first.
     Systole(usize),
 }
 
-const CONTENDERS: [(&str, Contender); 3] = [
+const CONTENDERS: [(&str, Contender); 4] = [
     ("keepalived", Contender::Keepalived),
+    ("converted", Contender::Converted),
     ("Systole", Contender::Systole(1)),
     ("Systole, second link", Contender::Systole(2)),
 ];
@@ -150,6 +165,22 @@ fn table(program: &Path, runs: u32, only: &str) -> Result<(), String> {
         let cells = Vec::from_iter(outages_ms.into_iter().map(cell));
         println!("| {row} | {} |", cells.join(" | "));
     }
+    if IDLE.0.contains(only) {
+        let used_us = || {
+            pairs
+                .iter()
+                .map(Pair::used_us)
+                .collect::<Result<Vec<u64>, String>>()
+        };
+        let before = used_us()?;
+        sleep(IDLE.1);
+        let spent = used_us()?
+            .into_iter()
+            .zip(before)
+            .map(|(now, then)| now - then);
+        let cells = spent.map(|us| format!("{:.1}", us as f64 / 1e4 / IDLE.1.as_secs_f64()));
+        println!("| {} | {} |", IDLE.0, Vec::from_iter(cells).join(" | "));
+    }
     Ok(())
 }
 
@@ -187,20 +218,24 @@ struct Pair {
 impl Pair {
     fn up(contender: Contender, program: &Path) -> Result<Self, String> {
         let links = match contender {
-            Contender::Keepalived => 1,
+            Contender::Keepalived | Contender::Converted => 1,
             Contender::Systole(links) => links,
         };
         let hosts =
             Hosts::boot_pair("bench keepalived", program, &AGENTS, links).ok_or("no hosts")?;
         for node in NODES {
             hosts.on(node, HAPROXY);
-            if contender == Contender::Keepalived {
+            if !matches!(contender, Contender::Systole(_)) {
                 hosts.on(node, KEEPALIVED);
+            }
+            if contender == Contender::Keepalived {
+                hosts.on(node, "systemctl enable --now keepalived");
             }
         }
         if contender != Contender::Keepalived {
             hosts.form_cluster("front");
-            hosts.on(NODES[0], SYSTOLE);
+            let is_converted = contender == Contender::Converted;
+            hosts.on(NODES[0], if is_converted { CONVERT } else { SYSTOLE });
         }
         let client = hosts.lab.dir().join("shared/client");
         let copied = env::current_exe().and_then(|own| fs::copy(own, client));
@@ -240,6 +275,11 @@ impl Pair {
                 lab.must("off", &[node]);
                 hosts.switch_on(node);
                 hosts.wait_up(node);
+                if !matches!(self.contender, Contender::Systole(_)) {
+                    // A boot has no tracked interfaces, and keepalived does not start without them.
+                    hosts.on(node, KEEPALIVED);
+                    hosts.on(node, &format!("systemctl start {}", self.unit()));
+                }
             }
         }
         sleep(AFTERMATH);
@@ -255,8 +295,17 @@ impl Pair {
     fn unit(&self) -> &'static str {
         match self.contender {
             Contender::Keepalived => "keepalived",
-            Contender::Systole(_) => "systole",
+            _ => "systole",
         }
+    }
+
+    /// The processor time that the unit has used on the serving node, with all that it has started.
+    fn used_us(&self) -> Result<u64, String> {
+        let node = self.server().ok_or("nobody answers")?;
+        let command = format!("systemctl show --value -p CPUUsageNSec {}", self.unit());
+        let said = self.hosts.on(&node, &command);
+        let ns = said.trim().parse::<u64>();
+        Ok(ns.map_err(|_| format!("systemd counts no processor time: {said}"))? / 1_000)
     }
 
     fn wait_until_whole(&self) -> Result<(), String> {

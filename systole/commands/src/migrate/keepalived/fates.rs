@@ -11,7 +11,7 @@ pub(super) fn leave(statement: &Statement, report: &mut Report) {
     let Statement { place, keyword, .. } = statement;
     match fate(keyword) {
         Some((Fate::Wrong, why)) => statement.refuse(why, report),
-        Some(fate @ (SCRIPT | NOTIFY)) => {
+        Some(fate @ SCRIPT) => {
             let mut words = statement.value().split_whitespace();
             let program = words.find(|word| !word.contains('=')).unwrap_or_default();
             report.about_once(format!("{keyword} {program}").trim_end(), fate);
@@ -24,11 +24,6 @@ pub(super) fn leave(statement: &Statement, report: &mut Report) {
     }
 }
 
-const NOTIFY: (Fate, &str) = (
-    Fate::Open,
-    "nothing runs this script now. If it starts or stops something, add that with 'systole service add NAME --with SERVICE'; if it \
-     tells somebody, use an alert (docs/alerts.md)",
-);
 const SCRIPT: (Fate, &str) = (Fate::Open, "nothing runs this script now");
 
 fn fate(keyword: &str) -> Option<(Fate, &'static str)> {
@@ -40,14 +35,13 @@ fn fate(keyword: &str) -> Option<(Fate, &'static str)> {
             "the agents work only in the node's own network namespace",
         ),
         "authentication" => report::KEYS,
-        "notify"
-        | "notify_master"
-        | "notify_backup"
-        | "notify_fault"
-        | "notify_stop"
-        | "notify_deleted"
-        | "notify_master_rx_lower_pri" => NOTIFY,
-        "notify_up" | "notify_down" | "quorum_up" | "quorum_down" | "startup_script"
+        "notify_deleted"
+        | "notify_master_rx_lower_pri"
+        | "notify_up"
+        | "notify_down"
+        | "quorum_up"
+        | "quorum_down"
+        | "startup_script"
         | "shutdown_script" => SCRIPT,
         "preempt_delay" => (
             Fate::Open,

@@ -3,6 +3,7 @@
 use super::lines::File;
 use crate::migrate::installation::KEEPALIVED as CONF;
 use client::{Failure, exit};
+use ocf_agents::script::obstacles;
 use std::path::{Component, Path, PathBuf};
 
 const DIRECTORY: &str = "/etc/keepalived";
@@ -82,6 +83,13 @@ impl Given {
             }
         }
         Ok(files)
+    }
+
+    /// Returns the text of a file of the node, if the copy has it.
+    pub(super) fn text_of(&self, file: &Path) -> Option<String> {
+        let file = normal(file);
+        let (copy, original) = self.copy_of(&file).ok()?;
+        obstacles::text_of(&copy.join(file.strip_prefix(original).ok()?))
     }
 
     /// Returns the directory here in which to look for a path of the node, and the node's directory of which it is a copy.

@@ -3,27 +3,31 @@
 use super::{
     placement::{self, Preemption},
     router::Router,
-    services::{Part, Service},
-    trackers::Tracker,
+    services::{Notified, Part, Service, Side},
+    trackers::{Question, Tracker},
 };
 use crate::{
     configuration as config,
     migrate::{
         elements::{self, element, set},
-        report::Report,
+        report::{Fate, Report},
     },
     service::assembly::{Assembly, Piece},
 };
 use cib::{Element, options::resource::RESOURCE_STICKINESS};
 use client::names::sanitized;
-use ocf_agents::check::{self, settings};
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Duration,
+use ocf_agents::{
+    check::{self, settings},
+    notify,
 };
+use std::collections::{BTreeMap, BTreeSet};
 
 /// What an operation of `ipvs` needs besides the checks of the real servers.
 const RESERVE_S: u64 = 30;
+/// How often the agents for trackers and notify scripts are monitored. Their watchers do the work in between.
+const MONITOR_MS: u64 = 10_000;
+
+type Parameters = Vec<(&'static str, String)>;
 
 pub(super) fn document(
     routers: &[Router],
@@ -52,6 +56,9 @@ pub(super) fn document(
     }
     for ((tracker, nodes), id) in users.iter().zip(names.values()) {
         builder.tracker(id, tracker, nodes);
+    }
+    for (id, service) in ids.iter().zip(services) {
+        builder.notifiers(id, service, &names);
     }
     elements::document(builder.configuration)
 }
@@ -96,7 +103,14 @@ impl Builder<'_> {
         };
         self.add(&assembly, &service.sides.iter().map(|it| it.node).collect());
         for (part, piece) in first.parts.iter().zip(&assembly.pieces) {
-            self.vary(&assembly.id_of(piece), part, service);
+            let own = service.sides.iter().filter_map(|side| {
+                let own = side.parts.iter().find(|it| it.name == part.name)?;
+                Some((side.node, own.agent.parameters.clone()))
+            });
+            for (node, list) in self.vary(&assembly.id_of(piece), &Vec::from_iter(own)) {
+                self.report
+                    .taken(format!("{} has its own {list} on {node}", part.name));
+            }
         }
         let subject = &service.subject;
         if service.runs_everywhere {
@@ -114,26 +128,98 @@ impl Builder<'_> {
                 .child_or_insert("constraints")
                 .push(constraint);
         }
+        let tracked = service.sides.iter().flat_map(|side| &side.tracked);
+        for tracker in BTreeSet::from_iter(tracked.filter_map(|it| names.get(&it.tracker))) {
+            self.start_before(tracker, id);
+        }
+    }
+
+    /// Orders the two only if both start, or both stop. So the first place of a service does not depend on which node reports first.
+    fn start_before(&mut self, first: &str, then: &str) {
+        let id = format!("{then}-after-{first}");
+        let attributes = [
+            ("id", &*id),
+            ("first", first),
+            ("then", then),
+            ("kind", "Optional"),
+        ];
+        let constraints = self.configuration.child_or_insert("constraints");
+        constraints.push(element("rsc_order", &attributes));
     }
 
     fn tracker(&mut self, id: &str, tracker: &Tracker, nodes: &BTreeSet<&str>) {
-        let parameters = vec![
-            (settings::COMMAND, tracker.command.clone()),
+        let mut parameters = match &tracker.question {
+            Question::Interface(name) => vec![(settings::INTERFACE, name.clone())],
+            Question::Command(command) => {
+                let mut all = vec![(settings::COMMAND, command.line.clone())];
+                all.extend(command.user.clone().map(|it| (settings::USER, it)));
+                all
+            }
+        };
+        parameters.extend(
+            tracker
+                .is_reversed
+                .then(|| (settings::REVERSE, "true".to_owned())),
+        );
+        parameters.extend([
             (settings::ATTRIBUTE, attribute(id)),
+            (settings::EVERY, time(tracker.interval_ms)),
             (settings::TIMEOUT, time(tracker.timeout_ms)),
             (settings::FAILURES, tracker.failures.to_string()),
             (settings::SUCCESSES, tracker.successes.to_string()),
-        ];
+        ]);
         let value = |name: &str| Some(parameters.iter().find(|it| it.0 == name)?.1.as_str());
-        let [start, monitor] = match settings::Settings::of(value) {
-            Ok(it) => it.timeouts(Duration::from_millis(tracker.interval_ms)),
-            Err(why) => return self.report.wrong(format!("the check {id}: {why}")),
-        };
+        match settings::Settings::of(value) {
+            Ok(_) => drop(self.watcher(id, "check", check::AGENT, parameters, nodes)),
+            Err(why) => self.report.wrong(format!("the check {id}: {why}")),
+        }
+    }
+
+    /// Adds a service for each instance and sync group with scripts. Those of the nodes are matched by their order.
+    fn notifiers(&mut self, of: &str, service: &Service<'_>, names: &BTreeMap<&Tracker, String>) {
+        for number in 0.. {
+            let own = Vec::from_iter(service.sides.iter().filter_map(|side| {
+                Some((
+                    side.node,
+                    notifying(of, side, side.notified.get(number)?, names),
+                ))
+            }));
+            let Some((_, usual)) = own.first() else {
+                return;
+            };
+            let id = self.unused_id(&format!("{of}-notify"));
+            let nodes = own.iter().map(|it| it.0).collect();
+            let primitive = self.watcher(&id, "scripts", notify::AGENT, usual.clone(), &nodes);
+            self.vary(&primitive, &own);
+            self.start_before(&id, of);
+            let subjects = service
+                .sides
+                .iter()
+                .filter_map(|it| it.notified.get(number));
+            for Notified { name, scripts, .. } in subjects {
+                let text = format!("the service {id} runs this on each node, as keepalived did");
+                for (keyword, _) in &scripts.0 {
+                    self.report
+                        .about_once(&format!("{keyword} of {name}"), (Fate::Taken, &text));
+                }
+            }
+        }
+    }
+
+    /// Adds a clone whose agent works in the background. Returns the id of its primitive.
+    fn watcher(
+        &mut self,
+        id: &str,
+        role: &str,
+        agent: &str,
+        parameters: Parameters,
+        nodes: &BTreeSet<&str>,
+    ) -> String {
         let piece = Piece {
-            role: "check".to_owned(),
-            agent: check::AGENT.to_owned(),
+            role: role.to_owned(),
+            agent: agent.to_owned(),
             parameters,
-            operations: times(tracker.interval_ms, start.as_secs(), monitor.as_secs()),
+            operations: times(MONITOR_MS, RESERVE_S, RESERVE_S),
         };
         let assembly = Assembly {
             name: id,
@@ -142,6 +228,7 @@ impl Builder<'_> {
             meta: Vec::new(),
         };
         self.add(&assembly, nodes);
+        String::from_iter(assembly.pieces.iter().map(|it| assembly.id_of(it)))
     }
 
     /// Adds a service that may run only on these nodes.
@@ -159,27 +246,21 @@ impl Builder<'_> {
         }
     }
 
-    /// Gives a primitive, which has the parameters of the first node, those in which other nodes differ.
-    fn vary(&mut self, id: &str, first: &Part<'_>, service: &Service<'_>) {
-        let usual = BTreeMap::from_iter(first.agent.parameters.iter().cloned());
-        for side in &service.sides {
-            let Some(part) = side.parts.iter().find(|it| it.name == first.name) else {
-                continue;
-            };
+    /// Gives a primitive, which has the parameters of the first node, those in which other nodes differ. Returns their names by node.
+    fn vary<'n>(&mut self, id: &str, nodes: &[(&'n str, Parameters)]) -> Vec<(&'n str, String)> {
+        let usual = BTreeMap::from_iter(nodes.iter().take(1).flat_map(|it| it.1.clone()));
+        let mut varied = Vec::new();
+        for (name, parameters) in nodes {
             let mut own = BTreeMap::from_iter(usual.keys().map(|name| (*name, String::new())));
-            own.extend(part.agent.parameters.iter().cloned());
+            own.extend(parameters.iter().cloned());
             own.retain(|name, value| usual.get(name) != Some(&*value));
             let primitive = find(self.configuration.child_or_insert("resources"), id);
             let Some(primitive) = primitive.filter(|_| !own.is_empty()) else {
                 continue;
             };
-            let list = Vec::from_iter(own.keys().copied()).join(", ");
-            self.report.taken(format!(
-                "{} has its own {list} on {}",
-                first.name, side.node
-            ));
-            let set_id = format!("{id}-params-{}", sanitized(side.node));
-            let node = placement::expression(&format!("{set_id}-node"), "#uname", "eq", side.node);
+            varied.push((*name, Vec::from_iter(own.keys().copied()).join(", ")));
+            let set_id = format!("{id}-params-{}", sanitized(name));
+            let node = placement::expression(&format!("{set_id}-node"), "#uname", "eq", name);
             let rule = element(
                 "rule",
                 &[("id", &format!("{set_id}-rule")), ("score", "INFINITY")],
@@ -193,7 +274,40 @@ impl Builder<'_> {
             set.insert_child(0, rule.with_child(node));
             primitive.push(set.with_attr("score", "1"));
         }
+        varied
     }
+}
+
+/// The parameters of the agent `notify` on one node.
+fn notifying(
+    service: &str,
+    side: &Side<'_>,
+    subject: &Notified<'_>,
+    names: &BTreeMap<&Tracker, String>,
+) -> Parameters {
+    // A fault of one instance is a fault of its whole sync group, but each has its own priority.
+    let barring = side.tracked.iter().copied().filter(|it| it.weight == 0);
+    let own = subject.instance.into_iter().flat_map(|it| &it.tracked);
+    let all = barring.chain(own.filter(|it| it.weight != 0));
+    let trackers = all.filter_map(|it| {
+        Some(format!(
+            "{}:{}",
+            attribute(names.get(&it.tracker)?),
+            it.weight
+        ))
+    });
+    let mut parameters = vec![
+        (notify::SERVICE, service.to_owned()),
+        (notify::NAME, subject.name.to_owned()),
+        match subject.instance {
+            Some(instance) => (notify::PRIORITY, instance.priority.to_string()),
+            None => (notify::GROUP, "true".to_owned()),
+        },
+        (notify::TRACKERS, Vec::from_iter(trackers).join(" ")),
+    ];
+    parameters.extend(subject.scripts.parameters());
+    parameters.retain(|(_, value)| !value.is_empty());
+    parameters
 }
 
 fn pieces(parts: &[Part<'_>]) -> Vec<Piece> {
@@ -202,6 +316,7 @@ fn pieces(parts: &[Part<'_>]) -> Vec<Piece> {
         let role = match part.agent.kind.as_str() {
             "vip" => "address",
             "ipvs" => "balancer",
+            "Dummy" => "master",
             _ => "route",
         };
         let operations = part.balancer.map(|it| {

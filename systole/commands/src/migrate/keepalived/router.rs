@@ -1,8 +1,10 @@
 //! Makes sense of the statements of one node.
 
 use super::{
+    addresses::{Address, route},
     balancer::{self, Balancer},
     fates,
+    notify::Scripts,
     syntax::Statement,
     trackers::{Definitions, Kind, Tracked},
 };
@@ -33,11 +35,14 @@ pub(super) struct Instance {
     pub(super) priority: i64,
     /// It takes the addresses from a master with a lower priority.
     pub(super) preempts: bool,
-    /// How long its master may be silent.
+    /// The longest silence of its master that this node rides out in any case.
     pub(super) silence_ms: u64,
-    pub(super) addresses: Vec<(IpAddr, Agent)>,
+    pub(super) addresses: Vec<Address>,
     pub(super) routes: Vec<Agent>,
     pub(super) tracked: Vec<Tracked>,
+    pub(super) scripts: Scripts,
+    /// Those of its sync group.
+    pub(super) group_scripts: Scripts,
     /// The node's own address, if the file has it.
     pub(super) source: Option<IpAddr>,
     pub(super) peers: Vec<IpAddr>,
@@ -62,7 +67,7 @@ pub(super) fn read(node: &str, statements: &[Statement], report: &mut Report) ->
             "global_defs" | "virtual_server_group" => {}
             "vrrp_script" => definitions.script(it, globals.script_user, report),
             "vrrp_track_process" => definitions.process(it, report),
-            "vrrp_sync_group" => groups.push(Group::of(it, &definitions, report)),
+            "vrrp_sync_group" => groups.push(Group::of(it, &globals, &definitions, report)),
             "vrrp_instance" => {
                 let instance = Instance::of(it, &globals, &definitions, report);
                 router.instances.push(instance);
@@ -159,13 +164,16 @@ impl Instance {
                 "virtual_routes" => new
                     .routes
                     .extend(it.block.iter().filter_map(|r| route(r, report))),
+                _ if new.scripts.take(it, globals.script_user, report) => {}
                 _ => match definitions.tracked(it, report) {
                     Some(tracked) => new.tracked.extend(tracked),
                     None => fates::leave(it, report),
                 },
             }
         }
-        new.silence_ms = advert_ms * missed.unsigned_abs();
+        // A silence may begin just before an advertisement is due. A backup with a lower priority waits longer (RFC 3768, 6.1).
+        let skew_ms = advert_ms.min(1000) * (256 - new.priority).unsigned_abs() / 256;
+        new.silence_ms = advert_ms * (missed - 1).unsigned_abs() + skew_ms / 100 * 100;
         if is_master && !new.preempts {
             let text = "keepalived ignored this beside 'state MASTER', so it is left out";
             report.about_once(&format!("nopreempt of {}", new.name), (Fate::Changed, text));
@@ -179,7 +187,7 @@ impl Instance {
                 .unwrap_or(globals.interface);
             let is_tracked = tracks_own || Some(nic) != interface;
             new.addresses
-                .extend(address(entry, nic, is_tracked, report));
+                .extend(Address::of(entry, nic, is_tracked, report));
             links.extend(is_tracked.then_some(nic));
         }
         for link in links.into_iter().map(Tracked::interface) {
@@ -216,21 +224,29 @@ struct Group<'s> {
     name: &'s str,
     members: Vec<&'s Statement>,
     tracked: Vec<Tracked>,
+    scripts: Scripts,
     keeps_weights: bool,
 }
 
 impl<'s> Group<'s> {
-    fn of(block: &'s Statement, definitions: &Definitions, report: &mut Report) -> Self {
+    fn of(
+        block: &'s Statement,
+        globals: &Globals<'_>,
+        definitions: &Definitions,
+        report: &mut Report,
+    ) -> Self {
         let mut group = Self {
             name: block.value(),
             members: Vec::new(),
             tracked: Vec::new(),
+            scripts: Scripts::default(),
             keeps_weights: false,
         };
         for it in &block.block {
             match it.keyword.as_str() {
                 "group" => group.members.extend(&it.block),
                 "global_tracking" | "sync_group_tracking_weight" => group.keeps_weights = true,
+                _ if group.scripts.take(it, globals.script_user, report) => {}
                 _ => match definitions.tracked(it, report) {
                     Some(tracked) => group.tracked.extend(tracked),
                     None => fates::leave(it, report),
@@ -248,6 +264,7 @@ impl<'s> Group<'s> {
                     continue;
                 };
                 member.group = Some(self.name.to_owned());
+                member.group_scripts = self.scripts.clone();
                 if !self.keeps_weights {
                     member.drop_weights(report);
                 }
@@ -255,99 +272,4 @@ impl<'s> Group<'s> {
             }
         }
     }
-}
-
-/// Splits `ADDRESS[/BITS]`. Without bits, it is a single host.
-fn network(text: &str) -> Option<(IpAddr, u8)> {
-    let (ip, bits) = text
-        .split_once('/')
-        .map_or((text, None), |(ip, bits)| (ip, Some(bits)));
-    let ip: IpAddr = ip.parse().ok()?;
-    let all = if ip.is_ipv4() { 32 } else { 128 };
-    let bits = bits.map_or(Some(all), |bits| bits.parse().ok())?;
-    (bits <= all).then_some((ip, bits))
-}
-
-fn address(
-    entry: &Statement,
-    nic: &str,
-    is_tracked: bool,
-    report: &mut Report,
-) -> Option<(IpAddr, Agent)> {
-    let Some((ip, bits)) = network(&entry.keyword) else {
-        entry.refuse("expected an address such as 192.0.2.100/24", report);
-        return None;
-    };
-    let mut values = entry.values.iter().map(String::as_str);
-    while let Some(option) = values.next() {
-        let value = match option {
-            "dev" | "label" | "scope" | "brd" | "broadcast" | "peer" | "preferred_lft" => {
-                values.next()
-            }
-            _ => None,
-        };
-        match (option, value) {
-            ("dev", Some(_)) | ("scope", Some("global")) => {}
-            ("use_vmac", _) => entry.refuse(fates::VIRTUAL_MAC, report),
-            _ if network(option).is_some() => {
-                entry.refuse("expected one address on each line", report)
-            }
-            _ => {
-                let written = value.map_or(option.to_owned(), |value| format!("{option} {value}"));
-                let text = "the agent vip adds the address without this";
-                report.about_once(&format!("{written} of {ip}"), (Fate::Open, text));
-            }
-        }
-    }
-    let mut parameters = vec![
-        ("ip", ip.to_string()),
-        ("cidr_netmask", bits.to_string()),
-        ("nic", nic.to_owned()),
-    ];
-    parameters.extend((!is_tracked).then(|| ("check_link_status", "false".to_owned())));
-    Some((ip, Agent::ocf("systole", "vip", parameters)))
-}
-
-fn route(entry: &Statement, report: &mut Report) -> Option<Agent> {
-    let parameters = route_parameters(entry);
-    if parameters.is_none() {
-        let text = "this route is left out: the agent Route takes only a destination with via, dev, src and table";
-        report.about_once(
-            &format!("virtual_routes ({})", entry.place),
-            (Fate::Open, text),
-        );
-    }
-    Some(Agent::ocf("heartbeat", "Route", parameters?))
-}
-
-fn route_parameters(entry: &Statement) -> Option<Vec<(&'static str, String)>> {
-    let mut words = [&entry.keyword].into_iter().chain(&entry.values);
-    let (mut parameters, mut destination) = (Vec::new(), None);
-    while let Some(word) = words.next() {
-        let name = match word.as_str() {
-            "to" => continue,
-            "via" | "gw" => "gateway",
-            "dev" => "device",
-            "src" => "source",
-            "table" => "table",
-            _ if destination.replace(word).is_none() => continue,
-            _ => return None,
-        };
-        parameters.push((name, words.next()?.clone()));
-    }
-    let is_ipv6 = parameters
-        .iter()
-        .any(|(name, value)| *name == "gateway" && value.contains(':'));
-    let (destination, is_ipv6) = match (destination?.as_str(), network(destination?)) {
-        ("default", _) => ("default".to_owned(), is_ipv6),
-        (_, Some((ip, 0))) => ("default".to_owned(), ip.is_ipv6()),
-        (_, Some((ip, bits))) => (format!("{ip}/{bits}"), ip.is_ipv6()),
-        _ => return None,
-    };
-    let has_way = parameters
-        .iter()
-        .any(|(name, _)| ["gateway", "device"].contains(name));
-    parameters.insert(0, ("destination", destination));
-    parameters.push(("family", if is_ipv6 { "ip6" } else { "ip4" }.to_owned()));
-    has_way.then_some(parameters)
 }

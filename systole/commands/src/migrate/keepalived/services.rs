@@ -1,7 +1,9 @@
 //! Matches the instances of all nodes, and collects those that move together into a service.
 
 use super::{
+    addresses::{self, Address},
     balancer::Balancer,
+    notify::Scripts,
     router::{Instance, Router},
     trackers::Tracked,
 };
@@ -10,6 +12,9 @@ use crate::migrate::{
     report::{Fate, Report},
 };
 use std::{collections::BTreeSet, net::IpAddr};
+
+/// The name of the part that stands for a master with nothing but scripts.
+const ROLE: &str = "the role of the master";
 
 /// An instance, a sync group, or a virtual server that belongs to no instance.
 #[derive(Debug)]
@@ -33,14 +38,26 @@ pub(super) struct Side<'r> {
     pub(super) tracked: BTreeSet<&'r Tracked>,
     /// In the order of their starts.
     pub(super) parts: Vec<Part<'r>>,
+    addresses: Vec<&'r Address>,
+    /// Those of its instances that have scripts, and then its sync group if that has some.
+    pub(super) notified: Vec<Notified<'r>>,
 }
 
-/// A virtual server, an address or a route.
+/// An instance or a sync group with its notify scripts.
+#[derive(Debug)]
+pub(super) struct Notified<'r> {
+    pub(super) name: &'r str,
+    pub(super) scripts: &'r Scripts,
+    /// `None`: it is a sync group.
+    pub(super) instance: Option<&'r Instance>,
+}
+
+/// A virtual server, the addresses, or a route.
 #[derive(Debug)]
 pub(super) struct Part<'r> {
     /// What it is. Parts of different nodes with the same name are one resource.
     pub(super) name: String,
-    pub(super) agent: &'r Agent,
+    pub(super) agent: Agent,
     pub(super) balancer: Option<&'r Balancer>,
 }
 
@@ -52,7 +69,9 @@ pub(super) fn of<'r>(routers: &'r [Router], report: &mut Report) -> Vec<Service<
         compare(service, report);
     }
     if services.is_empty() {
-        report.wrong("no file has a vrrp_instance with an address, or a virtual_server");
+        report.wrong(
+            "no file has a vrrp_instance with an address or a notify script, or a virtual_server",
+        );
     }
     services
 }
@@ -79,7 +98,17 @@ fn matched(routers: &[Router]) -> Vec<Vec<Member<'_>>> {
 
 /// Names may differ by node. A router id is unique only within one network, so it decides only together with the name.
 fn belong_together((router, one): Member<'_>, (other_router, other): Member<'_>) -> bool {
-    let shares_address = one.addresses.iter().any(|(ip, _)| has(other, *ip));
+    // Nodes may have other names for an interface, so the name decides only if a node has the address on several.
+    let is_ambiguous = |ip: IpAddr, router: &Router| {
+        let all = router.instances.iter().flat_map(|it| &it.addresses);
+        BTreeSet::from_iter(all.filter(|it| it.ip == ip).map(|it| &it.nic)).len() > 1
+    };
+    let is_same = |a: &Address, b: &Address| {
+        a.ip == b.ip
+            && (a.nic == b.nic || !is_ambiguous(a.ip, router) && !is_ambiguous(a.ip, other_router))
+    };
+    let mut own = one.addresses.iter();
+    let shares_address = own.any(|a| other.addresses.iter().any(|b| is_same(a, b)));
     let is_linked = match router.node == other_router.node {
         true => one.group.is_some() && one.group == other.group,
         false => (&one.name, one.router_id) == (&other.name, other.router_id),
@@ -88,7 +117,7 @@ fn belong_together((router, one): Member<'_>, (other_router, other): Member<'_>)
 }
 
 fn has(instance: &Instance, address: IpAddr) -> bool {
-    instance.addresses.iter().any(|(ip, _)| *ip == address)
+    instance.addresses.iter().any(|it| it.ip == address)
 }
 
 fn moving<'r>(
@@ -111,9 +140,19 @@ fn moving<'r>(
             report,
         )
     };
-    let sides: Vec<Side<'r>> = routers.iter().filter_map(side).collect();
-    if sides.iter().all(|side| side.parts.is_empty()) {
-        let text = "it has no address and no route, so it is left out with all that it tracks";
+    let mut sides: Vec<Side<'r>> = routers.iter().filter_map(side).collect();
+    add_addresses(&mut sides);
+    let is_empty = sides.iter().all(|side| side.parts.is_empty());
+    if is_empty && sides.iter().any(|side| !side.notified.is_empty()) {
+        let stand_in = || Part::of(ROLE.to_owned(), Agent::ocf("systole", "Dummy", Vec::new()));
+        sides
+            .iter_mut()
+            .for_each(|side| side.parts.push(stand_in()));
+        let text = "it has only scripts, so nothing shows which node is its master now. It starts on the node with the highest \
+                    priority; to prevent that, ban it there with crm_resource until the switch is over";
+        report.about_once(&subject, (Fate::Changed, text));
+    } else if is_empty {
+        let text = "it has no address, no route and no notify script, so it is left out with all that it tracks";
         report.about_once(&subject, (Fate::Open, text));
         return None;
     }
@@ -137,6 +176,20 @@ fn moving<'r>(
     })
 }
 
+/// Gives each side its addresses, in the order of the first side, after its virtual servers and before its routes.
+fn add_addresses(sides: &mut [Side<'_>]) {
+    let first = sides.iter().flat_map(|side| &side.addresses);
+    let order = Vec::from_iter(first.map(|it| it.ip));
+    for side in sides {
+        side.addresses
+            .sort_by_key(|it| order.iter().position(|ip| *ip == it.ip));
+        let names = Vec::from_iter(side.addresses.iter().map(|it| it.ip.to_string()));
+        let at = side.parts.iter().filter(|it| it.balancer.is_some()).count();
+        let part = addresses::together(&side.addresses).map(|it| Part::of(names.join(", "), it));
+        side.parts.splice(at..at, part);
+    }
+}
+
 fn side<'r>(
     router: &'r Router,
     instances: &[&'r Instance],
@@ -155,21 +208,36 @@ fn side<'r>(
         .iter()
         .filter(is_own)
         .map(Part::of_balancer);
-    let addresses = instances.iter().flat_map(|it| &it.addresses);
-    let addresses = addresses.map(|(ip, agent)| Part::of(ip.to_string(), agent));
     let routes = instances.iter().flat_map(|it| &it.routes).map(|agent| {
         let parameters = agent.parameters.iter();
         let names =
             parameters.filter(|(name, _)| ["destination", "table", "family"].contains(name));
         let names = Vec::from_iter(names.map(|(_, value)| value.as_str()));
-        Part::of(format!("route {}", names.join(" ")), agent)
+        Part::of(format!("route {}", names.join(" ")), agent.clone())
+    });
+    let own = instances.iter().map(|it| Notified {
+        name: &it.name,
+        scripts: &it.scripts,
+        instance: Some(it),
+    });
+    let group = instances.iter().find_map(|it| {
+        Some(Notified {
+            name: it.group.as_deref()?,
+            scripts: &it.group_scripts,
+            instance: None,
+        })
     });
     Some(Side {
         node: &router.node,
         priority,
         preempts: instances.iter().all(|it| it.preempts),
         tracked: instances.iter().flat_map(|it| &it.tracked).collect(),
-        parts: balancers.chain(addresses).chain(routes).collect(),
+        parts: balancers.chain(routes).collect(),
+        addresses: instances.iter().flat_map(|it| &it.addresses).collect(),
+        notified: own
+            .chain(group)
+            .filter(|it| !it.scripts.0.is_empty())
+            .collect(),
     })
 }
 
@@ -185,6 +253,8 @@ fn fixed(routers: &[Router]) -> Vec<Service<'_>> {
                 preempts: false,
                 tracked: BTreeSet::new(),
                 parts: vec![Part::of_balancer(balancer)],
+                addresses: Vec::new(),
+                notified: Vec::new(),
             };
             match services.iter_mut().find(|it| it.subject == balancer.name) {
                 Some(service) => service.sides.push(side),
@@ -205,11 +275,13 @@ fn compare(service: &Service<'_>, report: &mut Report) {
     let subject = &service.subject;
     for side in &service.sides {
         let mut seen = BTreeSet::new();
-        for Part { name, .. } in &side.parts {
-            if !seen.insert(name) {
+        let own = side.items();
+        for item @ (name, _) in &own {
+            if !seen.insert(item) {
                 report.wrong(format!("{subject} has {name} twice on {}", side.node));
             }
-            let lacks = |other: &&Side<'_>| other.parts.iter().all(|it| it.name != *name);
+            let count = |items: &[(String, &str)]| items.iter().filter(|it| it.0 == *name).count();
+            let lacks = |other: &&Side<'_>| count(&other.items()) < count(&own);
             for other in service.sides.iter().filter(lacks) {
                 report.wrong(format!(
                     "{subject} has {name} on {}, but not on {}: make their files agree",
@@ -220,8 +292,22 @@ fn compare(service: &Service<'_>, report: &mut Report) {
     }
 }
 
+impl Side<'_> {
+    /// The names of its single addresses and its other parts, each address with its interface.
+    fn items(&self) -> Vec<(String, &str)> {
+        let others = self.parts.iter().filter(|it| it.agent.kind != "vip");
+        let addresses = self
+            .addresses
+            .iter()
+            .map(|it| (it.ip.to_string(), &*it.nic));
+        addresses
+            .chain(others.map(|it| (it.name.clone(), "")))
+            .collect()
+    }
+}
+
 impl<'r> Part<'r> {
-    fn of(name: String, agent: &'r Agent) -> Self {
+    fn of(name: String, agent: Agent) -> Self {
         Self {
             name,
             agent,
@@ -232,7 +318,7 @@ impl<'r> Part<'r> {
     fn of_balancer(balancer: &'r Balancer) -> Self {
         Self {
             balancer: Some(balancer),
-            ..Self::of(balancer.name.clone(), &balancer.agent)
+            ..Self::of(balancer.name.clone(), balancer.agent.clone())
         }
     }
 }

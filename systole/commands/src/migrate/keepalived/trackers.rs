@@ -1,6 +1,7 @@
-//! Turns what an instance tracks (scripts, processes and interfaces) into shell commands that every node runs.
+//! Turns what an instance tracks (scripts, processes and interfaces) into checks that every node runs.
 
 use super::{
+    commands::{self, Command},
     fates,
     syntax::{self, Statement},
 };
@@ -9,22 +10,42 @@ use process::shell::typed;
 use std::collections::BTreeMap;
 
 const USUAL_INTERVAL_MS: u64 = 1000;
+/// A change of an interface is noticed at once, so this is only in case the kernel does not tell of it.
+const INTERFACE_INTERVAL_MS: u64 = 10_000;
 /// The time for a look at the processes or an interface, which must not fail only because the node is busy.
 const LOOK_MS: u64 = 10_000;
 const WEIGHTS: std::ops::RangeInclusive<i64> = -254..=254;
 /// The most attempts in a row that the agent takes.
 const ATTEMPTS: std::ops::RangeInclusive<i64> = 1..=100;
 
-/// A command whose success makes a node fit, or fitter, for an address.
+/// A question whose answer makes a node fit, or fitter, for an address.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Tracker {
     pub(super) name: String,
-    /// It is never shown, because it may have a password.
-    pub(super) command: String,
+    pub(super) question: Question,
+    /// It passes where the answer is no.
+    pub(super) is_reversed: bool,
     pub(super) interval_ms: u64,
     pub(super) timeout_ms: u64,
     pub(super) failures: i64,
     pub(super) successes: i64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Question {
+    /// Whether this command exits with 0.
+    Command(Command),
+    /// Whether this interface is up and has a carrier.
+    Interface(String),
+}
+
+impl Tracker {
+    pub(super) fn command(&self) -> Option<&Command> {
+        match &self.question {
+            Question::Command(command) => Some(command),
+            Question::Interface(_) => None,
+        }
+    }
 }
 
 /// A tracker as an instance uses it.
@@ -50,7 +71,10 @@ pub(super) struct Definitions(BTreeMap<(Kind, String), (Tracked, bool)>);
 impl Definitions {
     /// Reads a `vrrp_script`. `user` is the `script_user` with its group, or empty.
     pub(super) fn script(&mut self, block: &Statement, user: &[String], report: &mut Report) {
-        let (mut tracked, mut is_reversed) = (Tracked::of(Kind::Script, block.value(), ""), false);
+        let (mut tracked, mut is_reversed) = (
+            Tracked::of(Kind::Script, block.value(), String::new()),
+            false,
+        );
         let (mut line, mut user, mut timeout_ms) = (None, user, None);
         for it in &block.block {
             let tracker = &mut tracked.tracker;
@@ -78,15 +102,7 @@ impl Definitions {
         let Some(line) = line else {
             return block.refuse("it has no script", report);
         };
-        if user.is_empty() {
-            let text = "this runs as root. If the nodes have the user keepalived_script, keepalived ran it as that user: then add \
-                        'user keepalived_script' and migrate again";
-            report.about_once(
-                &format!("vrrp_script {}", block.value()),
-                (Fate::Changed, text),
-            );
-        }
-        tracked.tracker.command = as_user(&line, user);
+        tracked.tracker.question = Question::Command(Command::new(line, user));
         tracked.tracker.timeout_ms = timeout_ms.unwrap_or(tracked.tracker.interval_ms);
         let key = (Kind::Script, block.value().to_owned());
         self.0.insert(key, (tracked, is_reversed));
@@ -130,7 +146,7 @@ impl Definitions {
         );
         let tracked = Tracked {
             weight,
-            ..Tracked::of(Kind::Process, block.value(), &command)
+            ..Tracked::of(Kind::Process, block.value(), command)
         };
         let key = (Kind::Process, block.value().to_owned());
         self.0.insert(key, (tracked, is_reversed));
@@ -201,10 +217,11 @@ impl Definitions {
 }
 
 impl Tracked {
-    fn of(kind: Kind, name: &str, command: &str) -> Self {
+    fn of(kind: Kind, name: &str, line: String) -> Self {
         let tracker = Tracker {
             name: name.to_owned(),
-            command: command.to_owned(),
+            question: Question::Command(Command { line, user: None }),
+            is_reversed: false,
             interval_ms: USUAL_INTERVAL_MS,
             timeout_ms: LOOK_MS,
             failures: 1,
@@ -219,62 +236,30 @@ impl Tracked {
 
     /// Bars a node on which this interface is down or has no carrier.
     pub(super) fn interface(name: &str) -> Self {
-        let command = format!("ip -o link show dev {} | grep -q LOWER_UP", typed(name));
-        Self::of(Kind::Interface, &format!("link-{name}"), &command)
+        let mut new = Self::of(Kind::Interface, &format!("link-{name}"), String::new());
+        new.tracker.question = Question::Interface(name.to_owned());
+        new.tracker.interval_ms = INTERFACE_INTERVAL_MS;
+        new
     }
 
     fn reversed(mut self) -> Self {
         let tracker = &mut self.tracker;
         tracker.name = format!("not-{}", tracker.name);
-        tracker.command = format!("! sh -c {}", typed(&tracker.command));
+        tracker.is_reversed = true;
         std::mem::swap(&mut tracker.failures, &mut tracker.successes);
         self.weight = -self.weight;
         self
     }
 }
 
-/// Returns the shell command for a `script`. Since version 2, keepalived runs a script without a shell.
 fn command(script: &Statement, name: &str, report: &mut Report) -> Option<String> {
-    let (line, subject) = (
-        syntax::unescaped(script.value()),
-        format!("vrrp_script {name}"),
-    );
+    let subject = format!("vrrp_script {name}");
     if script.values.len() > 1 {
         let text =
             "its script is not in quotes, so only the first word counts, as it did for keepalived";
         report.about_once(&subject, (Fate::Open, text));
     }
-    let words = syntax::arguments(&line).filter(|words| !words.is_empty())?;
-    let is_for_shell = |word: &String| {
-        let is_operator = word
-            .trim_start_matches(['1', '2'])
-            .starts_with(['|', '&', ';', '<', '>']);
-        let is_one_word = !word.contains(char::is_whitespace);
-        let joins = word.ends_with([';', '|']) || word.contains('`') || word.contains("$(");
-        is_one_word && (is_operator || joins)
-    };
-    let is_shell = |word: &String| word.ends_with("sh") && words.iter().any(|word| word == "-c");
-    if words.iter().any(is_for_shell) && !words.first().is_some_and(is_shell) {
-        let text = "its script is written for a shell, and /bin/sh runs it, as under keepalived 1; keepalived 2 used no shell";
-        report.about_once(&subject, (Fate::Changed, text));
-        return Some(line);
-    }
-    Some(Vec::from_iter(words.iter().map(|word| typed(word))).join(" "))
-}
-
-/// `user` has a name, and perhaps a group. Unlike `runuser`, `setpriv` does not log a session for every attempt.
-fn as_user(command: &str, user: &[String]) -> String {
-    let (user, group) = match user {
-        [] => return command.to_owned(),
-        names if names.iter().all(|name| name == "root") => return command.to_owned(),
-        [user] => (user, format!("\"$(id -g {})\"", typed(user))),
-        [user, group, ..] => (user, typed(group)),
-    };
-    format!(
-        "setpriv --reuid {} --regid {group} --init-groups sh -c {}",
-        typed(user),
-        typed(command)
-    )
+    commands::line(script, &subject, report)
 }
 
 /// The regular expression that matches only this text.

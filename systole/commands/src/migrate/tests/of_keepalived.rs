@@ -122,7 +122,7 @@ fn a_pair_becomes_an_address_service_without_fencing() {
     done.hides(&["fence setup", "Heartbeat"]);
     assert_eq!(
         done.agents()[0],
-        "vip ip=192.0.2.100 cidr_netmask=24 nic=eth0"
+        "vip ip=192.0.2.100 cidr_netmask=24 nic=eth0 assume_free=true"
     );
     assert_eq!(
         config::meta(done.element("web"), config::TEMPLATE),
@@ -137,7 +137,7 @@ fn a_pair_becomes_an_address_service_without_fencing() {
     );
     let options =
         ["stall-tolerance", "stonith-enabled", "no-quorum-policy"].map(|it| done.value(it));
-    assert_eq!(options, [Some("6000ms"), Some("false"), Some("ignore")]);
+    assert_eq!(options, [Some("4600ms"), Some("false"), Some("ignore")]);
 }
 
 #[test]
@@ -210,10 +210,6 @@ fn scripts_and_processes_become_shell_commands() {
         (r#"script "/bin/up \"a b\"""#, "/bin/up 'a b'"),
         ("script /bin/up ignored ! comment", "/bin/up"),
         (
-            "script /bin/up\nuser www web",
-            "setpriv --reuid www --regid web --init-groups sh -c /bin/up",
-        ),
-        (
             "process php8.2",
             r#"n=$(pgrep -c -x -- 'php8\.2'); [ "$n" -ge 1 ]"#,
         ),
@@ -234,12 +230,91 @@ fn scripts_and_processes_become_shell_commands() {
     let script = "vrrp_script up {\nscript /bin/up\ninterval 5\nfall 3\nrise 2\n}\n".to_owned();
     let done = same(&(script + &instance("track_script { up }")));
     let check = done.element("up-check");
-    let values = ["answer_timeout", "failures", "successes"].map(|it| config::parameter(check, it));
-    assert_eq!(values, [Some("5s"), Some("3"), Some("2")]);
-    let monitor = check
-        .descendants()
-        .find(|it| it.attr("name") == Some("monitor"));
-    assert_eq!(monitor.unwrap().attr("interval"), Some("5s"));
+    let names = ["every", "answer_timeout", "failures", "successes", "user"];
+    let values = names.map(|it| config::parameter(check, it).unwrap());
+    assert_eq!(values, ["5s", "5s", "3", "2", "keepalived_script?"]);
+}
+
+#[test]
+fn an_address_is_known_by_its_interface() {
+    let second = instance("").replace("web", "inner").replace("eth0", "eth1");
+    let done = same(&(instance("") + &second));
+    let nics = ["web", "inner"].map(|it| config::parameter(done.passes(&[]).element(it), "nic"));
+    assert_eq!(nics, [Some("eth0"), Some("eth1")]);
+    same(&instance("virtual_ipaddress { 192.0.2.100/24 dev eth1 }")).passes(&[]);
+    same(&instance("virtual_ipaddress { 192.0.2.100/24 }")).fails("192.0.2.100 twice");
+}
+
+#[test]
+fn notify_scripts_keep_their_users_and_what_each_node_has() {
+    let scripts =
+        "notify_master \"/bin/tell up\" www web\nnotify /bin/all\ntrack_script {\nup weight -20\n}";
+    let file = |own: &str| {
+        format!(
+            "global_defs {{\nscript_user root\n}}\n{SCRIPT}{}",
+            instance(&format!("{scripts}\n{own}"))
+        )
+    };
+    let done = pair(&file("priority 110"), &file("notify_stop /bin/bye"));
+    done.passes(&[
+        "notify_master of web, notify of web, notify_stop of web: the service web-notify runs",
+    ]);
+    let on = |node| {
+        let values = scheduler::view::Values::of(
+            &done.migration.document,
+            NOW_S,
+            "web-notify-scripts",
+            Some(node),
+        );
+        let pairs = values
+            .unwrap()
+            .parameters
+            .into_iter()
+            .map(|(name, value)| format!("{name}={value}"));
+        Vec::from_iter(pairs).join("; ")
+    };
+    let expected = "name=web; notify=/bin/all; notify_master=/bin/tell up; notify_master_user=www:web; priority=110; service=web; \
+                    trackers=link-eth0-passes:0 up-passes:-20";
+    assert_eq!(on("oak"), expected);
+    assert_eq!(
+        on("elm"),
+        expected.replace("priority=110", "notify_stop=/bin/bye; priority=100")
+    );
+}
+
+#[test]
+fn an_instance_with_only_scripts_has_a_master_too() {
+    let bare = |lines: &str| {
+        format!(
+            "{SCRIPT}vrrp_instance web {{\ninterface eth0\ntrack_script {{ up }}\n{lines}\n}}\n"
+        )
+    };
+    let done = pair(
+        &bare("priority 110\nnotify /bin/all"),
+        &bare("notify /bin/all"),
+    );
+    assert_eq!(done.passes(&[]).moves(&["oak elm", "elm"]), "oak elm");
+    same(&bare("")).fails("no file has a vrrp_instance");
+}
+
+#[test]
+fn a_script_that_stops_keepalived_is_an_obstacle() {
+    let file = "vrrp_script up {\nscript /etc/keepalived/up.sh\n}\n".to_owned()
+        + &instance("track_script { up }");
+    let files = [
+        ("oak/keepalived.conf", &*file),
+        ("elm/keepalived.conf", &*file),
+        (
+            "elm/up.sh",
+            "#!/bin/sh\npidof haproxy || systemctl stop keepalived\n",
+        ),
+    ];
+    of_files(&["oak", "elm"], &files)
+        .fails("up on elm: line 2 of /etc/keepalived/up.sh names keepalived");
+    same(&instance(
+        "notify_fault \"/bin/systemctl restart keepalived\"",
+    ))
+    .fails("notify_fault on oak");
 }
 
 #[test]
@@ -251,18 +326,15 @@ fn a_sync_group_is_one_service_with_its_routes() {
         instance("")
     ));
     assert_eq!(
-        done.passes(&["vrrp_sync_group both"]).agents()[..3],
+        done.passes(&["vrrp_sync_group both"]).agents()[..2],
         [
-            "vip ip=192.0.2.100 cidr_netmask=24 nic=eth0",
-            "vip ip=2001:db8::1 cidr_netmask=128 nic=eth2",
+            "vip ip=192.0.2.100 cidr_netmask=24 nic=eth0 more_addresses=2001:db8::1/128 dev eth2 label eth2:1 preferred_lft 0 \
+             assume_free=true",
             "Route destination=default gateway=192.0.2.254 table=5 family=ip4",
         ]
     );
-    assert_eq!(done.element("both").children_named("primitive").count(), 3);
-    done.tells(
-        Fate::Open,
-        &["label eth2:1 of 2001:db8::1", "line 25), virtual_routes"],
-    );
+    assert_eq!(done.element("both").children_named("primitive").count(), 2);
+    done.tells(Fate::Open, &["virtual_routes"]);
     done.tells(Fate::Changed, &["up of inner: keepalived ignored"]);
 }
 
@@ -331,13 +403,17 @@ fn one_file_serves_all_nodes_with_includes_definitions_and_conditions() {
 #[test]
 fn what_is_left_out_is_named_without_its_secrets() {
     let done = same(&instance(
-        "authentication {\nauth_type PASS\nauth_pass hunter2\"{\n}\nnotify_master \"/bin/tell hunter2\"\npreempt_delay 30\nauth_pas hunter2",
+        "authentication {\nauth_type PASS\nauth_pass hunter2\"{\n}\nnotify_deleted \"/bin/tell hunter2\"\npreempt_delay 30\nauth_pas hunter2",
     ));
     done.passes(&["authentication: nodes always speak TLS"])
         .hides(&["hunter2"]);
     done.tells(
         Fate::Open,
-        &["notify_master /bin/tell: ", "preempt_delay: ", "auth_pas ("],
+        &[
+            "notify_deleted /bin/tell: ",
+            "preempt_delay: ",
+            "auth_pas (",
+        ],
     );
     assert!(!done.migration.document.to_xml().contains("hunter2"));
 }
