@@ -4,7 +4,7 @@ use crate::{verification::retries::meta, view::in_service};
 use cib::Element;
 use ocf_agents::check;
 use ocf_runner::OcfCode;
-use scheduler::view::{Node, Resource, View};
+use scheduler::view::{Kind, Node, Resource, View};
 
 /// The OCF agents whose monitor only looks for a process, as those of units and init scripts do.
 const BLIND_AGENTS: [&str; 2] = ["anything", "nginx"];
@@ -22,6 +22,13 @@ pub fn silent_on<'v>(view: &'v View, part: &'v Resource) -> Option<&'v Node> {
     view.nodes
         .get(*part.running_on.iter().find(is_silent)?)
         .filter(|node| node.online)
+}
+
+/// Returns whether a resource is a check that goes on failing beside its server. Its earlier failures are the same fault.
+pub(crate) fn keeps_failing(view: &View, part: &Resource) -> bool {
+    let parent = part.parent.and_then(|at| view.resources.get(at));
+    let is_tracker = parent.is_some_and(|it| it.kind == Kind::Clone);
+    part.agent == check::AGENT && !is_tracker && silent_on(view, part).is_some()
 }
 
 pub(crate) fn says_silent(part: &Resource, rc: i64) -> bool {

@@ -639,7 +639,10 @@ impl Answer {
         problems.extend(problems::other_nodes(view, &cluster));
         problems.extend(services.failed_before);
         let failed_starts = failed_starts::forgotten(failed_starts, view);
-        problems.extend(failed_starts.iter().map(FailedStart::problem));
+        let untold = failed_starts
+            .iter()
+            .filter(|it| !it.is_of_failing_check(view));
+        problems.extend(untold.map(FailedStart::problem));
         problems.extend(at_rest.as_ref().and_then(services::unwatched));
         let seen = at_rest.as_ref();
         problems.extend(seen.and_then(|then| services::not_seen_yet(view, then, now_s)));
@@ -746,9 +749,13 @@ impl Answer {
             &self.links_elsewhere,
             &absent,
         ));
-        lines.extend((!self.cluster.is_limited).then(|| self.fencing.line()));
-        let pauses = self.cluster.fencing_pauses.iter();
-        lines.extend(pauses.map(|pause| format!("           {}", pauses::line(pause))));
+        let pauses = &self.cluster.fencing_pauses;
+        lines.extend((!self.cluster.is_limited).then(|| self.fencing.line(pauses)));
+        lines.extend(
+            pauses
+                .iter()
+                .map(|pause| format!("           {}", pauses::line(pause))),
+        );
         let online = self.nodes.iter().filter(|n| n.state == "online").count();
         lines.extend(self.loss.as_ref().map(|loss| loss.line(online)));
         let spare = self

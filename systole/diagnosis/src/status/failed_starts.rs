@@ -1,7 +1,7 @@
 //! Starts that have failed and were not made good. The cluster forgets them when they expire, but the flight recorder does not.
 
 use super::problems::{Problem, is_device, problem};
-use crate::{history, moves};
+use crate::{checks, history, moves};
 use cib::{
     Element,
     agents::{Agent, Capability},
@@ -133,6 +133,12 @@ impl FailedStart {
                 r.running_on.iter().copied().any(is_there)
                     || failures.any(|f| f.resource == *at && f.task == "start" && is_there(f.node))
             })
+    }
+
+    /// Whether it is the start of a check that still fails, which has a problem of its own.
+    pub(super) fn is_of_failing_check(&self, view: &View) -> bool {
+        let mut parts = view.resources.iter();
+        parts.any(|it| it.name == self.resource && checks::keeps_failing(view, it))
     }
 
     pub(super) fn problem(&self) -> Problem {

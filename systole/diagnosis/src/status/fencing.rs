@@ -269,19 +269,25 @@ impl Fencing {
     }
 
     /// The line on the screen.
-    pub(super) fn line(&self) -> String {
+    pub(super) fn line(&self, pauses: &[PauseView]) -> String {
+        let nodes = pauses.iter().map(|pause| pause.node.as_deref());
+        let on = match nodes.collect::<Option<Vec<&str>>>() {
+            None => "PAUSED, otherwise".to_owned(),
+            Some(nodes) if nodes.is_empty() => "on,".to_owned(),
+            Some(nodes) => format!("PAUSED for {}, otherwise", nodes.join(", ")),
+        };
         let state = match self.devices.as_slice() {
             _ if self.waived => "none, on purpose: no service here has data".to_owned(),
             _ if !self.enabled => "OFF".to_owned(),
-            [] if !self.watchdogs.is_empty() => "on, without a device".to_owned(),
+            [] if !self.watchdogs.is_empty() => format!("{on} without a device"),
             [] => "NO DEVICE".to_owned(),
             devices if !self.works() => format!("NO WORKING DEVICE: {}", devices.join(", ")),
             devices => {
                 let (idle, work): (Vec<_>, Vec<_>) =
                     devices.iter().cloned().partition(|d| !self.is_used(d));
                 match idle.as_slice() {
-                    [] => format!("on, using {}", work.join(", ")),
-                    idle => format!("on, using {}, NOT {}", work.join(", "), idle.join(", ")),
+                    [] => format!("{on} using {}", work.join(", ")),
+                    idle => format!("{on} using {}, NOT {}", work.join(", "), idle.join(", ")),
                 }
             }
         };
@@ -502,7 +508,7 @@ impl Fenceable {
 
     /// Returns the lines for people.
     pub fn lines(&self) -> Vec<String> {
-        let mut lines = vec![self.fencing.line()];
+        let mut lines = vec![self.fencing.line(&self.pauses)];
         lines.extend(self.pauses.iter().map(pauses::line));
         lines.extend(super::numbered(&self.problems));
         if !self.notes.is_empty() {
@@ -683,7 +689,7 @@ mod tests {
             .iter()
             .map(ToString::to_string)
             .collect();
-        let text = format!("{}\n{}", fencing.line(), messages.join("\n"));
+        let text = format!("{}\n{}", fencing.line(&[]), messages.join("\n"));
         expect![[r#"
             Fencing    on, using ipmi-alpha; last: reboot of beta, FAILED, 2026-12-21 00:26:34Z
             No fence device covers beta: if it is lost, its resources wait until it has rebooted or you confirm that it is off.
@@ -693,9 +699,19 @@ mod tests {
         fencing.last = None;
         fencing.devices.push("ipmi-beta".to_owned());
         fencing.idle = vec!["ipmi-beta".to_owned()];
-        expect!["Fencing    on, using ipmi-alpha, NOT ipmi-beta"].assert_eq(&fencing.line());
+        expect!["Fencing    on, using ipmi-alpha, NOT ipmi-beta"].assert_eq(&fencing.line(&[]));
+        let paused = |node: Option<&str>| {
+            fencing.line(&[PauseView {
+                node: node.map(Into::into),
+                ..PauseView::default()
+            }])
+        };
+        expect!["Fencing    PAUSED, otherwise using ipmi-alpha, NOT ipmi-beta"]
+            .assert_eq(&paused(None));
+        expect!["Fencing    PAUSED for beta, otherwise using ipmi-alpha, NOT ipmi-beta"]
+            .assert_eq(&paused(Some("beta")));
         fencing.enabled = false;
-        expect!["Fencing    OFF"].assert_eq(&fencing.line());
+        expect!["Fencing    OFF"].assert_eq(&fencing.line(&[]));
     }
 
     #[test]
@@ -731,6 +747,6 @@ mod tests {
         expect![
             "Fencing    OFF; last: on of gamma, in progress, until 2026-12-21 00:26:34Z at the latest"
         ]
-        .assert_eq(&fencing(&shot).line());
+        .assert_eq(&fencing(&shot).line(&[]));
     }
 }

@@ -4,6 +4,7 @@ use super::{
     Answer, Asked, FailedStart, Fencing, Limit, NodeState, ResourceState, failed_starts, network,
     node_state, resources, settled_state,
 };
+use crate::checks;
 use crate::view::in_service;
 use crate::waiting::Waits;
 use cib::Element;
@@ -12,7 +13,7 @@ use crmd_core::view::NodeView;
 use dashboard::model::{Node, Picture, Problem, Progress, Resource, Tone};
 use scheduler::{
     Reading,
-    view::{Kind, View},
+    view::{Kind, ResourceIndex, View},
 };
 use std::time::{Duration, Instant};
 
@@ -176,14 +177,11 @@ fn rows(
         if let Some((at, group)) =
             parent.filter(|(_, p)| p.kind == Kind::Group && p.children.first() == Some(&place))
         {
+            let (state, tone) = group_state(view, at);
             rows.push(Resource {
                 id: group.name.clone(),
-                state: if in_service::serves(view, at) {
-                    "group, in service"
-                } else {
-                    "group, not in service"
-                }
-                .to_owned(),
+                state,
+                tone,
                 ..Resource::default()
             });
         }
@@ -221,6 +219,18 @@ fn rows(
         });
     }
     rows
+}
+
+fn group_state(view: &View, group: ResourceIndex) -> (String, Tone) {
+    let members = view.primitives(group).into_iter();
+    let mut members = members.filter_map(|at| view.resources.get(at));
+    if !in_service::serves(view, group) {
+        ("group, not in service".to_owned(), Tone::Plain)
+    } else if members.any(|it| checks::silent_on(view, it).is_some()) {
+        ("group, running, but DOES NOT ANSWER".to_owned(), Tone::Bad)
+    } else {
+        ("group, in service".to_owned(), Tone::Plain)
+    }
 }
 
 fn tone(state: &ResourceState) -> Tone {

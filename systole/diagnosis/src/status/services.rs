@@ -1,5 +1,5 @@
 //! Problems of resources: those that are down, have failed, or are not monitored. Each resource gets one problem with all its
-//! failures.
+//! failures, and that problem also names the later members of its group that are down with it.
 
 use super::{
     by_hand, is_disabled,
@@ -48,10 +48,15 @@ impl Services {
         // The scheduler runs only if a primary is missing.
         let explanations: LazyCell<Vec<Explanation>, _> =
             LazyCell::new(|| explain::everything(cib, now_s));
+        // The group of each problem in `down`, and the members that are down with it.
+        let mut followers: Vec<(Option<ResourceIndex>, Vec<&str>)> = Vec::new();
         for at in in_service::configured(view) {
             let Some(resource) = view.resources.get(at) else {
                 continue;
             };
+            if checks::keeps_failing(view, resource) {
+                continue;
+            }
             let failures = Failures::of(view, revisions, at);
             let is_wanted = resource.stopped_by.is_none() && !is_disabled(view, resource);
             let lacks_primary = resource.promotable
@@ -74,9 +79,26 @@ impl Services {
                     .flatten()
                     .map(|it| no_primary::why(view, it, quorum)),
             };
-            match service.trouble(quorum, now_s).filter(|_| is_wanted) {
-                Some(trouble) => services.down.push(trouble),
-                None => services.failed_before.extend(service.failed_before()),
+            let Some(trouble) = service.trouble(quorum, now_s).filter(|_| is_wanted) else {
+                services.failed_before.extend(service.failed_before());
+                continue;
+            };
+            let may_follow = resource.parent.is_some()
+                && service.failures.is_none()
+                && in_service::changes(view, at, now_s).is_empty();
+            match followers.last_mut() {
+                Some((group, names)) if may_follow && *group == resource.parent => {
+                    names.push(&resource.name);
+                }
+                _ => {
+                    services.down.push(trouble);
+                    followers.push((resource.parent, Vec::new()));
+                }
+            }
+        }
+        for (trouble, (_, names)) in services.down.iter_mut().zip(followers) {
+            if !names.is_empty() {
+                trouble.what += &format!(" Also down in its group: {}.", names.join(", "));
             }
         }
         services

@@ -989,3 +989,5 @@ fn a_monitor_that_the_loss_of_quorum_has_stopped_is_not_missed() {
     assert_eq!(fencing::notes(&view, true).len(), 1);
     assert!(fencing::notes(&view, false).is_empty());
 }
+
+mod one_finding;
