@@ -549,3 +549,40 @@ fn for_programs_and_in_the_field_s_tool() {
     );
     assert!(more.contains("crm_standby -N alpha -D"), "{more}");
 }
+
+#[test]
+fn a_promotion_in_progress_is_not_called_done() {
+    let text = std::fs::read_to_string(document("promotable")).unwrap();
+    let lines = text.lines().filter(|line| !line.contains(r#"rc-code="8""#));
+    let lines = lines.map(|line| match line.contains("db_promote_0") {
+        true => line
+            .replace(
+                r#"call-id="6" rc-code="0" op-status="0""#,
+                r#"call-id="-1" rc-code="193" op-status="-1""#,
+            )
+            .replace(r#"transition-magic="0:0;"#, r#"transition-magic="-1:193;"#),
+        false => line.to_owned(),
+    });
+    let place = crate::place::Place::with(&String::from_iter(lines));
+    for (question, words) in [
+        (
+            "explain db-clone",
+            "not yet promoted on alpha. But it is being promoted on alpha",
+        ),
+        (
+            "explain db-clone --promoted",
+            "db-clone will be promoted on alpha.",
+        ),
+        (
+            "explain db-clone --promoted --on alpha",
+            "db-clone will be promoted on alpha.",
+        ),
+    ] {
+        let answer = crate::place::Answer::of(&mut place.command(question)).out;
+        let first = answer.lines().next().unwrap();
+        assert!(
+            first.contains(words) && !first.contains("(promoted)"),
+            "{answer}"
+        );
+    }
+}

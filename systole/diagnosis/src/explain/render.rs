@@ -37,7 +37,16 @@ pub(super) fn headline(e: &Explanation, on: Option<&str>) -> String {
         .iter()
         .all(|p| where_now.contains(&p.node.as_str()))
         && e.current.len() == e.decided.len();
-    let mut line = if stays {
+    let to_promote = e.decided.iter().filter(|p| p.role == Role::Promoted);
+    let to_promote = to_promote.map(|p| p.node.as_str());
+    let to_promote = Vec::from_iter(to_promote.filter(|node| !is_promoted_now(e, node)));
+    let mut line = if stays && !to_promote.is_empty() {
+        format!(
+            "{name} runs on {}, and is not yet promoted on {}.",
+            where_now.join(", "),
+            to_promote.join(", ")
+        )
+    } else if stays {
         format!("{name} runs on {then} and stays there.")
     } else if e.current.is_empty() {
         format!("{name} starts on {then}.")
@@ -66,6 +75,14 @@ pub(super) fn headline(e: &Explanation, on: Option<&str>) -> String {
         line.push_str(&format!(" But {}.", wait.text));
     }
     line
+}
+
+/// Returns whether it is promoted on a node already. The scheduler counts a promotion in progress as done.
+fn is_promoted_now(e: &Explanation, node: &str) -> bool {
+    let is_promoted = |place: &Place| place.node == node && place.role == Role::Promoted;
+    let is_unsettled =
+        |it: &Reason| reasons::is_current_state(it) && it.about.as_deref() == Some(node);
+    e.current.iter().any(is_promoted) && !e.waits.iter().any(is_unsettled)
 }
 
 /// Returns the answer for a resource that is on a node but not available. Says where it will run if that is elsewhere.
@@ -113,16 +130,19 @@ fn first_line(answer: &Answer, e: &Explanation) -> String {
         .map(|row| row.node.as_str())
         .collect();
     let row = e.promotion.iter().find(|row| Some(row.node.as_str()) == on);
+    let chosen = |nodes: &[&str]| {
+        let is_done = nodes.iter().all(|node| is_promoted_now(e, node));
+        let verb = if is_done { "is" } else { "will be" };
+        format!("{name} {verb} promoted on {}.", nodes.join(", "))
+    };
     match (on, row) {
-        (Some(node), Some(row)) if row.is_chosen => format!("{name} is promoted on {node}."),
+        (Some(node), Some(row)) if row.is_chosen => chosen(&[node]),
         (Some(node), Some(row)) => match row.blockers.first() {
             Some(reason) => format!("{name} is not promoted on {node}: {}.", named(reason)),
             None => format!("{name} is not promoted on {node}."),
         },
         (Some(_), None) => headline(e, on),
-        (None, _) if !promoted.is_empty() => {
-            format!("{name} is promoted on {}.", promoted.join(", "))
-        }
+        (None, _) if !promoted.is_empty() => chosen(&promoted),
         (None, _) => {
             let [now, before] = &answer.no_primary;
             let why = if *e == answer.explanation {
