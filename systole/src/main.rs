@@ -2,7 +2,7 @@
 //! (`crm_resource`, `crmd`, …) or by its first argument (`systole demo`).
 
 // Unlike those of the standard library, these do not panic when the reader of a pipe is gone.
-#[macro_use(eprint, eprintln)]
+#[macro_use(eprintln)]
 extern crate anstream;
 
 mod install;
@@ -174,9 +174,11 @@ fn find(name: &str) -> Option<Applet> {
         .map(|(_, applet, _)| *applet)
 }
 
-/// Prints the help: on standard output if requested, on standard error after a mistake.
+/// Prints the help, unless `named` is a mistyped command.
 fn usage(named: &str) -> ExitCode {
-    let asked_for_help = matches!(named, "" | "help" | "-h" | "--help");
+    if !matches!(named, "" | "help" | "-h" | "--help") {
+        return unknown(named);
+    }
     let mut text =
         String::from("Usage: systole COMMAND [ARGUMENTS]\n       systole help COMMAND\n");
     let mut others = SUBCOMMANDS.to_vec();
@@ -192,16 +194,17 @@ fn usage(named: &str) -> ExitCode {
             text.push_str(&format!("  {name:<20} {what}\n"));
         }
     }
-    if asked_for_help {
-        // Ignore a closed standard output.
-        let _ = std::io::stdout().write_all(text.as_bytes());
-        return ExitCode::SUCCESS;
-    }
+    // Ignore a closed standard output.
+    let _ = std::io::stdout().write_all(text.as_bytes());
+    ExitCode::SUCCESS
+}
+
+fn unknown(named: &str) -> ExitCode {
     let meant = cib::suggest(
         named,
         SUBCOMMANDS.iter().chain(PROGRAMS).map(|(name, ..)| *name),
     );
     let meant = meant.map_or_else(String::new, |meant| format!("; {meant}"));
-    eprint!("systole: unknown command '{named}'{meant}.\n{text}");
+    eprintln!("systole: unknown command '{named}'{meant}\nTo list the commands: systole help");
     ExitCode::from(client::exit::USAGE)
 }

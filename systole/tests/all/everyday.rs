@@ -141,6 +141,39 @@ fn help_describes_a_command_or_its_verb() {
 }
 
 #[test]
+fn a_mistyped_command_and_the_usage_of_a_tool_are_short() {
+    let place = Place::new();
+    let said = place.run("servise", &[]).err;
+    assert!(
+        said.contains("'service'") && said.lines().count() == 2,
+        "{said}"
+    );
+    for tool in ["cibadmin", "crm_resource", "crm_shadow", "stonith_admin"] {
+        let help = place.run(tool, &["--help"]).out;
+        let usage = help.lines().find(|line| line.starts_with("Usage:"));
+        assert!(usage.unwrap().len() <= 80, "{usage:?}");
+    }
+}
+
+/// A restart first sets the target role. A second one would restore that, and leave the service stopped.
+#[test]
+fn a_restart_during_another_is_refused_with_that_reason() {
+    let place = Place::new();
+    let (restart, reason) = (
+        "crm_resource --restart -r shop",
+        "If another restart is under way",
+    );
+    place.expect(
+        "crm_resource -r shop --meta -p target-role -v Stopped",
+        0,
+        "",
+    );
+    place.expect_no_change(restart, 113, reason);
+    place.settle();
+    place.expect_no_change(restart, 113, reason);
+}
+
+#[test]
 fn nothing_dies_of_a_closed_pipe() {
     let place = Place::new();
     for (line, code) in [

@@ -22,6 +22,7 @@ use std::{ffi::OsString, io::IsTerminal as _, path::PathBuf, process::ExitCode, 
 /// Queries and changes the cluster's configuration.
 #[derive(Debug, Parser)]
 #[command(name = "cibadmin", version, disable_version_flag = true)]
+#[command(override_usage = "cibadmin --COMMAND [OPTIONS]")]
 #[command(group = ArgGroup::new("command").required(true).args([
     "query", "erase", "bump", "create", "modify", "patch", "replace", "delete", "delete_all",
     "empty", "md5_sum", "md5_sum_versioned", "upgrade",

@@ -25,6 +25,7 @@ use std::{
 /// Works on copies of the configuration that do not affect the cluster until they are committed.
 #[derive(Debug, Parser)]
 #[command(name = "crm_shadow", version, disable_version_flag = true)]
+#[command(override_usage = "crm_shadow --COMMAND [OPTIONS]")]
 #[command(group = ArgGroup::new("command").required(true).args([
     "which", "display", "diff", "file", "edit", "create", "create_empty", "commit", "delete",
     "reset", "switch",

@@ -36,6 +36,7 @@ use std::{
     disable_version_flag = true,
     disable_help_flag = true
 )]
+#[command(override_usage = "stonith_admin --COMMAND [OPTIONS]")]
 #[command(group = ArgGroup::new("command").required(true).multiple(false))]
 pub struct Arguments {
     /// Register a fence device with this node's fencing daemon only (with --agent and --option). It is not stored in the

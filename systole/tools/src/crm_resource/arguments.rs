@@ -7,6 +7,7 @@ use std::path::PathBuf;
 /// Shows and changes resources.
 #[derive(Debug, Parser)]
 #[command(name = "crm_resource", version, disable_version_flag = true)]
+#[command(override_usage = "crm_resource --COMMAND [OPTIONS] [NAME=VALUE]...")]
 #[command(group = ArgGroup::new("command").required(true).multiple(false).args([
     "list", "list_raw", "list_cts", "list_operations", "list_all_operations", "list_options",
     "list_standards", "list_ocf_providers", "list_agents", "list_ocf_alternatives",

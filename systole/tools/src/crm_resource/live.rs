@@ -168,12 +168,8 @@ pub(super) fn restart(
 ) -> Result<u8, Failure> {
     let state = State::read(source)?;
     let place = state.find(resource)?;
-    if state.view.locations(place).is_empty() {
-        let text = format!("{resource} is not running anywhere and so cannot be restarted");
-        return Err(Failure::new(exit::UNSATISFIED, text));
-    }
     let node = arguments.node.as_deref();
-    may_restart(&state, resource, node)?;
+    may_restart(&state, place, resource, node)?;
     let limit = limit(arguments)?.unwrap_or(RESTART_LIMIT);
     let until = Instant::now() + limit;
     source.live()?;
@@ -214,10 +210,22 @@ pub(super) fn restart(
     Ok(exit::OK)
 }
 
-/// Refuses a restart that would do nothing.
-fn may_restart(state: &State, resource: &str, node: Option<&str>) -> Result<(), Failure> {
+/// Refuses a restart that would do nothing, or that would take the stop of another restart for the configuration to restore.
+fn may_restart(
+    state: &State,
+    place: ResourceIndex,
+    resource: &str,
+    node: Option<&str>,
+) -> Result<(), Failure> {
     let parts: Vec<&Resource> = active(state, resource, node).collect();
     let text = match (node, parts.is_empty()) {
+        _ if parts.iter().all(|part| part.managed) && is_to_stop(state, place) => format!(
+            "{resource} cannot be restarted, because it has been told to stop (target-role=Stopped)\n\
+             If another restart is under way, wait for it. Otherwise: systole service start {resource}"
+        ),
+        _ if state.view.locations(place).is_empty() => {
+            format!("{resource} is not running anywhere and so cannot be restarted")
+        }
         (Some(node), true) => {
             format!("{resource} is not running on {node} and so cannot be restarted")
         }
@@ -227,6 +235,14 @@ fn may_restart(state: &State, resource: &str, node: Option<&str>) -> Result<(), 
         _ => return Ok(()),
     };
     Err(Failure::new(exit::UNSATISFIED, text))
+}
+
+/// Returns whether all of a resource is configured to be stopped, as it is during the first half of a restart.
+fn is_to_stop(state: &State, place: ResourceIndex) -> bool {
+    let parts = state.view.primitives(place);
+    let role = |part| state.resource(part)?.target_role.as_deref();
+    let is_stopped = |part| role(part).is_some_and(|it| it.eq_ignore_ascii_case("stopped"));
+    !parts.is_empty() && parts.into_iter().all(is_stopped)
 }
 
 /// Returns the primitives of a resource, and of all its instances, that are active on this node or on any.
@@ -249,6 +265,12 @@ fn active<'s>(
 
 /// Returns the message for a resource that was stopped and did not start again.
 fn not_again(state: &State, place: ResourceIndex, resource: &str) -> String {
+    if is_to_stop(state, place) {
+        return format!(
+            "{resource} was stopped, and meanwhile another command has told it to stop (target-role=Stopped)\n\
+             If that is another restart, wait for it. Otherwise: systole service start {resource}"
+        );
+    }
     let parts = state.view.primitives(place);
     let failures = state.view.failures.iter();
     let failures = failures.filter(|f| parts.contains(&f.resource));
