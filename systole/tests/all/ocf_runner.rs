@@ -56,6 +56,13 @@ fn environment(file: &str, words: &[&str]) -> String {
 }
 
 #[test]
+fn the_monitor_of_a_unit_prints_no_properties() {
+    let answer = run(&["monitor", "systemd:systole-no-such-unit"]);
+    assert!(answer.err.contains("returned"), "{}", answer.err);
+    assert_eq!(answer.out, "");
+}
+
+#[test]
 fn old_and_new_configurations_give_the_same_environment() {
     for words in [
         &["start", "web", "--node", "alpha"][..],

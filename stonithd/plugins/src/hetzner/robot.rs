@@ -37,7 +37,7 @@ Needs a webservice user, created in Robot under Settings; this is not the custom
 A server that has a power button in Robot and reports whether it runs is switched off and on instead. Any other cannot be switched off: such a request is refused.",
     proves: "only that the reset was ordered, unless the server reports that it is off. The node's resources wait until it is seen to have rebooted, or a person confirms that it is down. With the meta attribute trusted=true the order counts as proof, once the node has been silent since.",
     map: "the number of its server",
-    alone: "Robot can only reset a server and cannot report whether it is off",
+    alone: "a node without internet access cannot reach Robot",
     parameters: &[
         parameter(&["username", "user", "login"], Kind::Text, "User of the webservice").required(),
         parameter(

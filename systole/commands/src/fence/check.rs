@@ -1,7 +1,7 @@
 //! `systole fence check`: checks from every node whether each device can fence every other node. Nothing is switched off.
 
 use super::{
-    evaluation::{self, Level, Report, Target},
+    evaluation::{self, Answer, Level, Report, Target},
     json,
     setup::gaps,
 };
@@ -21,6 +21,7 @@ use diagnosis::status::{Now, numbered, pauses, wiring};
 use proto::fencing::CheckRequest;
 use scheduler::view::View;
 use std::time::Duration;
+use stonithd_core::Grade;
 
 /// How long the cluster may take to accept that a device is probed again.
 const PROBE_LIMIT: Duration = Duration::from_secs(3);
@@ -224,15 +225,49 @@ fn row<'r>(
             Some(answer) => answer.cell(),
             None => "-".to_owned(),
         });
-        let words = [&report.kinds, &report.modes].into_iter();
-        let words = words.filter_map(|words| Some((*words.get(device)?).to_owned()));
+        let mode = report.modes.get(device);
+        let mode = mode.map(|mode| shown_mode(mode, answers.values()));
+        let words = report.kinds.get(device).copied().into_iter().chain(mode);
+        let words = words.map(str::to_owned);
         fixed.into_iter().chain(cells).chain(words).collect()
     })
 }
 
+/// A device that is meant to be verified is not, if it only accepts orders for this node.
+fn shown_mode<'a>(mode: &'static str, answers: impl Iterator<Item = &'a Answer>) -> &'static str {
+    let grades = answers.filter(|it| it.obeys());
+    let grades = Vec::from_iter(grades.filter_map(|it| Grade::from_name(&it.proves)));
+    let only_accepts = !grades.is_empty() && !grades.contains(&Grade::VerifiedOff);
+    match only_accepts && mode == cib::fencing::Mode::Verified.word() {
+        true => "unverified",
+        false => mode,
+    }
+}
+
 #[cfg(test)]
 mod tests {
-    use super::{evaluation::Answer, *};
+    use super::*;
+
+    #[test]
+    fn a_device_that_only_accepts_orders_is_not_called_verified() {
+        let shown = |mode, answer: &str, grade: Grade| {
+            let answer = Answer {
+                answer: answer.to_owned(),
+                reason: String::new(),
+                proves: grade.name().to_owned(),
+                took_ms: 1,
+            };
+            shown_mode(mode, [answer].iter())
+        };
+        assert_eq!(shown("verified", "mute", Grade::Acknowledged), "unverified");
+        assert_eq!(
+            shown("verified", "mute", Grade::AcknowledgedTrusted),
+            "unverified"
+        );
+        assert_eq!(shown("verified", "on", Grade::VerifiedOff), "verified");
+        assert_eq!(shown("verified", "failed", Grade::Acknowledged), "verified");
+        assert_eq!(shown("delegated", "mute", Grade::Acknowledged), "delegated");
+    }
 
     /// The probes after the device, whose monitor on alpha has returned `rc`, has given this answer.
     fn probes_after(answer: &str, rc: u8) -> Vec<Request> {

@@ -65,7 +65,7 @@ pub(super) struct Answer {
 
 impl Answer {
     /// Whether it would switch off the right machine.
-    fn obeys(&self) -> bool {
+    pub(super) fn obeys(&self) -> bool {
         matches!(self.answer.as_str(), "on" | "off" | "mute")
     }
 

@@ -217,10 +217,7 @@ fn confirmed(node: &str, reply: &FenceReply, document: &Element, took: Duration)
              rebooted."
         ),
         Some(Confirmation::NewLife) if device.is_empty() => {
-            format!(
-                "{node} rebooted within {took}, before a device was heard. If it is the coordinator again, the cluster learns how \
-                 long its device takes only once another node coordinates."
-            )
+            format!("{node} rebooted within {took}, before its fence device had answered.")
         }
         Some(Confirmation::WatchdogElapsed) => {
             format!("{node} counted as reset by its watchdog after {took}.")

@@ -44,10 +44,7 @@ pub(super) fn check(subject: &Subject, operation: &str, force: bool) -> Result<(
              may destroy its data"
         )),
         Ok(None) => None,
-        Err(why) => Some(format!(
-            "a cluster is running or starting here, but it did not answer whether it manages {resource} ({})",
-            why.text
-        )),
+        Err(why) => Some(unknown(resource, &why)),
     };
     match harm {
         None => Ok(()),
@@ -60,6 +57,14 @@ pub(super) fn check(subject: &Subject, operation: &str, force: bool) -> Result<(
             format!("{harm}; to do it anyway: --force"),
         )),
     }
+}
+
+/// Says why the cluster could not be asked. A user who may not use its socket cannot even tell whether it runs.
+fn unknown(resource: &str, why: &Failure) -> String {
+    format!(
+        "it is unknown whether a cluster runs here and manages {resource} ({})",
+        why.text
+    )
 }
 
 /// Describes the harm that an operation on this node would do to a running cluster. `None` if there is none.
@@ -100,7 +105,7 @@ pub(super) fn is_here() -> bool {
 /// Returns the configuration of the cluster that runs here, and this node's name. Ignores a file chosen in the environment.
 ///
 /// # Errors
-/// A cluster is running but does not answer.
+/// The cluster does not answer, or this user may not ask.
 fn cluster() -> Result<Option<(Element, String)>, Failure> {
     match Daemon::connect() {
         Ok(daemon) => {
@@ -125,6 +130,13 @@ fn cluster() -> Result<Option<(Element, String)>, Failure> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_user_who_may_not_ask_is_not_told_that_a_cluster_runs() {
+        let denied = DaemonError::Local(LocalError::Denied("/run/crmd.sock".into()));
+        let said = unknown("web", &source::of_daemon(denied));
+        assert!(said.starts_with("it is unknown whether") && said.contains("no permission"));
+    }
 
     #[test]
     fn what_is_managed_here_or_runs_elsewhere_is_left_alone() {

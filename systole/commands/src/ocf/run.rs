@@ -81,7 +81,13 @@ pub(super) fn main(arguments: &RunArguments) -> Result<u8, Failure> {
     let outcome = runtime()?.block_on(runner.run(&ordered.action, |_, _| {}));
     match (arguments.json, arguments.quiet) {
         (true, _) => print(&format!("{:#}\n", as_json(&subject, &ordered, &outcome))),
-        (false, quiet) => tell(&subject, &ordered, &outcome, quiet),
+        (false, quiet) => {
+            // The monitor of a unit prints systemd's properties, of which the exit code and the reason say all that matters.
+            if !matches!(runner.locate(&ordered.action), Ok(Agent::Systemd(_))) {
+                print_if_read(&outcome.stdout);
+            }
+            tell(&subject, &ordered, &outcome, quiet);
+        }
     }
     Ok(u8::try_from(outcome.rc).unwrap_or(exit::ERROR))
 }
@@ -195,7 +201,6 @@ fn code_name(rc: i32) -> &'static str {
 }
 
 fn tell(subject: &Subject, ordered: &Ordered, outcome: &Outcome, quiet: bool) {
-    print_if_read(&outcome.stdout);
     // Byte for byte, and nobody may be reading.
     let _ = io::stderr().write_all(outcome.stderr.as_bytes());
     if quiet {

@@ -236,6 +236,17 @@ mod tests {
     }
 
     #[test]
+    fn a_robot_that_proves_off_is_not_said_to_only_reset() {
+        let document = r#"<cib><primitive id="d1" type="hetzner-robot"/></cib>"#;
+        let document = Element::parse(document).unwrap();
+        let said = &alone(&report(target(Grade::VerifiedOff, 1)), &document)[0].what;
+        assert!(
+            said.contains("internet") && !said.contains("reset"),
+            "{said}"
+        );
+    }
+
+    #[test]
     fn no_node_is_told_to_fence_itself() {
         let test = |nodes: &[&str]| test_of(nodes, "alpha").unwrap_or_default();
         assert_eq!(
