@@ -12,6 +12,9 @@ type Row = [String; 2];
 
 const HEADER: [&str; 2] = ["argument", "meaning"];
 
+/// An option that this many verbs of a command have is described once, above them.
+const SHARED_BY: usize = 2;
+
 #[test]
 fn of_systole() {
     let systole = manual::front();
@@ -57,12 +60,60 @@ fn sections(prefix: &str, commands: impl Iterator<Item = Command>, common: &[Row
             command.get_name(),
             title.replace(' ', "-")
         ));
-        text += &section("##", &title, &command, common);
+        text += &section(&title, &command, common);
     }
     format!("\n{}\n{text}", links.join(",\n"))
 }
 
-fn section(level: &str, title: &str, command: &Command, common: &[Row]) -> String {
+/// Returns the section of a command, with one for each of its verbs.
+fn section(title: &str, command: &Command, common: &[Row]) -> String {
+    let verbs = Vec::from_iter(verbs(title, command).into_iter().map(|(title, verb)| {
+        let (about, own) = description(verb, common);
+        (title, about, own)
+    }));
+    let shared = shared(&Vec::from_iter(verbs.iter().map(|(.., own)| &own[..])));
+    let is_for_all = |row: &&Row| verbs.iter().all(|(.., own)| own.contains(row));
+    let (of_all, of_some): (Vec<&Row>, Vec<&Row>) = shared.iter().partition(is_for_all);
+    let (about, mut own) = description(command, common);
+    own.retain(|row| !of_all.contains(&row));
+    let mut text = format!("\n## {title}\n{about}\n{}", table(HEADER, own));
+    for (header, rows) in [
+        ("option of all its forms", &of_all),
+        ("shared option", &of_some),
+    ] {
+        text += &table([header, "meaning"], rows.iter().copied().cloned());
+    }
+    for (title, mut about, mut own) in verbs {
+        let taken = code(
+            of_some
+                .iter()
+                .filter(|row| own.contains(row))
+                .map(|row| name(row)),
+        );
+        if !taken.is_empty() {
+            about += &format!(" It takes {taken}.");
+        }
+        own.retain(|row| !shared.contains(row));
+        text += &format!("\n### {title}\n{about}\n{}", table(HEADER, own));
+    }
+    text
+}
+
+/// Returns the verbs of a command and theirs in turn, with their titles.
+fn verbs<'c>(title: &str, command: &'c Command) -> Vec<(String, &'c Command)> {
+    let mut all = Vec::new();
+    for verb in command.get_subcommands() {
+        if !verb.is_hide_set() && verb.get_name() != "help" {
+            let title = format!("{title} {}", verb.get_name());
+            all.push((title.clone(), verb));
+            all.extend(verbs(&title, verb));
+        }
+    }
+    all
+}
+
+/// Returns what a command does, and its arguments without the common options.
+fn description(command: &Command, common: &[Row]) -> (String, Vec<Row>) {
     let mut about = sentence(&command.get_about().unwrap_or_default().to_string());
     if let Some(first) = about.get_mut(..1) {
         first.make_ascii_uppercase();
@@ -72,13 +123,45 @@ fn section(level: &str, title: &str, command: &Command, common: &[Row]) -> Strin
         own.retain(|row| !common.contains(row));
         about += " It takes the [common options](#common-options).";
     }
-    let mut text = format!("\n{level} {title}\n{about}\n{}", table(HEADER, own));
-    for verb in command.get_subcommands() {
-        if !verb.is_hide_set() && verb.get_name() != "help" {
-            text += &section("###", &format!("{title} {}", verb.get_name()), verb, common);
+    (about, own)
+}
+
+/// Returns the options that enough verbs have. If a name has several meanings, only the most frequent is shared.
+fn shared(verbs: &[&[Row]]) -> Vec<Row> {
+    let count = |row: &Row| verbs.iter().filter(|own| own.contains(row)).count();
+    let options = verbs.iter().copied().flatten();
+    let mut shared: Vec<Row> = Vec::new();
+    for row in options.filter(|row| name(row).starts_with('-') && count(row) >= SHARED_BY) {
+        match shared.iter_mut().find(|known| name(known) == name(row)) {
+            Some(known) if count(known) < count(row) => known.clone_from(row),
+            Some(_) => {}
+            None => shared.push(row.clone()),
         }
     }
-    text
+    shared
+}
+
+/// Returns the long name of an argument, without its value.
+fn name([spelling, _]: &Row) -> &str {
+    let long = spelling.rsplit("`, `").next().unwrap_or_default();
+    let mut words = long.trim_matches('`').split([' ', '[', '=', '.']);
+    words.next().unwrap_or_default()
+}
+
+#[test]
+fn an_option_is_shared_in_one_meaning_only() {
+    let row = |spelling: &str, meaning: &str| [spelling, meaning].map(str::to_owned);
+    let (flag, file) = (
+        row("`-j`, `--json`", "Print."),
+        row("`--json <FILE>`", "Write."),
+    );
+    let node = row("`<NODE>`", "The node.");
+    let writes = [node, file, row("`--force`", "Go on.")];
+    let prints = std::slice::from_ref(&flag);
+    assert_eq!(
+        shared(&[&writes, &writes[..2], prints, prints, prints]),
+        prints
+    );
 }
 
 fn rows(command: &Command) -> Vec<Row> {
