@@ -2,7 +2,7 @@
 //! and clients. Each guarantee has a checker.
 //!
 //! Nothing here depends on a real clock, on real randomness or on the order of a hash map, so the same seed always gives the same
-//! run, down to the last line of its trace. docs/simulation.md describes what is modelled and how.
+//! run, down to the last line of its trace. README.md describes what is modelled and how.
 
 pub mod actual_events;
 mod admin;
