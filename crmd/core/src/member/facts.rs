@@ -1,7 +1,7 @@
 //! What this node knows about the cluster and itself. Every part reads it, and only the node changes it.
 //!
-//! No method of [`Facts`] changes anything. Questions that belong to one topic stand in the file of that topic. Fencing and the
-//! change of view never see the facts as a whole: `views` selects what each of their parts reads.
+//! No method of [`Facts`] changes anything. Questions that belong to one topic stand in the file of that topic. A member's parts
+//! for fencing and the change of view never see the facts as a whole: `views` selects what each reads. The coordinator's parts do.
 
 mod views;
 
