@@ -17,7 +17,7 @@ pub(super) enum State {
 /// What the cluster shows of a service on this node.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Sight {
-    /// Whether it runs here; `None`: only a part does, or it is being started or stopped.
+    /// Whether it runs here; `None`: only a part does, or it is being started, stopped or probed.
     serves: Option<bool>,
     /// Whether a tracker bars this node; `None`: one has no result.
     is_barred: Option<bool>,
@@ -43,15 +43,17 @@ impl Sight {
         if node.maintenance || parts.iter().any(|it| !it.managed || it.maintenance) {
             return None;
         }
+        let own = nodes::find(document, me)?;
         let running = parts.iter().filter(|it| it.running_on.contains(&here));
-        let is_sound = |it: &&&scheduler::view::Resource| {
-            !it.failed && !["Starting", "Stopping"].contains(&&*it.shown_role)
-        };
-        let serves = match (running.clone().count(), running.filter(is_sound).count()) {
+        let serves = match (
+            running.clone().count(),
+            running.filter(|it| !it.failed).count(),
+        ) {
+            _ if !parts.iter().all(|it| is_settled(document, &own.id, &it.id)) => None,
             (0, _) => Some(false),
             (_, sound) => (sound == parts.len()).then_some(true),
         };
-        let attributes = nodes::transient_attributes(document, &nodes::find(document, me)?);
+        let attributes = nodes::transient_attributes(document, &own);
         let passes = |name: &String| Some(attributes.iter().find(|it| it.0 == *name)?.1 == "1");
         let barring = || {
             trackers
@@ -88,6 +90,21 @@ impl Sight {
             _ => vec![now],
         }
     }
+}
+
+/// Whether the state of a primitive on a node is known: no clean-up has erased its history, and no start or stop is under way.
+fn is_settled(document: &Element, node_id: &str, primitive: &str) -> bool {
+    let mut states = document
+        .child("status")
+        .into_iter()
+        .flat_map(Element::children);
+    let mut all = states
+        .find(|it| it.id() == Some(node_id))
+        .into_iter()
+        .flat_map(Element::descendants);
+    let history = all.find(|it| it.name() == "lrm_resource" && it.id() == Some(primitive));
+    let is_pending = |entry: &Element| entry.attr("op-status") == Some("-1");
+    history.is_some_and(|it| !it.is_empty() && !it.children().any(is_pending))
 }
 
 #[cfg(test)]

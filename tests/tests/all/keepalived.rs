@@ -170,7 +170,7 @@ fn a_reader_gets_from_keepalived_to_a_drill_and_back() {
     );
     assert_eq!(stops(), before);
 
-    // A removed address is put back, and neither that nor a new parameter of the scripts is a change of state.
+    // A removed address is put back, and that is no change of state. Neither is a new parameter of the scripts, or a refresh.
     forget_calls(&lab);
     lab.on("alpha", "ip address delete 192.0.2.101/24 dev link0");
     is_served_by(&lab, "alpha");
@@ -178,6 +178,7 @@ fn a_reader_gets_from_keepalived_to_a_drill_and_back() {
         "alpha",
         "systole service set front-notify-scripts notify_fault=true --yes",
     );
+    lab.on("alpha", "crm_resource --refresh && crm_resource --wait");
     assert_eq!(stops(), before);
     was_told(&lab, "alpha", &[]);
 
