@@ -213,7 +213,8 @@ impl Service {
             let login = logins.find(|login| login.device == named);
             return login.ok_or_else(|| self.no_such_device(named));
         }
-        let login = logins.find(|login| routing().contains(&&*login.kind));
+        let rank = |login: &Call| routing().iter().position(|kind| *kind == login.kind);
+        let login = logins.filter(|it| rank(it).is_some()).min_by_key(rank);
         login.ok_or_else(|| {
             Status::failed_precondition(format!(
                 "no fence device of type {} is configured for {}: its login is needed to route addresses",

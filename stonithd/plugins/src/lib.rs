@@ -67,9 +67,9 @@ const BUILT_IN: &[BuiltIn] = &[
     (&ssh::DECLARATION, || Box::new(ssh::Ssh)),
 ];
 
-/// Device types whose provider has failover addresses.
+/// Device types whose provider has failover addresses. Unless a device is named, an earlier type is preferred.
 pub fn routing() -> &'static [&'static str] {
-    hetzner::ROBOT.names
+    &["hetzner-robot", "hetzner-cloud"]
 }
 
 /// The declarations of all built-in plugins.

@@ -75,6 +75,16 @@ pub(super) struct Service<'a> {
     until: Until,
     /// See [`Self::urgent`].
     is_urgent: bool,
+    /// See [`Self::without_repeats`].
+    may_repeat: bool,
+}
+
+/// What a request carries.
+#[derive(Clone, Copy)]
+enum Content<'c> {
+    Nothing,
+    Form(&'c str),
+    Json(&'c serde_json::Value),
 }
 
 /// A failed request.
@@ -173,6 +183,7 @@ impl Web {
             login,
             until,
             is_urgent: false,
+            may_repeat: true,
         })
     }
 
@@ -212,12 +223,20 @@ impl Service<'_> {
         }
     }
 
+    /// Returns the same service for a caller that chooses its own pauses: every request is sent once.
+    pub(super) fn without_repeats(self) -> Self {
+        Self {
+            may_repeat: false,
+            ..self
+        }
+    }
+
     /// Sends a query. It is repeated while the service is busy, and for a while after a fault of the service.
     ///
     /// # Errors
     /// The reason, with the service's own code.
     pub(super) async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, Problem> {
-        self.ask(Method::GET, path, "", true).await
+        self.ask(Method::GET, path, Content::Nothing, true).await
     }
 
     /// Sends an order. If no answer comes, it is unknown whether it was carried out, and it is not repeated.
@@ -229,7 +248,24 @@ impl Service<'_> {
         path: &str,
         form: &str,
     ) -> Result<T, Problem> {
-        self.ask(Method::POST, path, form, false).await
+        let content = match form {
+            "" => Content::Nothing,
+            form => Content::Form(form),
+        };
+        self.ask(Method::POST, path, content, false).await
+    }
+
+    /// Like [`Self::post`], for an order in JSON.
+    ///
+    /// # Errors
+    /// As for [`Self::get`].
+    pub(super) async fn post_json<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        order: &serde_json::Value,
+    ) -> Result<T, Problem> {
+        self.ask(Method::POST, path, Content::Json(order), false)
+            .await
     }
 
     /// Sends an order that does no harm if it is carried out twice. It is repeated like a query.
@@ -240,19 +276,19 @@ impl Service<'_> {
         &self,
         path: &str,
     ) -> Result<T, Problem> {
-        self.ask(Method::POST, path, "", true).await
+        self.ask(Method::POST, path, Content::Nothing, true).await
     }
 
     async fn ask<T: DeserializeOwned>(
         &self,
         method: Method,
         path: &str,
-        form: &str,
+        content: Content<'_>,
         is_harmless: bool,
     ) -> Result<T, Problem> {
         let begun = Instant::now();
         loop {
-            let (status, body) = self.once(&method, path, form).await?;
+            let (status, body) = self.once(&method, path, content).await?;
             if status.is_success() {
                 return serde_json::from_slice(&body).map_err(|e| Problem {
                     has_arrived: true,
@@ -271,7 +307,7 @@ impl Service<'_> {
                 Meaning::Uncertain => is_harmless && begun.elapsed() < self.web.errors.patience,
                 Meaning::NotNow | Meaning::Lasting => false,
             };
-            if !repeats || self.until.left() <= PAUSE {
+            if !(repeats && self.may_repeat) || self.until.left() <= PAUSE {
                 return Err(problem);
             }
             tracing::info!("{problem}; retrying");
@@ -283,7 +319,7 @@ impl Service<'_> {
         &self,
         method: &Method,
         path: &str,
-        form: &str,
+        content: Content<'_>,
     ) -> Result<(StatusCode, Vec<u8>), Problem> {
         let turn = self.turn().await;
         self.was_refused()?;
@@ -292,9 +328,12 @@ impl Service<'_> {
             .client()?
             .request(method.clone(), format!("{}{path}", self.base))
             .timeout(self.until.left());
-        let request = match form {
-            "" => request,
-            form => request
+        let request = match content {
+            Content::Nothing => request,
+            Content::Json(order) => request
+                .header(header::CONTENT_TYPE, "application/json")
+                .body(order.to_string()),
+            Content::Form(form) => request
                 .header(header::CONTENT_TYPE, "application/x-www-form-urlencoded")
                 .body(form.to_owned()),
         };

@@ -1,6 +1,7 @@
 //! Tests the plugins for Hetzner's machines against a server that answers like theirs.
 #![allow(clippy::unwrap_used, clippy::panic, reason = "helpers of tests")]
 
+mod floating;
 mod stand_in;
 
 use serde_json::json;
@@ -304,8 +305,7 @@ async fn a_failover_address_is_led_to_another_server() {
 
     let said = device.route("192.0.2.9").await.unwrap_err();
     assert!(said.contains("FAILOVER_NEW_SERVER_NOT_FOUND"), "{said}");
-    let cloud = Device::cloud(&service);
-    let said = cloud.route("").await.unwrap_err();
+    let said = Device::new("lab", "n1", &[]).route("").await.unwrap_err();
     assert!(said.contains("has no failover addresses"), "{said}");
 }
 

@@ -1,4 +1,4 @@
-//! Rented nodes: each runs a simulation of Hetzner's web services, as far as fencing uses them, which controls the lab's own
+//! Rented nodes: each runs a simulation of Hetzner's web services, as far as Systole uses them, which controls the lab's own
 //! power switch. Their behaviour when busy, rate-limited or broken is tested in `stonithd/tests/all/hetzner`.
 
 mod api;
@@ -8,14 +8,25 @@ use crate::{
     layout::{IN_NODE_SHARED, Power, Spec},
     wire::{self, Ask},
 };
-use api::{Answer, Provider, Request, Route};
+use api::{Answer, Floating, Provider, Request, Route};
 use failover::Failover;
-use std::{net::TcpListener, path::Path, thread, time::Duration};
+use std::{
+    net::{Ipv4Addr, TcpListener},
+    ops::RangeInclusive,
+    path::Path,
+    thread,
+    time::Duration,
+};
 
 /// Address of the services. Unencrypted credentials are only allowed on the local machine.
 const ADDRESS: &str = "127.0.0.1:8081";
 /// Time limit for a node to lose its power or to boot.
 const SWITCH_LIMIT: Duration = Duration::from_secs(20);
+
+/// The numbers of the floating addresses, which are also their last bytes.
+const FLOATING: RangeInclusive<u8> = 1..=50;
+/// The number of the action that switches a server. One that assigns a floating address has that address's number.
+const POWER_ACTION: u64 = 1_000;
 
 /// Credentials: the token itself, or the password of the user `#ws+lab`.
 const SECRET: &str = "open-sesame";
@@ -112,11 +123,14 @@ impl Provider for Nodes {
         if action != "poweroff" {
             power_switch(Ask::On { node })?;
         }
-        Ok(1)
+        Ok(POWER_ACTION)
     }
 
-    fn outcome(&mut self, _action: u64) -> Option<bool> {
-        Some(true)
+    fn outcome(&mut self, action: u64) -> Option<bool> {
+        let route = u8::try_from(action)
+            .ok()
+            .and_then(|id| self.route(&floating_ip(id)));
+        route.is_none_or(|route| !route.is_locked).then_some(true)
     }
 
     fn buttons(&mut self, server: u64) -> Option<(&'static [&'static str], &'static str)> {
@@ -150,6 +164,45 @@ impl Provider for Nodes {
         let switched = self.failover().switch(address, from, to);
         switched.map_err(|e| api::error(500, "FAILOVER_FAILED", &e.to_string()))
     }
+
+    fn addresses(&mut self, server: u64) -> (Option<String>, Option<String>) {
+        let number = u8::try_from(server).ok();
+        (number.map(|it| Spec::address(0, it).to_string()), None)
+    }
+
+    fn floating(&mut self) -> Vec<Floating> {
+        let failover = self.failover();
+        let all = FLOATING.map(|id| {
+            let ip = floating_ip(id);
+            let active = failover.route(&ip).map(|route| route.active);
+            let mut servers = (1..).zip(&failover.servers);
+            let server = servers.find(|(_, own)| Some(*own) == active.as_ref());
+            Floating {
+                id: id.into(),
+                ip,
+                server: server.map(|(number, _)| number),
+            }
+        });
+        all.collect()
+    }
+
+    fn assign(&mut self, floating: &Floating, server: u64) -> Result<u64, Answer> {
+        let failover = Failover {
+            takes: failover::ASSIGNMENT,
+            ..self.failover()
+        };
+        let route = failover.route(&floating.ip).filter(|it| !it.is_locked);
+        let route = route.ok_or_else(|| api::cloud_error(423, "locked", "address is locked"))?;
+        let to = self.addresses(server).0.unwrap_or_default();
+        let begun = failover.begin(&floating.ip, &route.active, &to);
+        begun.map_err(|e| api::cloud_error(500, "server_error", &e.to_string()))?;
+        Ok(floating.id)
+    }
+}
+
+fn floating_ip(id: u8) -> String {
+    let [a, b, c] = failover::NETWORK;
+    Ipv4Addr::new(a, b, c, id).to_string()
 }
 
 fn power_switch(ask: Ask) -> Result<wire::Answer, Answer> {

@@ -1,8 +1,8 @@
 //! Fencing of servers of the Hetzner Cloud.
 
-use super::errors;
+use super::{errors, floating::Assignments};
 use crate::{
-    Plugin, Until, VALIDATE,
+    Plugin, Route, Until, VALIDATE,
     declaration::{Declaration, Kind, parameter},
     failed,
     fault::Fault,
@@ -59,24 +59,45 @@ Needs an API token of the project with read and write permission. A read-only to
 
 /// The Hetzner Cloud plugin.
 #[derive(Debug)]
-pub(crate) struct Cloud(Web);
+pub(crate) struct Cloud {
+    web: Web,
+    assignments: Assignments,
+}
 
 impl Cloud {
     pub(crate) fn new() -> Self {
-        Self(Web::new(&errors::CLOUD))
+        Self {
+            web: Web::new(&errors::CLOUD),
+            assignments: Assignments::default(),
+        }
     }
 }
 
 impl Plugin for Cloud {
     fn call<'a>(&'a self, call: &'a Call) -> BoxFuture<'a, CallResult> {
         Box::pin(async move {
-            let answer = run(&self.0, call).await;
+            let answer = run(&self.web, call).await;
             answer.unwrap_or_else(|e| failed(format!("device {}: {e}", call.device)))
         })
     }
 
     fn refused_login<'a>(&'a self, call: &'a Call) -> BoxFuture<'a, Option<String>> {
-        Box::pin(async move { refusal(run(&self.0, call).await) })
+        Box::pin(async move { refusal(run(&self.web, call).await) })
+    }
+
+    fn route<'a>(
+        &'a self,
+        call: &'a Call,
+        route: &'a Route,
+    ) -> BoxFuture<'a, Result<String, String>> {
+        Box::pin(async move {
+            let until = Until::after(call.timeout_ms);
+            let cloud = service(&self.web, call, until).await?.without_repeats();
+            Ok(self
+                .assignments
+                .lead(&cloud, &call.device, route, until)
+                .await?)
+        })
     }
 }
 
@@ -99,8 +120,15 @@ struct Several {
 }
 
 #[derive(Deserialize)]
-struct Meta {
+pub(super) struct Meta {
     pagination: Option<Pagination>,
+}
+
+impl Meta {
+    /// Returns the number of the next page, if there is one.
+    pub(super) fn page_after(self, page: u64) -> Option<u64> {
+        self.pagination?.next_page.filter(|next| *next > page)
+    }
 }
 
 #[derive(Deserialize)]
@@ -109,15 +137,40 @@ struct Pagination {
 }
 
 #[derive(Deserialize)]
-struct Started {
-    action: Action,
+pub(super) struct Started {
+    pub(super) action: Action,
 }
 
 #[derive(Deserialize)]
-struct Action {
+pub(super) struct Action {
     id: u64,
     status: String,
     error: Option<Failure>,
+}
+
+impl Action {
+    pub(super) fn is_running(&self) -> bool {
+        self.status == "running"
+    }
+
+    /// Asks how far it has got.
+    pub(super) async fn again(&self, cloud: &Service<'_>) -> Result<Self, Fault> {
+        let path = format!("/actions/{}", self.id);
+        Ok(cloud.get::<Started>(&path).await?.action)
+    }
+
+    /// Tells how it has ended for the server with this name.
+    pub(super) fn result(self, server: &str) -> Result<(), Fault> {
+        match (self.status.as_str(), self.error) {
+            ("success", _) => Ok(()),
+            (_, Some(Failure { code, message })) => Err(Fault::uncertain(format!(
+                "server {server}: {code}: {message}"
+            ))),
+            (other, None) => Err(Fault::uncertain(format!(
+                "server {server}: the action ended with status '{other}'"
+            ))),
+        }
+    }
 }
 
 #[derive(Deserialize)]
@@ -136,12 +189,7 @@ async fn run(web: &Web, call: &Call) -> Result<CallResult, Fault> {
     } else if call.action != call.verb.word() {
         return Ok(CallResult::Unsupported);
     }
-    let given = DECLARATION.read(&call.parameters)?;
-    let token = secret(&given, ["token", "token_file", "token_script"], until).await?;
-    let token =
-        token.ok_or_else(|| Fault::lasting("no API token is configured: set token_file"))?;
-    let base = given.text("api").unwrap_or_default();
-    let cloud = web.service(base, Login::Token(token), until)?;
+    let cloud = service(web, call, until).await?;
     match call.verb {
         Verb::Status => {
             let server = server(&cloud, &call.port).await?;
@@ -161,6 +209,15 @@ async fn run(web: &Web, call: &Call) -> Result<CallResult, Fault> {
     }
 }
 
+async fn service<'w>(web: &'w Web, call: &Call, until: Until) -> Result<Service<'w>, Fault> {
+    let given = DECLARATION.read(&call.parameters)?;
+    let token = secret(&given, ["token", "token_file", "token_script"], until).await?;
+    let token =
+        token.ok_or_else(|| Fault::lasting("no API token is configured: set token_file"))?;
+    let base = given.text("api").unwrap_or_default();
+    web.service(base, Login::Token(token), until)
+}
+
 /// Returns the names of all servers, page by page.
 async fn names(cloud: &Service<'_>) -> Result<Vec<String>, Fault> {
     let (mut names, mut next) = (Vec::new(), Some(1));
@@ -168,8 +225,7 @@ async fn names(cloud: &Service<'_>) -> Result<Vec<String>, Fault> {
         let path = format!("/servers?per_page=50&page={page}");
         let Several { servers, meta } = cloud.get(&path).await?;
         names.extend(servers.into_iter().map(|s| s.name));
-        next = meta.and_then(|meta| meta.pagination?.next_page);
-        next = next.filter(|next| *next > page);
+        next = meta.and_then(|meta| meta.page_after(page));
     }
     Ok(names)
 }
@@ -183,22 +239,11 @@ async fn act(cloud: &Service<'_>, port: &str, action: &str) -> Result<CallResult
         "reset" => cloud.post(&path, "").await?,
         _ => cloud.post_harmless(&path).await?,
     };
-    while action.status == "running" {
+    while action.is_running() {
         sleep(PAUSE).await;
-        let path = format!("/actions/{}", action.id);
-        action = cloud.get::<Started>(&path).await?.action;
+        action = action.again(cloud).await?;
     }
-    match (action.status.as_str(), action.error) {
-        ("success", _) => Ok(CallResult::Done),
-        (_, Some(Failure { code, message })) => Err(Fault::uncertain(format!(
-            "server {}: {code}: {message}",
-            server.name
-        ))),
-        (other, None) => Err(Fault::uncertain(format!(
-            "server {}: the action ended with status '{other}'",
-            server.name
-        ))),
-    }
+    action.result(&server.name).map(|()| CallResult::Done)
 }
 
 /// Returns the server with this number or name.

@@ -2,6 +2,7 @@
 //!
 //! Robot allows 100 queries and 50 orders an hour, and counts them apart. So no order depends on a query.
 
+use super::subnet;
 use crate::{
     Route, Until,
     fault::Fault,
@@ -10,7 +11,7 @@ use crate::{
 use serde::Deserialize;
 use std::{
     collections::BTreeMap,
-    net::{IpAddr, Ipv6Addr},
+    net::IpAddr,
     sync::{Mutex, MutexGuard, PoisonError},
     time::{Duration, Instant},
 };
@@ -78,8 +79,8 @@ impl Routes {
         route: &Route,
         until: Until,
     ) -> Result<String, Fault> {
-        let address = as_robot_names(route.address);
-        match route.to.map(as_robot_names) {
+        let address = subnet(route.address);
+        match route.to.map(subnet) {
             Some(to) if address.is_ipv6() && to.is_ipv4() => Err(Fault::lasting(format!(
                 "{address} cannot be routed to {to}: give an IPv6 address of the server"
             ))),
@@ -190,14 +191,6 @@ impl Routes {
 /// Whether an order is worth repeating. One that is carried out twice does no harm.
 fn may_pass(problem: &Problem) -> bool {
     problem.is_passing() || problem.leaves_open()
-}
-
-/// In IPv6, Robot knows both failover addresses and servers by the address of their /64 subnet.
-fn as_robot_names(address: IpAddr) -> IpAddr {
-    match address {
-        IpAddr::V4(_) => address,
-        IpAddr::V6(host) => Ipv6Addr::from_bits(host.to_bits() & (u128::MAX << 64)).into(),
-    }
 }
 
 fn path(address: IpAddr) -> String {

@@ -4,7 +4,7 @@
 #[path = "../../../../systole/lab/src/hetzner/api.rs"]
 mod api;
 
-use api::{Answer, Provider, Request, Route, cloud_error};
+use api::{Answer, Floating, Provider, Request, Route, cloud_error};
 use serde_json::json;
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -53,12 +53,14 @@ pub(crate) enum Dedicated {
 }
 
 /// An action of the cloud.
-struct Action {
+pub(crate) struct Action {
     server: u64,
     ends: Instant,
-    fails: bool,
+    pub(crate) fails: bool,
     /// The status that the server is yet to get from it.
     status: Option<&'static str>,
+    /// The floating address that the server is yet to get from it.
+    floating: Option<u64>,
 }
 
 /// The state of both services.
@@ -70,6 +72,8 @@ pub(crate) struct State {
     pub(crate) next: VecDeque<Answer>,
     /// Cloud servers by number: name and status.
     pub(crate) servers: BTreeMap<u64, (String, String)>,
+    /// Floating addresses by number: the address, and its server.
+    pub(crate) floating: BTreeMap<u64, (String, Option<u64>)>,
     /// Dedicated servers by number.
     pub(crate) dedicated: BTreeMap<u64, Dedicated>,
     /// How long a power button or a new route takes to have its effect.
@@ -79,7 +83,7 @@ pub(crate) struct State {
     /// Whether actions of the cloud fail.
     pub(crate) action_fails: bool,
     /// The actions of the cloud, numbered from 1.
-    actions: Vec<Action>,
+    pub(crate) actions: Vec<Action>,
     /// Refused logins of Robot. After the third one, every login is refused.
     refused: u32,
     /// The server that the failover address is routed to, and from when on.
@@ -102,6 +106,10 @@ impl StandIn {
             servers: BTreeMap::from([
                 (4711, ("n1".to_owned(), "running".to_owned())),
                 (4712, ("n2".to_owned(), "running".to_owned())),
+            ]),
+            floating: BTreeMap::from([
+                (71, ("203.0.113.7".to_owned(), Some(4711))),
+                (72, ("2001:db8:f::/64".to_owned(), None)),
             ]),
             dedicated: BTreeMap::from([
                 (321, Dedicated::Reset),
@@ -200,6 +208,9 @@ impl State {
             if let Some(status) = action.status.take() {
                 self.servers.get_mut(&action.server).unwrap().1 = status.to_owned();
             }
+            if let Some(id) = action.floating.take() {
+                self.floating.get_mut(&id).unwrap().1 = Some(action.server);
+            }
         }
     }
 }
@@ -229,6 +240,7 @@ impl Provider for State {
             server,
             ends: now + ACTION,
             fails: self.action_fails,
+            floating: None,
             status: Some(if action == "poweroff" {
                 "off"
             } else {
@@ -240,7 +252,9 @@ impl Provider for State {
 
     fn outcome(&mut self, action: u64) -> Option<bool> {
         let action = &self.actions[action as usize - 1];
-        (action.ends <= Instant::now()).then_some(!action.fails)
+        let outcome = (action.ends <= Instant::now()).then_some(!action.fails);
+        self.finish_actions();
+        outcome
     }
 
     fn buttons(&mut self, server: u64) -> Option<(&'static [&'static str], &'static str)> {
@@ -283,5 +297,34 @@ impl Provider for State {
         from.clone_into(&mut self.former_server);
         self.failover = Some((to.to_owned(), Instant::now() + self.takes));
         Ok(())
+    }
+
+    /// Only the servers 4711 to 4719 have addresses.
+    fn addresses(&mut self, server: u64) -> (Option<String>, Option<String>) {
+        let n = (4711..=4719).contains(&server).then(|| server - 4710);
+        let both = n.map(|n| (format!("192.0.2.{n}"), format!("2001:db8:{n}::/64")));
+        both.unzip()
+    }
+
+    fn floating(&mut self) -> Vec<Floating> {
+        let all = self.floating.clone().into_iter();
+        all.map(|(id, (ip, server))| Floating { id, ip, server })
+            .collect()
+    }
+
+    fn assign(&mut self, floating: &Floating, server: u64) -> Result<u64, Answer> {
+        let now = Instant::now();
+        let locks = |a: &Action| a.server == server || a.floating == Some(floating.id);
+        if self.actions.iter().any(|a| locks(a) && a.ends > now) {
+            return Err(cloud_error(423, "locked", "another action is running"));
+        }
+        self.actions.push(Action {
+            server,
+            ends: now + self.takes,
+            fails: self.action_fails,
+            status: None,
+            floating: Some(floating.id),
+        });
+        Ok(self.actions.len() as u64)
     }
 }

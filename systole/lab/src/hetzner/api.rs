@@ -22,6 +22,8 @@ pub(crate) struct Request {
     pub(crate) path: String,
     /// The header `Authorization`.
     pub(crate) login: String,
+    /// The header `Content-Type`.
+    content_type: String,
     pub(crate) body: String,
 }
 
@@ -43,6 +45,21 @@ pub(crate) trait Provider {
     fn route(&mut self, address: &str) -> Option<Route>;
     /// Begins to send a failover address from one server to another.
     fn switch(&mut self, address: &str, from: &str, to: &str) -> Result<(), Answer>;
+    /// Returns the public IPv4 address and the IPv6 subnet of a server in the cloud.
+    fn addresses(&mut self, server: u64) -> (Option<String>, Option<String>);
+    /// Returns the floating addresses of the cloud.
+    fn floating(&mut self) -> Vec<Floating>;
+    /// Begins to assign one of those to a server, and returns the number of that action.
+    fn assign(&mut self, floating: &Floating, server: u64) -> Result<u64, Answer>;
+}
+
+/// A floating address of the cloud.
+#[derive(Clone, Debug)]
+pub(crate) struct Floating {
+    pub(crate) id: u64,
+    /// An IPv4 address, or an IPv6 subnet with `/64`.
+    pub(crate) ip: String,
+    pub(crate) server: Option<u64>,
 }
 
 /// Where a failover address leads.
@@ -105,7 +122,7 @@ impl Request {
         let words: Vec<&str> = self.path.split(['/', '?']).skip(1).collect();
         let form = self.is_order().then_some(self.body.as_str());
         let answer = match (words.as_slice(), form) {
-            (["v1", "servers", query], None) if query.contains('=') => page(provider, query),
+            (["v1", "servers", query], None) if query.contains('=') => servers(provider, query),
             (["v1", "servers", number], None) => find(provider, number)
                 .and_then(|found| server(provider, &found))
                 .map(|server| (200, json!({ "server": server }))),
@@ -121,6 +138,14 @@ impl Request {
             ) => find(provider, number)
                 .and_then(|(number, _)| provider.begin(number, name))
                 .map(|number| (201, action(provider, number))),
+            (["v1", "floating_ips", query], None) if query.contains('=') => {
+                page("floating_ips", &provider.floating(), query, |it| {
+                    Ok(floating(it))
+                })
+            }
+            (["v1", "floating_ips", number, "actions", "assign"], Some(_)) => {
+                assign(provider, parsed(number), self)
+            }
             (["v1", "actions", number], None) => Ok((200, action(provider, parsed(number)))),
             (["reset", number], _) => reset(provider, parsed(number), form),
             (["failover", address], _) => failover(provider, address, form),
@@ -150,6 +175,7 @@ fn read(stream: &TcpStream) -> io::Result<Request> {
         };
         match name.to_ascii_lowercase().as_str() {
             "authorization" => value.clone_into(&mut request.login),
+            "content-type" => value.clone_into(&mut request.content_type),
             "content-length" => length = parsed(value),
             _ => {}
         }
@@ -170,24 +196,58 @@ fn find(provider: &mut impl Provider, number: &str) -> Result<(u64, String), Ans
 }
 
 fn server(provider: &mut impl Provider, (number, name): &(u64, String)) -> Result<Value, Answer> {
-    Ok(json!({"id": number, "name": name, "status": provider.status(*number)?, "locked": false}))
+    let (ipv4, ipv6) = provider.addresses(*number);
+    let [ipv4, ipv6] = [ipv4, ipv6].map(|ip| ip.map(|ip| json!({ "ip": ip })));
+    Ok(json!({
+        "id": number, "name": name, "status": provider.status(*number)?, "locked": false,
+        "public_net": {"ipv4": ipv4, "ipv6": ipv6}
+    }))
 }
 
-fn page(provider: &mut impl Provider, query: &str) -> Result<Answer, Answer> {
-    let value = |name: &str| query.split('&').find_map(|pair| pair.strip_prefix(name));
-    let number = |name: &str| value(name).and_then(|n| n.parse::<usize>().ok());
+fn servers(provider: &mut impl Provider, query: &str) -> Result<Answer, Answer> {
+    let mut found = provider.servers()?;
+    found.retain(|(_, own)| value(query, "name=").is_none_or(|name| name == own));
+    page("servers", &found, query, |it| server(provider, it))
+}
+
+fn floating(Floating { id, ip, server }: &Floating) -> Value {
+    let kind = if ip.contains(':') { "ipv6" } else { "ipv4" };
+    json!({"id": id, "ip": ip, "type": kind, "server": server, "blocked": false})
+}
+
+fn assign(provider: &mut impl Provider, id: u64, request: &Request) -> Result<Answer, Answer> {
+    let floating = provider.floating().into_iter().find(|it| it.id == id);
+    let floating = floating.ok_or_else(|| cloud_error(404, "not_found", "address not found"))?;
+    let order = serde_json::from_str::<Value>(&request.body).ok();
+    let order = order.filter(|_| request.content_type == "application/json");
+    let order = order.ok_or_else(|| cloud_error(400, "json_error", "invalid JSON"))?;
+    let (server, _) = find(provider, &order["server"].to_string())?;
+    let number = provider.assign(&floating, server)?;
+    Ok((201, action(provider, number)))
+}
+
+fn value<'q>(query: &'q str, name: &str) -> Option<&'q str> {
+    query.split('&').find_map(|pair| pair.strip_prefix(name))
+}
+
+/// Returns the part of a list that the query asks for.
+fn page<T>(
+    list: &str,
+    all: &[T],
+    query: &str,
+    show: impl FnMut(&T) -> Result<Value, Answer>,
+) -> Result<Answer, Answer> {
+    let number = |name: &str| value(query, name).and_then(|n| n.parse::<usize>().ok());
     let page = number("page=").unwrap_or(1).max(1);
     let size = number("per_page=").unwrap_or(25).clamp(1, 50);
-    let mut found = provider.servers()?;
-    found.retain(|(_, own)| value("name=").is_none_or(|name| name == own));
-    let shown = found.chunks(size).nth(page - 1).unwrap_or_default();
-    let servers: Result<Vec<Value>, Answer> = shown.iter().map(|it| server(provider, it)).collect();
-    let next = (page < found.len().div_ceil(size)).then(|| page + 1);
+    let shown = all.chunks(size).nth(page - 1).unwrap_or_default();
+    let shown: Result<Vec<Value>, Answer> = shown.iter().map(show).collect();
+    let next = (page < all.len().div_ceil(size)).then(|| page + 1);
     let pagination =
-        json!({"page": page, "per_page": size, "next_page": next, "total_entries": found.len()});
+        json!({"page": page, "per_page": size, "next_page": next, "total_entries": all.len()});
     Ok((
         200,
-        json!({"servers": servers?, "meta": {"pagination": pagination}}),
+        json!({list: shown?, "meta": {"pagination": pagination}}),
     ))
 }
 

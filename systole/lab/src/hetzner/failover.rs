@@ -1,4 +1,4 @@
-//! Robot's failover addresses. The routes are files that all nodes share, because each node runs the service for itself.
+//! Robot's failover addresses, which are also the cloud's floating ones. The routes are files that all nodes share, because each node runs the service for itself.
 
 use super::api::Route;
 use serde::{Deserialize, Serialize};
@@ -12,8 +12,10 @@ use std::{
 
 /// How long a switch takes. Robot answers when it is done.
 pub(super) const SWITCH: Duration = Duration::from_secs(20);
+/// How long the cloud takes to assign an address.
+pub(super) const ASSIGNMENT: Duration = Duration::from_secs(5);
 /// Every address in this network is a failover address of the lab.
-const NETWORK: [u8; 3] = [203, 0, 113];
+pub(super) const NETWORK: [u8; 3] = [203, 0, 113];
 
 /// The last switch of an address.
 #[derive(Serialize, Deserialize)]
@@ -51,14 +53,22 @@ impl Failover<'_> {
 
     /// Sends an address to another server, and waits until it leads there.
     pub(super) fn switch(&self, address: &str, from: &str, to: &str) -> io::Result<()> {
+        self.begin(address, from, to)?;
+        sleep(self.takes);
+        Ok(())
+    }
+
+    /// Begins to send an address to another server.
+    pub(super) fn begin(&self, address: &str, from: &str, to: &str) -> io::Result<()> {
         let switch = Switch {
             from: from.to_owned(),
             to: to.to_owned(),
             ends: SystemTime::now() + self.takes,
         };
-        fs::write(self.file(address), serde_json::to_vec(&switch)?)?;
-        sleep(self.takes);
-        Ok(())
+        // Other nodes read the file meanwhile.
+        let draft = self.dir.join(format!("draft-{address}-{to}"));
+        fs::write(&draft, serde_json::to_vec(&switch)?)?;
+        fs::rename(draft, self.file(address))
     }
 
     fn file(&self, address: &str) -> PathBuf {
