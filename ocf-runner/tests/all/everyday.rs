@@ -361,6 +361,26 @@ async fn a_failover_address_leads_to_who_runs_it() {
 }
 
 #[tokio::test]
+async fn a_migration_switches_the_route_on_its_target() {
+    let address = [
+        ("ip", "203.0.113.7"),
+        ("server_ip", "192.0.2.2"),
+        ("linger", "0"),
+    ];
+    let mut b = Bench::new("hetzner-failover-ip", &address);
+    b.expect(&[("migrate_from", 0, ""), ("monitor", 0, "")])
+        .await;
+    b.write("route.deaf", "");
+    b.expect(&[
+        ("migrate_to", 0, ""),
+        ("migrate_from", 1, "it does not answer"),
+    ])
+    .await;
+    b.set("linger", "3s");
+    b.expect(&[("validate-all", 6, "number of seconds")]).await;
+}
+
+#[tokio::test]
 async fn an_ipv6_failover_address_leads_to_the_servers_subnet() {
     let address = [("ip", "2001:db8:f::80"), ("server_ip", "2001:db8:2::2")];
     let b = Bench::new("hetzner-failover-ip", &address);
