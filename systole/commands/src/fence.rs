@@ -47,7 +47,7 @@ enum Verb {
     Cancel(pause::Cancel),
     /// Declare that this cluster needs no fencing, because no service has data. No option is changed.
     Waive(waive::Waive),
-    /// Show which server a Hetzner failover address is routed to, or route it to another one.
+    /// Show which server a Hetzner failover or floating address is routed to, or route it to another one.
     Route(route::RouteArguments),
     /// For systemd: start or stop the sbd daemon.
     #[command(hide = true)]

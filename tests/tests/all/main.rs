@@ -38,6 +38,7 @@ mod remotes;
 mod resources;
 mod rolling;
 mod rollout;
+mod routed_address;
 mod sbd;
 mod security;
 mod seeing;

@@ -619,7 +619,12 @@ impl Taker {
         if needs_a_mount || need.is_on_drbd() || self.items.values().any(lacks) {
             return;
         }
-        let is_thorough = [config::ADDRESS_AGENT, ocf_agents::check::AGENT].contains(&&*need.agent);
+        let is_thorough = [
+            config::ADDRESS_AGENT,
+            config::ROUTE_AGENT,
+            ocf_agents::check::AGENT,
+        ]
+        .contains(&&*need.agent);
         let depth = is_thorough.then_some("20");
         // A server may listen on an address that the cluster brings up before it.
         let is_brought_up = |lacked: IpAddr| {

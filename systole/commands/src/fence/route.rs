@@ -17,10 +17,10 @@ use std::{
 const RESTART_PAUSE: Duration = Duration::from_millis(500);
 const RESTART_TRIES: usize = 20;
 
-/// Show which server a Hetzner failover address is routed to, or route it to another one.
+/// Show which server a Hetzner failover or floating address is routed to, or route it to another one.
 #[derive(Debug, Args)]
 pub(super) struct RouteArguments {
-    /// The failover address.
+    /// The failover or floating address.
     address: IpAddr,
     /// Route it to the server with this main address.
     #[arg(long, value_name = "ADDRESS")]
@@ -28,7 +28,7 @@ pub(super) struct RouteArguments {
     /// Use the login of this fence device, if there are several.
     #[arg(long, value_name = "DEVICE", default_value = "")]
     device: String,
-    /// Time limit. A change takes 20 to 110 seconds.
+    /// Time limit. At Robot, a change takes 20 to 110 seconds.
     #[arg(long, value_name = "TIME", default_value = "3min", value_parser = values::time_ms)]
     timeout: u64,
 }

@@ -3,10 +3,11 @@
 use super::{
     outline,
     settings::{self, PARAMETERS},
+    template,
 };
 use crate::{
     compare::survey,
-    configuration::{self as config, ADDRESS_AGENT, SERVICE, TEMPLATE},
+    configuration::{self as config, ADDRESS_AGENT, ROUTE_AGENT, SERVICE, TEMPLATE},
     removal,
 };
 use cib::{
@@ -238,7 +239,9 @@ fn main_resource<'c>(configuration: &'c Element, name: &str) -> Result<&'c Eleme
     let why = match (main.name(), config::meta(main, TEMPLATE)) {
         (_, Some("postgresql" | "redis")) => "its agent asks the server by itself",
         (_, Some("vm" | "job")) => "a check asks a server on the node itself",
-        ("group" | "primitive", _) => return Ok(main),
+        ("group" | "primitive", _) if template::servers_of(configuration, name).is_none() => {
+            return Ok(main);
+        }
         _ => "it runs on several nodes",
     };
     Err(Failure::usage(format!(
@@ -294,9 +297,15 @@ fn create(
 
 /// The part that a failed check restarts: the last one that is not an address, if there is such a part.
 fn server(main: &Element) -> &Element {
-    let members = || main.children_named("primitive");
+    let members = || {
+        main.children_named("primitive")
+            .filter(|it| outline::agent(it) != ROUTE_AGENT)
+    };
     let mut servers = members().filter(|it| outline::agent(it) != ADDRESS_AGENT);
-    servers.next_back().or(members().last()).unwrap_or(main)
+    servers
+        .next_back()
+        .or(members().next_back())
+        .unwrap_or(main)
 }
 
 /// The ids of the addresses in a resource or a configuration, each with its value.

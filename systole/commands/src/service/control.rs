@@ -1,7 +1,7 @@
 //! `systole service start`, `stop`, `restart`, `move` and `cleanup`: each makes the change that `crm_resource` would, waits for
 //! its effect and says what it was. They also take any other resource.
 
-use super::{in_place, subject::Subject};
+use super::{in_place, subject::Subject, template};
 use crate::{
     configuration as config,
     forecast::{Forecast, Goal},
@@ -92,7 +92,7 @@ impl Restart {
             return self.in_place(&mut source, &document, &subject, report);
         }
         let limit = format!("{}ms", self.manner.limit().as_millis());
-        let step = tool("--restart", &self.name).with("timeout", &limit);
+        let step = tool("--restart", self.restarted(&document)).with("timeout", &limit);
         let step = Step::CrmResource(step.with("node", self.node.as_deref().unwrap_or_default()));
         let mut order = Order::between(&source, &document, Some(document.clone())).by(vec![step]);
         order.forecast = order.forecast.and_then(|_| self.forecast(&document));
@@ -131,14 +131,21 @@ impl Restart {
         Ok(exit::OK)
     }
 
+    /// Of a service whose routes move alone, the servers are meant.
+    fn restarted<'a>(&'a self, document: &'a Element) -> &'a str {
+        let configuration = document.child("configuration");
+        let servers = configuration.and_then(|it| template::servers_of(it, &self.name));
+        servers.unwrap_or(&self.name)
+    }
+
     /// Whatever would stop with it is restarted with it.
     fn forecast(&self, document: &Element) -> Option<Forecast> {
         let stop = match &self.node {
             Some(node) => Step::Ban {
-                resource: self.name.clone(),
+                resource: self.restarted(document).to_owned(),
                 node: nodes::find(document, node)?.name,
             },
-            None => set_role(&self.name, "Stopped"),
+            None => set_role(self.restarted(document), "Stopped"),
         };
         let stopped = order::on_a_copy(&[stop], document).ok()?;
         let left = instances::of(&Forecast::of(document, &stopped).end?);

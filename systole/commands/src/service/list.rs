@@ -16,7 +16,7 @@ use diagnosis::{
 use scheduler::view::{Resource, ResourceIndex, Role, View};
 use serde::Serialize;
 use serde_json::json;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug, Serialize)]
 pub(super) struct Service {
@@ -40,6 +40,9 @@ pub(super) struct Service {
     /// All such nodes: a clone has several.
     nodes: BTreeSet<String>,
     standbys: BTreeSet<String>,
+    /// The other nodes that would answer if its address were routed to them.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    ready: BTreeSet<String>,
     /// What has failed since the last clean-up, also if it runs.
     failures: Vec<String>,
     /// The copies of its data, if their nodes report on them.
@@ -135,13 +138,18 @@ impl Service {
             .map(str::to_owned)
             .collect();
         let parts = parts::of(view, &resources);
+        // If the servers run everywhere, the service is where its routes are.
+        let servers = format!("{name}-{}", super::template::SERVERS);
+        let (servers, placed): (Vec<_>, Vec<_>) =
+            resources.iter().cloned().partition(|id| *id == servers);
+        let placed = parts::of(view, &placed);
         let nodes = |of_standbys: bool| -> BTreeSet<String> {
             let is_standby =
                 |p: &Resource| p.in_promotable && in_service::role_of(p) != Role::Promoted;
             // An address for readers runs beside a standby.
             let counts =
                 |p: &Resource| p.name != format!("{name}-{}", super::template::READ_ADDRESS);
-            let meant = parts
+            let meant = placed
                 .iter()
                 .filter(|part| is_standby(part) == of_standbys && counts(part));
             let nodes = meant.flat_map(|part| in_service::serves_on(view, part));
@@ -167,6 +175,7 @@ impl Service {
             node: nodes(false).pop_first(),
             nodes: nodes(false),
             standbys: nodes(true),
+            ready: &complete_on(view, &servers) - &nodes(false),
             failures: parts::failed_operations(view, &resources),
             copies: copies
                 .iter()
@@ -211,8 +220,28 @@ impl Service {
         if !standbys.is_empty() {
             state.push_str(&format!(", with standbys on {}", standbys.join(", ")));
         }
+        if !self.ready.is_empty() {
+            state.push_str(&format!(
+                ", and is ready on {}",
+                crate::forecast::listed(&self.ready)
+            ));
+        }
         state
     }
+}
+
+/// The nodes on which every primitive of these resources is in service.
+fn complete_on(view: &View, ids: &[String]) -> BTreeSet<String> {
+    let mut by_primitive = BTreeMap::<_, BTreeSet<_>>::new();
+    for part in parts::of(view, ids) {
+        let nodes = in_service::serves_on(view, part).into_iter();
+        let known = by_primitive.entry(scheduler::base_name(&part.id));
+        known
+            .or_default()
+            .extend(nodes.map(|node| node.name.clone()));
+    }
+    let common = by_primitive.into_values().reduce(|a, b| &a & &b);
+    common.unwrap_or_default()
 }
 
 fn serves(view: &View, top: ResourceIndex) -> bool {

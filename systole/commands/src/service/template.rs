@@ -8,10 +8,12 @@ mod nfs;
 mod part;
 mod postgresql;
 mod redis;
+mod routed;
 mod vm;
 mod web;
 
 pub(super) use postgresql::postgresql_primitive;
+pub(super) use routed::{SERVERS, servers_of};
 
 use super::{
     relations::{Dependent, colocation},
@@ -72,6 +74,7 @@ pub(super) fn make(
         edition,
         view: View::of_status(document, time::now_s()),
     };
+    routed::check(&maker)?;
     let (resources, mut constraints) = match template {
         Template::Address => address::make(&maker),
         Template::Agents => chosen::make(&maker)?,
@@ -109,6 +112,13 @@ pub(super) fn is_never_retried(template: Template, wish: &Wish) -> bool {
     template == Template::Agents && wish.promotable
 }
 
+fn numbered(role: &str, number: usize) -> String {
+    match number {
+        1 => role.to_owned(),
+        _ => format!("{role}-{number}"),
+    }
+}
+
 /// The resources and the constraints of a template.
 type Made = (Vec<Element>, Vec<Element>);
 
@@ -130,11 +140,11 @@ impl Maker<'_> {
     /// The parts `address`, `address-2` and so on.
     fn addresses(&self) -> impl Iterator<Item = Part> {
         self.wish.address.iter().zip(1..).map(|(address, number)| {
-            let role = match number {
-                1 => "address".to_owned(),
-                _ => format!("address-{number}"),
-            };
-            Part::address(&role, address)
+            let role = numbered("address", number);
+            match self.wish.hetzner {
+                Some(_) => Part::routed_address(&role, address),
+                None => Part::address(&role, address),
+            }
         })
     }
 
@@ -171,14 +181,17 @@ impl Maker<'_> {
     fn together(&self, parts: &[Part]) -> Element {
         let main = match parts {
             [only] => only.primitive(self.name, false),
-            _ => self.grouped(self.name, parts),
+            _ => self.with_routes(self.grouped(self.name, parts)),
         };
         self.marked(main, &self.placement())
     }
 
     fn group(&self, parts: impl Iterator<Item = Part>) -> Element {
         let parts: Vec<Part> = self.file_system().into_iter().chain(parts).collect();
-        self.marked(self.grouped(self.name, &parts), &self.placement())
+        self.marked(
+            self.with_routes(self.grouped(self.name, &parts)),
+            &self.placement(),
+        )
     }
 
     fn replicated(
@@ -195,8 +208,9 @@ impl Maker<'_> {
 
     /// A clone, and a resource for each address that follows its primary.
     fn beside(&self, clone: Element, addresses: impl Iterator<Item = Part>) -> Vec<Element> {
-        let addresses =
-            addresses.map(|it| self.marked(it.primitive(&self.id(&it.role), false), &[]));
+        let addresses = addresses
+            .chain(self.routes())
+            .map(|it| self.marked(it.primitive(&self.id(&it.role), false), &[]));
         once(clone).chain(addresses).collect()
     }
 
@@ -251,12 +265,13 @@ impl Maker<'_> {
         meta
     }
 
-    /// Collects the constraints for the id of each address.
+    /// Collects the constraints for the id of each address, and of each route.
     fn for_each_address<const N: usize>(
         &self,
         constraints: impl Fn(&str) -> [Element; N],
     ) -> Vec<Element> {
         self.addresses()
+            .chain(self.routes())
             .flat_map(|it| constraints(&self.id(&it.role)))
             .collect()
     }

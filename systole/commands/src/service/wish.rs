@@ -44,6 +44,9 @@ pub(super) struct Wish {
     /// The address at which clients reach it: a free one in the network of the nodes. Can be repeated.
     #[arg(long, value_name = "IP[/BITS]", value_parser = address)]
     pub(super) address: Vec<String>,
+    /// The address is a failover or floating address, which Hetzner routes. This uses the login of a fence device, which you name only if there are several accounts.
+    #[arg(long, value_name = "DEVICE", num_args = 0..=1, require_equals = true, default_missing_value = "", conflicts_with = "read_address")]
+    pub(super) hetzner: Option<String>,
     /// web, nfs, drbd, job: the systemd unit to run.
     #[arg(long, conflicts_with_all = ["server", "config", "command", "every", "user", "parameter"])]
     pub(super) unit: Option<String>,
@@ -96,8 +99,8 @@ pub(super) struct Wish {
     /// 'systemd:nginx', without the quotes. Several parts run on one node, and start in the order given.
     #[arg(long, value_name = "WORD", num_args = 1..)]
     pub(super) agent: Vec<String>,
-    /// With --agent: run it on every node.
-    #[arg(long, conflicts_with_all = ["promotable", "address"])]
+    /// With --agent: run it on every node. With --hetzner, also for web: then only the route moves, and a planned move refuses no connection.
+    #[arg(long, conflicts_with = "promotable")]
     pub(super) clone: bool,
     /// With --agent: run it on every node, with one primary. An --address follows the primary.
     #[arg(long)]
@@ -169,7 +172,10 @@ impl Wish {
             Some(template) => template,
             None => choose(report)?,
         };
-        let mut given = self.given();
+        // With --hetzner, the address is on every node, so a server without a disk can be too.
+        let may_be_clone =
+            self.hetzner.is_some() && matches!(template, Template::Address | Template::Web);
+        let mut given = self.given().filter(|it| !(may_be_clone && *it == "clone"));
         if let Some(option) = given.find(|option| !template.options().contains(option)) {
             return Err(Failure::usage(format!(
                 "--{option} means nothing for the template {template}, which takes --{}; choose another with --template",
@@ -177,7 +183,23 @@ impl Wish {
             )));
         }
         self.ask(template, report)?;
-        Ok((name, template))
+        match self.contradiction() {
+            Some(text) => Err(Failure::usage(text)),
+            None => Ok((name, template)),
+        }
+    }
+
+    fn contradiction(&self) -> Option<&'static str> {
+        match (self.hetzner.is_some(), self.address.is_empty()) {
+            (true, true) => Some("--hetzner needs an --address"),
+            (false, false) if self.clone => Some(
+                "--clone cannot be used with --address, unless --hetzner routes that address to one of the nodes",
+            ),
+            _ if self.clone && self.device.is_some() => {
+                Some("--clone cannot be used with --device: only one node may mount it")
+            }
+            _ => None,
+        }
     }
 
     fn given(&self) -> impl Iterator<Item = &'static str> + use<> {
@@ -218,7 +240,12 @@ impl Wish {
             _ if has(&["data", "from", "without-standby", "read-address"]) => {
                 Some(Template::Postgresql)
             }
-            _ => self.given().eq(["address"]).then_some(Template::Address),
+            _ => {
+                let given = self
+                    .given()
+                    .filter(|it| self.hetzner.is_none() || *it != "clone");
+                given.eq(["address"]).then_some(Template::Address)
+            }
         }
     }
 

@@ -14,6 +14,10 @@ pub(super) fn make(maker: &Maker<'_>) -> Result<Made, Failure> {
         parts.splice(..0, maker.addresses());
         return Ok((vec![maker.together(&parts)], Vec::new()));
     }
+    if maker.wish.clone && maker.wish.hetzner.is_some() {
+        parts.splice(..0, maker.addresses());
+        return Ok(maker.on_every_node(&parts));
+    }
     let constraints = maker.for_each_address(|id| {
         [
             maker.with_primary(id),
@@ -21,7 +25,7 @@ pub(super) fn make(maker: &Maker<'_>) -> Result<Made, Failure> {
         ]
     });
     Ok((
-        maker.beside(maker.cloned(&parts), maker.addresses()),
+        maker.beside(maker.cloned(maker.name, &parts), maker.addresses()),
         constraints,
     ))
 }
@@ -81,7 +85,7 @@ impl Maker<'_> {
         }
     }
 
-    fn cloned(&self, parts: &[Part]) -> Element {
+    pub(super) fn cloned(&self, id: &str, parts: &[Part]) -> Element {
         let inner = match parts {
             [only] => self.member(only),
             _ => self.grouped(&self.id("group"), parts),
@@ -95,6 +99,6 @@ impl Maker<'_> {
                 .any(|part| part.can("notify"))
                 .then_some(notify),
         );
-        self.marked(config::element("clone", self.name).with_child(inner), &meta)
+        self.marked(config::element("clone", id).with_child(inner), &meta)
     }
 }

@@ -5,6 +5,9 @@ use crate::service::wish::Server;
 
 pub(super) fn make(maker: &Maker<'_>) -> Made {
     let parts = maker.addresses().chain([maker.web_server()]);
+    if maker.wish.clone {
+        return maker.on_every_node(&Vec::from_iter(parts));
+    }
     (vec![maker.group(parts)], Vec::new())
 }
 
