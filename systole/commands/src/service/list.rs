@@ -234,7 +234,7 @@ impl Service {
 fn complete_on(view: &View, ids: &[String]) -> BTreeSet<String> {
     let mut by_primitive = BTreeMap::<_, BTreeSet<_>>::new();
     for part in parts::of(view, ids) {
-        let nodes = in_service::serves_on(view, part).into_iter();
+        let nodes = in_service::serves_on(view, part);
         let known = by_primitive.entry(scheduler::base_name(&part.id));
         known
             .or_default()
