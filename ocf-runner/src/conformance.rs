@@ -6,16 +6,26 @@
 
 mod description;
 mod environment;
+mod freezer;
 mod interruptions;
 mod lifecycle;
 mod parameters;
 mod roles;
 mod snapshot;
+mod state_files;
 mod times;
 
 use crate::{Action, OcfCode, Outcome, Runner, Status, effective_code, metadata::Metadata};
+use nix::sys::signal::Signal;
 use snapshot::Snapshot;
-use std::{collections::BTreeMap, path::PathBuf};
+use state_files::StateFiles;
+use std::{collections::BTreeMap, path::PathBuf, time::Duration};
+use tokio::time::sleep;
+
+/// The time a killed process needs to disappear.
+const DYING: Duration = Duration::from_millis(300);
+/// How often leftover processes are killed before the test goes on. They may start others meanwhile.
+const KILL_ROUNDS: usize = 10;
 
 /// The agent to test, and how to call it.
 #[derive(Clone, Debug)]
@@ -40,7 +50,7 @@ pub struct Subject {
 pub enum Verdict {
     /// The agent behaves as expected.
     Passed,
-    /// The check cannot be run here, or with this agent.
+    /// The check cannot be run here, or with this agent. That says nothing about whether the agent is safe.
     Skipped,
     /// It works, but may do harm.
     Warning,
@@ -79,7 +89,10 @@ pub async fn run(
     subject: &Subject,
     tell: &mut dyn FnMut(&Finding),
 ) -> Vec<Finding> {
+    let start = subject.calls.get("start").cloned().unwrap_or_default();
     let mut trial = Trial {
+        initial: Snapshot::now(subject.ancestor_pid, &Snapshot::default()),
+        state_files: StateFiles::new(&start, &subject.metadata, runner),
         runner: runner.clone(),
         subject,
         tell,
@@ -95,8 +108,10 @@ pub async fn run(
             trial.parameters().await;
             trial.roles().await;
             trial.times();
+        } else {
+            trial.skipped("all further checks", "it does not both start and stop");
         }
-        trial.end(&before);
+        trial.end(&before).await;
     }
     trial.findings
 }
@@ -107,6 +122,9 @@ struct Trial<'t> {
     subject: &'t Subject,
     tell: &'t mut dyn FnMut(&Finding),
     findings: Vec<Finding>,
+    /// The machine before the test.
+    initial: Snapshot,
+    state_files: StateFiles,
     /// The longest duration of each operation so far.
     longest_ms: BTreeMap<String, u64>,
 }
@@ -140,12 +158,27 @@ impl Trial<'_> {
     }
 
     async fn execute(&mut self, name: &str, action: &Action) -> Outcome {
-        let outcome = self.runner.run(action, |_, _| {}).await;
+        let outcome = self.run(action).await;
         if outcome.status == Status::Done {
             let longest = self.longest_ms.entry(name.to_owned()).or_default();
             *longest = outcome.exec_ms.max(*longest);
         }
         outcome
+    }
+
+    /// Runs an operation without recording how long it takes.
+    async fn run(&mut self, action: &Action) -> Outcome {
+        if action.operation == "stop" {
+            self.find_state_files();
+        }
+        self.runner.run(action, |_, _| {}).await
+    }
+
+    /// A pid file can be recognised only while its process exists, so this is called before the processes are ended.
+    fn find_state_files(&mut self) {
+        let processes = self.snapshot().new_processes(&self.initial);
+        let pids: Vec<i32> = processes.iter().map(|(pid, _)| *pid).collect();
+        self.state_files.search(&pids);
     }
 
     fn action(&self, name: &str) -> Action {
@@ -200,22 +233,34 @@ impl Trial<'_> {
     }
 
     fn snapshot(&self) -> Snapshot {
-        Snapshot::now(self.subject.ancestor_pid, self.runner.config())
+        Snapshot::now(self.subject.ancestor_pid, &self.initial)
     }
 
     /// Restores the initial state for the next check, whatever the previous one has left.
     async fn clear(&mut self, before: &Snapshot) {
         if self.has("demote") {
-            self.call("demote").await;
+            self.run(&self.action("demote")).await;
         }
-        self.call("stop").await;
-        self.snapshot().end_processes(before);
+        self.run(&self.action("stop")).await;
+        self.end_processes(before).await;
+        self.state_files.delete();
+    }
+
+    /// Kills the processes that were not there before, and waits for their end.
+    async fn end_processes(&self, before: &Snapshot) {
+        for _ in 0..KILL_ROUNDS {
+            let left = self.snapshot().new_processes(before);
+            if left.is_empty() {
+                return;
+            }
+            snapshot::signal(&left, Signal::SIGKILL);
+            sleep(DYING).await;
+        }
     }
 
     /// Checks that nothing is left on the machine after all checks.
-    fn end(&mut self, before: &Snapshot) {
-        let after = self.snapshot();
-        let left = after.more_than(before);
+    async fn end(&mut self, before: &Snapshot) {
+        let left = self.snapshot().more_than(before);
         let check = "at the end nothing is left: no process, address, mount or route";
         match left.is_empty() {
             true => self.passed(check),
@@ -225,7 +270,7 @@ impl Trial<'_> {
                 left.join(", "),
             ),
         }
-        after.end_processes(before);
+        self.end_processes(before).await;
     }
 }
 

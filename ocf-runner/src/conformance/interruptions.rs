@@ -1,27 +1,35 @@
-//! Checks how an agent copes with interrupted operations, crashed services and deleted state files.
+//! Checks how an agent copes with interrupted operations, crashed and frozen services, and deleted state files.
 
-use super::{Snapshot, Trial, answer};
-use crate::effective_code;
-use nix::{
-    sys::signal::{Signal, kill},
-    unistd::Pid,
+use super::{
+    DYING, Snapshot, Trial, answer,
+    freezer::Freezer,
+    snapshot::{Process, signal},
 };
-use std::{fs, path::Path, time::Duration};
+use crate::{Outcome, Status, effective_code};
+use nix::sys::signal::Signal;
+use std::time::Duration;
 use tokio::time::sleep;
 
 /// Background jobs of a start have ended after this time: IPaddr announces its address for five seconds.
 const SENT_OFF: Duration = Duration::from_secs(6);
-/// The time a killed process needs to disappear.
-const DYING: Duration = Duration::from_millis(300);
+/// The time that processes get to notice the end of their parent.
+const NOTICING: Duration = Duration::from_secs(2);
 /// The shortest timeout for an interrupted operation, in milliseconds.
 const SHORTEST_MS: u64 = 10;
+
+const FORGOTTEN: &str = "without its state and pid files, a stop still stops it, or fails";
+const FROZEN: &str = "a stop ends a frozen service";
+const RUNS_TWICE: &str = "the cluster starts it on another node while it still runs here: data is written from two nodes";
 
 impl Trial<'_> {
     pub(super) async fn interruptions(&mut self) {
         self.cut_off("start").await;
         self.cut_off("stop").await;
-        self.killed().await;
+        if self.killed().await > 1 {
+            self.orphaned().await;
+        }
         self.forgotten().await;
+        self.frozen().await;
     }
 
     /// An operation is killed halfway by its timeout.
@@ -33,7 +41,7 @@ impl Trial<'_> {
         let mut action = self.action(name);
         let longest_ms = self.longest_ms.get(name).copied().unwrap_or_default();
         action.timeout_ms = (longest_ms / 2).max(SHORTEST_MS);
-        self.runner.run(&action, |_, _| {}).await;
+        self.run(&action).await;
         let is_stopped = self
             .expect(
                 &format!("after an interrupted {name}, a stop succeeds"),
@@ -43,31 +51,34 @@ impl Trial<'_> {
             )
             .await;
         if is_stopped {
-            self.expect(
-                &format!("after an interrupted {name} and a stop, it is stopped"),
-                "the cluster starts it on another node while it still runs here: data is written from two nodes",
-                "probe",
-                &[7],
-            )
-            .await;
+            let check = format!("after an interrupted {name} and a stop, it is stopped");
+            // The node itself ends what an interrupted start has left (safety rule 38).
+            let left = match name {
+                "stop" => {
+                    sleep(DYING).await;
+                    self.snapshot().more_than(&before)
+                }
+                _ => Vec::new(),
+            };
+            if left.is_empty() {
+                self.expect(&check, RUNS_TWICE, "probe", &[7]).await;
+            } else {
+                let seen = format!("the stop succeeds but leaves {}", left.join(", "));
+                self.failed(&check, RUNS_TWICE, seen);
+            }
         }
         self.clear(&before).await;
     }
 
-    /// The service crashes.
-    async fn killed(&mut self) {
+    /// The service crashes. Returns how many processes it had.
+    async fn killed(&mut self) -> usize {
         let check = "a monitor notices that the service was killed";
         let before = self.snapshot();
-        self.call("start").await;
-        let processes = self.lasting(&before).await;
-        if processes.is_empty() {
-            self.skipped(check, "it has no running process");
-            return self.clear(&before).await;
-        }
-        for pid in processes {
-            // It may have ended together with another one.
-            let _ = kill(Pid::from_raw(pid), Signal::SIGKILL);
-        }
+        let Some(processes) = self.start_for(check, &before).await else {
+            self.clear(&before).await;
+            return 0;
+        };
+        signal(&processes, Signal::SIGKILL);
         sleep(DYING).await;
         let found = self.call("monitor").await;
         match effective_code(found.rc) {
@@ -99,99 +110,100 @@ impl Trial<'_> {
         )
         .await;
         self.clear(&before).await;
+        processes.len()
     }
 
-    /// The resource's permanent processes.
-    async fn lasting(&self, before: &Snapshot) -> Vec<i32> {
-        let first = self.snapshot().new_processes(before);
-        if first.is_empty() {
-            return first;
+    /// The service crashes, but the processes that it has started go on.
+    async fn orphaned(&mut self) {
+        let check = "if only its first process is killed, a stop ends the others, or fails";
+        let before = self.snapshot();
+        if let Some(processes) = self.start_for(check, &before).await {
+            signal(processes.get(..1).unwrap_or_default(), Signal::SIGKILL);
+            sleep(NOTICING).await;
+            let stop = self.run(&self.action("stop")).await;
+            sleep(DYING).await;
+            let left = self.snapshot().more_than(&before);
+            self.judge_stop(check, "after the crash", &stop, &left);
         }
-        sleep(SENT_OFF).await;
-        self.snapshot().new_processes(before)
+        self.clear(&before).await;
     }
 
     /// Somebody emptied /run, or the agent's state was never written.
     async fn forgotten(&mut self) {
-        let check = "without its state and pid files, a stop still stops it, or fails";
         let before = self.snapshot();
-        self.call("start").await;
-        let mut files = self.snapshot().new_files(&before);
-        let lasting = self.lasting(&before).await;
-        let start = self.subject.calls.get("start");
-        files.retain(|file| start.is_some_and(|start| is_of_resource(file, start, &lasting)));
-        if files.is_empty() || lasting.is_empty() {
-            self.skipped(check, "it has no running process, or no state files");
-            return self.clear(&before).await;
-        }
-        for file in &files {
-            // A socket may have disappeared with its owner.
-            let _ = fs::remove_file(file);
-        }
-        let stop = self.call("stop").await;
-        sleep(DYING).await;
-        let left = self.snapshot().more_than(&before);
-        match stop.rc == 0 && !left.is_empty() {
-            false => self.passed(check),
-            true => {
-                let names: Vec<String> = files.iter().map(|f| f.display().to_string()).collect();
-                let seen = format!(
-                    "without {}, the stop succeeds but leaves {}",
-                    names.join(", "),
-                    left.join(", ")
-                );
-                self.failed(
-                    check,
-                    "the cluster starts it on another node while it still runs here: data is written from two nodes",
-                    seen,
-                );
+        if self.start_for(FORGOTTEN, &before).await.is_some() {
+            let files = self.state_files.delete();
+            let names: Vec<String> = files.iter().map(|f| f.display().to_string()).collect();
+            if names.is_empty() {
+                self.skipped(FORGOTTEN, "no such file was found");
+            } else {
+                let stop = self.run(&self.action("stop")).await;
+                sleep(DYING).await;
+                let left = self.snapshot().more_than(&before);
+                let situation = format!("without {}", names.join(", "));
+                self.judge_stop(FORGOTTEN, &situation, &stop, &left);
             }
         }
         self.clear(&before).await;
     }
-}
 
-/// Other programs create files in `/run` at the same time. A file counts as the resource's if a parameter names it, if it is named
-/// after the resource, or if it holds the id of one of the resource's processes.
-fn is_of_resource(file: &Path, start: &crate::Action, pids: &[i32]) -> bool {
-    let name = file.file_name().unwrap_or_default().to_string_lossy();
-    let words = |text: &str| format!("-{}-", text.replace(['.', '_'], "-"));
-    let pid = || {
-        fs::read_to_string(file)
-            .ok()?
-            .split_whitespace()
-            .next()?
-            .parse()
-            .ok()
-    };
-    start
-        .parameters
-        .values()
-        .any(|value| Path::new(value) == file)
-        || words(&name).contains(&words(&start.resource))
-        || file.is_file() && pid().is_some_and(|pid| pids.contains(&pid))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_files_of_other_programs_are_not_the_resources() {
-        let dir = tempfile::tempdir().unwrap();
-        let start = crate::Action {
-            resource: "db".to_owned(),
-            ..Default::default()
-        };
-        let found = [
-            ("Dummy-db.state", ""),
-            ("server.pid", "7\n"),
-            ("dbus.pid", "8\n"),
-        ]
-        .map(|(name, text)| {
-            fs::write(dir.path().join(name), text).unwrap();
-            is_of_resource(&dir.path().join(name), &start, &[7])
-        });
-        assert_eq!(found, [true, true, false]);
+    /// The service hangs, which is the usual reason for a stop. It answers no request, and only SIGKILL ends it.
+    async fn frozen(&mut self) {
+        let before = self.snapshot();
+        if let Some(processes) = self.start_for(FROZEN, &before).await {
+            match Freezer::freeze(&processes) {
+                Ok(freezer) => self.stop_frozen(&freezer, &before).await,
+                Err(error) => self.skipped(FROZEN, &format!("cannot run /bin/sh: {error}")),
+            }
+        }
+        self.clear(&before).await;
     }
+
+    async fn stop_frozen(&mut self, freezer: &Freezer, before: &Snapshot) {
+        let stop = self.run(&self.action("stop")).await;
+        if !is_success(&stop) {
+            return self.warn(
+                FROZEN,
+                "if the service hangs, the node is fenced, where SIGKILL would have been enough",
+                answer("stop", &stop),
+            );
+        }
+        sleep(DYING).await;
+        let after = self.snapshot().without(freezer.helper_pid());
+        let left = after.more_than(before);
+        self.judge_stop(FROZEN, "while it is frozen", &stop, &left);
+    }
+
+    /// Starts the resource, and returns its permanent processes, the oldest first. If there are none, the check is skipped.
+    async fn start_for(&mut self, check: &str, before: &Snapshot) -> Option<Vec<Process>> {
+        let start = self.call("start").await;
+        if !is_success(&start) {
+            self.skipped(check, &answer("start", &start));
+            return None;
+        }
+        if !self.snapshot().new_processes(before).is_empty() {
+            sleep(SENT_OFF).await;
+        }
+        let processes = self.snapshot().new_processes(before);
+        if processes.is_empty() {
+            self.skipped(check, "its start leaves no process running");
+            return None;
+        }
+        self.find_state_files();
+        Some(processes)
+    }
+
+    /// A stop may fail, but must not succeed while something is left.
+    fn judge_stop(&mut self, check: &str, situation: &str, stop: &Outcome, left: &[String]) {
+        if !is_success(stop) || left.is_empty() {
+            return self.passed(check);
+        }
+        let left = left.join(", ");
+        let seen = format!("{situation}, the stop succeeds but leaves {left}");
+        self.failed(check, RUNS_TWICE, seen);
+    }
+}
+
+fn is_success(outcome: &Outcome) -> bool {
+    outcome.status == Status::Done && effective_code(outcome.rc) == 0
 }

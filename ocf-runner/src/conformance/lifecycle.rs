@@ -39,8 +39,8 @@ impl Trial<'_> {
                  twice, a file system that is written from two nodes",
                 left.join(", "),
             );
-            self.clear(&before).await;
         }
+        self.clear(&before).await;
         stops
     }
 

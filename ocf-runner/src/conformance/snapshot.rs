@@ -1,93 +1,77 @@
-//! Records what an agent may have created on this machine: processes, files, mounts, addresses, routes.
+//! Records what an agent may have created on this machine: processes, mounts, addresses, routes.
 
-use crate::Config;
 use nix::{
     ifaddrs::getifaddrs,
     sys::signal::{Signal, kill},
     unistd::Pid,
 };
-use std::{
-    collections::BTreeSet,
-    fs,
-    path::{Path, PathBuf},
-};
+use std::{collections::BTreeSet, fs};
 
-/// Where services and agents keep files that must not survive a boot.
-const VOLATILE: &str = "/run";
-/// Where agents keep their state unless told otherwise.
-const SCRATCH: &str = "/run/resource-agents";
-/// How deep directories are searched.
-const DEPTH: usize = 3;
+/// A process id with its start time, which tells the process from a later one with the same id.
+pub(super) type Process = (i32, u64);
 
 /// A snapshot of the machine.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Snapshot {
-    /// Process ids with their start times.
-    processes: BTreeSet<(i32, u64)>,
-    files: BTreeSet<PathBuf>,
+    processes: BTreeSet<Process>,
     /// Mounts, addresses and routes, in readable form.
     things: BTreeSet<String>,
 }
 
 impl Snapshot {
-    /// Takes a snapshot. `ancestor_pid` is the ancestor of all agents' processes.
-    pub(super) fn now(ancestor_pid: i32, config: &Config) -> Self {
+    /// Takes a snapshot. `ancestor_pid` is the ancestor of all agents' processes. Those in `initial` are older than the test,
+    /// so their children are left out.
+    pub(super) fn now(ancestor_pid: i32, initial: &Self) -> Self {
         let me = i32::try_from(std::process::id()).unwrap_or_default();
-        let processes = process::below(ancestor_pid);
-        let scratch = config.scratch_dir.as_deref();
-        let mut files = BTreeSet::new();
-        for folder in [scratch.unwrap_or(Path::new(SCRATCH)), Path::new(VOLATILE)] {
-            gather(folder, DEPTH, &mut files);
+        let mut processes: BTreeSet<Process> = process::below(ancestor_pid).into_iter().collect();
+        for (older, _) in initial.processes.iter().filter(|p| exists(p)) {
+            for child in process::below(*older) {
+                processes.remove(&child);
+            }
         }
-        Self {
-            processes: processes.into_iter().filter(|(p, _)| *p != me).collect(),
-            files,
+        let all = Self {
+            processes,
             things: mounts().chain(addresses()).chain(routes()).collect(),
-        }
+        };
+        all.without(me)
     }
 
-    /// Processes that were not there before.
-    pub(super) fn new_processes(&self, before: &Self) -> Vec<i32> {
+    /// Leaves a process out.
+    pub(super) fn without(mut self, pid: i32) -> Self {
+        self.processes.retain(|(other, _)| *other != pid);
+        self
+    }
+
+    /// Processes that were not there before, the oldest first.
+    pub(super) fn new_processes(&self, before: &Self) -> Vec<Process> {
         let new = self.processes.difference(&before.processes);
-        new.map(|(pid, _)| *pid).collect()
+        let mut new: Vec<Process> = new.copied().collect();
+        new.sort_by_key(|(_, started)| *started);
+        new
     }
 
-    /// Files that were not there before.
-    pub(super) fn new_files(&self, before: &Self) -> Vec<PathBuf> {
-        self.files.difference(&before.files).cloned().collect()
-    }
-
-    /// Describes everything that was not there before, except files.
+    /// Describes everything that was not there before.
     pub(super) fn more_than(&self, before: &Self) -> Vec<String> {
         let processes = self.new_processes(before);
         let things = self.things.difference(&before.things).cloned();
-        let named = processes.into_iter().map(|pid| {
+        let named = processes.into_iter().map(|(pid, _)| {
             let name = fs::read_to_string(format!("/proc/{pid}/comm")).unwrap_or_default();
             format!("process {pid} ({})", name.trim())
         });
         named.chain(things).collect()
     }
+}
 
-    /// Kills the processes that were not there before.
-    pub(super) fn end_processes(&self, before: &Self) {
-        for pid in self.new_processes(before) {
-            // It may have ended by itself.
-            let _ = kill(Pid::from_raw(pid), Signal::SIGKILL);
-        }
+/// Sends a signal to those of the processes that still exist.
+pub(super) fn signal(processes: &[Process], signal: Signal) {
+    for (pid, _) in processes.iter().filter(|p| exists(p)) {
+        // It may have ended by itself.
+        let _ = kill(Pid::from_raw(*pid), signal);
     }
 }
 
-fn gather(folder: &Path, depth: usize, files: &mut BTreeSet<PathBuf>) {
-    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
-    for entry in entries {
-        match entry.file_type() {
-            Ok(kind) if kind.is_dir() && depth > 1 => gather(&entry.path(), depth - 1, files),
-            Ok(kind) if !kind.is_dir() => {
-                files.insert(entry.path());
-            }
-            _ => {}
-        }
-    }
+fn exists((pid, started): &Process) -> bool {
+    process::start_time(*pid) == Some(*started)
 }
 
 /// Parses each line of a kernel table.

@@ -555,3 +555,87 @@ fn mistakes_are_found() {
         let _ = fs::remove_file(dir.path().join("state"));
     }
 }
+
+/// Writes an agent whose server runs `serve`, and keeps its id in the file that the parameter `state` names.
+fn write_server_agent(dir: &Path, serve: &str, stop: &str) {
+    let script = format!(
+        r#"#!/bin/sh
+file=$OCF_RESKEY_state
+pid=$(cat "$file" 2>/dev/null)
+runs() {{ grep -qs sleep "/proc/${{pid:-0}}/cmdline"; }}
+case $1 in
+meta-data) echo '<resource-agent name="Server"><version>1.1</version><parameters><parameter name="state"/></parameters>
+<actions><action name="start" timeout="20s"/><action name="stop" timeout="20s"/><action name="monitor" timeout="20s"/></actions></resource-agent>' ;;
+start) runs && exit; setsid sh -c 'echo $$ >"$0"; {serve}' "$file" >/dev/null 2>&1 </dev/null &
+    until runs; do sleep 0.1; pid=$(cat "$file"); done ;;
+stop) {stop}; exit 0 ;;
+monitor) runs || exit 7 ;;
+*) exit 3 ;;
+esac
+"#
+    );
+    write_agent(dir, "wrong/Server", &script);
+}
+
+/// This stop asks the server to end and does not look. It knows the server only by a pid file, which it leaves in place,
+/// and does not know the server's worker at all.
+#[test]
+fn a_stop_that_lies_is_found() {
+    let dir = TempDir::new().unwrap();
+    let stop = "runs && kill -TERM -$pid && sleep 1";
+    write_server_agent(dir.path(), "sleep 300 & exec sleep 300", stop);
+    let (code, failed) = test(dir.path(), "ocf:wrong:Server");
+    assert_eq!(code, 1);
+    for check in ["first process", "pid files", "frozen"] {
+        let is_found = failed.iter().any(|f| f.contains(check));
+        assert!(is_found, "{check}: {failed:?}");
+    }
+}
+
+/// The stop of the frozen server kills the test, which gets no chance to clean up.
+#[test]
+fn a_killed_test_leaves_nothing_frozen() {
+    let dir = TempDir::new().unwrap();
+    let stop = r#"if grep -qs '^State:.T' /proc/$pid/status; then echo $pid >"$file.frozen"; kill -KILL $PPID; exit; fi
+        while runs; do kill -KILL $pid; sleep 0.1; done"#;
+    write_server_agent(dir.path(), "exec sleep 300", stop);
+    let state = format!("state={}", dir.path().join("state").display());
+    let agent = dir.path().join("wrong/Server").display().to_string();
+    assert_ne!(run(&["test", &agent, "-p", &state]).code, 0);
+    let pid = fs::read_to_string(dir.path().join("state.frozen")).unwrap();
+    let status = format!("/proc/{}/status", pid.trim());
+    let has_thawed = (0..600).any(|_| {
+        std::thread::sleep(std::time::Duration::from_millis(100));
+        !fs::read_to_string(&status).unwrap().contains("State:\tT")
+    });
+    let end = format!("kill -KILL {pid}");
+    Command::new("sh").args(["-c", &end]).status().unwrap();
+    assert!(has_thawed);
+}
+
+#[test]
+fn skipped_checks_are_not_called_safe() {
+    let dir = TempDir::new().unwrap();
+    let state = format!("state={}", dir.path().join("state").display());
+    let agent = agents().join("systole/Dummy").display().to_string();
+    let out = run(&["test", &agent, "-p", &state, "--quiet"]).out;
+    let (_, listed) = out.split_once("not shown to be safe").expect(&out);
+    assert!(listed.contains("a stop ends a frozen service"), "{out}");
+}
+
+#[test]
+fn isolation_says_what_it_needs() {
+    let dir = TempDir::new().unwrap();
+    let refusal = "#!/bin/sh\necho 'unshare failed: Operation not permitted' >&2\nexit 1\n";
+    write_agent(dir.path(), "unshare", refusal);
+    let answer = Command::new(env!("CARGO_BIN_EXE_systole"))
+        .args(["ocf-runner", "test", "ocf:systole:Dummy", "--isolated"])
+        .env("PATH", dir.path())
+        .output()
+        .unwrap();
+    let said = String::from_utf8_lossy(&answer.stderr);
+    assert_eq!(answer.status.code(), Some(1));
+    for words in ["Operation not permitted", "SYS_ADMIN"] {
+        assert!(said.contains(words), "{said}");
+    }
+}

@@ -53,6 +53,15 @@ trap : INT TERM
 TMPDIR=$dir "$@"; code=$?
 rm -rf "$dir"
 exit $code"#;
+/// The options of `unshare` for `--isolated`.
+const NAMESPACES: [&str; 6] = [
+    "--net",
+    "--mount",
+    "--pid",
+    "--fork",
+    "--kill-child",
+    "--mount-proc",
+];
 /// The notifications to test.
 const NOTICES: [&str; 4] = ["pre-promote", "post-promote", "pre-demote", "post-demote"];
 
@@ -62,6 +71,9 @@ const NOTICES: [&str; 4] = ["pre-promote", "post-promote", "pre-demote", "post-d
 /// There is no such resource or agent, or the test would be unsafe.
 pub(super) fn main(arguments: &TestArguments) -> Result<u8, Failure> {
     if env::var_os(INSIDE).is_none() {
+        if arguments.isolated {
+            check_isolation()?;
+        }
         return Err(again_below_a_shell(arguments.isolated));
     }
     let target = Target::of(&arguments.target, &arguments.subject)?;
@@ -92,6 +104,26 @@ pub(super) fn main(arguments: &TestArguments) -> Result<u8, Failure> {
     finish(arguments, &start.action, &findings)
 }
 
+/// Tries whether the test can get its own namespaces and its own `/run`.
+fn check_isolation() -> Result<(), Failure> {
+    let mut trial = Command::new("unshare");
+    trial.args(NAMESPACES);
+    let cause = match trial
+        .args(["mount", "-t", "tmpfs", "tmpfs", "/run"])
+        .output()
+    {
+        Ok(ended) if ended.status.success() => return Ok(()),
+        Ok(ended) => String::from_utf8_lossy(&ended.stderr).trim().to_owned(),
+        Err(error) => format!("cannot run unshare, which is part of util-linux: {error}"),
+    };
+    let text = format!(
+        "--isolated does not work here ({cause}). It needs root with the capabilities SYS_ADMIN and NET_ADMIN, and permission \
+         to create network, mount and process namespaces; a container has them only if it is privileged. Without --isolated, \
+         the test starts and kills the service on this machine itself."
+    );
+    Err(Failure::new(exit::ERROR, text))
+}
+
 /// Restarts this program as the child of a shell, which adopts everything that agents leave running.
 fn again_below_a_shell(isolated: bool) -> Failure {
     let own = env::current_exe().unwrap_or_else(|_| "/proc/self/exe".into());
@@ -99,15 +131,7 @@ fn again_below_a_shell(isolated: bool) -> Failure {
     let mut command = match isolated {
         true => {
             let mut command = Command::new("unshare");
-            command.args([
-                "--net",
-                "--mount",
-                "--pid",
-                "--fork",
-                "--kill-child",
-                "--mount-proc",
-                "/bin/sh",
-            ]);
+            command.args(NAMESPACES).arg("/bin/sh");
             command
         }
         false => Command::new("/bin/sh"),
@@ -230,13 +254,29 @@ fn finish(arguments: &TestArguments, start: &Action, findings: &[Finding]) -> Re
     match arguments.json {
         true => print(&format!("{:#}\n", as_json(&agent, findings))),
         false => print(&format!(
-            "\n{agent}: {} ok, {} skipped, {} with a warning, {failed} failed\n",
+            "\n{}{agent}: {} ok, {} skipped, {} with a warning, {failed} failed\n",
+            untested(findings),
             count(Verdict::Passed),
             count(Verdict::Skipped),
             count(Verdict::Warning),
         )),
     }
     Ok(if failed == 0 { exit::OK } else { exit::ERROR })
+}
+
+/// Lists the skipped checks, so that nobody takes a run without failures for a proof of them.
+fn untested(findings: &[Finding]) -> String {
+    let skipped = findings.iter().filter(|f| f.verdict == Verdict::Skipped);
+    let lines: Vec<String> = skipped
+        .map(|f| format!("  - {} ({})\n", f.check, f.seen))
+        .collect();
+    match lines.is_empty() {
+        true => String::new(),
+        false => format!(
+            "These checks were skipped, so the agent is not shown to be safe in these respects:\n{}",
+            lines.concat()
+        ),
+    }
 }
 
 fn as_json(agent: &str, findings: &[Finding]) -> serde_json::Value {
