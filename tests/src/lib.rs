@@ -34,6 +34,35 @@ use std::{
 /// # Panics
 /// Panics if there is no such executable.
 pub fn executable(test: &str) -> Option<PathBuf> {
+    let path = executable_anywhere();
+    // What a lab does first. Root can be refused too, for example in a container.
+    let mut unshare = Command::new("unshare");
+    unshare.args((!is_root()).then_some("--map-root-user"));
+    unshare.args([
+        "--net",
+        "--mount",
+        "--pid",
+        "--fork",
+        "--mount-proc",
+        "true",
+    ]);
+    let namespaces = run(&mut unshare, Duration::from_secs(10));
+    // A busy machine may miss the deadline, which is no refusal.
+    if namespaces.code.is_some_and(|code| code != 0) {
+        println!(
+            "skipped: {test}: namespaces are not allowed here: {}",
+            namespaces.text.trim()
+        );
+        return None;
+    }
+    Some(path)
+}
+
+/// Like [`executable`], for a test that needs no namespaces.
+///
+/// # Panics
+/// Panics if there is no such executable.
+pub fn executable_anywhere() -> PathBuf {
     let beside = || Some(env::current_exe().ok()?.parent()?.with_file_name("systole"));
     let named = env::var_os("SYSTOLE_BIN").map(PathBuf::from);
     let path = named.or_else(beside).unwrap_or_default();
@@ -42,18 +71,7 @@ pub fn executable(test: &str) -> Option<PathBuf> {
         "there is no executable {}: build it, or name it in SYSTOLE_BIN",
         path.display()
     );
-    let namespaces = run(
-        Command::new("unshare").args(["-Urnm", "true"]),
-        Duration::from_secs(10),
-    );
-    if namespaces.code != Some(0) && !is_root() {
-        println!(
-            "skipped: {test}: namespaces are not allowed here: {}",
-            namespaces.text.trim()
-        );
-        return None;
-    }
-    Some(path)
+    path
 }
 
 /// Returns whether we are root.

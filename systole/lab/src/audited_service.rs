@@ -5,6 +5,7 @@
 use crate::{
     error::{LabError, While, said},
     events::Event,
+    layout::IN_NODE_OWN,
 };
 use rustix::{
     event::{PollFd, PollFlags, Timespec, poll},
@@ -40,11 +41,8 @@ impl Hold {
     }
 
     fn event(&self, what: &str, pid: u32) -> Event {
-        let node = rustix::system::uname()
-            .nodename()
-            .to_string_lossy()
-            .into_owned();
-        let mut event = Event::now(what).node(&node, life());
+        let (node, life) = node_and_life();
+        let mut event = Event::now(what).node(&node, life);
         event.resource.clone_from(&self.resource);
         event.pid = pid;
         event
@@ -186,8 +184,32 @@ fn write_owner(lock: &mut File, event: &Event) -> io::Result<()> {
     )
 }
 
-/// Returns the number of this node's current boot, as counted by the lab.
-fn life() -> u64 {
-    let text = fs::read_to_string(Path::new("/run/node/life")).unwrap_or_default();
-    text.trim().parse().unwrap_or(0)
+/// Returns the name of this node, and the number of its current boot as counted by the lab.
+fn node_and_life() -> (String, u64) {
+    let life_in = |own: &Path| {
+        fs::read_to_string(own.join("life"))
+            .ok()?
+            .trim()
+            .parse()
+            .ok()
+    };
+    // A node on loopback has no host name of its own, but its settings are in the folder that is named after it.
+    let on_loopback = || {
+        let config = PathBuf::from(std::env::var_os("SYSTOLE_CONFIG")?);
+        let own = config
+            .ancestors()
+            .nth(2)
+            .filter(|own| *own != Path::new(IN_NODE_OWN))?;
+        Some((
+            own.file_name()?.to_string_lossy().into_owned(),
+            life_in(own)?,
+        ))
+    };
+    on_loopback().unwrap_or_else(|| {
+        let host = rustix::system::uname()
+            .nodename()
+            .to_string_lossy()
+            .into_owned();
+        (host, life_in(Path::new(IN_NODE_OWN)).unwrap_or(0))
+    })
 }

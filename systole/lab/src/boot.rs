@@ -4,11 +4,11 @@
 //! are connected), prints `pid N`, and runs until the node's first process ends.
 
 use crate::{
-    environment,
+    environment::Inside,
     error::{LabError, While, said},
     isolate,
-    layout::{IN_NODE_OWN, IN_NODE_SHARED, Layout},
-    network, ssh,
+    layout::Layout,
+    loopback, network, ssh,
 };
 use nix::sched::{CloneFlags, unshare};
 use std::{
@@ -22,6 +22,9 @@ use transport::config::LOG_VARIABLE;
 
 /// Boots `node` and waits until it ends.
 pub(crate) fn boot(layout: &Layout, node: &str) -> Result<(), LabError> {
+    if layout.is_on_loopback() {
+        return boot_on_loopback(layout, node);
+    }
     let spec = layout.read_spec()?;
     let number = spec.number(node)?;
     enter(node)?;
@@ -39,13 +42,32 @@ pub(crate) fn boot(layout: &Layout, node: &str) -> Result<(), LabError> {
     // The first child after this becomes process 1 of the node, so nothing else may be started in between.
     unshare(CloneFlags::CLONE_NEWPID)
         .map_err(|e| LabError::NoNamespaces(format!("process namespace of {node}: {e}")))?;
-    let mut first = first_process(node);
+    let mut first = first_process(&Inside::mounted(), node);
     if spec.power.is_rented() {
         first.arg("--rented");
     }
     if spec.ssh {
         first.arg("--ssh");
     }
+    run_first(&mut first, node)
+}
+
+/// Does what the kernel does for a process namespace: when the first process ends, so do all others.
+fn boot_on_loopback(layout: &Layout, node: &str) -> Result<(), LabError> {
+    let daemon = rustix::process::getppid();
+    loopback::adopt_orphans()?;
+    say("ready")?;
+    wait_for_go()?;
+    loopback::begin_life(layout, node)?;
+    let mut first = first_process(&Inside::of(layout, node), node);
+    loopback::follow(daemon);
+    let result = run_first(first.arg("--loopback").arg(layout.dir()), node);
+    loopback::end_descendants();
+    result
+}
+
+/// Starts the node's first process, and waits until it ends.
+fn run_first(first: &mut Command, node: &str) -> Result<(), LabError> {
     let mut first = first
         .spawn()
         .during(|| format!("start the first process of {node}"))?;
@@ -101,19 +123,19 @@ fn mounts(layout: &Layout, node: &str) -> Result<(), LabError> {
         isolate::bind(&hosts, Path::new("/etc/hosts"))?;
     }
     isolate::bind(&run, Path::new("/run"))?;
-    std::os::unix::fs::symlink(environment::config(), LAB_PATH)
+    std::os::unix::fs::symlink(Inside::mounted().config(), LAB_PATH)
         .during(|| format!("make {LAB_PATH}"))?;
     isolate::empty(Path::new("/tmp"))
 }
 
-fn first_process(node: &str) -> Command {
-    let mut command = Command::new(format!("{IN_NODE_SHARED}/bin/systole"));
+fn first_process(inside: &Inside, node: &str) -> Command {
+    let mut command = Command::new(inside.program());
     command.args(["lab", "init", "--node", node]);
     command
-        .current_dir(IN_NODE_OWN)
+        .current_dir(&inside.own)
         .stdin(Stdio::null())
         .stdout(Stdio::null());
-    command.env_clear().envs(environment::of(node));
+    command.env_clear().envs(inside.environment(node));
     // The daemons log as much as the caller of `lab up` wants.
     if let Some(filter) = std::env::var_os(LOG_VARIABLE) {
         command.env(LOG_VARIABLE, filter);

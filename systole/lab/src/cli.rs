@@ -253,6 +253,8 @@ enum Verb {
         rented: bool,
         #[arg(long)]
         ssh: bool,
+        #[arg(long, value_name = "DIR")]
+        loopback: Option<PathBuf>,
     },
     #[command(hide = true)]
     CrashProgram { name: String },
@@ -380,10 +382,11 @@ fn act(verb: Verb) -> Result<ExitCode, LabError> {
         Verb::Boot { at, node } => boot::boot(&at.layout(), &node)?,
         Verb::Chassis { at, node, words } => bmc::chassis(&at.layout(), &node, &words)?,
         Verb::Init {
-            node: _,
+            node,
             rented,
             ssh,
-        } => init::run(rented, ssh)?,
+            loopback,
+        } => init::run(&node, loopback.map(Layout::new).as_ref(), rented, ssh)?,
         Verb::CrashProgram { name } => init::crash_program(&name)?,
         Verb::Hold {
             deed,

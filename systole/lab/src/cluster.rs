@@ -4,11 +4,12 @@
 use crate::{
     client::Client,
     clock::Moment,
+    environment::Inside,
     error::{LabError, While, said},
     events::Event,
     init,
-    layout::{IN_NODE_OWN, IN_NODE_ROOT, IN_NODE_SHARED, Power},
-    pace,
+    layout::{IN_NODE_OWN, Power},
+    loopback, pace,
     remote::Lab,
     wait::wait_for,
 };
@@ -128,7 +129,7 @@ impl<'a> Cluster<'a> {
 
     /// Runs one of our programs in a node and returns its output if it succeeded.
     pub(crate) fn tool(&self, node: &str, words: &[&str]) -> Result<String, LabError> {
-        let program = format!("{IN_NODE_SHARED}/bin/systole");
+        let program = Inside::of(self.lab.layout(), node).program();
         let all: Vec<&str> = std::iter::once(program.as_str())
             .chain(words.iter().copied())
             .collect();
@@ -146,22 +147,15 @@ impl<'a> Cluster<'a> {
 
     /// Runs `init` or `join`. Keeps the node's files in its own directory, and uses the agents in the lab's.
     fn enter(&self, node: &str, words: &[&str]) -> Result<(), LabError> {
-        let addresses: Vec<String> = self
-            .lab
-            .spec()
-            .addresses(node)?
-            .iter()
-            .map(ToString::to_string)
-            .collect();
+        let (layout, spec) = (self.lab.layout(), self.lab.spec());
+        let addresses = match loopback::address(layout, spec.number(node)?) {
+            Some(address) => vec![address],
+            None => spec.addresses(node)?,
+        };
+        let addresses: Vec<String> = addresses.iter().map(ToString::to_string).collect();
+        let root = Inside::of(layout, node).root();
         let addresses = addresses.join(",");
-        let place = [
-            "--node",
-            node,
-            "--address",
-            &addresses,
-            "--root",
-            IN_NODE_ROOT,
-        ];
+        let place = ["--node", node, "--address", &addresses, "--root", &root];
         let all: Vec<&str> = words.iter().copied().chain(place).collect();
         self.tool(node, &all)?;
         let file = self.lab.layout().node(node).join("etc/systole.toml");
@@ -186,7 +180,7 @@ impl<'a> Cluster<'a> {
         let file = init::service_file(&self.lab.layout().node(node));
         // The node's first process polls for this file and must never see it half-written.
         let whole = file.with_extension("new");
-        fs::write(&whole, init::SERVICE)
+        fs::write(&whole, Inside::of(self.lab.layout(), node).service())
             .and_then(|()| fs::rename(&whole, &file))
             .during(|| format!("write {}", file.display()))
     }

@@ -18,7 +18,7 @@ use std::{
     io::{self, Read},
     ops::Range,
     os::unix::{
-        fs::{MetadataExt, PermissionsExt},
+        fs::PermissionsExt,
         net::{UnixListener, UnixStream},
     },
     path::Path,
@@ -43,10 +43,13 @@ struct Lab {
 /// Runs the lab until it is told to end. If `tied`, it also ends when standard input is closed.
 pub(crate) fn run(layout: Layout, tied: bool) -> Result<(), LabError> {
     isolate::die_with_parent()?;
-    isolate::own_mounts()?;
-    isolate::mount_proc()?;
     let spec = layout.read_spec()?;
-    network::lay(&spec)?;
+    let has_links = !layout.is_on_loopback();
+    if has_links {
+        isolate::own_mounts()?;
+        isolate::mount_proc()?;
+        network::lay(&spec)?;
+    }
     if let Some(mib) = spec.disk_mib {
         for node in spec.machines() {
             isolate::disk(&layout.node(node).join("root/var"), mib)?;
@@ -56,7 +59,7 @@ pub(crate) fn run(layout: Layout, tied: bool) -> Result<(), LabError> {
     for node in spec.machines() {
         machines.insert(
             node.clone(),
-            Mutex::new(Machine::new(node, spec.number(node)?)),
+            Mutex::new(Machine::new(node, spec.number(node)?, has_links)),
         );
     }
     let inside = listen(&layout.fence())?;
@@ -160,19 +163,17 @@ impl Lab {
         Ok(())
     }
 
-    /// Returns the node that a caller runs in, identified by its network namespace.
+    /// Returns the node that a caller runs in, identified by its network namespace or, on loopback, by its ancestors.
     fn caller(&self, stream: &UnixStream) -> String {
-        let peer = rustix::net::sockopt::socket_peercred(stream).ok();
-        let namespace = peer
-            .and_then(|c| fs::metadata(format!("/proc/{}/ns/net", c.pid.as_raw_nonzero())).ok());
-        let Some(inode) = namespace.map(|m| m.ino()) else {
+        let Ok(peer) = rustix::net::sockopt::socket_peercred(stream) else {
             return "unknown".into();
         };
+        let pid = peer.pid.as_raw_nonzero().get();
         // A node that is being fenced holds its lock, and cannot be the caller.
         let owner = self
             .machines
             .iter()
-            .find(|(_, m)| m.try_lock().is_ok_and(|m| m.owns_network(inode)));
+            .find(|(_, m)| m.try_lock().is_ok_and(|m| m.runs(pid)));
         owner.map_or_else(|| "unknown".into(), |(name, _)| name.clone())
     }
 

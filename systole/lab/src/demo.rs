@@ -5,11 +5,12 @@ use crate::{
     drill::{self, Drill, report::Report},
     error::LabError,
     interrupt::Guard,
-    layout::Spec,
+    layout::{Isolation, Layout, Spec},
     program,
     remote::Lab,
     timeline::{self, Paint},
 };
+use cib::Element;
 use clap::Parser;
 use std::{ffi::OsString, path::PathBuf, process::ExitCode, time::Instant};
 
@@ -45,9 +46,7 @@ fn demo(command: &Command) -> Result<Report, LabError> {
         "{}",
         paint.bold("A cluster that loses a node and keeps its service")
     );
-    println!(
-        "Every node is real: its own network, processes and disk. Everything ends with this program.\n"
-    );
+    println!("Every node runs the real daemons. Everything ends with this program.\n");
     let guard = Guard::new()?;
     let began = Instant::now();
     let mut progress = |step: &str| {
@@ -57,8 +56,9 @@ fn demo(command: &Command) -> Result<Report, LabError> {
         )
     };
     progress(&format!("booting {} nodes", command.nodes));
-    let lab = drill::own_lab(&guard, "demo", &Spec::new(command.nodes, 1)?)?;
-    let result = Cluster::make(&lab, cluster::EXAMPLE, &mut progress)
+    let lab = boot(&guard, &Spec::new(command.nodes, 1)?)?;
+    let result = configuration(lab.layout())
+        .and_then(|configuration| Cluster::make(&lab, &configuration, &mut progress))
         .and_then(|c| watch(command, &lab, &c, paint).inspect_err(|_| lab.print_logs()));
     guard.end();
     let left = lab.layout().dir();
@@ -74,6 +74,49 @@ fn demo(command: &Command) -> Result<Report, LabError> {
         );
     }
     result
+}
+
+/// Boots a lab with namespaces. If that fails, boots one on loopback, and says what that leaves out.
+fn boot(guard: &Guard, spec: &Spec) -> Result<Lab, LabError> {
+    let refusal = match drill::own_lab(guard, "demo", spec) {
+        Ok(lab) => {
+            println!("            each has its own network, processes and disk");
+            return Ok(lab);
+        }
+        Err(refusal) => refusal,
+    };
+    let lab = drill::own_lab_with(guard, "demo", spec, Isolation::Loopback)?;
+    println!(
+        "\nThe nodes run on loopback, because a lab with namespaces does not start here:\n  {refusal}\n\
+         Left out: the nodes have no network, host name or mounts of their own, only an address and a directory.\n\
+         Fencing kills a node's processes, but cuts no link. 'systole lab' and 'systole drill' do not work here.\n"
+    );
+    Ok(lab)
+}
+
+/// Returns the example, with the paths that the nodes of this lab see.
+fn configuration(layout: &Layout) -> Result<String, LabError> {
+    let mut document = Element::parse(cluster::EXAMPLE)
+        .map_err(|e| LabError::Message(format!("configuration: {e}")))?;
+    if layout.is_on_loopback() {
+        let resources = document
+            .child_or_insert("configuration")
+            .child_or_insert("resources");
+        for resource in resources.children_mut() {
+            let (name, path) = match resource.attr("class") {
+                Some("stonith") => ("socket", layout.fence()),
+                _ => ("dir", layout.audit()),
+            };
+            let id = format!("{}-{name}", resource.id().unwrap_or_default());
+            let pair = Element::new("nvpair")
+                .with_attr("id", &id)
+                .with_attr("name", name);
+            let pair = pair.with_attr("value", path.display().to_string());
+            let set = Element::new("instance_attributes").with_attr("id", format!("{id}-set"));
+            *resource.child_or_insert("instance_attributes") = set.with_child(pair);
+        }
+    }
+    Ok(document.to_xml())
 }
 
 fn watch(

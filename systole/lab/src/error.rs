@@ -18,7 +18,7 @@ pub enum LabError {
     Message(String),
     /// Namespaces are not allowed here.
     #[error(
-        "namespaces are not allowed here: {0}. Run as root, or allow them (sysctl user.max_user_namespaces, and on Ubuntu kernel.apparmor_restrict_unprivileged_userns=0); the lab needs them"
+        "namespaces are not allowed here: {0}. A lab needs them: a container must be privileged, and an ordinary user needs the sysctl user.max_user_namespaces above 0, and on Ubuntu kernel.apparmor_restrict_unprivileged_userns=0"
     )]
     NoNamespaces(String),
     /// Something did not happen in time.

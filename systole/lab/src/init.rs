@@ -2,11 +2,12 @@
 //! the kernel ends every process of the node.
 
 use crate::{
+    environment::Inside,
     error::{LabError, While, said},
     exec::{self, ExecAnswer, ExecAsk},
     hetzner, isolate,
-    layout::IN_NODE_OWN,
-    ssh, wire,
+    layout::Layout,
+    loopback, ssh, wire,
 };
 use rustix::{
     io::Errno,
@@ -28,10 +29,8 @@ use std::{
     time::Duration,
 };
 
-/// Socket for commands from outside, inside the node.
-const SOCKET: &str = "/run/lab-init.sock";
-/// Content of [`service_file`] for Systole's daemons.
-pub(crate) const SERVICE: &str = "/run/lab/bin/systole\nsupervise\n";
+/// Socket for commands from outside, in the node's `run`.
+const SOCKET: &str = "lab-init.sock";
 /// Delay before a failed service is restarted.
 const RESTART: Duration = Duration::from_millis(500);
 /// Interval between checks whether the service should run or a caller has hung up.
@@ -42,23 +41,44 @@ pub(crate) fn service_file(node_dir: &Path) -> PathBuf {
     node_dir.join("etc/service")
 }
 
-#[derive(Clone, Default)]
+#[derive(Clone)]
 struct Init {
+    /// The node's own folder.
+    own: PathBuf,
     /// Channels for the exit codes of processes, by process id. Locked while a process is started, so that its end cannot be
     /// missed.
     waiting: Arc<Mutex<BTreeMap<u32, mpsc::Sender<i32>>>>,
 }
 
 /// Runs as process 1 of a node, with the simulated web service of a provider if the node is `rented`, and with an ssh server if
-/// `ssh`. Returns only if it could not start.
-pub(crate) fn run(rented: bool, ssh: bool) -> Result<(), LabError> {
-    isolate::mount_proc()?;
-    let listener = UnixListener::bind(SOCKET).during(|| format!("listen at {SOCKET}"))?;
+/// `ssh`. A lab without namespaces is named as `on_loopback`. Returns only if it could not start.
+pub(crate) fn run(
+    node: &str,
+    on_loopback: Option<&Layout>,
+    rented: bool,
+    ssh: bool,
+) -> Result<(), LabError> {
+    let (inside, run) = match on_loopback {
+        Some(layout) => {
+            loopback::adopt_orphans()?;
+            (Inside::of(layout, node), layout.run(node))
+        }
+        None => {
+            isolate::mount_proc()?;
+            (Inside::mounted(), PathBuf::from("/run"))
+        }
+    };
+    let socket = run.join(SOCKET);
+    let listener =
+        UnixListener::bind(&socket).during(|| format!("listen at {}", socket.display()))?;
     if rented {
         thread::spawn(hetzner::serve);
     }
-    enable_service();
-    let init = Init::default();
+    enable_service(&inside);
+    let init = Init {
+        own: inside.own.into(),
+        waiting: Arc::default(),
+    };
     let reaper = init.clone();
     thread::spawn(move || reaper.reap_for_ever());
     let keeper = init.clone();
@@ -118,7 +138,7 @@ impl Init {
     /// Starts the service when it is wanted, and restarts it if it fails, as a service manager does.
     fn keep_service(&self) {
         loop {
-            match service_words() {
+            match service_words(&self.own) {
                 Some(words) => {
                     let code = self.run_service(&words, "systole.log");
                     eprintln!(
@@ -126,7 +146,7 @@ impl Init {
                         words.join(" ")
                     );
                     if code == 0 {
-                        let _ = fs::remove_file(service_file(Path::new(IN_NODE_OWN)));
+                        let _ = fs::remove_file(service_file(&self.own));
                     }
                     thread::sleep(RESTART);
                 }
@@ -150,7 +170,7 @@ impl Init {
         };
         let mut command = Command::new(program);
         command.args(args).stdin(Stdio::null());
-        match service_log(log).and_then(|log| Ok((log.try_clone()?, log))) {
+        match service_log(&self.own, log).and_then(|log| Ok((log.try_clone()?, log))) {
             Ok((out, err)) => command.stdout(out).stderr(err),
             Err(_) => command.stdout(Stdio::null()).stderr(Stdio::null()),
         };
@@ -224,28 +244,28 @@ fn exit_code(status: WaitStatus) -> i32 {
 }
 
 /// Lets a node that is a cluster member start its daemons at boot, like a machine with the unit enabled.
-fn enable_service() {
-    let own = Path::new(IN_NODE_OWN);
+fn enable_service(inside: &Inside) {
+    let own = Path::new(&inside.own);
     let file = service_file(own);
     if own.join("etc/systole.toml").exists()
         && !file.exists()
-        && let Err(e) = fs::write(&file, SERVICE)
+        && let Err(e) = fs::write(&file, inside.service())
     {
         eprintln!("init: {}: {e}", file.display());
     }
 }
 
-fn service_words() -> Option<Vec<String>> {
-    let text = fs::read_to_string(service_file(Path::new(IN_NODE_OWN))).ok()?;
+fn service_words(own: &Path) -> Option<Vec<String>> {
+    let text = fs::read_to_string(service_file(own)).ok()?;
     // The file is empty for a moment while it is being written.
     (!text.is_empty()).then(|| text.lines().map(str::to_owned).collect())
 }
 
-fn service_log(name: &str) -> io::Result<File> {
+fn service_log(own: &Path, name: &str) -> io::Result<File> {
     OpenOptions::new()
         .append(true)
         .create(true)
-        .open(Path::new(IN_NODE_OWN).join("log").join(name))
+        .open(own.join("log").join(name))
 }
 
 /// Kills the processes of this node that run one of our programs, either under its own name or as the first word after `systole`.

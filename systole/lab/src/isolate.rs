@@ -6,6 +6,7 @@
 use crate::{
     error::{LabError, While, said},
     layout::Layout,
+    loopback,
 };
 use nix::{
     errno::Errno,
@@ -26,7 +27,13 @@ pub(crate) fn keep(layout: &Layout, ephemeral: bool) -> Result<(), LabError> {
     nix::unistd::setsid()
         .map_err(io::Error::from)
         .during(|| "begin a session".into())?;
-    let result = enter().and_then(|()| run_daemon(layout, ephemeral));
+    let result = if layout.is_on_loopback() {
+        let result = loopback::adopt_orphans().and_then(|()| run_daemon(layout, ephemeral));
+        loopback::end_descendants();
+        result
+    } else {
+        enter().and_then(|()| run_daemon(layout, ephemeral))
+    };
     if ephemeral {
         layout.remove()?;
     }

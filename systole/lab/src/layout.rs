@@ -37,6 +37,15 @@ const GUEST: &str = "guest";
 /// One network for each link, from those reserved for documentation (RFC 5737).
 const NETWORKS: [[u8; 3]; 3] = [[192, 0, 2], [198, 51, 100], [203, 0, 113]];
 
+/// What keeps the nodes of a lab apart.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Isolation {
+    /// Each has its own network, mounts and processes.
+    Namespaces,
+    /// Each has only its own address and directory.
+    Loopback,
+}
+
 /// A lab's directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Layout(PathBuf);
@@ -85,6 +94,16 @@ impl Layout {
     /// The folder that all nodes see at `/run/lab`.
     pub fn shared(&self) -> PathBuf {
         self.0.join("shared")
+    }
+
+    /// The file with the network of a lab without namespaces.
+    pub(crate) fn loopback_file(&self) -> PathBuf {
+        self.shared().join("loopback")
+    }
+
+    /// Whether the lab has no namespaces; see [`crate::loopback`].
+    pub(crate) fn is_on_loopback(&self) -> bool {
+        self.loopback_file().exists()
     }
 
     /// Socket for fencing, accessible from the nodes.
@@ -180,7 +199,7 @@ impl Layout {
     }
 
     /// Creates the directory, which must have none of a lab's entries yet, and the folders in it.
-    pub(crate) fn make(&self, spec: &Spec) -> Result<(), LabError> {
+    pub(crate) fn make(&self, spec: &Spec, isolation: Isolation) -> Result<(), LabError> {
         let made = fs::DirBuilder::new()
             .recursive(true)
             .mode(0o700)
@@ -207,6 +226,10 @@ impl Layout {
         ] {
             fs::create_dir_all(&dir).during(|| format!("make {}", dir.display()))?;
         }
+        let real_run = match isolation {
+            Isolation::Namespaces => "/run",
+            Isolation::Loopback => "../run",
+        };
         for node in spec.machines() {
             for sub in ["etc", "root/var", "log", "run"] {
                 let dir = self.node(node).join(sub);
@@ -214,7 +237,7 @@ impl Layout {
             }
             // The daemons' `run` must be emptied by a boot like the real one.
             let run = self.node(node).join("root/run");
-            symlink("/run", &run).during(|| format!("make {}", run.display()))?;
+            symlink(real_run, &run).during(|| format!("make {}", run.display()))?;
         }
         let hosts = self.shared().join("hosts");
         fs::write(&hosts, spec.hosts()).during(|| format!("write {}", hosts.display()))
@@ -480,7 +503,7 @@ mod tests {
         if std::os::unix::fs::chown(dir.path(), Some(4711), None).is_err() {
             return println!("skipped: only root gives a directory away");
         }
-        let made = layout.make(&Spec::new(3, 1).unwrap());
+        let made = layout.make(&Spec::new(3, 1).unwrap(), Isolation::Namespaces);
         for error in [made.unwrap_err(), layout.read_spec().unwrap_err()] {
             assert!(error.to_string().contains("another user"), "{error}");
         }

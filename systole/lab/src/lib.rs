@@ -4,7 +4,7 @@
 //! fault into such a lab and measures the effect from outside. `bench` measures speed and resource usage. `demo` is a drill for
 //! people to watch.
 //! It must never touch the network, mounts or processes of the host itself: everything lives in namespaces of the lab and in its
-//! directory, and ends with it.
+//! directory, and ends with it. Where namespaces are denied, the demo uses addresses of loopback instead.
 
 // Unlike those of the standard library, these do not panic when the reader of a pipe is gone.
 #[macro_use(eprintln, println)]
@@ -31,6 +31,7 @@ mod init;
 mod interrupt;
 mod isolate;
 mod layout;
+mod loopback;
 mod network;
 mod pace;
 mod power;

@@ -3,7 +3,7 @@
 use crate::{
     error::{LabError, While, said},
     layout::{Layout, Spec},
-    network, wire,
+    loopback, network, wire,
 };
 use rustix::process::{Pid, Signal, kill_process};
 use std::{
@@ -26,6 +26,8 @@ pub(crate) struct Machine {
     number: u8,
     life: u64,
     state: State,
+    /// Whether it has its own network. A node on loopback has none.
+    has_links: bool,
     /// Its links still have to be removed. They are dead already, but removing them takes a while.
     plugged: bool,
     /// Stays off after fencing until the operator of the lab switches it on.
@@ -56,12 +58,13 @@ struct Running {
 
 impl Machine {
     /// Creates a node that is off.
-    pub(crate) fn new(name: &str, number: u8) -> Self {
+    pub(crate) fn new(name: &str, number: u8, has_links: bool) -> Self {
         Self {
             name: name.to_owned(),
             number,
             life: 0,
             state: State::Off,
+            has_links,
             plugged: false,
             keep_off: false,
             boot_is_held: false,
@@ -81,10 +84,23 @@ impl Machine {
         }
     }
 
-    /// Returns whether this network namespace belongs to the node.
-    pub(crate) fn owns_network(&self, inode: u64) -> bool {
+    /// Returns whether a process runs in the node.
+    pub(crate) fn runs(&self, pid: i32) -> bool {
         match &self.state {
-            State::Running(running) => running.network.metadata().is_ok_and(|m| m.ino() == inode),
+            State::Running(running) if !self.has_links => {
+                loopback::is_below(pid, running.booter.id())
+            }
+            _ => fs::metadata(format!("/proc/{pid}/ns/net"))
+                .is_ok_and(|m| self.owns_network(m.ino())),
+        }
+    }
+
+    /// Returns whether this network namespace belongs to the node. On loopback, it is the whole machine's.
+    fn owns_network(&self, inode: u64) -> bool {
+        match &self.state {
+            State::Running(running) if self.has_links => {
+                running.network.metadata().is_ok_and(|m| m.ino() == inode)
+            }
             _ => false,
         }
     }
@@ -151,7 +167,7 @@ impl Machine {
         let life = layout.node(&self.name).join("life");
         fs::write(&life, self.life.to_string()).during(|| format!("write {}", life.display()))?;
         self.stop_watchdog(layout)?;
-        self.plugged = true;
+        self.plugged = self.has_links;
         self.state = State::Running(self.start(layout, spec)?);
         Ok(())
     }
@@ -198,7 +214,9 @@ impl Machine {
         };
         let mut output = BufReader::new(output);
         self.expect(&mut output, "ready")?;
-        network::plug(spec, self.number, booter.id())?;
+        if self.has_links {
+            network::plug(spec, self.number, booter.id())?;
+        }
         let namespace = format!("/proc/{}/ns/net", booter.id());
         let network = File::open(&namespace).during(|| format!("hold {namespace}"))?;
         input
@@ -277,7 +295,9 @@ impl Machine {
     /// no process of the node is left.
     pub(crate) fn off(&mut self, spec: &Spec) -> Result<(), LabError> {
         if let State::Running(running) = std::mem::replace(&mut self.state, State::Off) {
-            network::silence(spec, self.number)?;
+            if self.has_links {
+                network::silence(spec, self.number)?;
+            }
             running.end(&self.name)?;
         }
         Ok(())

@@ -4,7 +4,7 @@
 //! `/root/.ssh` is used or changed.
 
 use crate::{
-    environment,
+    environment::Inside,
     error::{LabError, While, said},
     isolate,
     layout::{IN_NODE_OWN, IN_NODE_SHARED, Layout, Spec},
@@ -92,7 +92,7 @@ fn write(file: &Path, text: &str) -> Result<(), LabError> {
 
 /// Returns the configuration of a node's server. Commands get the same environment as with `systole lab exec`.
 fn configuration(node: &str) -> String {
-    let environment = environment::of(node).into_iter();
+    let environment = Inside::mounted().environment(node).into_iter();
     let environment = environment.filter(|(name, _)| *name != "HOME");
     let environment = environment.map(|(name, value)| format!(" {name}={value}"));
     format!(

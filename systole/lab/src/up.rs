@@ -2,7 +2,8 @@
 
 use crate::{
     error::{LabError, While, said},
-    layout::{Layout, Spec},
+    layout::{Isolation, Layout, Spec},
+    loopback,
     remote::Lab,
     ssh,
     wire::{self, Ask},
@@ -59,7 +60,16 @@ pub struct TiedLab {
 impl TiedLab {
     /// Boots a lab in a directory, which is removed when the lab ends.
     pub fn up(layout: Layout, spec: &Spec) -> Result<Self, LabError> {
-        let (lab, keeper) = boot(&layout, spec, true)?;
+        Self::up_with(&layout, spec, Isolation::Namespaces)
+    }
+
+    /// Like [`Self::up`], with nodes that are kept apart in this way.
+    pub(crate) fn up_with(
+        layout: &Layout,
+        spec: &Spec,
+        isolation: Isolation,
+    ) -> Result<Self, LabError> {
+        let (lab, keeper) = boot(layout, spec, isolation, true)?;
         Ok(Self { lab, keeper })
     }
 
@@ -79,18 +89,31 @@ impl Drop for TiedLab {
 
 /// Boots a lab that runs until [`down`].
 pub(crate) fn up(layout: Layout, spec: &Spec) -> Result<Lab, LabError> {
-    boot(&layout, spec, false).map(|(lab, _)| lab)
+    boot(&layout, spec, Isolation::Namespaces, false).map(|(lab, _)| lab)
 }
 
 /// Boots a lab and returns it with its keeper. If it does not come up, nothing of it is left.
-fn boot(layout: &Layout, spec: &Spec, tied: bool) -> Result<(Lab, Child), LabError> {
-    layout.make(spec)?;
-    start(layout, spec, tied).inspect_err(|_| {
+fn boot(
+    layout: &Layout,
+    spec: &Spec,
+    isolation: Isolation,
+    tied: bool,
+) -> Result<(Lab, Child), LabError> {
+    layout.make(spec, isolation)?;
+    start(layout, spec, isolation, tied).inspect_err(|_| {
         let _ = layout.remove();
     })
 }
 
-fn start(layout: &Layout, spec: &Spec, tied: bool) -> Result<(Lab, Child), LabError> {
+fn start(
+    layout: &Layout,
+    spec: &Spec,
+    isolation: Isolation,
+    tied: bool,
+) -> Result<(Lab, Child), LabError> {
+    if isolation == Isolation::Loopback {
+        loopback::choose(layout)?;
+    }
     if spec.ssh {
         ssh::prepare(layout, spec)?;
     }

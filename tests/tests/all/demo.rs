@@ -11,7 +11,7 @@ use std::{
     thread,
     time::{Duration, Instant},
 };
-use tests::{executable, is_root, leftovers, run};
+use tests::{executable, executable_anywhere, is_root, leftovers, run};
 
 const LIMIT: Duration = Duration::from_secs(180);
 /// An unprivileged user that exists on every Linux.
@@ -54,9 +54,7 @@ fn check(json: &Path, text: &str) {
 #[test]
 #[ignore = "needs a lab"]
 fn as_we_are() {
-    let Some(program) = executable("demo") else {
-        return;
-    };
+    let program = executable_anywhere();
     let dir = tempfile::tempdir().unwrap();
     let place = dir.path().join("run");
     fs::create_dir(&place).unwrap();
@@ -106,14 +104,31 @@ fn copied_out_as_an_ordinary_user() {
     );
 }
 
-/// Runs the demo in namespaces of its own, after a script has changed them. Returns its exit code and output.
-fn after(script: &str) -> Option<(Option<i32>, String)> {
+/// Forbids further namespaces in a user namespace, and gives up all capabilities.
+const DENY_NAMESPACES: &str = r#"
+    for kind in user net mnt pid; do echo 0 >/proc/sys/user/max_${kind}_namespaces; done
+    exec setpriv --bounding-set -all --inh-caps -all "$0" "$@""#;
+
+/// Returns the command that runs our program in namespaces of its own, after a script has changed them.
+fn changed_by(script: &str) -> Option<Command> {
     let program = executable("demo on a changed machine")?;
-    let dir = tempfile::tempdir().unwrap();
-    let mut demo = Command::new("unshare");
-    demo.args(["--map-root-user", "--mount", "sh", "-ec"])
-        .arg(format!("{script}\nexec \"$0\" demo"))
+    let mut command = Command::new("unshare");
+    command
+        .args(["--map-root-user", "--mount", "sh", "-ec"])
+        .arg(format!("{script}\nexec \"$0\" \"$@\""))
         .arg(program);
+    Some(command)
+}
+
+/// Runs the demo after such a script. Returns its exit code and output.
+fn after(script: &str) -> Option<(Option<i32>, String)> {
+    run_after(script, &["demo"])
+}
+
+fn run_after(script: &str, words: &[&str]) -> Option<(Option<i32>, String)> {
+    let dir = tempfile::tempdir().unwrap();
+    let mut demo = changed_by(script)?;
+    demo.args(words);
     let ended = run(demo.env("XDG_RUNTIME_DIR", dir.path()), LIMIT);
     assert_eq!(
         leftovers(&dir.path().display().to_string(), dir.path()),
@@ -141,6 +156,19 @@ fn needs_no_program_but_a_shell_and_uname() {
 
 #[test]
 #[ignore = "needs a lab"]
+fn without_namespaces_it_runs_on_loopback() {
+    let dir = tempfile::tempdir().unwrap();
+    let json = dir.path().join("demo.json");
+    let words = ["demo", "--json", json.to_str().unwrap()];
+    if let Some((code, text)) = run_after(DENY_NAMESPACES, &words) {
+        assert_eq!(code, Some(0), "{text}");
+        assert!(text.contains("Left out:"), "{text}");
+        check(&json, &text);
+    }
+}
+
+#[test]
+#[ignore = "needs a lab"]
 fn a_lab_that_cannot_start_says_why() {
     for (script, reason) in [
         (
@@ -160,7 +188,7 @@ fn a_lab_that_cannot_start_says_why() {
             "No space left",
         ),
     ] {
-        let Some((code, text)) = after(script) else {
+        let Some((code, text)) = run_after(script, &["drill", "node-crash"]) else {
             return;
         };
         assert_eq!(code, Some(1), "{text}");
@@ -171,8 +199,11 @@ fn a_lab_that_cannot_start_says_why() {
 /// Sends a signal to the demo once it has printed `words`, and returns what is left behind.
 fn interrupted(signal: &str, words: &str) -> Option<Vec<String>> {
     let program = executable("an interrupted demo")?;
+    Some(interrupt(Command::new(program), signal, words))
+}
+
+fn interrupt(mut demo: Command, signal: &str, words: &str) -> Vec<String> {
     let dir = tempfile::tempdir().unwrap();
-    let mut demo = Command::new(program);
     let demo = demo
         .env("XDG_RUNTIME_DIR", dir.path())
         .arg("demo")
@@ -193,7 +224,7 @@ fn interrupted(signal: &str, words: &str) -> Option<Vec<String>> {
     loop {
         let left = leftovers(&dir.path().display().to_string(), dir.path());
         if left.is_empty() || Instant::now() > deadline {
-            return Some(left);
+            return left;
         }
         thread::sleep(Duration::from_millis(50));
     }
@@ -217,4 +248,16 @@ fn even_sigkill_leaves_nothing_behind() {
         return;
     };
     assert_eq!(left, Vec::<String>::new());
+}
+
+#[test]
+#[ignore = "needs a lab"]
+fn on_loopback_no_signal_leaves_anything_behind() {
+    for signal in ["INT", "KILL"] {
+        let Some(demo) = changed_by(DENY_NAMESPACES) else {
+            return;
+        };
+        let left = interrupt(demo, signal, "Expected:");
+        assert_eq!(left, Vec::<String>::new(), "after SIG{signal}");
+    }
 }

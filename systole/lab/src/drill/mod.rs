@@ -18,7 +18,7 @@ use crate::{
     error::{LabError, While, said},
     events::Event,
     interrupt::Guard,
-    layout::{Layout, Power, Spec},
+    layout::{Isolation, Layout, Power, Spec},
     program,
     remote::Lab,
     stand_in::Rehearsal,
@@ -499,6 +499,16 @@ fn drill(command: &Command) -> Result<Report, LabError> {
 
 /// Creates a lab in a new directory that ends with this process. Remains of an earlier lab cannot interfere.
 pub(crate) fn own_lab(guard: &Guard, purpose: &str, spec: &Spec) -> Result<Lab, LabError> {
+    own_lab_with(guard, purpose, spec, Isolation::Namespaces)
+}
+
+/// Like [`own_lab`], with nodes that are kept apart in this way.
+pub(crate) fn own_lab_with(
+    guard: &Guard,
+    purpose: &str,
+    spec: &Spec,
+    isolation: Isolation,
+) -> Result<Lab, LabError> {
     let mut name = Layout::default_dir().into_os_string();
     name.push(format!("-{purpose}-"));
     let beside = Path::new(&name);
@@ -507,7 +517,7 @@ pub(crate) fn own_lab(guard: &Guard, purpose: &str, spec: &Spec) -> Result<Lab, 
             .prefix(beside.file_name().unwrap_or_default())
             .tempdir_in(beside.parent().unwrap_or(Path::new("/tmp")))
             .during(|| format!("make a directory {}*", beside.display()))?;
-        TiedLab::up(Layout::new(made.keep()), spec)
+        TiedLab::up_with(&Layout::new(made.keep()), spec, isolation)
     })
 }
 
