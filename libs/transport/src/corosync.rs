@@ -24,6 +24,7 @@ use crate::{
     mirror,
 };
 use key::Key;
+pub use key::key_forms;
 use std::{
     fs, io,
     os::unix::fs::MetadataExt as _,

@@ -163,9 +163,9 @@ impl Gate {
             .ok()
             .and_then(Result::ok)
             .ok_or("it has no usable authkey")?;
-        let question = key.open(tls_key.as_bytes(), sealed);
+        let opened = key.open_in_any_form(tls_key.as_bytes(), sealed);
         let differs = "the two nodes have different keys in /etc/corosync/authkey";
-        Ok((key, question.ok_or(differs)?))
+        Ok(opened.ok_or(differs)?)
     }
 
     async fn answer(

@@ -8,7 +8,7 @@ use ring::hmac;
 use serde::{Deserialize, Serialize};
 use std::{fmt::Write as _, path::Path};
 use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncReadExt};
-use transport::join::Token;
+use transport::{corosync::key_forms, join::Token};
 
 /// Whoever answers at a remote node's address sees a proof, and could guess a short key from it.
 const SHORTEST_KEY: usize = 64;
@@ -48,7 +48,7 @@ impl Invitation {
 }
 
 /// The shared key.
-pub(super) struct Key(hmac::Key);
+pub(super) struct Key(Vec<u8>);
 
 impl Key {
     pub(super) fn read(file: &Path) -> Result<Self, Failure> {
@@ -62,7 +62,11 @@ impl Key {
             )
             .into());
         }
-        Ok(Self(hmac::Key::new(hmac::HMAC_SHA256, &bytes)))
+        Ok(Self(bytes))
+    }
+
+    fn hmac(&self) -> hmac::Key {
+        hmac::Key::new(hmac::HMAC_SHA256, &self.0)
     }
 
     /// Returns something that changes with the key, and does not betray it.
@@ -81,12 +85,17 @@ impl Key {
         Ok((line, self.token(challenge, &body, invitation)))
     }
 
-    /// Returns what an answer says, if it was sealed with this key for this challenge.
+    /// Returns what an answer says, if it was sealed with this key for this challenge. The keys may differ by a final newline.
     pub(super) fn open(&self, challenge: &str, line: &str) -> Option<(Invitation, Token)> {
+        let mut forms = key_forms(&self.0, SHORTEST_KEY).into_iter().map(Self);
+        forms.find_map(|form| form.open_exactly(challenge, line))
+    }
+
+    fn open_exactly(&self, challenge: &str, line: &str) -> Option<(Invitation, Token)> {
         let (proof, body) = line.split_once(' ')?;
         // Comparing the signatures of both takes the same time wherever they differ.
-        let expected = hmac::sign(&self.0, self.sign("proof", challenge, body).as_bytes());
-        hmac::verify(&self.0, proof.as_bytes(), expected.as_ref()).ok()?;
+        let expected = hmac::sign(&self.hmac(), self.sign("proof", challenge, body).as_bytes());
+        hmac::verify(&self.hmac(), proof.as_bytes(), expected.as_ref()).ok()?;
         let invitation = serde_json::from_str(body).ok()?;
         let token = self.token(challenge, body, &invitation);
         Some((invitation, token))
@@ -104,7 +113,7 @@ impl Key {
 
     fn sign(&self, purpose: &str, challenge: &str, body: &str) -> String {
         let tag = hmac::sign(
-            &self.0,
+            &self.hmac(),
             format!("systole remote {purpose}\n{challenge}\n{body}").as_bytes(),
         );
         tag.as_ref().iter().fold(String::new(), |mut text, byte| {
@@ -130,7 +139,18 @@ mod tests {
     use super::*;
 
     fn key(byte: u8) -> Key {
-        Key(hmac::Key::new(hmac::HMAC_SHA256, &[byte; 64]))
+        Key(vec![byte; 64])
+    }
+
+    #[test]
+    fn a_final_newline_makes_no_other_key() {
+        let invitation =
+            Invitation::new("far", "192.0.2.1".to_owned(), Token::generate("ca", "web"));
+        let longer = Key([key(1).0, b"\n".to_vec()].concat());
+        for (member, machine) in [(&key(1), &longer), (&longer, &key(1))] {
+            let (line, token) = member.seal("one", &invitation).unwrap();
+            assert_eq!(machine.open("one", &line).unwrap().1.secret, token.secret);
+        }
     }
 
     #[test]
