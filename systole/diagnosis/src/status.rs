@@ -2,6 +2,7 @@
 
 mod advice_cost;
 mod background;
+mod boot;
 mod by_hand;
 mod checks;
 mod copies;

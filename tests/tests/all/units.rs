@@ -297,3 +297,20 @@ fn units_work_as_people_write_them() {
     units.sessions_may_outlive_their_server();
     units.running_units_are_adopted_whatever_their_order();
 }
+
+#[test]
+#[ignore = "needs a lab"]
+fn status_names_a_cluster_unit_that_will_not_start_at_boot() {
+    let test = "a cluster unit that will not start at boot";
+    let Some(hosts) = executable(test).and_then(|program| Hosts::boot(test, &program, &[])) else {
+        return;
+    };
+    hosts.form_cluster("boot");
+    let is_named = || {
+        let status = hosts.sh("beta", "systole status").text;
+        status.contains("systole.service will not start at boot on beta")
+    };
+    assert!(!is_named());
+    hosts.on("beta", "systemctl disable systole");
+    eventually("the status names the unit", is_named);
+}

@@ -1,6 +1,6 @@
 //! What the status takes from the history and from files. Reading them may hang with a disk.
 
-use super::{FailedStart, Problem, failed_starts, problems::problem};
+use super::{FailedStart, Problem, boot, failed_starts, problems::problem};
 use crate::{drill::record, history};
 use cib::Element;
 use client::daemon::Daemon;
@@ -13,7 +13,7 @@ pub(super) struct Recorded {
     /// Configuration changes made before something failed.
     pub(super) revisions: Vec<Record>,
     pub(super) failed_starts: Vec<FailedStart>,
-    /// On failed drills, and on a key that others can read.
+    /// On failed drills, on a key that others can read, and on a unit that will not start at boot.
     pub(super) notes: Vec<Problem>,
 }
 
@@ -34,6 +34,7 @@ impl Recorded {
                 format!("replace the key on all nodes, and run: {next}"),
             )
         }));
+        notes.extend(boot::note(&daemon.config().node.name));
         Self {
             revisions: history::before_failures(&mut daemon, &view),
             failed_starts: match is_limited {
