@@ -5,6 +5,7 @@ use std::{env, error::Error, fs, io, path::Path, process::Command};
 /// Folders of the repository, their places below the prefix, and the mode of their files.
 const FOLDERS: &[(&str, &str, u32)] = &[
     ("agents/alerts", "share/systole/alerts", 0o755),
+    ("docs", "share/doc/systole/docs", 0o644),
     ("examples", "share/doc/systole/examples", 0o644),
     ("packaging/ansible", "share/ansible/roles", 0o644),
     ("packaging/firewalld", "lib/firewalld/services", 0o644),
@@ -55,13 +56,18 @@ fn git(args: &[&str]) -> Option<String> {
     ended.status.success().then(|| text.trim().to_owned())
 }
 
+/// Of the manual, only the pages are installed. Its pictures would make the executable much larger.
+fn is_installed(file: &Path) -> bool {
+    !file.starts_with("../docs") || file.extension().is_some_and(|it| it == "md")
+}
+
 fn list(folder: &str, place: &str, mode: u32, lines: &mut Vec<String>) -> io::Result<()> {
     for entry in fs::read_dir(folder)? {
         let name = entry?.file_name();
         let [from, to] = [folder, place].map(|dir| format!("{dir}/{}", name.display()));
         if Path::new(&from).is_dir() {
             list(&from, &to, mode, lines)?;
-        } else {
+        } else if is_installed(Path::new(&from)) {
             let path = format!("concat!(env!(\"CARGO_MANIFEST_DIR\"), \"/\", {from:?})");
             lines.push(format!("({to:?}, {mode:#o}, include_bytes!({path})),\n"));
         }

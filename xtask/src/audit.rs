@@ -1,5 +1,5 @@
-//! `audit`: the checks of the sources that need further programs or a build of their own. They cover the licences and sources of
-//! dependencies, the links in comments, and the public interface against its listing and against the last release.
+//! `audit`: the checks of the sources that need further programs or a build of their own. They cover the licences, sources and
+//! security advisories of dependencies, the links in comments, and the public interface against its listing and against the last release.
 
 use crate::{
     api, last_release,
@@ -13,6 +13,7 @@ use std::{io, path::Path, time::Duration};
 pub(crate) const PROGRAMS: [&str; 2] = ["cargo-deny", "cargo-semver-checks"];
 
 const DEADLINE: Duration = Duration::from_secs(3600);
+const FETCH_DEADLINE: Duration = Duration::from_secs(300);
 
 /// Runs all these checks.
 pub fn audit(mut tally: Tally) -> Tally {
@@ -29,11 +30,33 @@ pub fn audit(mut tally: Tally) -> Tally {
         "licences and sources",
         run::run(&mut deny, Show::OnlyFailure, DEADLINE).ok,
     );
+    advisories(&mut tally);
     if let Err(error) = interfaces(&mut tally) {
         tally.check(&format!("the public interface: {error}"), false);
     }
     tally.end_group();
     tally
+}
+
+/// Checks the dependencies against RustSec's advisories. Those come from the internet, so the check is skipped without it.
+fn advisories(tally: &mut Tally) {
+    let fetched = run::run(
+        &mut cargo(&["deny", "fetch", "db"]),
+        Show::Nothing,
+        FETCH_DEADLINE,
+    );
+    if !fetched.ok {
+        let reason = fetched.output.lines().find(|line| !line.trim().is_empty());
+        return tally.skip(&format!(
+            "security advisories were not checked, because they could not be fetched: {}",
+            reason.unwrap_or("no answer in time")
+        ));
+    }
+    let mut deny = cargo(&["deny", "--locked", "--workspace", "check", "advisories"]);
+    tally.check(
+        "security advisories",
+        run::run(&mut deny, Show::OnlyFailure, DEADLINE).ok,
+    );
 }
 
 /// Left to itself, cargo-semver-checks would check the dependencies anew for each crate, so it gets descriptions that are ready.

@@ -1,5 +1,6 @@
 //! `deb DIR`: creates a Debian package from the files of `dist`, and tests installation, upgrade and removal.
 
+mod policy;
 mod stand_ins;
 mod trial;
 
@@ -81,6 +82,8 @@ fn package_with(
     fs::create_dir_all(dir)?;
     let root = dist::empty_folder("deb")?;
     dist::lay_out_package(&root.join("usr"), program)?;
+    let version = format!("{}-{revision}", dist::VERSION);
+    policy::apply(&root.join("usr"), &version)?;
     let source = run::root().join("packaging/debian");
     let setting = "etc/needrestart/conf.d/systole.conf";
     put(&source.join("needrestart.conf"), &root.join(setting), 0o644)?;
@@ -91,10 +94,10 @@ fn package_with(
         put(&source.join(script), &control.join(script), 0o755)?;
     }
     fs::write(control.join("conffiles"), format!("/{setting}\n"))?;
-    let version = format!("{}-{revision}", dist::VERSION);
     let architecture = run::output(Command::new("dpkg").arg("--print-architecture"))?;
     let values = [
         ("@VERSION@", version.clone()),
+        ("@MAINTAINER@", policy::maintainer()),
         ("@ARCHITECTURE@", architecture.clone()),
         ("@SIZE_KIB@", (size(&root)? / 1024).to_string()),
         ("@LIBC@", format!("2.{}", libc_minor(&fs::read(program)?))),

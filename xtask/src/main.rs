@@ -43,7 +43,7 @@ enum Task {
     },
     /// Create a Debian package.
     Deb(deb::DebArgs),
-    /// Check the licences of dependencies, rustdoc, and the public interface against its listing and the last release.
+    /// Check the licences and security advisories of dependencies, rustdoc, and the public interface against its listing and the last release.
     Audit,
     /// Rewrite the listing of the public interface in xtask/api.
     Api,

@@ -79,6 +79,13 @@ pub fn release(args: &ReleaseArgs, mut tally: Tally) -> Tally {
         rpm::package(&args.dir, &program, args.revision, dist::Compression::Xz),
     );
     let tarball = tally.made("the tarball", tarball(&args.dir, &program));
+    if let Some(package) = &deb {
+        tally.linter(
+            Command::new("lintian")
+                .args(["--allow-root", "--fail-on=error"])
+                .arg(package),
+        );
+    }
     if let Some(package) = &rpm {
         rpm::lint(package, &mut tally);
     }

@@ -49,6 +49,8 @@ fn a_prefix_gets_a_whole_installation_and_loses_it_again() {
         ("share/systole/alerts/alert_file.sh", 0o755),
         ("share/pacemaker/pacemaker-3.9.rng", 0o644),
         ("share/man/man8/systole-install.8", 0o644),
+        ("share/doc/systole/docs/fencing-levels.md", 0o644),
+        ("share/doc/systole/docs/reference/settings.md", 0o644),
         ("share/doc/systole/examples/three-nodes/cib.xml", 0o644),
     ] {
         let found = fs::metadata(prefix.join(path)).map(|m| m.permissions().mode() & 0o777);

@@ -3,7 +3,7 @@
 //! apt prefers a real package to a `Provides`, and would remove Systole for it. So our package offers apt real ones with a higher
 //! version. The offer ends when it is removed.
 
-use super::build;
+use super::{build, policy};
 use crate::{
     dist::{self, Compression},
     run,
@@ -40,8 +40,11 @@ pub(super) fn add_to(root: &Path) -> io::Result<()> {
         let control = read("control")?.replace("@NAME@", name);
         let control = control.replace("@VERSION@", version);
         let control = control.replace("@DEPENDS@", depends);
+        let control = control.replace("@MAINTAINER@", &policy::maintainer());
         write(&tree.join("DEBIAN/control"), &control)?;
-        for script in ["postinst", "postrm"] {
+        // dpkg goes on listing a removed package that has a postrm.
+        let postrm = (name == "corosync").then_some("postrm");
+        for script in ["postinst", "prerm"].into_iter().chain(postrm) {
             dist::put(
                 &source.join(script),
                 &tree.join("DEBIAN").join(script),

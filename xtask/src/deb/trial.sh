@@ -81,7 +81,7 @@ t "pcs" inside pcs --version
 t "users" inside id hacluster
 t "starts when the host boots" inside systemctl is-enabled systole
 t "answers to pacemaker.service and corosync.service" inside systemctl cat pacemaker corosync
-t "man pages" inside test -s /usr/share/man/man8/systole-cluster-init.8 -a -s /usr/share/man/man8/crm_mon.8
+t "man pages" inside sh -c 'ls /usr/share/man/man8/systole-cluster-init.8* /usr/share/man/man8/crm_mon.8*'
 t "completions" inside bash -c '. /usr/share/bash-completion/completions/crm_resource && complete -p crm_resource'
 
 t "makes a cluster" inside systole cluster init --name shop --node one --address 192.0.2.1
@@ -139,7 +139,8 @@ if [ "$SUITE" = bookworm ]; then
 fi
 t "crm_simulate replays a decision" inside sh -c 'crm_simulate -S -x "$(ls -t /var/lib/pacemaker/pengine/pe-input-*.bz2 | tail -n 1)" | grep "execution date"'
 inside sh -c 'umask 077; seq 100 >/etc/corosync/authkey; echo "# mine" >/etc/corosync/corosync.conf'
-t "is removed" erase
+t "is removed" bash -c 'erase >"$root/removal" 2>&1'
+with deb t "and says truly what stops" sh -c 'grep -q "stopping the cluster" "$root/removal" && ! grep "stops nothing" "$root/removal"'
 t "but not a node list that somebody has written" grep -q mine "$root/etc/corosync/corosync.conf"
 t "nothing of it runs" sh -c '! pgrep -x systole && ! pgrep -f "[h]ttp.server"'
 
