@@ -181,16 +181,30 @@ impl Trial<'_> {
             self.skipped(check, &answer("start", &start));
             return None;
         }
-        if !self.snapshot().new_processes(before).is_empty() {
-            sleep(SENT_OFF).await;
+        let mut processes = self.lasting(before).await;
+        // Some agents run their server only once there is a primary.
+        if processes.is_empty() && self.has("promote") {
+            for name in ["monitor", "notify pre-promote", "promote"] {
+                if self.has(name) {
+                    self.run(&self.action(name)).await;
+                }
+            }
+            processes = self.lasting(before).await;
         }
-        let processes = self.snapshot().new_processes(before);
         if processes.is_empty() {
             self.skipped(check, "its start leaves no process running");
             return None;
         }
         self.find_state_files();
         Some(processes)
+    }
+
+    /// The resource's permanent processes.
+    async fn lasting(&self, before: &Snapshot) -> Vec<Process> {
+        if !self.snapshot().new_processes(before).is_empty() {
+            sleep(SENT_OFF).await;
+        }
+        self.snapshot().new_processes(before)
     }
 
     /// A stop may fail, but must not succeed while something is left.

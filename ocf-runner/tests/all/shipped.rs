@@ -121,6 +121,27 @@ async fn dummy_starts_is_watched_and_stops() {
     }
 }
 
+#[tokio::test]
+async fn a_job_is_stopped_although_its_pid_file_is_lost() {
+    let b = Bench::new();
+    let rc = async |operation: &str| {
+        let mut action = b.action("systole", "job", operation);
+        let parameters = [("command", "sleep 60"), ("every_s", "1")];
+        action.parameters = parameters.map(|(n, v)| (n.to_owned(), v.to_owned())).into();
+        b.run(&action).await.rc
+    };
+    assert_eq!(rc("start").await, 0);
+    let file = b.dir.path().join("job-r1.pid");
+    let text = fs::read_to_string(&file).unwrap();
+    let (pid, _) = text.split_once(' ').unwrap();
+    for operation in ["monitor", "stop"] {
+        fs::remove_file(&file).unwrap();
+        assert_eq!(rc(operation).await, 0, "{operation}");
+    }
+    let line = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
+    assert!(line.is_empty(), "the job goes on");
+}
+
 /// Any user of the node can give a process the name, the arguments and the environment of a job's.
 #[tokio::test]
 async fn a_job_knows_its_processes_only_from_its_own_file() {
