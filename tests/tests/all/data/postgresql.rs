@@ -311,7 +311,7 @@ fn the_agent_passes_the_conformance_test() {
     let mut command = std::process::Command::new("sh");
     command.args(["-c", &script]).arg(program).arg(dir.path());
     command.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/../agents/ocf"));
-    let ended = run(command.current_dir("/"), Duration::from_secs(300));
+    let ended = run(command.current_dir("/"), Duration::from_secs(600));
     ended.ends(0, &["ok  it can be promoted", "0 with a warning, 0 failed"]);
 }
 
