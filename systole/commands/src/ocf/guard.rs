@@ -45,7 +45,7 @@ pub(super) fn check(subject: &Subject, operation: &str, force: bool) -> Result<(
         )),
         Ok(None) => None,
         Err(why) => Some(format!(
-            "cannot find out whether a cluster on this machine manages {resource} ({})",
+            "a cluster is running or starting here, but it did not answer whether it manages {resource} ({})",
             why.text
         )),
     };
@@ -100,7 +100,7 @@ pub(super) fn is_here() -> bool {
 /// Returns the configuration of the cluster that runs here, and this node's name. Ignores a file chosen in the environment.
 ///
 /// # Errors
-/// A cluster may be running, but does not answer or may not be asked.
+/// A cluster is running but does not answer.
 fn cluster() -> Result<Option<(Element, String)>, Failure> {
     match Daemon::connect() {
         Ok(daemon) => {
