@@ -45,6 +45,8 @@ pub enum Capability {
     HasMoreAddresses(&'static str),
     /// Its monitor can be told that it may put a removed address back.
     RestoresAddress,
+    /// As a primary, it sets attributes of other nodes, or cluster options. A remote node may not do that.
+    SpeaksForOthers,
 }
 
 /// Stands for every provider, because people copy agents into a folder of their own.
@@ -71,6 +73,7 @@ const TABLE: &[(&str, &str, &[Capability])] = &[
     (ANY, "redis", &[IsObservedWith("redis-cli info replication"), ScoresAnyCopy]),
     (ANY, "SAPHana*", &[NotesUnder(&crate::notes::OF_HANA)]),
     (ANY, "pgsql", &[IsObservedWith("psql")]),
+    (ANY, "pgsql pgsqlms galera mysql mariadb SAPHana*", &[SpeaksForOthers]),
     (ANY, "drbd", &[IsObservedWith("drbdsetup status")]),
     // Addresses, routes, proxies, web servers and observers.
     ("systole", "vip hetzner-failover-ip ipvs ping health HealthCPU attribute ClusterMon Dummy compare rolling", &[KeepsNoData]),

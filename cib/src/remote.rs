@@ -1,7 +1,11 @@
 //! Remote and guest nodes: which members they are, which resources connect them, and what they may read.
 
-use crate::{Element, options::resource::REMOTE_NODE, secrets};
-use std::collections::BTreeMap;
+use crate::{
+    Element,
+    options::resource::REMOTE_NODE,
+    secrets::{self, Secret},
+};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The ids above this one belong to remote nodes. The id is in a node's certificate, so every program can tell what a caller is.
 pub const IDS_ABOVE: u64 = 1 << 40;
@@ -29,7 +33,7 @@ pub fn connected(document: &Element) -> BTreeMap<&str, Option<&str>> {
         .child("configuration")
         .and_then(|c| c.child("resources"))
     {
-        collect(resources, &mut found);
+        collect(document, resources, &mut found);
     }
     found
 }
@@ -40,14 +44,21 @@ pub fn is_guest(document: &Element, node: &str) -> bool {
     matches!(connected(document).get(node), Some(Some(_)))
 }
 
-fn collect<'a>(parent: &'a Element, found: &mut BTreeMap<&'a str, Option<&'a str>>) {
+fn collect<'a>(
+    document: &'a Element,
+    parent: &'a Element,
+    found: &mut BTreeMap<&'a str, Option<&'a str>>,
+) {
     for child in parent.children() {
         match (child.name(), child.id()) {
             ("primitive", Some(id)) if is_connection(child) => {
                 found.entry(id).or_default();
             }
-            ("primitive", Some(id)) => found.extend(guest_of(child).map(|guest| (guest, Some(id)))),
-            ("group" | "clone" | "master", _) => collect(child, found),
+            ("primitive", Some(id)) => {
+                let guest = guest_in(child, |id| document.find_id(id));
+                found.extend(guest.map(|guest| (guest, Some(id))));
+            }
+            ("group" | "clone" | "master", _) => collect(document, child, found),
             _ => {}
         }
     }
@@ -60,13 +71,90 @@ pub fn is_connection(primitive: &Element) -> bool {
         == ["ocf", "pacemaker", "remote"].map(Some)
 }
 
-fn guest_of(primitive: &Element) -> Option<&str> {
-    let mut pairs = primitive
-        .children_named("meta_attributes")
-        .flat_map(Element::children);
+/// Returns the guest node that a primitive is the machine of. `find` returns the set that an `id-ref` names.
+pub fn guest_in<'a>(
+    primitive: &'a Element,
+    find: impl Fn(&str) -> Option<&'a Element>,
+) -> Option<&'a str> {
+    let sets = primitive.children_named("meta_attributes");
+    let sets = sets.filter_map(|set| set.attr("id-ref").map_or(Some(set), &find));
+    let mut pairs = sets.flat_map(|set| set.children_named("nvpair"));
     pairs
         .find(|pair| pair.attr("name") == Some(REMOTE_NODE.name))?
         .attr("value")
+}
+
+/// Returns the secrets of the resources that may run or be probed on a remote node. It gets no others.
+#[must_use]
+pub fn secrets_for(document: &Element, node: &str) -> BTreeSet<Secret> {
+    let resources = section(document, "resources");
+    let primitives = resources.flat_map(|top| primitives_on(document, top, node));
+    let definitions = primitives.flat_map(|it| {
+        let template = it.attr("template").and_then(|id| document.find_id(id));
+        let is_device = template.unwrap_or(it).attr("class") == Some("stonith");
+        template.into_iter().chain([it]).filter(move |_| !is_device)
+    });
+    let pairs = definitions.flat_map(Element::descendants);
+    let shared = pairs.flat_map(|it| {
+        let named = it.attr("id-ref").and_then(|id| document.find_id(id));
+        let named = named.into_iter().flat_map(|it| it.children().chain([it]));
+        named.chain([it])
+    });
+    shared
+        .filter_map(|it| Secret::of(it.attr("name")?, it.attr("value")?))
+        .collect()
+}
+
+fn section<'a>(document: &'a Element, name: &str) -> impl Iterator<Item = &'a Element> + use<'a> {
+    let found = document
+        .child("configuration")
+        .and_then(|it| it.child(name));
+    found.into_iter().flat_map(Element::children)
+}
+
+fn primitives_on<'a>(document: &Element, resource: &'a Element, node: &str) -> Vec<&'a Element> {
+    match resource.name() {
+        "primitive" | "group" | "clone" | "master" if is_kept_off(document, resource, node) => {
+            Vec::new()
+        }
+        "primitive" => vec![resource],
+        "group" | "clone" | "master" => resource
+            .children()
+            .flat_map(|it| primitives_on(document, it, node))
+            .collect(),
+        _ => Vec::new(),
+    }
+}
+
+/// Whether a resource is certain neither to run nor to be probed on a remote node.
+fn is_kept_off(document: &Element, resource: &Element, node: &str) -> bool {
+    let own = section(document, "constraints")
+        .filter(|it| it.name() == "rsc_location" && it.attr("rsc") == resource.id());
+    let own = Vec::from_iter(own);
+    let with = |kind| {
+        own.iter()
+            .filter(move |it| it.attr("resource-discovery") == Some(kind))
+    };
+    let is_ban = |it: &Element| it.attr("score") == Some("-INFINITY") && it.attr("role").is_none();
+    let holds = |condition: &Element| {
+        let words = ["attribute", "operation", "value"].map(|name| condition.attr(name));
+        words == ["#kind", "ne", "cluster"].map(Some) || words == ["#uname", "eq", node].map(Some)
+    };
+    let bans = |it: &&Element| match it.child("rule") {
+        Some(rule) => {
+            it.attr("role").is_none()
+                && is_ban(rule)
+                && !rule.is_empty()
+                && rule.children().all(holds)
+        }
+        None => is_ban(it) && it.attr("node") == Some(node),
+    };
+    let is_elsewhere = |it: &&Element| {
+        it.attr("node")
+            .is_some_and(|name| !name.eq_ignore_ascii_case(node))
+    };
+    with("never").any(bans)
+        || with("exclusive").next().is_some() && with("exclusive").all(is_elsewhere)
 }
 
 /// Returns a connection for a remote node that has joined by itself.
@@ -132,6 +220,61 @@ mod tests {
             connected(&document),
             [("far", None), ("guest", Some("vm"))].into()
         );
+    }
+
+    #[test]
+    fn a_machine_may_take_the_name_of_its_guest_from_a_shared_set() {
+        let resources = r#"<template id="t"><meta_attributes id="m"><nvpair name="remote-node" value="guest"/></meta_attributes></template>
+            <primitive id="vm"><meta_attributes id-ref="m"/></primitive>"#;
+        assert!(is_guest(&document(resources), "guest"));
+    }
+
+    #[test]
+    fn a_remote_node_gets_only_the_secrets_of_what_may_run_or_be_probed_there() {
+        let (secret, _) = Secret::seal("text", "sesame", "salt");
+        let count = |class: &str, constraint: &str| {
+            let resources = format!(
+                r#"<group id="g"><primitive id="p" class="{class}"><instance_attributes><nvpair name="text" value="{}"/>
+                </instance_attributes></primitive></group>"#,
+                secret.reference()
+            );
+            let mut whole = document(&resources);
+            let constraints = format!(
+                "<constraints><rsc_location rsc='g' {constraint}</rsc_location></constraints>"
+            );
+            whole
+                .child_or_insert("configuration")
+                .push(Element::parse(&constraints).unwrap());
+            secrets_for(&whole, "far").len()
+        };
+        let rule = "<rule score='-INFINITY'><expression attribute='#kind' operation='ne' value='cluster'/></rule>";
+        assert_eq!(count("ocf", "node='far' score='-INFINITY'>"), 1);
+        assert_eq!(
+            count(
+                "ocf",
+                "node='other' score='-INFINITY' resource-discovery='never'>"
+            ),
+            1
+        );
+        assert_eq!(
+            count(
+                "ocf",
+                "node='far' score='-INFINITY' resource-discovery='never'>"
+            ),
+            0
+        );
+        assert_eq!(
+            count("ocf", &format!("resource-discovery='never'>{rule}")),
+            0
+        );
+        assert_eq!(
+            count(
+                "ocf",
+                "node='other' score='0' resource-discovery='exclusive'>"
+            ),
+            0
+        );
+        assert_eq!(count("stonith", "node='far' score='1'>"), 0);
     }
 
     #[test]

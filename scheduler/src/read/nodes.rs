@@ -2,11 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use cib::{
-    Element,
-    options::{cluster, resource},
-    value,
-};
+use cib::{Element, options::cluster, value};
 
 use crate::{
     model::{Cluster, Node, NodeIx, NodeKind},
@@ -159,19 +155,12 @@ fn collect_remote(c: &Cluster, xml: &Element, found: &mut Vec<(String, bool)>) {
 
 /// Whether a primitive is the connection to a remote node of the same name.
 pub(crate) fn is_remote_primitive(xml: &Element) -> bool {
-    xml.attr("class") == Some("ocf")
-        && xml.attr("provider") == Some("pacemaker")
-        && xml.attr("type") == Some("remote")
+    cib::remote::is_connection(xml)
 }
 
 /// Returns the name of the guest node in a container resource (`remote-node`).
 pub(crate) fn guest_name(c: &Cluster, xml: &Element) -> Option<String> {
-    xml.children_named("meta_attributes")
-        .filter_map(|block| c.ids.resolve(block))
-        .flat_map(|block| block.children_named("nvpair"))
-        .find(|pair| pair.attr("name") == Some(resource::REMOTE_NODE.name))
-        .and_then(|pair| pair.attr("value"))
-        .map(str::to_owned)
+    cib::remote::guest_in(xml, |id| c.ids.find(id)).map(str::to_owned)
 }
 
 /// Adds the built-in node attributes that rules can refer to: cluster name, site name, and whether the node is the DC.

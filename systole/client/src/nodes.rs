@@ -1,6 +1,6 @@
 //! Lists the nodes of a configuration: cluster members, remote nodes and guests.
 
-use cib::{Element, options::resource, suggest};
+use cib::{Element, suggest};
 use crmd_core::request::UTILIZATION;
 
 /// The kind of a node.
@@ -113,12 +113,7 @@ fn primitives(document: &Element) -> impl Iterator<Item = &Element> {
 
 /// Returns the primitives with the meta-attribute `remote-node`.
 fn guests(document: &Element) -> Vec<Node> {
-    let name = |p: &Element| {
-        let sets = p.children_named("meta_attributes");
-        let mut pairs = sets.flat_map(|s| s.children_named("nvpair"));
-        let pair = pairs.find(|n| n.attr("name") == Some(resource::REMOTE_NODE.name))?;
-        pair.attr("value").map(str::to_owned)
-    };
+    let name = |p| cib::remote::guest_in(p, |id| document.find_id(id)).map(str::to_owned);
     primitives(document)
         .filter_map(name)
         .map(|name| Node {
