@@ -285,8 +285,16 @@ type Documents = Answers<Document>;
 impl Local for Client {
     async fn query(&self, request: Request<QueryRequest>) -> Result<Response<Document>, Status> {
         let caller = transport::local::caller(request.extensions())?;
-        let all = self.whole(self.snapshot_for(caller).await.document).await;
-        self.read(caller, all, request.into_inner().xpath).await
+        let (all, is_excerpt) = self.whole(self.snapshot_for(caller).await.document).await;
+        let mut answer = self.read(caller, all, request.into_inner().xpath).await;
+        if is_excerpt {
+            let headers = match &mut answer {
+                Ok(response) => response.metadata_mut(),
+                Err(status) => status.metadata_mut(),
+            };
+            headers.insert(transport::local::EXCERPT, 1.into());
+        }
+        answer
     }
 
     async fn call(&self, request: Request<CallRequest>) -> Result<Response<CallReply>, Status> {
@@ -343,7 +351,7 @@ impl Local for Client {
             let client = client.clone();
             async move {
                 let all = if status_too {
-                    client.whole(snapshot.document).await
+                    client.whole(snapshot.document).await.0
                 } else {
                     snapshot.document
                 };

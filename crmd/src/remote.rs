@@ -54,11 +54,11 @@ pub(crate) fn save(node: &Node, file: &Path) {
 }
 
 impl Client {
-    /// Returns the document that tools are shown. A remote node that reaches no member shows its own part.
-    pub(crate) async fn whole(&self, own: Element) -> Element {
+    /// Returns the document that tools are shown, and whether it is only the part of a remote node that reaches no member.
+    pub(crate) async fn whole(&self, own: Element) -> (Element, bool) {
         match self.is_remote {
-            true => fetch(self).await.unwrap_or(own),
-            false => own,
+            true => fetch(self).await.map_or((own, true), |it| (it, false)),
+            false => (own, false),
         }
     }
 }

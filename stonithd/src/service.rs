@@ -676,9 +676,16 @@ impl Fencing for Service {
     }
 
     async fn fetch(&self, request: Request<FetchRequest>) -> Result<Response<FetchReply>, Status> {
-        self.members
-            .listed(&transport::tls::peer(request.extensions())?.named)?;
-        let path = secrets::of_parameter(&self.paths.secrets_dir(), &request.into_inner().name);
+        let caller = transport::tls::peer(request.extensions())?.named.clone();
+        let name = request.into_inner().name;
+        if self.members.listed(&caller)?.is_remote() {
+            let own = cib::remote::secrets_for(&self.latest.get(), &caller.node);
+            if own.iter().all(|secret| secret.file() != name) {
+                let text = format!("nothing that may run on {} needs that secret", caller.node);
+                return Err(Status::permission_denied(text));
+            }
+        }
+        let path = secrets::of_parameter(&self.paths.secrets_dir(), &name);
         let content = std::fs::read(path.map_err(Status::invalid_argument)?);
         let content = content.map_err(|e| Status::not_found(e.to_string()))?;
         Ok(Response::new(FetchReply { content }))

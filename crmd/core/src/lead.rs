@@ -299,7 +299,16 @@ impl Lead<'_> {
                     .flatten()
                 {
                     Some(refusal) => self.reply(&origin, refusal),
-                    None => self.work_on(origin, request),
+                    None => match self.local.facts.read(&request).filter(|_| is_remote) {
+                        // It is not remembered like the answer to a change, because it is large and may be repeated.
+                        Some(response) => {
+                            let response = remote_rights::without_secrets(response);
+                            self.local
+                                .out
+                                .send(from, Message::ForwardReply { id, response });
+                        }
+                        None => self.work_on(origin, request),
+                    },
                 }
             }
             _ => {}

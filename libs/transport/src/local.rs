@@ -210,6 +210,9 @@ pub const REJECTED: &str = "rejected";
 /// The header with which crmd marks a document of which access control lists hide a part.
 pub const PARTIAL_VIEW: &str = "systole-partial-view";
 
+/// The header with which a remote node marks an answer from its briefing, because it reaches no member.
+pub const EXCERPT: &str = "systole-excerpt";
+
 /// Removes a socket left by a daemon that has ended, but nothing else.
 fn clear(path: &Path) -> Result<(), LocalError> {
     let metadata = match std::fs::symlink_metadata(path) {

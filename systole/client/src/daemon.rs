@@ -17,6 +17,7 @@ use std::{
     future::Future,
     io::ErrorKind,
     path::Path,
+    sync::atomic::{AtomicBool, Ordering},
     thread::sleep,
     time::{Duration, Instant},
 };
@@ -204,6 +205,15 @@ pub struct Daemon {
     pub(crate) is_partial: bool,
 }
 
+/// Whether the document that this program has read last was only the part that a remote node has itself.
+static IS_EXCERPT: AtomicBool = AtomicBool::new(false);
+
+/// Says so, if it was. What such a document lacks is unknown, and not absent.
+pub(crate) fn excerpt_warning() -> Option<&'static str> {
+    let text = "this remote node reaches no member, and knows only its own part of the cluster";
+    IS_EXCERPT.load(Ordering::Relaxed).then_some(text)
+}
+
 /// Refuses work that needs the whole configuration, the fence devices or the other nodes.
 ///
 /// # Errors
@@ -312,7 +322,15 @@ impl Daemon {
         let (answer, is_partial) = self.ask(true, |mut client| {
             let xpath = xpath.to_owned();
             async move {
-                let response = client.query(QueryRequest { xpath }).await?;
+                let response = client.query(QueryRequest { xpath }).await;
+                let headers = response
+                    .as_ref()
+                    .map_or_else(Status::metadata, tonic::Response::metadata);
+                IS_EXCERPT.store(
+                    headers.contains_key(transport::local::EXCERPT),
+                    Ordering::Relaxed,
+                );
+                let response = response?;
                 let is_partial = response
                     .metadata()
                     .contains_key(transport::local::PARTIAL_VIEW);

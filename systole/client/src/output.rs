@@ -220,6 +220,24 @@ impl Output {
 
     /// Writes all output and returns the exit code of `result`.
     pub fn finish(mut self, result: Result<u8, Failure>) -> ExitCode {
+        let result = match (result, crate::daemon::excerpt_warning()) {
+            (
+                Ok(exit::NO_SUCH)
+                | Err(Failure {
+                    code: exit::NO_SUCH,
+                    ..
+                }),
+                Some(why),
+            ) => Err(Failure::new(
+                exit::DISCONNECTED,
+                format!("that is unknown: {why}"),
+            )),
+            (result, why) => {
+                why.into_iter()
+                    .for_each(|why| eprintln!("{}: {why}", self.tool));
+                result
+            }
+        };
         let code = match result {
             Ok(code) => code,
             Err(failure) => {

@@ -27,7 +27,7 @@ use std::{
 
 /// Keeps sensitive parameters of resources and fence devices out of the configuration.
 ///
-/// The value goes into a file on every node that only root can read; the configuration has a hash of it. Nodes that are down get
+/// The value goes into a file on every member, and on the remote nodes that may need it, that only root can read; the configuration has a hash of it. Nodes that are down get
 /// the file when they return. Like any changed parameter, a new value restarts or reloads the resource.
 #[derive(Debug, Parser)]
 #[command(name = "cibsecret", version, disable_version_flag = true)]
@@ -208,7 +208,7 @@ struct Cluster {
     /// The members that run, and the others.
     nodes: Vec<String>,
     absent: BTreeSet<String>,
-    /// The remote nodes, which do not get the secrets of fence devices.
+    /// The remote nodes, which get only the secrets of what may run or be probed there.
     remotes: BTreeSet<String>,
 }
 
@@ -277,14 +277,9 @@ impl Cluster {
         }
         let salt = format!("{:032x}", rand::random::<u128>());
         let (secret, content) = Secret::seal(&parameter.name, value, &salt);
-        let is_of_device = self
-            .devices()
-            .any(|device| device.id() == Some(&parameter.resource));
-        if is_of_device {
-            self.nodes.retain(|node| !self.remotes.contains(node));
-        }
         self.store_everywhere(secret.file(), &content)?;
         self.write(parameter, Some(&secret.reference()))?;
+        self.document = self.source.document()?;
         // Until now, `cibsecret prune` could take the file for unused.
         self.store_everywhere(secret.file(), &content)
     }
@@ -358,12 +353,6 @@ impl Cluster {
         Ok(())
     }
 
-    fn devices(&self) -> impl Iterator<Item = &Element> {
-        self.document.descendants().filter(|e| {
-            matches!(e.name(), "primitive" | "template") && e.attr("class") == Some("stonith")
-        })
-    }
-
     fn store_everywhere(&mut self, name: String, content: &str) -> Result<(), Failure> {
         self.on_all_nodes(KeepRequest {
             name,
@@ -382,12 +371,15 @@ impl Cluster {
 
     /// Has all running members carry out a request. Another member on which it fails counts as absent from then on.
     fn on_all_nodes(&mut self, mut request: KeepRequest) -> Result<(), Failure> {
-        request.nodes.clone_from(&self.nodes);
-        let mut of_devices = self.devices().flat_map(secrets::referenced);
-        if !request.remove && of_devices.any(|secret| secret.file() == request.name) {
-            request.nodes.retain(|node| !self.remotes.contains(node));
-        }
-        drop(of_devices);
+        let is_needed_on = |node: &str| {
+            let own = cib::remote::secrets_for(&self.document, node);
+            own.iter().any(|secret| secret.file() == request.name)
+        };
+        let nodes = self
+            .nodes
+            .iter()
+            .filter(|node| request.remove || !self.remotes.contains(*node) || is_needed_on(node));
+        request.nodes = Vec::from_iter(nodes.cloned());
         let kept = Fencing::connect().and_then(|mut daemon| daemon.keep(request));
         for failed in kept
             .map_err(of_daemon)?

@@ -6,7 +6,6 @@ use crate::{
     attributes::{self, Attribute},
     broken::{self, Breakage},
     command::Severity,
-    entry::FenceRecord,
     ids::Now,
     input::ClientId,
     lead::Origin,
@@ -40,38 +39,24 @@ impl Node {
         {
             return self.local.out.reply(client, refusal);
         }
+        if let Some(response) = self.local.facts.read(&request) {
+            let facts = &self.local.facts;
+            // An earlier coordinator does not answer these for others.
+            if !self.is_remote() || facts.is_briefed && facts.state.level() < Level::FIVE {
+                return self.local.out.reply(client, response);
+            } else if facts.has_lease() {
+                return self.open_request(Some(client), request);
+            }
+            let text = format!(
+                "this is unknown, because the remote node {} reaches no coordinator",
+                self.name()
+            );
+            return self
+                .local
+                .out
+                .reply(client, refused(RefusalKind::NoQuorum, text));
+        }
         match request {
-            Request::FenceHistory { target } => {
-                let records = self.local.facts.state.fencing_to_tell();
-                let wanted = records.filter(|r| target.as_ref().is_none_or(|t| r.target == *t));
-                let dated = wanted.map(|record| FenceRecord {
-                    at_s: self
-                        .local
-                        .facts
-                        .clocks
-                        .fencing_date_s(&record.intent, record.at_s),
-                    ..record.clone()
-                });
-                let response = Response::FenceHistory(dated.collect());
-                self.local.out.reply(client, response);
-            }
-            Request::FencingPauses => {
-                let events = self
-                    .local
-                    .facts
-                    .state
-                    .pauses
-                    .events
-                    .iter()
-                    .cloned()
-                    .collect();
-                let response = Response::FencingPauses(events);
-                self.local.out.reply(client, response);
-            }
-            Request::History => {
-                let response = Response::History(self.local.facts.history_of_cluster());
-                self.local.out.reply(client, response);
-            }
             Request::Tokens => {
                 let mut tokens = self.local.facts.state.token_views();
                 for token in &mut tokens {
@@ -83,10 +68,6 @@ impl Node {
                         .unwrap_or(token.expires_s);
                 }
                 let response = Response::Tokens(tokens);
-                self.local.out.reply(client, response);
-            }
-            Request::PrivateAttributes => {
-                let response = Response::PrivateAttributes(self.local.facts.private_attributes());
                 self.local.out.reply(client, response);
             }
             Request::DampenedAttributes => {

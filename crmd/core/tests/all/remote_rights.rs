@@ -10,7 +10,7 @@ use crmd_core::{
     input::Input,
     journal::JournalRecord,
     message::{Message, Proof},
-    request::{RefusalKind, Request, Response},
+    request::{CibChange, RefusalKind, Request, Response},
 };
 
 const REMOTE_ID: u64 = cib::remote::IDS_ABOVE + 1;
@@ -110,6 +110,66 @@ fn a_remote_node_sets_its_own_attribute() {
     assert_eq!(
         forward(&mut stage, "x", "x", attribute("x")),
         Some(Response::Done)
+    );
+}
+
+#[test]
+fn a_remote_node_sets_only_its_own_harmless_permanent_attributes() {
+    let mut stage = with_remote();
+    let entry = |node: &str, id: &str, name: &str| {
+        let kind = if node == "x" {
+            r#"id="x" type="remote""#
+        } else {
+            r#"id="2""#
+        };
+        format!(
+            r#"<node {kind} uname="{node}"><instance_attributes id="of-{node}"><nvpair id="{id}" name="{name}" value="false"/></instance_attributes></node>"#
+        )
+    };
+    let change = |xml: &str| match stage::change("modify", "nodes", xml) {
+        Request::Cib(it) => Request::Cib(CibChange {
+            allow_create: true,
+            ..it
+        }),
+        other => other,
+    };
+    stage.ask(change(&entry("x", "rests", "standby")));
+    for (xml, is_allowed) in [
+        (entry("x", "own", "broker"), true),
+        (entry("b", "other", "broker"), false),
+        (entry("x", "new", "maintenance"), false),
+        (entry("x", "score", "master-db"), false),
+        // This would rename the attribute standby.
+        (entry("x", "rests", "colour"), false),
+        (entry("x", "big", &"n".repeat(20_000)), false),
+    ] {
+        let answer = forward(&mut stage, "x", "x", change(&xml));
+        let is_denied =
+            matches!(&answer, Some(Response::Refused(r)) if r.kind == RefusalKind::Denied);
+        assert_eq!(is_denied, !is_allowed, "{xml}: {answer:?}");
+    }
+    assert!(stage.node.document().find_id("own").is_some());
+}
+
+#[test]
+fn a_remote_node_is_told_the_private_attributes_of_members_but_no_secret() {
+    let mut stage = with_remote();
+    for name in ["position", "password"] {
+        stage.ask(Request::Attribute {
+            node: "a".into(),
+            name: format!("private:{name}"),
+            value: Some("42".to_owned()),
+        });
+    }
+    let Some(Response::PrivateAttributes(all)) =
+        forward(&mut stage, "x", "x", Request::PrivateAttributes)
+    else {
+        panic!("no answer");
+    };
+    let value = |name: &str| all.iter().find(|it| it.1 == name).map(|it| it.2.as_str());
+    assert_eq!(
+        [value("position"), value("password")],
+        [Some("42"), Some("****")]
     );
 }
 

@@ -2,7 +2,7 @@
 
 use cib::Element;
 use crmd_core::{
-    request::{Request, Response},
+    request::{RefusalKind, Request, Response},
     state::FenceRecord,
     view::NodeView,
 };
@@ -93,7 +93,12 @@ fn fencing(daemon: &mut Daemon, wanted: &Wanted) -> Result<Vec<Fencing>, DaemonE
     if !agent_wants_fencing && !sections.iter().any(|s| wanted.show.sections.has(*s)) {
         return Ok(Vec::new());
     }
-    match daemon.call(&Request::FenceHistory { target: None }, None)? {
+    let answer = match daemon.call(&Request::FenceHistory { target: None }, None) {
+        // A remote node that reaches no member says so, and shows what it has.
+        Err(DaemonError::Refused(it)) if it.kind == RefusalKind::NoQuorum => return Ok(Vec::new()),
+        answer => answer?,
+    };
+    match answer {
         Response::FenceHistory(records) => {
             let mut events: Vec<Fencing> = records.into_iter().map(event).collect();
             events.sort_by_key(|e| std::cmp::Reverse(e.completed_s));

@@ -10,6 +10,7 @@ use crate::{
     evaluate,
     ids::{NodeName, RequestId},
     lead::{Lead, log::proposals::Purpose, log::work::Origin},
+    member::peers::remote_rights,
     member::view_change::holds::{self, Hold},
     record::{self, Record, RecordKind},
     request::{CibChange, Refusal, RefusalKind, Response, User},
@@ -258,6 +259,14 @@ impl Lead<'_> {
 
     fn evaluated(&self, cib: &Element, next: &Change) -> Result<Element, Refusal> {
         let mut new = evaluate::changed(cib, &next.change, next.user.as_ref())?;
+        let author = next.origin.as_ref().map(|origin| &origin.node);
+        let remote = author.filter(|node| self.local.facts.state.is_remote(node));
+        if let Some(text) = remote.and_then(|node| remote_rights::oversteps(node, cib, &new)) {
+            return Err(Refusal {
+                kind: RefusalKind::Denied,
+                text,
+            });
+        }
         let is_restored = evaluate::version(&new).0 != evaluate::version(cib).0;
         let dropped = self.local.facts.holds.dropped_by(&new);
         if let Some(Hold { id, resource, .. }) =

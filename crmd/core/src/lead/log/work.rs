@@ -543,6 +543,14 @@ impl Lead<'_> {
             Ok(action) => action,
             Err(text) => return self.reply(&origin, refused(RefusalKind::Other, text)),
         };
+        if let Some(machine) = self.local.facts.machine_of(target)
+            && !self.local.facts.devices.any_may_serve(target)
+        {
+            let text = format!(
+                "{target} is a guest, whose power is the resource {machine}: restart, stop or start that, as with 'systole service restart {machine}'"
+            );
+            return self.reply(&origin, refused(RefusalKind::Other, text));
+        }
         let intent = cause::requested_intent(&origin.request_id);
         let mut records = self.local.facts.state.fencing.iter().rev();
         let done = records.find(|r| r.intent == intent).cloned();

@@ -110,6 +110,11 @@ impl Devices {
         })
     }
 
+    /// Whether any device may be for a node.
+    pub(crate) fn any_may_serve(&self, node: &str) -> bool {
+        self.ids().any(|id| self.may_serve(id, node))
+    }
+
     /// Whether there are devices, but none of a kind that is asked about a node.
     pub(super) fn are_never_asked(&self) -> bool {
         !self.by_id.is_empty() && !self.any_is(Kind::Power) && !self.any_is(Kind::Access)

@@ -2,6 +2,7 @@
 
 use crate::{
     attributes, cause,
+    entry::FenceRecord,
     ids::{NodeName, RequestId, Term},
     input::ClientId,
     invariant::{Checked, ensure},
@@ -191,6 +192,27 @@ impl Requests {
 }
 
 impl Facts {
+    /// Answers a request that only reads what every member knows, and a remote node does not.
+    pub(crate) fn read(&self, request: &Request) -> Option<Response> {
+        Some(match request {
+            Request::FenceHistory { target } => {
+                let records = self.state.fencing_to_tell();
+                let wanted = records.filter(|r| target.as_ref().is_none_or(|t| r.target == *t));
+                let dated = wanted.map(|record| FenceRecord {
+                    at_s: self.clocks.fencing_date_s(&record.intent, record.at_s),
+                    ..record.clone()
+                });
+                Response::FenceHistory(dated.collect())
+            }
+            Request::FencingPauses => {
+                Response::FencingPauses(self.state.pauses.events.iter().cloned().collect())
+            }
+            Request::History => Response::History(self.history_of_cluster()),
+            Request::PrivateAttributes => Response::PrivateAttributes(self.private_attributes()),
+            _ => return None,
+        })
+    }
+
     pub(crate) fn private_attributes(&self) -> Vec<(NodeName, String, String)> {
         let of_node = |node: &NodeName| {
             let known = self.status_of(node).map(|k| k.attributes.clone());

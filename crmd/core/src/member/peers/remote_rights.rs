@@ -7,6 +7,10 @@ use crate::{
     message::{Beat, Message, NodeStatus},
     request::{RefusalKind, Request, Response, refused},
 };
+use cib::{Element, options};
+
+/// The most that the entry of a remote node may grow to by its own changes.
+const MOST_BYTES: usize = 16 * 1024;
 
 /// Returns a remote node's message without what it may not say, unless nothing is left of it.
 pub(crate) fn accepted(from: &NodeName, message: Message) -> Option<Message> {
@@ -61,6 +65,12 @@ pub(crate) fn refusal(remote: &NodeName, request: &Request) -> Option<Response> 
         | Request::Cleanup {
             node: Some(node), ..
         } => node == remote,
+        // What it changes is judged by `oversteps`.
+        Request::Cib(change) | Request::CibFor(change, _) => {
+            change.section.as_deref() == Some("nodes")
+                && change.xpath.is_none()
+                && ["modify", "delete"].contains(&&*change.action)
+        }
         Request::DampenedAttributes
         | Request::FenceHistory { .. }
         | Request::FencingPauses
@@ -71,8 +81,114 @@ pub(crate) fn refusal(remote: &NodeName, request: &Request) -> Option<Response> 
         | Request::WaitIdle => true,
         _ => false,
     };
-    let text = format!(
+    (!is_allowed).then(|| refused(RefusalKind::Denied, denial(remote)))
+}
+
+/// Why a remote node may not change the configuration like this. It may change only permanent attributes of its own that are harmless.
+pub(crate) fn oversteps(remote: &NodeName, before: &Element, after: &Element) -> Option<String> {
+    let lasting = |it: &'_ Element| {
+        ["admin_epoch", "validate-with"].map(|name| it.attr(name).map(str::to_owned))
+    };
+    if lasting(before) != lasting(after) || before.child("status") != after.child("status") {
+        return Some(denial(remote));
+    }
+    let [before, after] = [before, after].map(|it| it.child("configuration"));
+    let levels = before.and_then(|it| it.child("fencing-topology"));
+    let targets = levels.into_iter().flat_map(Element::children);
+    let targets = Vec::from_iter(targets.filter_map(|it| it.attr("target-attribute")));
+    let is_harmless = |name: &str| !is_relied_on(name) && !targets.contains(&name);
+    let [before, rest] =
+        [before, after].map(|it| it.map(|it| without_own(it, remote, &is_harmless)));
+    if before != rest {
+        return Some(format!(
+            "{}. Of its permanent attributes, it may set none that the cluster relies on",
+            denial(remote)
+        ));
+    }
+    let mut nodes = after?.child("nodes")?.children();
+    let size = nodes
+        .find(|it| it.attr("uname") == Some(remote))?
+        .to_xml_compact()
+        .len();
+    (size > MOST_BYTES).then(|| {
+        format!(
+            "the permanent attributes of the remote node {remote} may not exceed {MOST_BYTES} bytes"
+        )
+    })
+}
+
+/// Whether an attribute decides what is fenced, managed or promoted.
+fn is_relied_on(name: &str) -> bool {
+    let names = [
+        "terminate",
+        "shutdown",
+        "site-name",
+        "cluster-name",
+        "resource-discovery-enabled",
+    ];
+    let beginnings = [
+        "#",
+        "systole",
+        "master-",
+        "fail-count-",
+        "last-failure-",
+        "hana_",
+    ];
+    options::find(&[options::NODE], name).is_some()
+        || names.contains(&name)
+        || beginnings.iter().any(|it| name.starts_with(it))
+        || name.ends_with("-data-status")
+}
+
+/// The configuration without a remote node's harmless attributes, and without the set and the entry that only these need.
+fn without_own(
+    configuration: &Element,
+    remote: &str,
+    is_harmless: &impl Fn(&str) -> bool,
+) -> Element {
+    let has_only = |it: &Element, names: &[&str]| it.attrs().all(|(name, _)| names.contains(&name));
+    let is_own = |it: &Element| {
+        ["id", "uname", "type"].map(|name| it.attr(name)) == [remote, remote, "remote"].map(Some)
+    };
+    let mut rest = configuration.clone();
+    let nodes = rest.child_or_insert("nodes");
+    for node in nodes
+        .children_mut()
+        .filter(|it| it.attr("uname") == Some(remote))
+    {
+        for set in node
+            .children_mut()
+            .filter(|it| it.name() == "instance_attributes")
+        {
+            set.retain_children(|it| {
+                !(it.name() == "nvpair"
+                    && has_only(it, &["id", "name", "value"])
+                    && it.attr("name").is_some_and(is_harmless))
+            });
+        }
+        node.retain_children(|it| {
+            !(it.name() == "instance_attributes" && it.is_empty() && has_only(it, &["id"]))
+        });
+    }
+    nodes.retain_children(|it| {
+        !(is_own(it) && it.is_empty() && has_only(it, &["id", "uname", "type"]))
+    });
+    rest
+}
+
+fn denial(remote: &NodeName) -> String {
+    format!(
         "{remote} is a remote node, which may only read the status and set its own attributes: run this on a member"
-    );
-    (!is_allowed).then(|| refused(RefusalKind::Denied, text))
+    )
+}
+
+/// An answer without the values that a remote node may not read.
+pub(crate) fn without_secrets(mut response: Response) -> Response {
+    if let Response::PrivateAttributes(all) = &mut response {
+        let secret = all
+            .iter_mut()
+            .filter(|(_, name, value)| cib::secrets::must_hide(name, value));
+        secret.for_each(|(.., value)| "****".clone_into(value));
+    }
+    response
 }

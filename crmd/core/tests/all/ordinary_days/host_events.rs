@@ -100,7 +100,7 @@ fn a_failure_with_another_cause_outlasts_the_return_of_a_carrier() {
 
 /// Removes r's address, and returns what this node then runs.
 fn after_removal(prepare: impl FnOnce(&mut Stage)) -> String {
-    let ip = r#"<instance_attributes id="p"><nvpair id="ip" name="ip" value="192.0.2.100"/></instance_attributes>"#;
+    let ip = r#"<instance_attributes id="own"><nvpair id="ip" name="ip" value="192.0.2.100"/></instance_attributes>"#;
     let resource = format!(r#"<primitive id="r" {VIP}>{ip}{MONITOR}</primitive>"#);
     let mut stage = serving_as("a", &resource);
     prepare(&mut stage);

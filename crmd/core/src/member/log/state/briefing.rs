@@ -1,7 +1,9 @@
 //! The briefing: the part of the replicated state that a remote node gets instead of the log (safety.md, 44).
 //!
-//! It names the full members and that node, and has the resources that run there. That is enough to stop them in order without a
-//! quorum. It has no fence device, and nothing about other remote nodes, so its size does not grow with their number.
+//! It names the full members and that node, and has the resources that run there. With their orders, also those that lead through
+//! other nodes, that is enough to stop them without a quorum. It has no fence device, and nothing about other remote nodes, so its size does not grow with their number.
+
+mod orders;
 
 use super::{MemberState, Replicated};
 use crate::{entry::Member, evaluate, ids::NodeName};
@@ -89,6 +91,7 @@ fn excerpt(
     let is_here = |top: &&Element| parts(top).any(|id| resources.contains(id));
     let here: Vec<&Element> = tops.filter(is_here).collect();
     let mut ids: BTreeSet<&str> = here.iter().flat_map(|top| parts(top)).collect();
+    let mut orders = orders::through_others(whole, &ids);
     let definitions = here.iter().flat_map(|top| top.descendants().chain([*top]));
     ids.extend(definitions.filter_map(|part| part.attr("template")));
     let has_kept = |tag: &&Element| {
@@ -140,6 +143,7 @@ fn excerpt(
                     constraint
                         .retain_children(|set| set.name() != "resource_set" || !set.is_empty());
                 }
+                orders.drain(..).for_each(|order| section.push(order));
             }
             _ => {}
         }
@@ -183,8 +187,23 @@ mod tests {
         assert_eq!(
             ids,
             [
-                "1", "r", "t", "g", "db", "web", "ours", "sets", "two", "web"
+                "1",
+                "r",
+                "t",
+                "g",
+                "db",
+                "web",
+                "ours",
+                "sets",
+                "two",
+                "web",
+                "systole-briefing-order-0"
             ]
+        );
+        let through_mail = told.find_id("systole-briefing-order-0").unwrap();
+        assert_eq!(
+            ["first", "then"].map(|it| through_mail.attr(it)),
+            [Some("g"), Some("web")]
         );
         assert_eq!(told.find_id("r").unwrap().attr("type"), None);
     }
