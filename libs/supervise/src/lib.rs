@@ -67,6 +67,18 @@ impl<F: AsyncFn(&Config, &dyn Fn(&str)) -> Departure> Leave for F {}
 /// # Errors
 /// The configuration cannot be read, or another supervisor is running.
 pub fn run(path: &Path, leave: impl Leave) -> Result<(), Box<dyn std::error::Error>> {
+    run_until(path, leave, async |_| std::future::pending().await)
+}
+
+/// Like [`run`], but when `is_void` returns, the daemons are ended without leaving, and this program begins anew.
+///
+/// # Errors
+/// As for [`run`], or the program cannot be started again.
+pub fn run_until(
+    path: &Path,
+    leave: impl Leave,
+    is_void: impl AsyncFnOnce(&Config),
+) -> Result<(), Box<dyn std::error::Error>> {
     let path = std::path::absolute(path)?;
     let config = Config::load(&path)?;
     durable::create_dir(&config.paths.run_dir, 0o755)?;
@@ -75,7 +87,7 @@ pub fn run(path: &Path, leave: impl Leave) -> Result<(), Box<dyn std::error::Err
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
-    LocalSet::new().block_on(&runtime, supervise(config, path, leave))?;
+    LocalSet::new().block_on(&runtime, supervise(config, path, leave, is_void))?;
     Ok(())
 }
 
@@ -100,7 +112,12 @@ pub fn meanwhile<T>(work: impl AsyncFnOnce(&dyn Fn(&str)) -> T) -> std::io::Resu
     Ok(outcome)
 }
 
-async fn supervise(config: Config, path: PathBuf, leave: impl Leave) -> std::io::Result<()> {
+async fn supervise(
+    config: Config,
+    path: PathBuf,
+    leave: impl Leave,
+    is_void: impl AsyncFnOnce(&Config),
+) -> std::io::Result<()> {
     let mut signals = Signals::new()?;
     witness::answer(&config);
     rotation::begin(&config.paths.log_dir);
@@ -120,8 +137,18 @@ async fn supervise(config: Config, path: PathBuf, leave: impl Leave) -> std::io:
         NotifyState::Status("supervising crmd and stonithd"),
     ]);
     tokio::task::spawn_local(feed_systemd());
+    let mut void = std::pin::pin!(is_void(&context.config));
     loop {
-        match signals.next().await {
+        let request = tokio::select! {
+            request = signals.next() => request,
+            () = &mut void => {
+                for keeper in web.into_iter().chain([crmd, stonithd]) {
+                    keeper.end().await;
+                }
+                return Err(process::memory::unprotected(renew));
+            }
+        };
+        match request {
             SignalRequest::Again => wake.send_replace(()),
             SignalRequest::Renew => error!(
                 "cannot switch to the installed program: {}; continuing with this one",

@@ -203,6 +203,15 @@ fn a_remote_node_speaks_only_for_itself() {
         "attrd_updater --name load --query --node remote1",
         &["value=\"7\""],
     );
+    cluster.run("attrd_updater --private --name position --update 42");
+    let own = "crm_attribute --node remote1 --lifetime forever --name";
+    let told = cluster.on(
+        "remote1",
+        &format!("attrd_updater --name position --query --all; {own} broker --update rabbit"),
+    );
+    tests::assert_has(&told, "value=\"42\"");
+    cluster.tells(&format!("{own} broker --query"), &["rabbit"]);
+    cluster.tells("systole status", &["Remote     remote1 has no vote"]);
     let seen = cluster.on("remote1", "crm_node --name; crm_mon -1; cibadmin --query");
     assert!(
         seen.starts_with("remote1\n")
@@ -223,6 +232,7 @@ fn a_remote_node_speaks_only_for_itself() {
     for command in [
         "crm_attribute --name maintenance-mode --update true",
         "attrd_updater --name load --update 8 --node alpha",
+        "crm_attribute --node remote1 --lifetime forever --name maintenance --update true",
         "stonith_admin --reboot alpha",
         "stonith_admin --confirm alpha",
         "crm_node --remove alpha --force",
@@ -280,6 +290,24 @@ fn an_invited_machine_is_probed_and_one_that_does_not_answer_is_fenced_first() {
     );
     cluster.run("crm_resource --cleanup --resource guest1");
     eventually("db runs on the remote node", || runs_on(&cluster, "guest1"));
+
+    // A node that is removed while its daemons run can be invited again.
+    cluster.run(
+        "crm_resource --resource guest1 --meta --set-parameter target-role --parameter-value Stopped && crm_resource --wait",
+    );
+    eventually("it is removed", || {
+        cluster
+            .lab
+            .sh("alpha", "crm_node --remove guest1 --force")
+            .code
+            == Some(0)
+    });
+    cluster.run(&format!(
+        "cibadmin --create --scope resources --xml-text '{}'",
+        connection("guest1", "")
+    ));
+    eventually("db is back there", || runs_on(&cluster, "guest1"));
+    assert_eq!(cluster.fenced(), 1);
 }
 
 #[test]
@@ -314,6 +342,16 @@ fn a_guest_is_fenced_by_stopping_its_machine_and_migrates_without_a_restart() {
     cluster.tells("stonith_admin --history guest1", &["vm"]);
 
     cluster.tells("systole status || :", &["any one node can be lost"]);
+    let refusal = cluster
+        .lab
+        .sh("alpha", "systole drill fence guest1 --live --yes")
+        .text;
+    tests::assert_has(&refusal, "systole drill fail vm");
+    cluster.run(&format!(
+        "systole drill standby {} --live --yes",
+        host_of(&cluster, "vm")
+    ));
+    cluster.rest();
     let fenced = cluster.fenced();
     cluster.run("crm_resource --restart --resource vm");
     eventually("db is back", || runs_on(&cluster, "guest1"));
@@ -434,6 +472,21 @@ fn a_remote_node_outlasts_maintenance_and_stops_its_service_without_a_quorum() {
         cluster.lab.must("kill", &[member, "--keep"]);
     }
     eventually("db has stopped", || !runs_on(&cluster, "remote1"));
+    let status = cluster.lab.sh("remote1", "systole status");
+    let status = status.ends(1, &["NO COORDINATOR", "reaches no member"]);
+    assert!(
+        !status.contains("takeover") && !status.contains("--remove"),
+        "{status}"
+    );
+
+    // What its own part lacks is unknown.
+    cluster.lab.must("kill", &["alpha", "--keep"]);
+    eventually("it says that it cannot know", || {
+        let ended = cluster
+            .lab
+            .sh("remote1", "crm_resource --locate --resource fence-lab");
+        ended.code == Some(102) && ended.text.contains("unknown")
+    });
 }
 
 #[test]

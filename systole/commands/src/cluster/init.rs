@@ -287,14 +287,25 @@ fn is_of_unfinished_init(file: &Path, paths: &Paths) -> bool {
 
 /// Ends an earlier membership: moves its files to a numbered directory under the state directory.
 pub(super) fn put_aside(files: &[PathBuf], paths: &Paths, report: &Report) -> Result<(), Failure> {
+    if !files.is_empty() {
+        for copy in [mirror::CIB, mirror::COROSYNC_CONF] {
+            copy.withdraw(&paths.state_dir)?;
+        }
+    }
+    put_aside_until_invited(files, paths, report)
+}
+
+/// The same, but the copies for other programs stay until the next membership replaces them.
+pub(super) fn put_aside_until_invited(
+    files: &[PathBuf],
+    paths: &Paths,
+    report: &Report,
+) -> Result<(), Failure> {
     forget_what_ran(paths);
     transport::failed_start::clear(&paths.crmd_socket());
     durable::remove(&paths.identity_dir.join(transport::identity::files::HAS_LOG))?;
     if files.is_empty() {
         return Ok(());
-    }
-    for copy in [mirror::CIB, mirror::COROSYNC_CONF] {
-        copy.withdraw(&paths.state_dir)?;
     }
     let earlier = paths.state_dir.join("earlier");
     let number = (1..).find(|n| !earlier.join(n.to_string()).exists());

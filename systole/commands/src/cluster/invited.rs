@@ -1,13 +1,16 @@
 //! A machine that has `/etc/pacemaker/authkey` and no cluster waits until a member invites it to be a remote node.
 
 use super::{
-    Failure,
-    init::{Place, obstacles, put_aside},
+    Failure, call,
+    init::{Place, obstacles, put_aside_until_invited},
     invitation::{GREETING, Invitation, JOINED, Key, read_line},
     join::{self, Join},
     membership,
 };
 use crate::report::Report;
+use cib::Element;
+use crmd_core::view::{NodeView, REJECTED};
+use scheduler::view::View;
 use std::{
     net::{IpAddr, Ipv4Addr, Ipv6Addr},
     path::{Path, PathBuf},
@@ -17,7 +20,7 @@ use tokio::{
     io::{AsyncWriteExt, BufReader},
     net::{TcpListener, TcpStream},
     sync::mpsc,
-    time::timeout,
+    time::{sleep, timeout},
 };
 use tracing::{info, warn};
 use transport::{config::Config, corosync::Files, durable, join::Token, log::Throttle};
@@ -26,6 +29,12 @@ use transport::{config::Config, corosync::Files, durable, join::Token, log::Thro
 const ANSWER_LIMIT: Duration = Duration::from_secs(20);
 /// How many callers may be answering at a time. Each holds a descriptor.
 const CALLERS: usize = 64;
+/// How often a remote node looks whether it has been removed.
+const LOOK_AGAIN: Duration = Duration::from_secs(2);
+
+/// The variable with the port, and the files that may set it.
+const PORT: &str = "PCMK_remote_port";
+const SETTINGS: [&str; 2] = ["etc/sysconfig/pacemaker", "etc/default/pacemaker"];
 
 /// Returns once this machine has a cluster, or at once if it is not meant to be a remote node.
 ///
@@ -49,7 +58,7 @@ pub(super) fn wait(path: &Path) -> Result<(), Failure> {
                 "this remote node no longer belongs to the cluster '{}'",
                 config.cluster.name
             );
-            put_aside(
+            put_aside_until_invited(
                 &obstacles(path, &config.paths, true)?,
                 &config.paths,
                 &Report::of_lines(),
@@ -58,6 +67,65 @@ pub(super) fn wait(path: &Path) -> Result<(), Failure> {
         tell("waiting for an invitation to become a remote node");
         listen(path, key?).await
     })?
+}
+
+/// Returns once the members have removed this remote node, if it can then be invited again. Its resources must have stopped, because
+/// nothing would stop them afterwards.
+pub(super) async fn until_removed(config: &Config) {
+    if !cib::remote::is_id(config.node.raft_id) {
+        return std::future::pending().await;
+    }
+    loop {
+        sleep(LOOK_AGAIN).await;
+        let is_rejected = |view: NodeView| view.concerns.iter().any(|it| it.kind == REJECTED);
+        let runs_nothing = |document: Element| {
+            let view = View::of_status(&document, client::time::now_s());
+            let mut own = view.nodes.iter().filter(|it| it.name == config.node.name);
+            own.all(|it| it.running.is_empty())
+        };
+        if Files::here().pacemaker_key().exists()
+            && call::state(config).await.is_ok_and(is_rejected)
+            && call::document(config).await.is_ok_and(runs_nothing)
+            && membership::is_known_to_members(config).await == Some(false)
+        {
+            return info!("the members have removed this remote node: ending its daemons");
+        }
+    }
+}
+
+/// The port on which this machine waits. It is set as for Pacemaker's own daemon: in the environment, or in its file of settings.
+fn port() -> Result<u16, Failure> {
+    let root = PathBuf::from(std::env::var_os("SYSTOLE_ROOT").unwrap_or_default());
+    let texts = SETTINGS.map(|file| {
+        cib::store::read_text(Path::new("/").join(&root).join(file)).unwrap_or_default()
+    });
+    let written = std::env::var(PORT)
+        .ok()
+        .or_else(|| texts.iter().find_map(|text| port_in(text)));
+    let Some(written) = written.filter(|it| !it.is_empty()) else {
+        return Ok(cib::remote::PORT);
+    };
+    let port = written.parse().ok().filter(|port| *port > 0);
+    Ok(port.ok_or(format!(
+        "{PORT} must be a number from 1 to 65535, not '{written}'"
+    ))?)
+}
+
+fn port_in(settings: &str) -> Option<String> {
+    let lines = settings
+        .lines()
+        .map(|line| line.trim().trim_start_matches("export "));
+    let value = lines
+        .filter_map(|line| line.strip_prefix(PORT)?.strip_prefix('='))
+        .next_back()?;
+    Some(
+        value
+            .split('#')
+            .next()?
+            .trim()
+            .trim_matches(['"', '\''])
+            .to_owned(),
+    )
 }
 
 /// Where a node that was invited notes by which key.
@@ -77,7 +145,7 @@ async fn is_removed(config: &Config, key: Option<&Key>) -> bool {
 }
 
 async fn listen(path: &Path, key: Key) -> Result<(), Failure> {
-    let port = cib::remote::PORT;
+    let port = port()?;
     let listener = match TcpListener::bind((Ipv6Addr::UNSPECIFIED, port)).await {
         Ok(listener) => Ok(listener),
         Err(_) => TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).await,
@@ -146,4 +214,16 @@ async fn accept(
         key.digest().as_bytes(),
         0o600,
     )?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::port_in;
+
+    #[test]
+    fn the_port_is_read_as_people_write_it() {
+        let text = "# PCMK_remote_port=3121\r\nPCMK_remote_port=1\r\n export PCMK_remote_port=\"3122\" # ours\r\n";
+        assert_eq!(port_in(text).as_deref(), Some("3122"));
+        assert_eq!(port_in("PCMK_remote_portal=1"), None);
+    }
 }

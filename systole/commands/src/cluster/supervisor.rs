@@ -77,7 +77,7 @@ pub(super) fn run(path: &Path) -> Result<(), super::Failure> {
     }
     destroyed::keep_denying(Config::load(path)?)?;
     crate::drill::guard_again(path);
-    supervise::run(path, leave)
+    supervise::run_until(path, leave, invited::until_removed)
 }
 
 async fn leave(config: &Config, progress: &dyn Fn(&str)) -> Departure {

@@ -9,7 +9,7 @@ use diagnosis::{
     status::pauses,
     view::in_service,
 };
-use scheduler::view::{Kind, Resource, ResourceIndex, Role, View};
+use scheduler::view::{Kind, NodeKind, Resource, ResourceIndex, Role, View};
 
 /// The faults, from mild to harsh.
 #[derive(Clone, Debug, Subcommand)]
@@ -263,9 +263,15 @@ fn moving(view: &View, name: &str, to: Option<String>) -> Result<Ban, Failure> {
 pub(super) fn standby(view: &View, node: String) -> Ban {
     let services = view.top.iter().filter(|at| !is_device(view, **at));
     let services = services.filter_map(|at| view.resources.get(*at));
+    // The connection of a guest follows its machine, and is no part of the configuration.
+    let is_of_guest = |name: &str| {
+        view.nodes
+            .iter()
+            .any(|it| it.kind == NodeKind::Guest && it.name == name)
+    };
     Ban {
         resources: services
-            .filter(|r| !r.removed)
+            .filter(|r| !r.removed && !is_of_guest(&r.name))
             .map(|r| r.name.clone())
             .collect(),
         node,
@@ -302,6 +308,17 @@ fn victim(view: &View, live: &NodeView, name: &str) -> Result<String, Failure> {
     if node == live.node {
         return Err(impossible(format!(
             "{node} could not report its own fencing: run this drill on another node"
+        )));
+    }
+    let machine = view
+        .nodes
+        .iter()
+        .find(|it| it.name == node)
+        .and_then(|it| it.container);
+    if let Some(machine) = machine.and_then(|at| view.resources.get(at)) {
+        return Err(impossible(format!(
+            "{node} is a guest, which is fenced by a restart of its machine: on its host, run 'systole drill fail {} --live'",
+            machine.name
         )));
     }
     if !view.summary.options.fencing {

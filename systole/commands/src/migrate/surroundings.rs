@@ -38,6 +38,8 @@ pub(super) fn of_daemons(file: &str, text: &str, report: &mut Report) {
         .filter(|line| !line.starts_with('#'));
     let names =
         lines.filter_map(|line| Some(line.trim_start_matches("export ").split_once('=')?.0.trim()));
+    // A remote node reads its port itself.
+    let names = names.filter(|name| *name != "PCMK_remote_port");
     for name in names.filter(|name| name.starts_with("PCMK_") || name.starts_with("HA_")) {
         let text =
             "settings of Pacemaker's daemons are not read; ours are in docs/reference/settings.md";
