@@ -21,6 +21,7 @@ pub mod pauses;
 pub mod pending;
 mod problems;
 mod recorded;
+mod remotes;
 mod rooms;
 mod services;
 mod split_address;
@@ -63,7 +64,7 @@ use network::{Cut, DownLink, Link};
 pub(crate) use problems::can_fence;
 pub use problems::{Problem, of_drill, problem, starts_nothing};
 use recorded::Recorded;
-use scheduler::view::{Kind, Node, NodeIndex, Resource, ResourceIndex, Role, View};
+use scheduler::view::{Kind, Node, NodeIndex, NodeKind, Resource, ResourceIndex, Role, View};
 use serde::Serialize;
 use services::Services;
 use std::{
@@ -379,6 +380,12 @@ struct Cluster {
     /// There is a rolling maintenance.
     #[serde(skip)]
     is_rolling: bool,
+    /// The remote nodes that have never joined.
+    #[serde(skip)]
+    unseen: Vec<String>,
+    /// The line that names the remote and guest nodes.
+    #[serde(skip)]
+    remotes: Option<String>,
 }
 
 impl Cluster {
@@ -386,6 +393,8 @@ impl Cluster {
     fn of(view: &View, live: Option<&NodeView>, links: &[Link]) -> Self {
         let dc = view.summary.dc.and_then(|dc| view.nodes.get(dc));
         let coordinator = match live {
+            // A remote node has no election that would make it forget one.
+            Some(live) if limited::is_remote(live) && !live.quorate => None,
             Some(live) => live.coordinator.as_ref().map(ToString::to_string),
             None => dc.map(|n| n.name.clone()),
         };
@@ -422,6 +431,10 @@ impl Cluster {
             freed_in_s: live.map_or_else(BTreeMap::new, freed_in_s),
             may_have_started: live.map_or_else(BTreeMap::new, may_have_started),
             is_rolling: false,
+            unseen: live
+                .filter(|l| !limited::is_remote(l))
+                .map_or_else(Vec::new, |l| remotes::unseen(view, l)),
+            remotes: remotes::line(view),
         }
     }
 
@@ -429,6 +442,7 @@ impl Cluster {
         let is_unheard = |n: &Node| self.hears_nobody && self.node.as_ref() != Some(&n.name);
         let nodes = view.nodes.iter().map(|n| NodeState {
             name: n.name.clone(),
+            kind: kind_of(n),
             state: match node_state(n) {
                 _ if is_unheard(n) => "unreachable",
                 "offline" if self.stopped.contains(&n.name) => "shut down",
@@ -443,6 +457,9 @@ impl Cluster {
 struct NodeState {
     name: String,
     state: &'static str,
+    /// `remote` or `guest`; `None`: it is a member.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    kind: Option<&'static str>,
 }
 
 #[derive(Debug, Serialize)]
@@ -466,6 +483,9 @@ struct ResourceState {
     /// It is configured to be stopped.
     disabled: bool,
     failed: bool,
+    /// It is the connection of a remote node that is lost.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    node_is_lost: bool,
     /// The copies of its data, if their nodes report on them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     copies: Vec<crate::copies::Copy>,
@@ -594,7 +614,7 @@ impl Answer {
         };
         let cuts = live.map_or_else(Vec::new, network::cuts);
         let own = cluster.node.as_deref().unwrap_or_default();
-        let services = Services::of(cib, view, &revisions, cluster.quorum, now_s);
+        let services = Services::of(cib, view, &revisions, &cluster, now_s);
         // Worst first: problems of the whole cluster, then what is down, then what is only a restriction.
         let mut problems = problems::whole(cib, view, &cluster);
         problems.extend(live.and_then(|live| network::edited(live, &in_file, ports_in_file?)));
@@ -717,6 +737,8 @@ impl Answer {
                 .map(problems::of_concern)
                 .collect();
             notes.clear();
+        } else if live.is_some_and(|live| limited::is_remote(live) && !live.quorate) {
+            (problems, notes) = (vec![remotes::cut_off(view, own)], Vec::new());
         } else if is_limited {
             notes = vec![limited::note(live)];
         } else {
@@ -743,6 +765,7 @@ impl Answer {
     /// The lines above the resources.
     fn summary(&self) -> Vec<String> {
         let mut lines = vec![self.cluster_line(), self.nodes_line()];
+        lines.extend(self.cluster.remotes.clone());
         let nodes = self.nodes.iter().chain(&self.cluster.witnesses);
         let absent = nodes
             .filter(|n| matches!(n.state, "unreachable" | "offline" | "shut down" | "unclean"));
@@ -868,6 +891,7 @@ fn witnesses(live: &NodeView) -> Vec<NodeState> {
     let witnesses = live.members.iter().filter(|m| m.witness);
     let shown = witnesses.map(|m| NodeState {
         name: m.node.to_string(),
+        kind: None,
         state: match m.state.as_str() {
             "online" | "joining" => "online",
             "left" => "shut down",
@@ -909,6 +933,9 @@ impl ResourceState {
         if self.failed {
             words.push_str(", FAILED");
         }
+        if self.node_is_lost {
+            words.push_str(", but its node is LOST");
+        }
         if self.unwatched {
             words.push_str(" when last seen (maintenance)");
         }
@@ -922,6 +949,14 @@ impl ResourceState {
             words.push_str(&format!("; waits for {}", waiting::words(awaited)));
         }
         words
+    }
+}
+
+fn kind_of(node: &Node) -> Option<&'static str> {
+    match node.kind {
+        NodeKind::Member => None,
+        NodeKind::Guest => Some("guest"),
+        _ => Some("remote"),
     }
 }
 
@@ -985,7 +1020,10 @@ fn resource(
         _ => "Started".to_owned(),
     };
     let is_there = |at: &NodeIndex| view.nodes.get(*at).is_some_and(|n| n.online);
+    let is_lost =
+        |n: &Node| n.kind != NodeKind::Member && n.name == r.name && n.unclean && !n.online;
     Some(ResourceState {
+        node_is_lost: !nodes.is_empty() && view.nodes.iter().any(is_lost),
         unwatched: lookup.is_as_last_seen(place),
         removed: r.removed,
         id: r.name.clone(),

@@ -99,6 +99,7 @@ pub fn settled(document: &Element, now_s: i64) -> Option<Picture> {
     let nodes = view.nodes.iter().map(|n| NodeState {
         name: n.name.clone(),
         state: node_state(n),
+        kind: None,
     });
     Some(Picture {
         nodes: nodes.map(|state| node(&state, "")).collect(),
@@ -235,7 +236,7 @@ fn group_state(view: &View, group: ResourceIndex) -> (String, Tone) {
 
 fn tone(state: &ResourceState) -> Tone {
     match state {
-        s if s.failed || s.uncertain => Tone::Bad,
+        s if s.failed || s.uncertain || s.node_is_lost => Tone::Bad,
         s if s.disabled || s.unwatched || s.removed || !s.changes.is_empty() => Tone::Notice,
         s if s.serves && s.copies.iter().any(|copy| copy.report.problem.is_some()) => Tone::Bad,
         s if s.serves && s.copies.iter().any(|copy| !copy.report.state.is_current()) => {

@@ -30,7 +30,7 @@ pub(super) fn applies(source: &Source, live: Option<&NodeView>) -> bool {
     source.is_partial() || live.is_some_and(is_remote)
 }
 
-fn is_remote(live: &NodeView) -> bool {
+pub(super) fn is_remote(live: &NodeView) -> bool {
     let mut members = live.members.iter();
     members.any(|member| *member.node == *live.node && member.is_remote())
 }

@@ -634,6 +634,7 @@ fn node(view: &View, cluster: &Cluster, node: &Node, running: &[&str]) -> Option
         .filter(|r| r.locked_to.is_some_and(is_here));
     let locked: Vec<&str> = locked.map(|r| r.name.as_str()).collect();
     Some(match node {
+        n if n.unclean && cluster.unseen.contains(name) => super::remotes::never_joined(view, name),
         n if n.unclean => unclean(view, cluster, name, running),
         n if !n.online && !running.is_empty() => problem(
             format!(

@@ -18,7 +18,7 @@ use cib::Element;
 use crmd_core::record::Record;
 use scheduler::{
     explain::{self, Explanation},
-    view::{Failure, NodeIndex, Resource, ResourceIndex, Role, View},
+    view::{Failure, Node, NodeIndex, Resource, ResourceIndex, Role, View},
 };
 use std::{cell::LazyCell, collections::BTreeSet};
 
@@ -40,9 +40,10 @@ impl Services {
         cib: &Element,
         view: &View,
         revisions: &[Record],
-        quorum: bool,
+        cluster: &super::Cluster,
         now_s: i64,
     ) -> Self {
+        let quorum = cluster.quorum;
         let mut services = Self::default();
         let mut next_starts = NextStarts::new(cib, view, now_s);
         // The scheduler runs only if a primary is missing.
@@ -54,7 +55,11 @@ impl Services {
             let Some(resource) = view.resources.get(at) else {
                 continue;
             };
-            if checks::keeps_failing(view, resource) {
+            // The problem of such a node has the failure of its connection.
+            let is_unseen = |it: &Node| {
+                it.unclean && it.name == resource.name && cluster.unseen.contains(&it.name)
+            };
+            if checks::keeps_failing(view, resource) || view.nodes.iter().any(is_unseen) {
                 continue;
             }
             let failures = Failures::of(view, revisions, at);
