@@ -33,6 +33,8 @@ pub const GROUP: &str = "sync_group";
 pub const PRIORITY: &str = "priority";
 /// The parameter with the trackers, each as `ATTRIBUTE:WEIGHT`.
 pub const TRACKERS: &str = "trackers";
+/// The parameter with the longest time for which the scripts of one state hold up those of the next.
+pub const SCRIPT_WAIT: &str = "script_wait";
 /// The parameters with the scripts. They have the names of keepalived's keywords.
 pub const SCRIPTS: [&str; 5] = [
     "notify_master",
@@ -74,6 +76,7 @@ struct Notify<'c> {
     call: &'c Call,
     service: &'c str,
     priority: i64,
+    script_wait: Duration,
     trackers: Vec<(String, i64)>,
 }
 
@@ -181,6 +184,9 @@ impl<'c> Notify<'c> {
             priority: priority
                 .filter(|it| (1..=OWNER).contains(it))
                 .ok_or_else(|| wrong(PRIORITY, "a number from 1 to 255"))?,
+            script_wait: client::values::time_ms(call.parameter(SCRIPT_WAIT).unwrap_or("4s"))
+                .map(Duration::from_millis)
+                .map_err(|_| wrong(SCRIPT_WAIT, "a time such as 4s"))?,
             trackers: trackers
                 .collect::<Option<_>>()
                 .ok_or_else(|| wrong(TRACKERS, "words such as up-passes:-20"))?,
@@ -235,7 +241,7 @@ impl<'c> Notify<'c> {
         drop(memory);
         for state in states {
             // A stop must not have to wait for the lock meanwhile.
-            running.settle();
+            running.settle(self.call, self.script_wait);
             let mut memory = Locked::<Memory>::take_or_begin(self.call);
             memory.last = Some(state);
             running.announce(

@@ -24,6 +24,8 @@ pub const REVERSE: &str = "reverse";
 pub const RETRY_AFTER: &str = "retry_after";
 /// The parameter with the time between the attempts that a tracker makes in the background.
 pub const EVERY: &str = "every";
+/// The parameter with the time after a recovery for which such a tracker's attribute is not yet 1.
+pub const HOLD_OFF: &str = "hold_off";
 /// The parameter with the address of this node at which a URL or port is asked.
 pub const IP: &str = "ip";
 /// The parameter with the time for one attempt.
@@ -57,6 +59,7 @@ pub struct Settings {
     pub(super) is_reversed: bool,
     pub(super) retry_after: Option<Duration>,
     pub(super) every: Option<Duration>,
+    pub(super) hold_off: Duration,
 }
 
 impl Settings {
@@ -84,6 +87,7 @@ impl Settings {
             is_reversed: parameter(REVERSE).and_then(cib::value::boolean) == Some(true),
             retry_after: optional(RETRY_AFTER)?,
             every: optional(EVERY)?,
+            hold_off: optional(HOLD_OFF)?.unwrap_or_default(),
         })
     }
 

@@ -65,6 +65,6 @@ pub(super) fn stop(call: &Call, attribute: &str) {
     });
 }
 
-pub(super) fn publish(call: &Call, attribute: &str, passes: bool) -> Result<(), String> {
+fn publish(call: &Call, attribute: &str, passes: bool) -> Result<(), String> {
     Cluster::connect(call)?.set(attribute, Some(if passes { "1" } else { "0" }))
 }

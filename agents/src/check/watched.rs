@@ -5,6 +5,7 @@
 use super::{Check, PASSING, tracker};
 use crate::{
     call::{Call, Failure},
+    cluster::Cluster,
     interfaces::Changes,
     programs::{self, in_seconds},
     scratch,
@@ -19,6 +20,8 @@ use std::{
     time::{Duration, Instant},
 };
 
+/// The value of the attribute during `hold_off`. A node whose cable is back has not met the others yet, and must not take what they run.
+const RECOVERED: &str = "soon";
 /// How often the watcher sees that the attribute is still there.
 const CONFIRMATION: Duration = Duration::from_secs(10);
 /// The least time between two attempts. A host that starts containers reports hundreds of changes in a second.
@@ -106,17 +109,25 @@ pub(super) fn watch(check: &Check<'_>, attribute: &str, every: Duration) {
         .then(Changes::subscribe)
         .flatten();
     let (mut last, mut tally) = (verdict(call), Tally::default());
-    let mut confirm_at = Instant::now();
+    let (mut told, mut confirm_at, mut held_until) = (None, Instant::now(), Instant::now());
     while duty.goes_on(every + settings.timeout) {
         let next = Instant::now() + every;
         let counts = [settings.successes, settings.failures];
         let why = tally.take(last.as_ref(), check.attempt().err(), counts);
-        let is_known = last
-            .as_ref()
-            .is_some_and(|it| it.untold.is_none() && it.why.is_some() == why.is_some());
+        let now = Instant::now();
+        if why.is_none() && last.as_ref().is_some_and(|it| it.why.is_some()) {
+            held_until = now + settings.hold_off;
+        }
+        let (value, next) = match why {
+            Some(_) => ("0", next),
+            None if now < held_until => (RECOVERED, next.min(held_until)),
+            None => ("1", next),
+        };
         let mut untold = None;
-        if !is_known || confirm_at <= Instant::now() {
-            untold = tracker::publish(call, attribute, why.is_none()).err();
+        if told != Some(value) || confirm_at <= now {
+            let set = Cluster::connect(call).and_then(|mut it| it.set(attribute, Some(value)));
+            told = set.is_ok().then_some(value);
+            untold = set.err();
             confirm_at = Instant::now() + CONFIRMATION;
         }
         let rest = match untold {

@@ -7,13 +7,12 @@ use std::{
     collections::BTreeMap,
     os::unix::process::CommandExt as _,
     process::{Child, Command, Stdio},
+    thread,
     time::{Duration, Instant},
 };
 
 /// How long the script for all states waits for that of the one state.
 const TURN: Duration = Duration::from_millis(200);
-/// How long after their start the scripts of one state hold up those of the next. keepalived stays a backup for about as long.
-const OVERLAP: Duration = Duration::from_secs(3);
 /// A script that runs for longer counts as hanging.
 const HANG: Duration = Duration::from_secs(10);
 
@@ -25,10 +24,15 @@ pub(super) type Troubles = BTreeMap<String, String>;
 pub(super) struct Running(Vec<(&'static str, Child, Instant)>);
 
 impl Running {
-    /// Waits for the scripts of the last state, unless they have had their time.
-    pub(super) fn settle(&mut self) {
+    /// Waits for the scripts of the last state, unless they have run for `script_wait`. Those of a sync group also let the instances go first.
+    pub(super) fn settle(&mut self, call: &Call, script_wait: Duration) {
         for (_, child, began) in &mut self.0 {
-            programs::wait(*began + OVERLAP, || !matches!(child.try_wait(), Ok(None)));
+            programs::wait(*began + script_wait, || {
+                !matches!(child.try_wait(), Ok(None))
+            });
+        }
+        if is_group(call) {
+            thread::sleep(TURN * 2);
         }
     }
 
@@ -40,9 +44,9 @@ impl Running {
         troubles: &mut Troubles,
     ) {
         let word = format!("{state:?}").to_uppercase();
-        let (kind, priority) = match call.parameter(GROUP).and_then(cib::value::boolean) {
-            Some(true) => ("GROUP", 0),
-            _ => ("INSTANCE", priority),
+        let (kind, priority) = match is_group(call) {
+            true => ("GROUP", 0),
+            false => ("INSTANCE", priority),
         };
         let subject = typed(call.parameter(NAME).unwrap_or(&call.id));
         let own = SCRIPTS
@@ -80,7 +84,7 @@ impl Running {
             let ended = child.try_wait().ok().flatten();
             let trouble = match ended.map(|it| (it.code(), it)) {
                 None if began.elapsed() < HANG => return true,
-                None => Some(format!("has not ended (process {})", child.id())),
+                None => Some(format!("has not ended; to end it: kill -- -{}", child.id())),
                 Some((Some(0), _)) => None,
                 Some((Some(code), _)) => Some(format!("has failed with exit code {code}")),
                 Some((None, status)) => Some(format!("was ended by {status}")),
@@ -92,6 +96,10 @@ impl Running {
             ended.is_none()
         });
     }
+}
+
+fn is_group(call: &Call) -> bool {
+    call.parameter(GROUP).and_then(cib::value::boolean) == Some(true)
 }
 
 /// Its output is dropped, as by keepalived: a server that it starts would end when a pipe is closed.

@@ -54,7 +54,7 @@ impl Sight {
             (_, sound) => (sound == parts.len()).then_some(true),
         };
         let attributes = nodes::transient_attributes(document, &own);
-        let passes = |name: &String| Some(attributes.iter().find(|it| it.0 == *name)?.1 == "1");
+        let passes = |name: &String| Some(attributes.iter().find(|it| it.0 == *name)?.1 != "0");
         let barring = || {
             trackers
                 .iter()

@@ -182,6 +182,22 @@ fn a_reader_gets_from_keepalived_to_a_drill_and_back() {
     assert_eq!(stops(), before);
     was_told(&lab, "alpha", &[]);
 
+    // A backup whose cable returns meets the master before it could take the addresses.
+    lab.must("unplug", &["--link", "0", "beta"]);
+    was_told(&lab, "beta", &["FAULT 100 0"]);
+    let shows = |node, text| lab.sh(node, "crm_mon -1").text.contains(text);
+    eventually("beta is on its own", || {
+        shows("beta", "Current DC: beta") && shows("beta", "OFFLINE: [ alpha ]")
+    });
+    lab.must("heal", &[]);
+    eventually("beta may take the addresses again", || {
+        lab.sh("alpha", "attrd_updater -Q -N beta -n link-link0-passes")
+            .text
+            .contains("value=\"1\"")
+    });
+    was_told(&lab, "beta", &["BACKUP 100 0"]);
+    was_told(&lab, "alpha", &[]);
+
     let plan = lab.on("alpha", "systole service stop link-link0 --dry-run");
     assert!(
         plan.lines()

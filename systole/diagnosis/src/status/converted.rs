@@ -51,7 +51,9 @@ fn failed_script(view: &View, part: &Resource) -> Option<Problem> {
         &view.nodes.get(at)?.name,
     );
     Some(problem(
-        format!("A notify script of {service} FAILS on {node}, so its work may be undone: {why}."),
+        format!(
+            "A notify script of {service} FAILS on {node}, so its work may not have been done: {why}."
+        ),
         format!(
             "repair the script and run it there by hand. Then: systole service cleanup {service}"
         ),

@@ -4,7 +4,7 @@ use super::{
     placement::{self, Preemption},
     router::Router,
     services::{Notified, Part, Service, Side},
-    trackers::{Question, Tracker},
+    trackers::{Question, Tracked, Tracker},
 };
 use crate::{
     configuration as config,
@@ -45,7 +45,8 @@ pub(super) fn document(
     }
     let ids = Vec::from_iter(services.iter().map(|it| builder.unused_id(&it.name)));
     let mut users: BTreeMap<&Tracker, BTreeSet<&str>> = BTreeMap::new();
-    for side in services.iter().flat_map(|service| &service.sides) {
+    let sides = || services.iter().flat_map(|service| &service.sides);
+    for side in sides() {
         for tracked in &side.tracked {
             users.entry(&tracked.tracker).or_default().insert(side.node);
         }
@@ -55,7 +56,11 @@ pub(super) fn document(
         builder.service(id, service, &names);
     }
     for ((tracker, nodes), id) in users.iter().zip(names.values()) {
-        builder.tracker(id, tracker, nodes);
+        // After a fault, keepalived is a backup for a while.
+        let bars = |it: &&Tracked| it.tracker == **tracker && it.weight == 0;
+        let barred = sides().filter(|side| side.tracked.iter().any(bars));
+        let hold_off_ms = barred.map(|side| side.backup_ms[0]).max();
+        builder.tracker(id, tracker, nodes, hold_off_ms);
     }
     for (id, service) in ids.iter().zip(services) {
         builder.notifiers(id, service, &names);
@@ -147,7 +152,13 @@ impl Builder<'_> {
         constraints.push(element("rsc_order", &attributes));
     }
 
-    fn tracker(&mut self, id: &str, tracker: &Tracker, nodes: &BTreeSet<&str>) {
+    fn tracker(
+        &mut self,
+        id: &str,
+        tracker: &Tracker,
+        nodes: &BTreeSet<&str>,
+        hold_off_ms: Option<u64>,
+    ) {
         let mut parameters = match &tracker.question {
             Question::Interface(name) => vec![(settings::INTERFACE, name.clone())],
             Question::Command(command) => {
@@ -168,6 +179,7 @@ impl Builder<'_> {
             (settings::FAILURES, tracker.failures.to_string()),
             (settings::SUCCESSES, tracker.successes.to_string()),
         ]);
+        parameters.extend(hold_off_ms.map(|ms| (settings::HOLD_OFF, time(ms))));
         let value = |name: &str| Some(parameters.iter().find(|it| it.0 == name)?.1.as_str());
         match settings::Settings::of(value) {
             Ok(_) => drop(self.watcher(id, "check", check::AGENT, parameters, nodes)),
@@ -303,6 +315,7 @@ fn notifying(
             Some(instance) => (notify::PRIORITY, instance.priority.to_string()),
             None => (notify::GROUP, "true".to_owned()),
         },
+        (notify::SCRIPT_WAIT, time(side.backup_ms[1])),
         (notify::TRACKERS, Vec::from_iter(trackers).join(" ")),
     ];
     parameters.extend(subject.scripts.parameters());

@@ -6,7 +6,7 @@ use super::{
     fates,
     notify::Scripts,
     syntax::Statement,
-    trackers::{Definitions, Kind, Tracked},
+    trackers::{Definitions, Kind, Question, Tracked},
 };
 use crate::migrate::{
     elements::Agent,
@@ -37,6 +37,8 @@ pub(super) struct Instance {
     pub(super) preempts: bool,
     /// The longest silence of its master that this node rides out in any case.
     pub(super) silence_ms: u64,
+    /// The least and the most time for which it is a backup before it becomes the master.
+    pub(super) backup_ms: [u64; 2],
     pub(super) addresses: Vec<Address>,
     pub(super) routes: Vec<Agent>,
     pub(super) tracked: Vec<Tracked>,
@@ -147,7 +149,9 @@ impl Instance {
                 "advert_int" => advert_ms = it.time_ms(report).unwrap_or(advert_ms),
                 "down_timer_adverts" => missed = it.number(1..=100, report).unwrap_or(missed),
                 "unicast_src_ip" | "mcast_src_ip" => {
-                    new.source = it.parsed(it.value(), "an address", report);
+                    // keepalived ignores a mask here.
+                    let address = it.value().split('/').next().unwrap_or_default();
+                    new.source = it.parsed(address, "an address", report);
                 }
                 "unicast_peer" => {
                     let peers = it.block.iter();
@@ -174,12 +178,16 @@ impl Instance {
         // A silence may begin just before an advertisement is due. A backup with a lower priority waits longer (RFC 3768, 6.1).
         let skew_ms = advert_ms.min(1000) * (256 - new.priority).unsigned_abs() / 256;
         new.silence_ms = advert_ms * (missed - 1).unsigned_abs() + skew_ms / 100 * 100;
+        new.backup_ms = [missed, missed + 1].map(|it| advert_ms * it.unsigned_abs());
         if is_master && !new.preempts {
             let text = "keepalived ignored this beside 'state MASTER', so it is left out";
             report.about_once(&format!("nopreempt of {}", new.name), (Fate::Changed, text));
             new.preempts = true;
         }
         let mut links = Vec::from_iter(interface.filter(|_| tracks_own));
+        // keepalived ignores an entry for the instance's own interface, and so its weight.
+        let own = Vec::from_iter(links.iter().map(|it| Question::Interface((*it).to_owned())));
+        new.tracked.retain(|it| !own.contains(&it.tracker.question));
         for entry in addresses {
             let nic = entry
                 .after("dev")

@@ -35,6 +35,8 @@ pub(super) struct Side<'r> {
     pub(super) node: &'r str,
     pub(super) priority: i64,
     pub(super) preempts: bool,
+    /// The longest [`Instance::backup_ms`] of its instances.
+    pub(super) backup_ms: [u64; 2],
     pub(super) tracked: BTreeSet<&'r Tracked>,
     /// In the order of their starts.
     pub(super) parts: Vec<Part<'r>>,
@@ -231,6 +233,7 @@ fn side<'r>(
         node: &router.node,
         priority,
         preempts: instances.iter().all(|it| it.preempts),
+        backup_ms: instances.iter().map(|it| it.backup_ms).max()?,
         tracked: instances.iter().flat_map(|it| &it.tracked).collect(),
         parts: balancers.chain(routes).collect(),
         addresses: instances.iter().flat_map(|it| &it.addresses).collect(),
@@ -251,6 +254,7 @@ fn fixed(routers: &[Router]) -> Vec<Service<'_>> {
                 node: &router.node,
                 priority: 0,
                 preempts: false,
+                backup_ms: [0; 2],
                 tracked: BTreeSet::new(),
                 parts: vec![Part::of_balancer(balancer)],
                 addresses: Vec::new(),

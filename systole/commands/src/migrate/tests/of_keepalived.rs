@@ -110,7 +110,7 @@ impl Done {
 fn a_pair_becomes_an_address_service_without_fencing() {
     let done = pair(
         &instance(
-            "priority 150\nadvert_int 2\nunicast_src_ip 192.0.2.1\nunicast_peer {\n192.0.2.2\n}",
+            "priority 150\nadvert_int 2\nunicast_src_ip 192.0.2.1/24\nunicast_peer {\n192.0.2.2\n}",
         ),
         &instance("advert_int 2\nunicast_peer {\n192.0.2.1\n}").replace("web", "backup"),
     );
@@ -273,13 +273,28 @@ fn notify_scripts_keep_their_users_and_what_each_node_has() {
             .map(|(name, value)| format!("{name}={value}"));
         Vec::from_iter(pairs).join("; ")
     };
-    let expected = "name=web; notify=/bin/all; notify_master=/bin/tell up; notify_master_user=www:web; priority=110; service=web; \
-                    trackers=link-eth0-passes:0 up-passes:-20";
+    let expected = "name=web; notify=/bin/all; notify_master=/bin/tell up; notify_master_user=www:web; script_wait=4s; priority=110; \
+                    service=web; trackers=link-eth0-passes:0 up-passes:-20";
     assert_eq!(on("oak"), expected);
     assert_eq!(
         on("elm"),
-        expected.replace("priority=110", "notify_stop=/bin/bye; priority=100")
+        expected.replace(
+            "script_wait=4s; priority=110",
+            "notify_stop=/bin/bye; script_wait=4s; priority=100"
+        )
     );
+}
+
+#[test]
+fn the_own_interface_bars_a_node_whatever_its_weight_and_for_a_while_after_it_is_back() {
+    let done = same(&instance(
+        "advert_int 2\ntrack_interface {\neth0 weight 50\n}",
+    ));
+    done.passes(&["link-eth0: web does not run on a node where this fails"]);
+    let document = &done.migration.document;
+    let values = scheduler::view::Values::of(document, NOW_S, "link-eth0-check", Some("oak"));
+    let mut parameters = values.unwrap().parameters.into_iter();
+    assert!(parameters.any(|(name, value)| name == "hold_off" && value == "6s"));
 }
 
 #[test]
