@@ -2,8 +2,8 @@
 
 use super::{
     cycle::{
-        announcements::Announcements, doubts::DoubtTracker, orders::Orders, planner::Planner,
-        queries::Queries,
+        announcements::Announcements, doubts::DoubtTracker, notified::Notified, orders::Orders,
+        planner::Planner, queries::Queries,
     },
     fencing::{mass_loss::MassLoss, operations::Operations, pauses::HeldFencing},
     isolation::Unproven,
@@ -28,6 +28,7 @@ pub(crate) struct Coordinator {
     pub(super) briefings: Briefings,
     pub(super) planner: Planner,
     pub(super) announcements: Announcements,
+    pub(super) notified: Notified,
     /// When the members are next told what the resources wait for.
     pub(super) waits_due_ms: Option<u64>,
     pub(super) unproven: Unproven,
@@ -76,6 +77,7 @@ impl Coordinator {
             briefings: Briefings::default(),
             planner: Planner::new(local.facts.reported_relatives()),
             announcements: Announcements::default(),
+            notified: Notified::default(),
             waits_due_ms: None,
             unproven: Unproven::default(),
             orders: Orders::default(),

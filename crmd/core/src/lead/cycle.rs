@@ -6,6 +6,7 @@ mod decide;
 mod dispatch;
 pub(super) mod doubts;
 mod gate;
+pub(super) mod notified;
 pub(super) mod orders;
 pub(super) mod planner;
 pub(super) mod queries;

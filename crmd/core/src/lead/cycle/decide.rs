@@ -255,6 +255,7 @@ impl Lead<'_> {
         };
         let id = transition.id;
         transition.node_limit = node_limit;
+        self.c.notified.keep_planned(transition.graph());
 
         transition.call_for_more_after(unlocked);
         transition.call_for_more_after(recovered);

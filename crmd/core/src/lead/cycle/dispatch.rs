@@ -49,6 +49,14 @@ impl Lead<'_> {
     /// Completes or fails an action.
     pub(in crate::lead) fn end_step(&mut self, step: (u64, u32), is_done: bool) {
         let now_ms = self.local.facts.ms();
+        if let Some(action) = self
+            .c
+            .planner
+            .transition(step.0)
+            .and_then(|t| t.action(step.1))
+        {
+            self.c.notified.note_end(action, is_done);
+        }
         self.c.planner.end_step(now_ms, step, is_done);
     }
 
@@ -82,7 +90,9 @@ impl Lead<'_> {
                 );
             }
             (_, "cancel") => self.cancel_step(step, action, &node, resource),
-            (ActionKind::Resource, _) => self.run_step(transition, action, &node),
+            (ActionKind::Resource, _) if !self.c.notified.has(action) => {
+                self.run_step(transition, action, &node);
+            }
             _ => {
                 self.end_step((transition, action.id), true);
             }
@@ -328,6 +338,7 @@ impl Lead<'_> {
     /// Fails every order to a node; no result is expected any more.
     pub(crate) fn fail_orders_to(&mut self, node: &NodeName, reason: &str) {
         let text = format!("{node}: {reason}");
+        self.c.notified.forget(node);
         for number in self.c.orders.numbers(|s| s.node == *node) {
             self.doubt_order(number);
             self.end_order(number, Err(&text));

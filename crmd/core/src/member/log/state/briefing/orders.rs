@@ -10,9 +10,12 @@ enum Moment<'c> {
     End(&'c str),
 }
 
-/// What must come after each moment, with the actions of the two resources if a constraint says so.
+/// A later moment, with the actions of the two resources if a constraint says so.
+type Step<'c> = (Moment<'c>, Option<[&'c str; 2]>);
+
+/// What must come after each moment.
 #[derive(Default)]
-struct Sequence<'c>(BTreeMap<Moment<'c>, Vec<(Moment<'c>, Option<[&'c str; 2]>)>>);
+struct Sequence<'c>(BTreeMap<Moment<'c>, Vec<Step<'c>>>);
 
 /// Returns a constraint for each such order among the `own` resources. It is optional, so it orders stops and forces none.
 pub(super) fn through_others(configuration: &Element, own: &BTreeSet<&str>) -> Vec<Element> {
