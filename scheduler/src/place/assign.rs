@@ -299,7 +299,8 @@ fn apply_stickiness(c: &mut Cluster, rsc: RscIx) {
         return;
     }
     let node = r.running_on[0];
-    if !c.options.symmetric && r.allowed.get(node).is_none() {
+    // Stickiness spares a resource an interruption. In a dead guest, it would only make it wait for the boot.
+    if !c.options.symmetric && r.allowed.get(node).is_none() || c.is_dead_guest(node) {
         return;
     }
     let stickiness = r.stickiness;

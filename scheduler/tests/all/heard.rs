@@ -145,11 +145,10 @@ fn a_machine_says_where_and_how_long_its_guest_is_invited() {
 
 #[test]
 fn at_equal_scores_a_living_node_beats_a_dead_guest() {
-    // Only the preference for the guest makes the resource wait for its boot.
+    // Only the preference for the guest makes the resource wait for its boot. Its stickiness does not.
     for (score, place) in [("0", "r_start_0 a"), ("200", "r_start_0 x")] {
         let text = document(MACHINE, LOST, LOST).to_string();
         let text = text.replace(r#"score="200""#, &format!(r#"score="{score}""#));
-        let text = text.replace(r#"value="100""#, r#"value="0""#);
         let steps = steps(&Element::parse(&text).unwrap());
         assert!(steps.iter().any(|step| step == place), "{steps:?}");
     }

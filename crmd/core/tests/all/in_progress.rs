@@ -292,6 +292,18 @@ fn a_rule_on_an_attribute_waits_for_whoever_may_set_it() {
     }
 }
 
+/// `systole service move` leaves such a rule.
+#[test]
+fn a_rule_on_the_own_promotion_score_waits_for_no_other_service() {
+    let rule = r#"<rsc_location id="where" rsc="dbs" role="Promoted"><rule id="rule" score="1000">
+        <expression id="if" attribute="master-db" operation="defined"/></rule></rsc_location>"#;
+    let mut cluster = cluster(&[(database("db"), ""), (primitive("slow"), "b")], rule);
+    start_slowly(&mut cluster, "slow");
+    set_attribute(&mut cluster, "c", "master-db", "100");
+    cluster.pass(5_000);
+    assert!(cluster.calls.iter().any(|it| it == "promote db c"));
+}
+
 #[test]
 fn capacity_is_not_free_while_an_operation_may_be_using_it() {
     let needing = |id| primitive_with(id, &pairs(id, "utilization", &[("cpu", "1")]));
@@ -414,6 +426,30 @@ fn the_notifications_after_a_promotion_outlast_news_and_their_coordinator() {
             assert_eq!(told(&cluster), told(&expected), "{list}");
         }
     }
+}
+
+#[test]
+fn news_that_comes_during_every_notification_does_not_put_off_a_promotion() {
+    let mut cluster = with_database();
+    cluster.takes("db", "pre-promote", 3_000);
+    set_attribute(&mut cluster, "c", "master-db", "100");
+    (0..6).for_each(|_| news(&mut cluster));
+    let count = |call: &str| cluster.calls.iter().filter(|it| *it == call).count();
+    assert_eq!((count("pre-promote db a"), count("promote db c")), (1, 1));
+}
+
+#[test]
+fn a_notification_is_repeated_for_another_plan() {
+    let mut cluster = with_database();
+    cluster.takes("db", "pre-promote", 3_000);
+    set_attribute(&mut cluster, "c", "master-db", "100");
+    cluster.pass(1_000);
+    set_attribute(&mut cluster, "b", "master-db", "200");
+    cluster.pass(10_000);
+    let count = |call: &str| cluster.calls.iter().filter(|it| *it == call).count();
+    assert_eq!((count("pre-promote db a"), count("promote db b")), (2, 1));
+    let told = &cluster.parameters["pre-promote db a"]["CRM_meta_notify_promote_uname"];
+    assert_eq!(told, "b");
 }
 
 /// Its copy may be empty, and could be promoted instead of the one that has the data.

@@ -20,9 +20,12 @@ pub(super) fn setters_and_readers(c: &Cluster) -> Vec<(Option<RscIx>, RscIx)> {
     let evidence = Evidence::of(c);
     let mut pairs = Vec::new();
     for (reader, attribute) in read {
-        // An attribute is often named after the resource that it is meant for.
-        let is_other = |rsc: &RscIx| c.top_parent(*rsc, true) != c.top_parent(reader, true);
-        let setters = Vec::from_iter(evidence.setters_of(&attribute).filter(is_other));
+        // An attribute is often named after the resource that it is meant for. But an agent does set its own promotion score.
+        let may_set = |rsc: &RscIx| {
+            c.top_parent(*rsc, true) != c.top_parent(reader, true)
+                || attribute.strip_prefix("master-") == Some(base_name(&c.rscs[*rsc].id))
+        };
+        let setters = Vec::from_iter(evidence.setters_of(&attribute).filter(may_set));
         pairs.extend(setters.is_empty().then_some((None, reader)));
         pairs.extend(setters.into_iter().map(|rsc| (Some(rsc), reader)));
     }
