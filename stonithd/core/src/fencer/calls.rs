@@ -24,10 +24,14 @@ struct Running {
 }
 
 impl Calls {
-    /// Queues a call, which starts as soon as the device is free.
+    /// Queues a call, which starts as soon as the device is free. A question about a node's power goes before all other calls, or the
+    /// proof that one node is off would wait for the slow orders for others.
     pub(super) fn queue(&mut self, call: Call) -> RunId {
         self.last += 1;
-        self.queue.push_back((self.last, call));
+        let goes_before = |other: &Call| call.verb == Verb::Status && other.verb != Verb::Status;
+        let at = self.queue.iter().position(|(_, other)| goes_before(other));
+        self.queue
+            .insert(at.unwrap_or(self.queue.len()), (self.last, call));
         self.last
     }
 

@@ -260,7 +260,7 @@ fn when(seen: &mut Seen) {
     };
     seen.calls(fencing::ACTION_LIMIT, &["1", "2"], two)
         .are(expect![[r#"
-            1: off n2 (60 s) > off n3 (60 s) > status n2 (60 s) > status n3 (60 s)
+            1: off n2 (60 s) > status n2 (60 s) > off n3 (60 s) > status n3 (60 s)
             2: off n2 (60 s), off n3 (60 s) > status n2 (60 s), status n3 (60 s)
         "#]]);
 }
