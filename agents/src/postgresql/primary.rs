@@ -32,6 +32,8 @@ use std::{
 const SCORE: &str = "1000";
 /// How long one operation waits for new standbys to confirm, before it leaves them to the next monitor.
 const CONFIRMATION: Duration = Duration::from_millis(500);
+/// A new standby is recorded at the third look at the earliest: one sees the setting in force, one sets the barrier, and one uses it.
+const LOOKS: u32 = 3;
 /// How often the record follows the position of a busy database. Each time is a change of the configuration.
 const ADVANCE_MS: u64 = 600_000;
 
@@ -254,7 +256,7 @@ impl Instance<'_> {
     /// Sees to a running primary. `stopped`: the standbys that the cluster has stopped or lost. `patience`: how long to stay for
     /// the standbys that commits are waiting for.
     pub(super) fn lead(&mut self, stopped: &Nodes, patience: Duration) -> Result<(), String> {
-        let (began, mut progress) = (Instant::now(), Progress::default());
+        let (began, mut progress, mut looks) = (Instant::now(), Progress::default(), 0);
         loop {
             // The record comes first: a standby that changes its data after the look has changed the record too.
             let (me, record, look) = (self.me()?, self.record()?, self.look()?);
@@ -286,7 +288,10 @@ impl Instance<'_> {
                 false => patience,
             };
             let limit = limit + CONFIRMATION * u32::from(is_busy);
-            if began.elapsed() >= limit {
+            // A standby is recorded only after several looks, however long they take on a busy machine.
+            looks += 1;
+            let needs_look = is_busy && progress.settled.is_some() && looks < LOOKS;
+            if began.elapsed() >= limit && !needs_look {
                 self.watch_stall(
                     facts.position,
                     &facts.disk_waiters,
