@@ -28,7 +28,7 @@ use cib::{
 };
 use client::{Failure, time, values};
 use part::Part;
-use scheduler::view::View;
+use scheduler::view::{NodeKind, View};
 use std::{iter::once, path::Path};
 
 /// The shortest time for which a failed start bars a service from a node.
@@ -249,7 +249,10 @@ impl Maker<'_> {
         let starts = operations.filter(|op| op.attr("name") == Some("start"));
         let timeouts_ms = starts.filter_map(|op| values::time_ms(op.attr("timeout")?).ok());
         let turn_s = timeouts_ms.max().unwrap_or_default() / 1000 + STOP_S;
-        let nodes_between = self.view.nodes.len().saturating_sub(2).min(MOST_TURNS);
+        let is_anywhere = !matches!(self.template, Template::Postgresql | Template::Redis);
+        let nodes = self.view.nodes.iter();
+        let nodes = nodes.filter(|node| is_anywhere || node.kind == NodeKind::Member);
+        let nodes_between = nodes.count().saturating_sub(2).min(MOST_TURNS);
         FAILURE_TIMEOUT_S.max(turn_s * nodes_between as u64)
     }
 
@@ -322,6 +325,24 @@ mod tests {
         );
         let whole = Element::new("cib").with_child(made);
         assert!(cib::remote::is_guest(&whole, "inside"));
+    }
+
+    #[test]
+    fn a_remote_node_has_no_turn_in_a_database() {
+        let xml = r#"<cib><configuration><nodes><node id="1" uname="a"/><node id="2" uname="b"/></nodes><resources>
+            <primitive id="far" class="ocf" provider="pacemaker" type="remote"/></resources></configuration><status/></cib>"#;
+        let document = Element::parse(xml).unwrap();
+        let made = make(
+            "db",
+            Template::Redis,
+            &Wish::default(),
+            &document,
+            Edition::Present,
+        )
+        .unwrap();
+        let mut all = made.descendants();
+        let pair = all.find(|e| e.attr("name") == Some(FAILURE_TIMEOUT.name));
+        assert_eq!(pair.unwrap().attr("value"), Some("30s"));
     }
 
     #[test]
