@@ -33,7 +33,7 @@ pub const GROUP: &str = "sync_group";
 pub const PRIORITY: &str = "priority";
 /// The parameter with the trackers, each as `ATTRIBUTE:WEIGHT`.
 pub const TRACKERS: &str = "trackers";
-/// The parameter with the longest time for which the scripts of one state hold up those of the next.
+/// The parameter with the longest time for which the scripts of one state hold up those of the next, and the least time as a backup.
 pub const SCRIPT_WAIT: &str = "script_wait";
 /// The parameters with the scripts. They have the names of keepalived's keywords.
 pub const SCRIPTS: [&str; 5] = [
@@ -237,13 +237,20 @@ impl<'c> Notify<'c> {
             return;
         };
         memory.bonus = sight.bonus;
-        let states = sight.after(memory.last);
+        let mut last = memory.last;
         drop(memory);
-        for state in states {
+        for state in sight.after(last) {
             // A stop must not have to wait for the lock meanwhile.
-            running.settle(self.call, self.script_wait);
+            running.settle(state, self.script_wait);
+            if last.is_some() {
+                scripts::let_instances_go_first(self.call);
+            }
             let mut memory = Locked::<Memory>::take_or_begin(self.call);
-            memory.last = Some(state);
+            if !memory.is_started {
+                return;
+            }
+            last = Some(state);
+            memory.last = last;
             running.announce(
                 self.call,
                 state,

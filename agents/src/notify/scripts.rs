@@ -21,18 +21,23 @@ pub(super) type Troubles = BTreeMap<String, String>;
 
 /// The scripts that have not been seen to end.
 #[derive(Default)]
-pub(super) struct Running(Vec<(&'static str, Child, Instant)>);
+pub(super) struct Running {
+    scripts: Vec<(&'static str, Child, Instant)>,
+    /// When the state BACKUP was announced, if it was the last.
+    backup_since: Option<Instant>,
+}
 
 impl Running {
-    /// Waits for the scripts of the last state, unless they have run for `script_wait`. Those of a sync group also let the instances go first.
-    pub(super) fn settle(&mut self, call: &Call, script_wait: Duration) {
-        for (_, child, began) in &mut self.0 {
+    /// Waits for the scripts of the last state, unless they have run for `script_wait`. A backup waits all that time before it is
+    /// called the master, as under keepalived, because the other scripts of a sync group may still be running.
+    pub(super) fn settle(&mut self, next: State, script_wait: Duration) {
+        for (_, child, began) in &mut self.scripts {
             programs::wait(*began + script_wait, || {
                 !matches!(child.try_wait(), Ok(None))
             });
         }
-        if is_group(call) {
-            thread::sleep(TURN * 2);
+        if let Some(since) = self.backup_since.filter(|_| next == State::Master) {
+            thread::sleep(script_wait.saturating_sub(since.elapsed()));
         }
     }
 
@@ -43,6 +48,7 @@ impl Running {
         priority: i64,
         troubles: &mut Troubles,
     ) {
+        self.backup_since = (state == State::Backup).then(Instant::now);
         let word = format!("{state:?}").to_uppercase();
         let (kind, priority) = match is_group(call) {
             true => ("GROUP", 0),
@@ -67,7 +73,7 @@ impl Running {
                 Ok(mut child) => {
                     let began = Instant::now();
                     programs::wait(began + TURN, || !matches!(child.try_wait(), Ok(None)));
-                    self.0.push((name, child, began));
+                    self.scripts.push((name, child, began));
                 }
                 Err(why) => drop(troubles.insert(name.to_owned(), format!("cannot be run: {why}"))),
             }
@@ -76,11 +82,11 @@ impl Running {
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.scripts.is_empty()
     }
 
     pub(super) fn look(&mut self, troubles: &mut Troubles) {
-        self.0.retain_mut(|(name, child, began)| {
+        self.scripts.retain_mut(|(name, child, began)| {
             let ended = child.try_wait().ok().flatten();
             let trouble = match ended.map(|it| (it.code(), it)) {
                 None if began.elapsed() < HANG => return true,
@@ -95,6 +101,13 @@ impl Running {
             };
             ended.is_none()
         });
+    }
+}
+
+/// The scripts of a sync group follow those of its instances.
+pub(super) fn let_instances_go_first(call: &Call) {
+    if is_group(call) {
+        thread::sleep(TURN * 2);
     }
 }
 

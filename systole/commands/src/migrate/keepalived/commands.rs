@@ -10,7 +10,7 @@ use ocf_agents::script::{OR_ROOT, obstacles};
 use process::shell::typed;
 
 /// The user for a script that has none, if the node has this user.
-const USUAL_USER: &str = "keepalived_script";
+pub(super) const USUAL_USER: &str = "keepalived_script";
 
 /// A shell command. It is never shown, because it may have a password.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

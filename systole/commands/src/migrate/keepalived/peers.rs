@@ -1,4 +1,4 @@
-//! Finds the nodes' own addresses, and whether the file of a node is missing.
+//! Finds the nodes' own addresses, the links that the cluster needs, and whether the file of a node is missing.
 
 use super::router::Router;
 use crate::migrate::{found::Machine, report::Report};
@@ -23,6 +23,10 @@ pub(super) fn machines(routers: &[Router], report: &mut Report) -> Vec<Machine> 
             ));
         }
     }
+    routers
+        .iter()
+        .take(1)
+        .for_each(|it| ask_for_links(it, report));
     let machine = |router: &Router| {
         let address = own_address(router, routers).map(|ip| ip.to_string());
         Machine {
@@ -31,6 +35,20 @@ pub(super) fn machines(routers: &[Router], report: &mut Report) -> Vec<Machine> 
         }
     };
     routers.iter().map(machine).collect()
+}
+
+/// Each instance has heard its peers on its own interface. The instances of a sync group fail together, so one link does for them.
+fn ask_for_links(router: &Router, report: &mut Report) {
+    let instances = || router.instances.iter();
+    let interfaces = BTreeSet::from_iter(instances().filter_map(|it| it.interface.as_deref()));
+    let units = BTreeSet::from_iter(instances().map(|it| it.group.as_ref().unwrap_or(&it.name)));
+    if interfaces.len() > 1 && units.len() > 1 {
+        report.open(format!(
+            "the instances advertise on {}, so give the cluster a link on each: add every node's address there to the steps below. \
+             Otherwise, a broken link puts the addresses of the other interfaces on two nodes",
+            Vec::from_iter(interfaces).join(" and ")
+        ));
+    }
 }
 
 /// The address that a node sends from, or else the only one that the others send to and it does not.

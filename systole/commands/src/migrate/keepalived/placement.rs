@@ -21,6 +21,8 @@ const UNMOVED: i64 = 200_000;
 pub(super) enum Preemption {
     /// When another node has a higher priority.
     Always,
+    /// When the preferred node has a higher priority. All others have `nopreempt`, so that no weight takes the addresses from it.
+    ByPreferred,
     /// Only when a weight has changed. The preferred node has `nopreempt`, so that only the others could take the addresses.
     ByWeights,
     Never,
@@ -33,21 +35,29 @@ impl Preemption {
         let mut preferred = sides.iter().filter(|side| Some(side.priority) == top);
         match (
             preferred.any(|it| it.preempts),
-            sides.iter().any(|it| it.preempts),
+            sides.iter().filter(|it| it.preempts).count(),
         ) {
+            (true, 1) if sides.len() > 1 => Self::ByPreferred,
             (true, _) => Self::Always,
-            (false, true) => Self::ByWeights,
-            (false, false) => Self::Never,
+            (false, 1..) => Self::ByWeights,
+            (false, 0) => Self::Never,
         }
     }
 
     pub(super) fn stickiness(self, service: &Service<'_>) -> i64 {
         match self {
             Self::Always => 1,
+            Self::ByPreferred => UNMOVED / parts(service),
             Self::ByWeights => service.sides.len() as i64,
             Self::Never => UNMOVED,
         }
     }
+}
+
+/// The number of resources whose stickiness adds up.
+fn parts(service: &Service<'_>) -> i64 {
+    let parts = service.sides.first().map(|side| side.parts.len());
+    parts.unwrap_or_default().max(1) as i64
 }
 
 /// Returns the location constraints of the service with this id. `attributes` has the node attribute of each tracker.
@@ -62,6 +72,10 @@ pub(super) fn constraints(
             .iter()
             .filter(|it| it.priority <= side.priority)
             .count() as i64,
+        // This makes up for the stickiness, so that the priorities alone decide whether the service returns.
+        Preemption::ByPreferred if side.preempts => {
+            side.priority * POINT + preemption.stickiness(service) * parts(service)
+        }
         _ => side.priority * POINT,
     };
     // A negative score would bar a node, whereas keepalived lets no priority fall below 1.
@@ -150,6 +164,9 @@ pub(super) fn describe(
     );
     let effect = match preemption {
         Preemption::Always => "it returns to the highest",
+        Preemption::ByPreferred => {
+            "it returns to the highest, from which no other node takes it (nopreempt)"
+        }
         _ => "it stays where it is when a node returns (nopreempt)",
     };
     report.taken(format!(
@@ -164,7 +181,7 @@ pub(super) fn describe(
         ));
     } else if preemption == Preemption::Always && sides.iter().any(|it| !it.preempts) {
         report.changed(format!(
-            "nopreempt for {id} is left out, because the node with the highest priority does not have it"
+            "nopreempt for {id} is left out, because several nodes do not have it: a weight can now move it to any node"
         ));
     }
     for tracked in sides.iter().flat_map(|side| &side.tracked) {
@@ -198,7 +215,7 @@ fn are_weights_in_vain(sides: &[Side<'_>], preemption: Preemption) -> bool {
     let stays = match preemption {
         Preemption::Always => sides.len() > 1 && others.all(|side| best(side) <= worst),
         Preemption::ByWeights => false,
-        Preemption::Never => true,
+        Preemption::ByPreferred | Preemption::Never => true,
     };
     worst != best(top) && stays
 }

@@ -26,6 +26,8 @@ use std::collections::{BTreeMap, BTreeSet};
 const RESERVE_S: u64 = 30;
 /// How often the agents for trackers and notify scripts are monitored. Their watchers do the work in between.
 const MONITOR_MS: u64 = 10_000;
+/// The same for interfaces. A node may track many, and their monitors are most of what they cost.
+const INTERFACE_MONITOR_MS: u64 = 20_000;
 
 type Parameters = Vec<(&'static str, String)>;
 
@@ -227,11 +229,15 @@ impl Builder<'_> {
         parameters: Parameters,
         nodes: &BTreeSet<&str>,
     ) -> String {
+        let monitor_ms = match parameters.iter().any(|it| it.0 == settings::INTERFACE) {
+            true => INTERFACE_MONITOR_MS,
+            false => MONITOR_MS,
+        };
         let piece = Piece {
             role: role.to_owned(),
             agent: agent.to_owned(),
             parameters,
-            operations: times(MONITOR_MS, RESERVE_S, RESERVE_S),
+            operations: times(monitor_ms, RESERVE_S, RESERVE_S),
         };
         let assembly = Assembly {
             name: id,

@@ -3,6 +3,7 @@
 use super::{
     addresses::{Address, route},
     balancer::{self, Balancer},
+    commands::USUAL_USER,
     fates,
     notify::Scripts,
     syntax::Statement,
@@ -32,6 +33,8 @@ pub(super) struct Instance {
     /// The name of its sync group.
     pub(super) group: Option<String>,
     pub(super) router_id: Option<i64>,
+    /// The interface on which it advertises.
+    pub(super) interface: Option<String>,
     pub(super) priority: i64,
     /// It takes the addresses from a master with a lower priority.
     pub(super) preempts: bool,
@@ -52,7 +55,7 @@ pub(super) struct Instance {
 
 /// The settings of `global_defs` that others depend on.
 struct Globals<'s> {
-    script_user: &'s [String],
+    script_user: Vec<String>,
     interface: &'s str,
     missed_adverts: i64,
 }
@@ -67,7 +70,7 @@ pub(super) fn read(node: &str, statements: &[Statement], report: &mut Report) ->
     for it in statements {
         match it.keyword.as_str() {
             "global_defs" | "virtual_server_group" => {}
-            "vrrp_script" => definitions.script(it, globals.script_user, report),
+            "vrrp_script" => definitions.script(it, &globals.script_user, report),
             "vrrp_track_process" => definitions.process(it, report),
             "vrrp_sync_group" => groups.push(Group::of(it, &globals, &definitions, report)),
             "vrrp_instance" => {
@@ -104,20 +107,29 @@ pub(super) fn read(node: &str, statements: &[Statement], report: &mut Report) ->
 
 fn globals<'s>(statements: &'s [Statement], report: &mut Report) -> Globals<'s> {
     let mut globals = Globals {
-        script_user: &[],
+        script_user: Vec::new(),
         interface: "eth0",
         missed_adverts: 3,
     };
     let blocks = statements.iter().filter(|it| it.keyword == "global_defs");
-    for it in blocks.flat_map(|block| &block.block) {
+    let settings = blocks.flat_map(|block| &block.block);
+    for it in settings.clone() {
         match it.keyword.as_str() {
-            "script_user" => globals.script_user = &it.values,
+            "script_user" => globals.script_user.clone_from(&it.values),
             "default_interface" => globals.interface = it.value(),
             "vrrp_down_timer_adverts" => {
                 globals.missed_adverts = it.number(1..=100, report).unwrap_or(3);
             }
             _ => fates::leave(it, report),
         }
+    }
+    // keepalived then runs no script as root instead.
+    if globals.script_user.is_empty()
+        && settings
+            .clone()
+            .any(|it| it.keyword == "enable_script_security")
+    {
+        globals.script_user.push(USUAL_USER.to_owned());
     }
     globals
 }
@@ -168,7 +180,7 @@ impl Instance {
                 "virtual_routes" => new
                     .routes
                     .extend(it.block.iter().filter_map(|r| route(r, report))),
-                _ if new.scripts.take(it, globals.script_user, report) => {}
+                _ if new.scripts.take(it, &globals.script_user, report) => {}
                 _ => match definitions.tracked(it, report) {
                     Some(tracked) => new.tracked.extend(tracked),
                     None => fates::leave(it, report),
@@ -184,6 +196,7 @@ impl Instance {
             report.about_once(&format!("nopreempt of {}", new.name), (Fate::Changed, text));
             new.preempts = true;
         }
+        new.interface = interface.map(str::to_owned);
         let mut links = Vec::from_iter(interface.filter(|_| tracks_own));
         // keepalived ignores an entry for the instance's own interface, and so its weight.
         let own = Vec::from_iter(links.iter().map(|it| Question::Interface((*it).to_owned())));
@@ -254,7 +267,7 @@ impl<'s> Group<'s> {
             match it.keyword.as_str() {
                 "group" => group.members.extend(&it.block),
                 "global_tracking" | "sync_group_tracking_weight" => group.keeps_weights = true,
-                _ if group.scripts.take(it, globals.script_user, report) => {}
+                _ if group.scripts.take(it, &globals.script_user, report) => {}
                 _ => match definitions.tracked(it, report) {
                     Some(tracked) => group.tracked.extend(tracked),
                     None => fates::leave(it, report),

@@ -80,6 +80,7 @@ impl Done {
                 let pairs = [
                     ("up-passes", up),
                     ("not-up-passes", not_up),
+                    ("not-again-passes", not_up),
                     ("link-eth0-passes", "1"),
                 ];
                 node.retain_children(|_| false);
@@ -159,6 +160,7 @@ fn the_address_goes_where_keepalived_would_have_put_it() {
             "oak oak oak oak oak",
         ),
         ("weight -20", "nopreempt", "", "oak elm elm elm oak"),
+        ("weight -20", "", "nopreempt", "oak oak oak oak oak"),
         (
             "",
             "nopreempt\nstate MASTER",
@@ -177,6 +179,43 @@ fn the_address_goes_where_keepalived_would_have_put_it() {
     }
     tracking("weight -10", "", "").tells(Fate::Open, &["never moves web"]);
     tracking("weight -11", "", "").hides(&["never moves", "hunter2"]);
+}
+
+#[test]
+fn the_only_node_that_preempts_takes_the_address_back_when_its_priority_is_higher() {
+    for route in ["", "virtual_routes {\n198.51.100.0/24 via 192.0.2.9\n}\n"] {
+        // `up` bars a node, and `again` costs its weight where `up` passes.
+        let file = |own: &str, weight: &str| {
+            let tracked = format!("track_script {{\nup\nagain weight {weight} reverse\n}}");
+            let again = SCRIPT.replace("script up", "script again");
+            format!(
+                "{SCRIPT}{again}{}",
+                instance(&format!("{route}{own}\n{tracked}"))
+            )
+        };
+        let elm = file("nopreempt", "1");
+        for (weight, places) in [("20", "oak elm elm"), ("5", "oak elm oak")] {
+            let done = pair(&file("priority 110", weight), &elm);
+            assert_eq!(
+                done.moves(&["oak elm", "elm", "oak elm"]),
+                places,
+                "{route}"
+            );
+        }
+    }
+}
+
+#[test]
+fn instances_on_two_interfaces_need_two_links() {
+    let other = instance("").replace("web", "back").replace("id 7", "id 8");
+    let other = other.replace("192.0.2", "198.51.100");
+    same(&(instance("") + &other)).hides(&["a link on each"]);
+    let apart = instance("") + &other.replace("eth0", "eth1");
+    same(&apart).tells(
+        Fate::Open,
+        &["eth0 and eth1, so give the cluster a link on each"],
+    );
+    same(&(apart + "vrrp_sync_group all {\ngroup {\nweb\nback\n}\n}\n")).hides(&["a link on each"]);
 }
 
 #[test]
@@ -236,6 +275,14 @@ fn scripts_and_processes_become_shell_commands() {
 }
 
 #[test]
+fn no_script_falls_back_to_root_under_script_security() {
+    let secure = "global_defs {\nenable_script_security\n}\n".to_owned();
+    let done = same(&(secure + SCRIPT + &instance("track_script { up }")));
+    let user = config::parameter(done.element("up-check"), "user");
+    assert_eq!(user, Some("keepalived_script"));
+}
+
+#[test]
 fn an_address_is_known_by_its_interface() {
     let second = instance("").replace("web", "inner").replace("eth0", "eth1");
     let done = same(&(instance("") + &second));
@@ -273,15 +320,12 @@ fn notify_scripts_keep_their_users_and_what_each_node_has() {
             .map(|(name, value)| format!("{name}={value}"));
         Vec::from_iter(pairs).join("; ")
     };
-    let expected = "name=web; notify=/bin/all; notify_master=/bin/tell up; notify_master_user=www:web; script_wait=4s; priority=110; \
+    let expected = "name=web; notify=/bin/all; notify_master=/bin/tell up; notify_master_user=www:web; priority=110; script_wait=4s; \
                     service=web; trackers=link-eth0-passes:0 up-passes:-20";
     assert_eq!(on("oak"), expected);
     assert_eq!(
         on("elm"),
-        expected.replace(
-            "script_wait=4s; priority=110",
-            "notify_stop=/bin/bye; script_wait=4s; priority=100"
-        )
+        expected.replace("priority=110", "notify_stop=/bin/bye; priority=100")
     );
 }
 
