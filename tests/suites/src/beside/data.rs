@@ -20,13 +20,16 @@ pub(super) const ADDRESS: &str = "192.0.2.100";
 /// The machine from which the client connects.
 pub(super) const GUEST: &str = "guest1";
 
-/// A replicated database as its client sees it. Every call must be made in the guest's network: see [`on_guest`].
-pub(super) trait Database: Sync {
+/// A service as its client sees it. Every call must be made in the guest's network: see [`on_guest`].
+pub(super) trait Endpoint: Sync {
+    /// Connects to the server, or to the primary.
+    fn connect(&self) -> io::Result<Box<dyn Connection + '_>>;
+}
+
+/// A replicated database.
+pub(super) trait Database: Endpoint {
     /// Creates the place to which numbers are written.
     fn create(&self) -> io::Result<()>;
-
-    /// Connects to the primary.
-    fn connect(&self) -> io::Result<Box<dyn Connection + '_>>;
 
     /// Whether every other node replicates from the primary.
     fn all_replicate(&self) -> io::Result<bool>;
@@ -57,10 +60,15 @@ pub(super) fn on_guest<T: Send>(
     })
 }
 
-/// Runs `systole service add` with these further options on a node.
-fn add_service(side: &Side, node: &str, options: &str) -> Result<(), String> {
-    let add = format!("systole service add {SERVICE} --address {ADDRESS} {options} --yes --hold 0");
-    side.run(node, &add).output(&add).map(drop)
+/// Runs `systole service add` with these further options on the first node.
+pub(super) fn add_service(
+    side: &Side,
+    name: &str,
+    address: &str,
+    options: &str,
+) -> Result<(), String> {
+    let add = format!("systole service add {name} --address {address} {options} --yes --hold 0");
+    side.run(side.nodes()[0], &add).output(&add).map(drop)
 }
 
 fn parse_number(text: &str) -> io::Result<u64> {

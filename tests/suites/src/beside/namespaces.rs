@@ -36,6 +36,12 @@ pub(super) fn has_address(lab: &Path, machine: &str, address: &str) -> bool {
         .is_ok_and(|routes| routes.split_whitespace().any(|word| word == address))
 }
 
+/// Whether a machine is running and has this file.
+pub(super) fn has_file(lab: &Path, machine: &str, file: &str) -> bool {
+    first_process(lab, machine)
+        .is_ok_and(|first| Path::new(&format!("/proc/{first}/root{file}")).exists())
+}
+
 /// Returns the command line of a process of a machine.
 pub(super) fn command_line(lab: &Path, machine: &str, pid: u32) -> Option<String> {
     let first = first_process(lab, machine).ok()?;

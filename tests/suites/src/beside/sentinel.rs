@@ -4,7 +4,7 @@ use super::{
     data::{
         SERVICE,
         contest::{self, Contender, Contest},
-        redis::{CONFIGURE, Manner, PID_FILE, Redis},
+        redis::{Instance, Manner, PID_FILE, Redis},
     },
     now_ms,
     sequence::Item,
@@ -60,20 +60,22 @@ fn compare(runs: u32, only: &str) -> Result<bool, String> {
     );
     let dir = |name| env::temp_dir().join(format!("bench-{}-{name}", process::id()));
     let setup = Setup {
-        has_guest: true,
+        guests: 1,
         ..Setup::USUAL
     };
     let ours = Side::up_with(Kind::Ours, &program, &dir("Systole"), false, setup)?;
     ours.load(&Item::fencing())?;
-    Redis::add(&ours)?;
+    Redis::add(&ours, Instance::ONLY)?;
     let theirs = Side::boot(Kind::Peer, &program, &dir(CONTEST.rival), false, setup)?;
     for node in NODES {
-        theirs.run(node, CONFIGURE).output("configure Redis")?;
+        theirs
+            .run(node, &Instance::ONLY.configure_script())
+            .output("configure Redis")?;
     }
     theirs.serve(include_str!("sentinel/service.sh"))?;
     let databases = [
-        Redis::of(&ours, Manner::Hasty),
-        Redis::of(&theirs, Manner::ThroughSentinel),
+        Redis::of(&ours, Instance::ONLY, Manner::Hasty),
+        Redis::of(&theirs, Instance::ONLY, Manner::ThroughSentinel),
     ];
     let is_good = contest::with_client(&ours, &databases[0], |first| {
         contest::with_client(&theirs, &databases[1], |second| {

@@ -82,8 +82,9 @@ pub(crate) struct Setup {
     pub(crate) token_ms: Option<u64>,
     /// The size of each node's own disk, if it has one.
     pub(crate) disk_mib: Option<u32>,
-    /// Whether the lab has a further machine, for a client.
-    pub(crate) has_guest: bool,
+    /// How many further machines the lab has. The first is for a client.
+    pub(crate) guests: usize,
+    pub(crate) remotes: usize,
 }
 
 impl Setup {
@@ -91,7 +92,8 @@ impl Setup {
         nodes: &NODES,
         token_ms: None,
         disk_mib: None,
-        has_guest: false,
+        guests: 0,
+        remotes: 0,
     };
 }
 
@@ -151,9 +153,11 @@ impl Side {
         if !dir.join("lab.json").exists() {
             let nodes = format!("--nodes={}", setup.nodes.len());
             let disk = setup.disk_mib.map(|mib| format!("--disk-mib={mib}"));
-            let mut words = vec![nodes.as_str()];
+            let guests = format!("--guests={}", setup.guests);
+            let remotes = format!("--remotes={}", setup.remotes);
+            let mut words = vec![nodes.as_str(), &guests];
+            words.extend((setup.remotes > 0).then_some(remotes.as_str()));
             words.extend(disk.as_deref());
-            words.extend(setup.has_guest.then_some("--guests=1"));
             words.extend((kind == Kind::Peer).then_some("--bare"));
             lab.up(&words, UP_LIMIT)?;
         }

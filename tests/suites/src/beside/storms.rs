@@ -4,7 +4,7 @@
 //! load. What the lab and the services have logged is then [`measure`]d. A seed fixes the faults and their times, but not the
 //! races within a cluster.
 //!
-//! A storm with [`data`] is played on our cluster alone, with a real database and a client.
+//! A storm with [`data`] is played on our cluster alone, with a real database and a client. So is a storm on a whole [`site`].
 
 mod administrator;
 mod calm;
@@ -15,6 +15,7 @@ mod measure;
 mod plan;
 mod play;
 mod report;
+mod site;
 mod surroundings;
 
 use super::{
@@ -24,7 +25,7 @@ use super::{
     side::Kind,
 };
 use crate::{programs, run, tally::Tally};
-use clap::{Args, ValueEnum};
+use clap::{ArgGroup, Args, ValueEnum};
 use cluster::Cluster;
 use data::Verdict;
 use plan::{Plan, Server};
@@ -49,6 +50,7 @@ const STAGGER: Duration = Duration::from_secs(5);
 
 /// Which storms to play.
 #[derive(Args)]
+#[command(group(ArgGroup::new("alone").args(["data", "site"])))]
 pub(crate) struct StormsArgs {
     /// The first seed.
     #[arg(long, default_value_t = 1)]
@@ -57,13 +59,16 @@ pub(crate) struct StormsArgs {
     #[arg(long, default_value_t = 50)]
     storms: u32,
     /// Number of storms that are played at once.
-    #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u32).range(1..))]
+    #[arg(long, default_value_t = 8, default_value_if("site", "true", "2"), value_parser = clap::value_parser!(u32).range(1..))]
     jobs: u32,
     /// Play on Systole alone, with this database and a client that checks every acknowledged write.
     #[arg(long, value_name = "SERVER")]
     data: Option<Server>,
-    /// Delete one acknowledged write before the check, so that every storm must fail.
-    #[arg(long, requires = "data")]
+    /// Play on Systole alone, with a whole site: five services with a client each, a remote node, a guest and an administrator.
+    #[arg(long)]
+    site: bool,
+    /// Delete one acknowledged write before the check, so that every storm must fail. On a site, give every check a reason to fail.
+    #[arg(long, requires = "alone")]
     prove: bool,
     /// Print the faults of each storm instead of playing it.
     #[arg(long)]
@@ -105,6 +110,12 @@ impl Judged for Verdict {
     }
 }
 
+impl Judged for site::Verdict {
+    fn has_passed(&self) -> bool {
+        self.failures.is_empty()
+    }
+}
+
 impl StormsArgs {
     fn seeds(&self) -> Range<u64> {
         u64::from(self.seed)..u64::from(self.seed) + u64::from(self.storms)
@@ -113,6 +124,8 @@ impl StormsArgs {
     fn plan(&self, seed: u64) -> Plan {
         match self.data {
             Some(server) => Plan::with_data(seed, server),
+            None if self.site && self.prove => site::plan::draw(seed).without_faults(),
+            None if self.site => site::plan::draw(seed),
             None => Plan::of(seed),
         }
     }
@@ -123,7 +136,9 @@ impl StormsArgs {
         let data = server.map(|server| format!(" --data {}", server.get_name()));
         format!(
             "cargo xtask storms{} --seed {seed} --storms 1 --all-logs --program {}",
-            data.unwrap_or_default(),
+            data.as_deref()
+                .or(self.site.then_some(" --site"))
+                .unwrap_or_default(),
             program.display()
         )
     }
@@ -140,7 +155,14 @@ pub(crate) fn storms(args: &StormsArgs, tally: &mut Tally) {
         Ok(paths) => paths,
         Err(e) => return tally.check(&format!("storms: {e}"), false),
     };
-    if args.data.is_some() {
+    if args.site {
+        let play = |plan: &Plan, logs: &Path| {
+            on_new_cluster(Kind::Ours, plan, &program, logs, |cluster| {
+                site::play(cluster, plan, args.prove, logs)
+            })
+        };
+        play_all(args, &program, &logs, tally, play);
+    } else if args.data.is_some() {
         let play = |plan: &Plan, logs: &Path| with_data(plan, &program, logs, args.prove);
         data::print_totals(&play_all(args, &program, &logs, tally, play));
     } else {
@@ -202,6 +224,7 @@ fn prepare(args: &StormsArgs) -> Result<(PathBuf, PathBuf), String> {
         return Err("needs root".into());
     }
     let servers: &[&str] = match args.data {
+        None if args.site => postgresql::programs().map(|_| &[redis::PROGRAM, "curl", "ip"])?,
         None => &PEER,
         Some(Server::Redis) => &[redis::PROGRAM],
         Some(Server::Postgresql) => postgresql::programs().map(|_| &[])?,

@@ -1,6 +1,8 @@
 //! Debian's PostgreSQL: how it becomes a service of ours, and what a client asks of it. Every commit is a promise.
 
-use super::{ADDRESS, Connection, Database, add_service, parse_number, psql::Psql};
+use super::{
+    ADDRESS, Connection, Database, Endpoint, SERVICE, add_service, parse_number, psql::Psql,
+};
 use crate::beside::side::Side;
 use std::{
     collections::BTreeSet,
@@ -80,7 +82,7 @@ impl Postgresql {
             programs.display()
         );
         side.run(nodes[0], &create).output("initdb")?;
-        add_service(side, nodes[0], &format!("--data {DATA} {options}"))?;
+        add_service(side, SERVICE, ADDRESS, &format!("--data {DATA} {options}"))?;
         Ok(Self {
             programs,
             hosts: vec![ADDRESS.to_owned()],
@@ -109,6 +111,12 @@ impl Postgresql {
     }
 }
 
+impl Endpoint for Postgresql {
+    fn connect(&self) -> io::Result<Box<dyn Connection + '_>> {
+        Ok(Box::new(self.psql("writer", COMMIT_LIMIT)?))
+    }
+}
+
 impl Database for Postgresql {
     /// Like an application, the writer is no superuser, and so cannot use up the connections that are reserved for those.
     fn create(&self) -> io::Result<()> {
@@ -116,10 +124,6 @@ impl Database for Postgresql {
             "create role writer login; create table written (n bigint); grant insert on written to writer;",
         )
         .map(drop)
-    }
-
-    fn connect(&self) -> io::Result<Box<dyn Connection + '_>> {
-        Ok(Box::new(self.psql("writer", COMMIT_LIMIT)?))
     }
 
     fn all_replicate(&self) -> io::Result<bool> {

@@ -4,7 +4,7 @@
 //! with `WAIT`, as `docs/data.md` demands. Those are all that run, which is seen from outside, because a primary that is cut off does
 //! not know. Only a replica whose link a storm has broken does not count, once the cluster has said so.
 
-use super::{ADDRESS, Connection, Database, SERVICE, add_service, parse_number};
+use super::{ADDRESS, Connection, Database, Endpoint, SERVICE, add_service, parse_number};
 use crate::beside::{namespaces, side::Side};
 use std::{
     collections::BTreeSet,
@@ -25,16 +25,47 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(3);
 /// How long the replicas have to confirm a write.
 const WAIT_MS: u64 = 1_000;
 
-pub(crate) const CONFIGURE: &str =
-    "install -d -o redis -g redis /run/node/redis /run/node/server-log && cat >/run/node/redis.conf <<END
+/// What sets one service of Redis apart from others on the same nodes.
+#[derive(Clone, Copy)]
+pub(crate) struct Instance {
+    pub(crate) name: &'static str,
+    pub(crate) address: &'static str,
+    pub(crate) port: u16,
+    pub(crate) pid_file: &'static str,
+    /// The folder of its data. Its configuration is that path with `.conf`.
+    pub(crate) folder: &'static str,
+}
+
+impl Instance {
+    /// The service of a cluster that has no other.
+    pub(crate) const ONLY: Self = Self {
+        name: SERVICE,
+        address: ADDRESS,
+        port: PORT,
+        pid_file: PID_FILE,
+        folder: "/run/node/redis",
+    };
+
+    /// Returns the shell line that prepares a node for a server that puts every write on its disk.
+    pub(crate) fn configure_script(&self) -> String {
+        let Self {
+            name, port, folder, ..
+        } = self;
+        format!(
+            "install -d -o redis -g redis {folder} && install -d -m 777 /run/node/server-log && cat >{folder}.conf <<END
 bind 0.0.0.0
+port {port}
 protected-mode no
-dir /run/node/redis
-logfile /run/node/server-log/redis.log
+dir {folder}
+logfile /run/node/server-log/redis-{name}.log
 repl-diskless-sync-delay 0
 appendonly yes
 appendfsync always
-END";
+END
+sync -f {folder}"
+        )
+    }
+}
 
 /// How a client finds the primary, and when it takes a write for done.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,6 +81,7 @@ pub(crate) enum Manner {
 /// A primary with replicas on all other nodes of a cluster.
 pub(crate) struct Redis<'a> {
     side: &'a Side,
+    instance: Instance,
     manner: Manner,
     /// How often a Sentinel has not answered. The next one is then asked.
     turn: AtomicUsize,
@@ -90,21 +122,20 @@ kill -KILL "$pid""#
 }
 
 impl<'a> Redis<'a> {
-    /// Makes a service of an empty Redis that puts every write on its disk.
-    pub(crate) fn add(side: &Side) -> Result<(), String> {
+    /// Makes a service of an empty Redis.
+    pub(crate) fn add(side: &Side, instance: Instance) -> Result<(), String> {
         for node in side.nodes() {
-            side.run(node, CONFIGURE).output("configure Redis")?;
+            side.run(node, &instance.configure_script())
+                .output("configure Redis")?;
         }
-        add_service(
-            side,
-            side.nodes()[0],
-            "--template redis --config /run/node/redis.conf",
-        )
+        let options = format!("--template redis --config {}.conf", instance.folder);
+        add_service(side, instance.name, instance.address, &options)
     }
 
-    pub(crate) fn of(side: &'a Side, manner: Manner) -> Self {
+    pub(crate) fn of(side: &'a Side, instance: Instance, manner: Manner) -> Self {
         Self {
             side,
+            instance,
             manner,
             turn: AtomicUsize::new(0),
         }
@@ -114,7 +145,7 @@ impl<'a> Redis<'a> {
     fn running_replicas(&self) -> u64 {
         let lab = self.side.dir();
         let counts = |node: &&&str| {
-            let server = namespaces::running_process(lab, node, PID_FILE, PROGRAM);
+            let server = namespaces::running_process(lab, node, self.instance.pid_file, PROGRAM);
             let title = |pid| namespaces::command_line(lab, node, pid).unwrap_or_default();
             server.is_some_and(|pid| !title(pid).starts_with(LEFT_OUT))
         };
@@ -133,9 +164,17 @@ impl<'a> Redis<'a> {
         }
     }
 
+    /// Whether the server of the machine with this address says that it is a primary.
+    pub(crate) fn is_primary_at(&self, address: &str) -> io::Result<bool> {
+        let info = self
+            .session_at(address, self.instance.port)?
+            .ask("info replication")?;
+        Ok(info.concat().contains("role:master"))
+    }
+
     fn session(&self) -> io::Result<Session<'_>> {
         if self.manner != Manner::ThroughSentinel {
-            return self.session_at(ADDRESS, PORT);
+            return self.session_at(self.instance.address, self.instance.port);
         }
         let number = self.turn.load(Ordering::Relaxed) % self.side.nodes().len() + 1;
         let sentinel = self.session_at(&format!("192.0.2.{number}"), SENTINEL_PORT);
@@ -161,14 +200,16 @@ impl<'a> Redis<'a> {
     }
 }
 
+impl Endpoint for Redis<'_> {
+    fn connect(&self) -> io::Result<Box<dyn Connection + '_>> {
+        Ok(Box::new(self.session()?))
+    }
+}
+
 impl Database for Redis<'_> {
     /// A set exists from its first member on.
     fn create(&self) -> io::Result<()> {
         Ok(())
-    }
-
-    fn connect(&self) -> io::Result<Box<dyn Connection + '_>> {
-        Ok(Box::new(self.session()?))
     }
 
     fn all_replicate(&self) -> io::Result<bool> {

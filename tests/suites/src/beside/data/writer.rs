@@ -1,6 +1,6 @@
 //! The client that writes one number after the other, and notes those that were acknowledged.
 
-use super::{Connection, Database, on_guest, writes::Acknowledged};
+use super::{Connection, Endpoint, on_guest, writes::Acknowledged};
 use crate::beside::now_ms;
 use std::{
     io,
@@ -25,6 +25,8 @@ pub(crate) struct Pace {
 pub(crate) struct Writer {
     /// In the order of their numbers.
     acknowledged: Mutex<Vec<Acknowledged>>,
+    /// When a server has answered a write, whether or not it has promised to keep it.
+    answered_ms: Mutex<Vec<u64>>,
     last_error: Mutex<String>,
     is_stopped: AtomicBool,
 }
@@ -37,14 +39,14 @@ impl Writer {
     pub(crate) fn during<T>(
         &self,
         lab: &Path,
-        database: &dyn Database,
+        endpoint: &dyn Endpoint,
         pace: Pace,
         act: impl FnOnce() -> T,
     ) -> T {
         thread::scope(|scope| {
             scope.spawn(|| {
                 let written = on_guest(lab, || {
-                    self.write_until_stopped(database, pace);
+                    self.write_until_stopped(endpoint, pace);
                     Ok(())
                 });
                 if let Err(e) = written {
@@ -67,19 +69,31 @@ impl Writer {
             .is_some_and(|write| write.at_ms > since_ms)
     }
 
+    pub(crate) fn answered_ms(&self) -> Vec<u64> {
+        locked(&self.answered_ms).clone()
+    }
+
+    /// Whether a write was answered after this moment.
+    pub(crate) fn is_served_since(&self, since_ms: u64) -> bool {
+        locked(&self.answered_ms)
+            .last()
+            .is_some_and(|at_ms| *at_ms > since_ms)
+    }
+
     pub(crate) fn last_error(&self) -> String {
         locked(&self.last_error).clone()
     }
 
-    fn write_until_stopped(&self, database: &dyn Database, pace: Pace) {
+    fn write_until_stopped(&self, endpoint: &dyn Endpoint, pace: Pace) {
         let mut kept: Option<Box<dyn Connection>> = None;
         for number in (1..).take_while(|_| !self.is_stopped.load(Ordering::Relaxed)) {
-            let connection = kept.take().map_or_else(|| database.connect(), Ok);
+            let connection = kept.take().map_or_else(|| endpoint.connect(), Ok);
             match connection.and_then(|mut open| Ok((open.write(number)?, open))) {
                 Ok((is_promised, open)) => {
                     let at_ms = now_ms();
                     let write = is_promised.then_some(Acknowledged { number, at_ms });
                     locked(&self.acknowledged).extend(write);
+                    locked(&self.answered_ms).push(at_ms);
                     kept = Some(open);
                     sleep(pace.after_write);
                 }
@@ -102,6 +116,6 @@ impl Drop for Stop<'_> {
     }
 }
 
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub(crate) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

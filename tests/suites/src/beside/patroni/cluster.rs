@@ -30,7 +30,7 @@ impl Cluster {
     /// Boots the nodes, and lets the manager start the database.
     pub(super) fn up(manager: Manager, program: &Path, dir: &Path) -> Result<Self, String> {
         let setup = Setup {
-            has_guest: true,
+            guests: 1,
             ..Setup::USUAL
         };
         let (side, database) = match manager {

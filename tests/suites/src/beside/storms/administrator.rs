@@ -10,6 +10,7 @@ use crate::beside::{
     side::wait,
 };
 use std::{thread::sleep, time::Duration};
+use tests::Ended;
 
 const OPTIONS: &str = "--yes --hold 0 --timeout 30s";
 /// For how long the administrator tries to bring a node back into service.
@@ -58,18 +59,27 @@ impl Administrator<'_> {
     }
 
     /// Gives a command on the first node that can take one. Returns whether it has succeeded.
-    fn give(&self, command: &str) -> bool {
-        let mut nodes = self.cluster.awake_nodes(self.plan).into_iter();
+    pub(super) fn give(&self, command: &str) -> bool {
+        self.quorate_member()
+            .is_some_and(|node| self.give_on(node, command))
+    }
+
+    pub(super) fn quorate_member(&self) -> Option<Node> {
+        let awake = self.cluster.awake_nodes(self.plan).into_iter();
+        let mut members = awake.filter(|node| self.plan.nodes.contains(node));
         let answers = |node: &Node| {
             let asked = self.cluster.side.run(node, "timeout 3 crm_node --quorum");
             asked.text.trim() == "1"
         };
-        nodes
-            .find(answers)
-            .is_some_and(|node| self.give_on(node, command))
+        members.find(answers)
     }
 
     fn give_on(&self, node: Node, command: &str) -> bool {
+        self.run_on(node, command).exit_code() == 0
+    }
+
+    /// Runs a command, and puts its result into the timeline.
+    pub(super) fn run_on(&self, node: Node, command: &str) -> Ended {
         let ended = self.cluster.side.run(node, command);
         let (code, text) = (ended.exit_code(), ended.text.trim());
         let first_line = command.lines().next().unwrap_or_default();
@@ -77,6 +87,6 @@ impl Administrator<'_> {
             &format!("'{first_line}' ends with exit code {code}: {text}"),
             node,
         );
-        code == 0
+        ended
     }
 }

@@ -17,7 +17,7 @@ use std::{
 /// After this time without an acknowledged write, the status must name a problem.
 pub(super) const OUTAGE_MS: u64 = 20_000;
 /// How long the client needs to connect again once the service is back.
-const RECONNECTION_MS: u64 = 2_500;
+pub(super) const RECONNECTION_MS: u64 = 2_500;
 const POLL: Duration = Duration::from_secs(2);
 
 /// A node has said "Nothing is wrong".

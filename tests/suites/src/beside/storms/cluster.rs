@@ -40,7 +40,8 @@ impl Cluster {
         let setup = Setup {
             nodes: plan.nodes,
             disk_mib: Some(DISK_MIB),
-            has_guest: plan.data.is_some(),
+            guests: plan.guests().len(),
+            remotes: plan.site.iter().len(),
             ..Setup::USUAL
         };
         Side::up_with(kind, program, dir, false, setup).map(|side| Self { side })
@@ -48,8 +49,8 @@ impl Cluster {
 
     /// Prepares disks and fencing. Unless the storm has data, it also adds the services and returns when they run.
     pub(super) fn configure(&self, plan: &Plan) -> Result<(), String> {
-        if let Some(folder) = plan.data_disk() {
-            self.add_data_disks(plan, folder)?;
+        if plan.data.is_some() {
+            self.add_data_disks(plan)?;
         }
         for node in plan
             .nodes
@@ -81,13 +82,15 @@ impl Cluster {
     }
 
     /// A node sees only the disks that it has booted with.
-    fn add_data_disks(&self, plan: &Plan, folder: &str) -> Result<(), String> {
+    pub(super) fn add_data_disks(&self, plan: &Plan) -> Result<(), String> {
         for node in plan.nodes {
             self.tell("off", node)?;
         }
         for node in plan.nodes {
-            let added = self.host(node).add_data_disk(folder);
-            added.map_err(|e| format!("give {node} a disk: {e}"))?;
+            for folder in plan.data_disks() {
+                let added = self.host(node).add_data_disk(folder);
+                added.map_err(|e| format!("give {node} a disk: {e}"))?;
+            }
         }
         plan.nodes.iter().try_for_each(|node| self.boot(node))?;
         self.wait_until_whole(plan)
@@ -165,7 +168,7 @@ impl Cluster {
                 .iter()
                 .any(|machine| machine["node"] == *node && machine["state"] == state)
         };
-        Ok(plan.nodes.iter().copied().filter(is_so).collect())
+        Ok(plan.machines().into_iter().filter(is_so).collect())
     }
 
     /// Returns the nodes that are running and not paused.
@@ -261,14 +264,14 @@ impl Cluster {
         fs::copy(self.side.dir().join("lab.log"), to.join("lab.log"))?;
         let status = match self.side.kind {
             Kind::Peer => "timeout 5 crm_mon -1rf",
-            Kind::Ours if plan.data.is_some() => {
+            Kind::Ours if !plan.data_disks().is_empty() => {
                 "timeout 10 systole status; ls -l /run/node/postgresql 2>/dev/null; timeout 5 cibadmin --query"
             }
             Kind::Ours => "timeout 10 systole status",
         };
-        for node in plan.nodes {
+        for node in plan.machines() {
             fs::write(to.join(format!("{node}.log")), self.node_log(node))?;
-            if plan.data.is_some() {
+            if !plan.data_disks().is_empty() {
                 fs::write(to.join(format!("{node}.server.log")), self.server_log(node))?;
             }
             // A storm that was broken off may have left the node paused.

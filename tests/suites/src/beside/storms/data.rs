@@ -13,7 +13,7 @@ use super::{
 use crate::beside::{
     data::{
         Database, on_guest,
-        redis::{Manner, Redis},
+        redis::{Instance, Manner, Redis},
         writer::{Pace, Writer},
         writes::{self, Acknowledged},
     },
@@ -63,8 +63,11 @@ pub(super) fn play(
     let (postgresql, redis) = match data.server {
         Server::Postgresql => (Some(Surroundings::add(cluster, data)?), None),
         Server::Redis => {
-            Redis::add(&cluster.side)?;
-            (None, Some(Redis::of(&cluster.side, Manner::Careful)))
+            Redis::add(&cluster.side, Instance::ONLY)?;
+            (
+                None,
+                Some(Redis::of(&cluster.side, Instance::ONLY, Manner::Careful)),
+            )
         }
     };
     let database: &dyn Database = match (&postgresql, &redis) {
@@ -122,7 +125,7 @@ pub(super) fn play(
     })
 }
 
-fn wait_for_replication(lab: &Path, database: &dyn Database) -> Result<(), String> {
+pub(super) fn wait_for_replication(lab: &Path, database: &dyn Database) -> Result<(), String> {
     let all_replicate = || {
         sleep(POLL);
         on_guest(lab, || database.all_replicate()).unwrap_or(false)
@@ -185,7 +188,7 @@ impl Verdict {
 }
 
 /// Says which acknowledged writes a place lacks, if any.
-fn missing(writes: &Result<Vec<Acknowledged>, String>, place: &str) -> Option<String> {
+pub(super) fn missing(writes: &Result<Vec<Acknowledged>, String>, place: &str) -> Option<String> {
     let writes = match writes {
         Ok(writes) => writes,
         Err(e) => return Some(format!("the writes in {place} cannot be read: {e}")),

@@ -30,8 +30,8 @@ trap 'fsfreeze --unfreeze root/var/lost+found; rm -f run/disk-hangs' EXIT
 /// Gives the database a disk that writes nothing until it is told to.
 const ADD_DATA_DISK: &str = r#"
 mkdir -p "$1"
-EXT2FS_NO_MTAB_OK=1 mkfs.ext4 -q -E lazy_itable_init=0,assume_storage_prezeroed=1 data.ext4 1G >/dev/null
-mount -o loop,commit=600 data.ext4 "$1""#;
+EXT2FS_NO_MTAB_OK=1 mkfs.ext4 -q -E lazy_itable_init=0,assume_storage_prezeroed=1 "$1".ext4 1G >/dev/null
+mount -o loop,commit=600 "$1".ext4 "$1""#;
 
 const DATA_DISK_HANGS: &str = r#"
 fsfreeze --freeze "$1"/lost+found
@@ -41,10 +41,10 @@ trap 'fsfreeze --unfreeze "$1"/lost+found 2>/dev/null || :' EXIT"#;
 const FORGET_UNSYNCED: &str = r#"
 fsfreeze --unfreeze "$1"/lost+found 2>/dev/null || :
 perl -e 'open my $disk, "<", "$ARGV[0]/lost+found" or die $!; my $how = pack "I", 2; ioctl $disk, 0x8004587D, $how or die $!' "$1"
-cp --sparse=always data.ext4 data.after
+cp --sparse=always "$1".ext4 "$1".after
 umount --lazy "$1"
-mv data.after data.ext4
-mount -o loop,commit=600 data.ext4 "$1""#;
+mv "$1".after "$1".ext4
+mount -o loop,commit=600 "$1".ext4 "$1""#;
 
 /// Moves all processes of a node but the first, `$0`, to a control group that allows no new one.
 const NO_FORK: &str = r#"

@@ -1,6 +1,7 @@
 //! Computes the figures of a storm from what the lab, the services and the player have logged. It asks no cluster daemon.
 
 use super::plan::{NAMES, Node, Plan};
+use super::site::plan::{GUEST_NODE, REMOTE, WITNESS};
 use serde_json::Value;
 use std::{collections::BTreeSet, ops::Range};
 
@@ -63,7 +64,10 @@ impl Event {
             "stop" => Change::Stopped(service()?),
             _ => return None,
         };
-        let node = NAMES.into_iter().find(|name| line["node"] == *name)?;
+        let node = NAMES
+            .into_iter()
+            .chain([REMOTE, GUEST_NODE, WITNESS])
+            .find(|name| line["node"] == *name)?;
         Some(Self {
             at_ms: line["wall_ms"].as_u64()?,
             node,
@@ -211,6 +215,7 @@ mod tests {
             nodes: &NAMES[..2],
             fencing: true,
             data: None,
+            site: None,
             steps: vec![pause],
         };
         let before = [

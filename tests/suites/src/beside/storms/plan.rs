@@ -1,6 +1,7 @@
 //! What happens in a storm, and when: a pure function of the seed.
 
-use crate::differential::generator::dice::Dice;
+use super::site::plan::Site;
+use crate::{beside::data::GUEST, differential::generator::dice::Dice};
 use clap::ValueEnum;
 use std::fmt;
 
@@ -42,6 +43,8 @@ pub(super) enum Fault {
     Destroyed,
     /// Its daemons are stopped in order, and started when the step ends.
     Stop,
+    /// Its daemons are stopped in order, and then it boots.
+    Reboot,
     Pause,
     /// No packet passes between it and this node.
     Cut(Node),
@@ -93,6 +96,7 @@ pub(super) struct Plan {
     /// Without fencing, the cluster is a pair with `no-quorum-policy=ignore`.
     pub(super) fencing: bool,
     pub(super) data: Option<Data>,
+    pub(super) site: Option<Site>,
     /// In the order in which they begin.
     pub(super) steps: Vec<Step>,
 }
@@ -129,6 +133,7 @@ impl Plan {
             nodes,
             fencing,
             data,
+            site: None,
             steps: Vec::new(),
         };
         let mut at_s = 0;
@@ -161,12 +166,36 @@ impl Plan {
             .any(|step| step.fault == fault && step.node == node)
     }
 
-    /// The folder of each node on which its database has a disk of its own.
-    pub(super) fn data_disk(&self) -> Option<&'static str> {
-        Some(match self.data?.server {
-            Server::Postgresql => "postgresql",
-            Server::Redis => "redis",
-        })
+    /// The folders of each node on which its databases have disks of their own.
+    pub(super) fn data_disks(&self) -> &'static [&'static str] {
+        match self.data.map(|it| it.server) {
+            Some(Server::Postgresql) => &["postgresql"],
+            Some(Server::Redis) => &["redis"],
+            None if self.site.is_some() => &["postgresql", "redis"],
+            None => &[],
+        }
+    }
+
+    /// All machines that run the cluster's daemons.
+    pub(super) fn machines(&self) -> Vec<Node> {
+        let further = self.site.iter().flat_map(Site::further_machines);
+        self.nodes.iter().copied().chain(further).collect()
+    }
+
+    /// The machines that the lab counts as its guests, in their order.
+    pub(super) fn guests(&self) -> Vec<Node> {
+        match &self.site {
+            Some(site) => site.guests(),
+            None => Vec::from_iter(self.data.map(|_| GUEST)),
+        }
+    }
+
+    /// Time from power on until a node's daemons start.
+    pub(super) fn boot_ms(&self) -> u64 {
+        match self.site {
+            Some(_) => 40_000,
+            None => 20_000,
+        }
     }
 
     /// PostgreSQL has an archive and a reader.
@@ -314,7 +343,7 @@ impl Step {
                 node == self.node
             }
             Crash | Silence | PowerLoss | Destroyed | Stop | DeviceDown | NoFork | ServerKilled
-            | Move | ServerFrozen | Tune | Restore | LinkBroken | Wipe => false,
+            | Move | ServerFrozen | Tune | Restore | LinkBroken | Wipe | Reboot => false,
         }
     }
 }
@@ -338,7 +367,8 @@ impl fmt::Display for Plan {
             true => ", after a restore",
             false => "",
         };
-        let steps: Vec<_> = self.steps.iter().map(Step::to_string).collect();
+        let mut steps: Vec<_> = self.steps.iter().map(Step::to_string).collect();
+        steps.extend(self.site.as_ref().map(Site::to_string));
         write!(
             f,
             "storm {}, {} nodes{fencing}{data}{restored}: {}",
@@ -371,17 +401,17 @@ impl fmt::Display for Step {
     }
 }
 
-fn duration_s(dice: &mut Dice, fault: Fault) -> u64 {
+pub(super) fn duration_s(dice: &mut Dice, fault: Fault) -> u64 {
     use Fault::*;
     match fault {
-        Destroyed | DaemonKilled | ServerKilled | Move | Tune | Restore | Wipe => 0,
+        Destroyed | DaemonKilled | ServerKilled | Move | Tune | Restore | Wipe | Reboot => 0,
         NoFork => 8,
         DiskHangs | DataDiskHangs => 40,
         _ => pick(dice, &[3, 5, 12, 20, 30]),
     }
 }
 
-fn pick<T: Copy>(dice: &mut Dice, choices: &[T]) -> T {
+pub(super) fn pick<T: Copy>(dice: &mut Dice, choices: &[T]) -> T {
     choices[dice.index(choices.len())]
 }
 

@@ -24,8 +24,6 @@ use std::{
     time::Duration,
 };
 
-/// Time from power on until a node's daemons start.
-const BOOT_MS: u64 = 20_000;
 /// Time after the last fault in which a cluster must recover. It is enough for two boots and two elections of Pacemaker's.
 const RECOVERY_MS: u64 = 90_000;
 /// A cluster has not recovered before nothing has happened for this long, which is more than either needs to notice a loss.
@@ -74,6 +72,7 @@ pub(super) fn play_until<T>(
             active: Vec::new(),
             powered_ms: BTreeMap::new(),
             stopped: BTreeSet::new(),
+            rebooting: BTreeSet::new(),
             forgetful: BTreeSet::new(),
         };
         let began_ms = player.began_ms;
@@ -105,6 +104,8 @@ struct Player<'scope, 'env> {
     powered_ms: BTreeMap<Node, u64>,
     /// The nodes whose daemons were told to stop, and have not been started again.
     stopped: BTreeSet<Node>,
+    /// Those of them that then boot.
+    rebooting: BTreeSet<Node>,
     /// The nodes that are down, and whose databases have lost what was not synced.
     forgetful: BTreeSet<Node>,
 }
@@ -190,7 +191,9 @@ impl Player<'_, '_> {
             Fault::Crash => self.cluster.tell("kill", node)?,
             Fault::Silence => self.cluster.tell("silence", node)?,
             Fault::Pause => self.pause(node, true)?,
-            Fault::Stop => {
+            Fault::Stop | Fault::Reboot => {
+                self.rebooting
+                    .extend((step.fault == Fault::Reboot).then_some(node));
                 signal(side.stop_command())?;
                 self.stopped.insert(node);
                 self.cluster.log("daemons-stop", node)?;
@@ -205,7 +208,7 @@ impl Player<'_, '_> {
             },
             Fault::ServerFrozen => signal("pkill -STOP -x postgres")?,
             Fault::DataDiskHangs => {
-                let folder = self.plan.data_disk().unwrap_or_default();
+                let folder = self.plan.data_disks().first().unwrap_or(&"");
                 return self.hold(step, || host.hang_data_disk(folder)).map(Some);
             }
             // Filling a disk that hangs would block the player.
@@ -289,7 +292,8 @@ impl Player<'_, '_> {
     fn drop_packets(&self, step: Step) -> Result<(), String> {
         let cut =
             |to: Node, both: bool| json!({"op": "cut", "from": step.node, "to": to, "both": both});
-        let others = self.plan.nodes.iter().filter(|other| **other != step.node);
+        let machines = self.plan.machines();
+        let others = machines.iter().filter(|other| **other != step.node);
         let requests = match step.fault {
             Fault::Cut(other) => vec![cut(other, true)],
             Fault::OneWay(other) => vec![cut(other, false)],
@@ -304,41 +308,48 @@ impl Player<'_, '_> {
     }
 
     fn forget_unsynced(&mut self) -> Result<(), String> {
-        let Some(folder) = self.plan.data_disk() else {
+        if self.plan.data_disks().is_empty() {
             return Ok(());
-        };
+        }
         let running = self.cluster.nodes_that_are("running", self.plan)?;
         self.forgetful.retain(|node| !running.contains(node));
         for node in self.plan.nodes {
             if !running.contains(node) && self.forgetful.insert(node) {
-                let forgotten = self.cluster.host(node).forget_unsynced(folder);
+                let mut folders = self.plan.data_disks().iter();
+                let forgotten =
+                    folders.try_for_each(|it| self.cluster.host(node).forget_unsynced(it));
                 forgotten.map_err(|e| format!("cut the power of the disk of {node}: {e}"))?;
             }
         }
         Ok(())
     }
 
-    /// Boots the nodes that have had power for [`BOOT_MS`] without interruption.
+    /// Boots the nodes that have had power for the time of a boot without interruption.
     fn finish_boots(&mut self) -> Result<(), String> {
         for node in self.cluster.nodes_that_are("booting", self.plan)? {
             self.powered_ms.entry(node).or_insert_with(now_ms);
         }
         self.powered_ms
             .retain(|node, since_ms| !went_down(self.cluster, node, *since_ms));
-        let is_due = |(_, since_ms): &(Node, u64)| since_ms + BOOT_MS <= now_ms();
+        let is_due = |(_, since_ms): &(Node, u64)| since_ms + self.plan.boot_ms() <= now_ms();
         for (node, _) in self.powered_ms.clone().into_iter().filter(is_due) {
             self.powered_ms.remove(node);
             self.stopped.remove(node);
+            self.rebooting.remove(node);
             self.cluster.boot(node)?;
         }
         Ok(())
     }
 
-    /// Starts daemons whose step has ended. Like systemd, it first lets them finish stopping.
+    /// Starts daemons whose step has ended, or boots their node. Like systemd, it first lets them finish stopping.
     fn start_daemons(&mut self) -> Result<(), String> {
         for node in self.stopped.clone() {
             if !self.has(Fault::Stop, node) && self.cluster.side.has_stopped(node) {
                 self.stopped.remove(node);
+                if self.rebooting.remove(node) && self.is("running", node)? {
+                    self.cluster.tell("kill", node)?;
+                    self.powered_ms.insert(node, now_ms());
+                }
                 self.cluster.side.service(node, true)?;
             }
         }
