@@ -22,8 +22,9 @@ pub(super) const QUESTIONS: [&str; 12] = [
     "crm_resource -W",
     "crm_verify -L",
 ];
-/// How the commands begin that clear what a fault or a chore has left behind.
-pub(super) const REMEDIES: [&str; 7] = [
+/// How the commands begin that clear what a fault or a chore has left behind, or add a monitor.
+pub(super) const REMEDIES: [&str; 8] = [
+    "cibadmin --modify",
     "systole service cleanup",
     "systole node online",
     "crm_resource --cleanup",

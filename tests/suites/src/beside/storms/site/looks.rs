@@ -23,7 +23,7 @@ const HOST_MARK: &str = "/run/machine";
 impl Stage<'_> {
     /// Records a look, and puts what has changed into the timeline. It must be called in the clients' network.
     pub(super) fn look(&self) {
-        let (before, at_ms) = (self.last_look().instances, now_ms());
+        let before = self.last_look().instances;
         let on = |node| self.instances_on(node, &before);
         let instances = BTreeSet::from_iter(self.plan.machines().into_iter().flat_map(on));
         for (verb, these, those) in [
@@ -37,6 +37,7 @@ impl Stage<'_> {
                     .log(&format!("{verb} {}{role}", it.resource), it.node);
             }
         }
+        let at_ms = now_ms();
         self.record().looks.push(Look { at_ms, instances });
     }
 

@@ -28,6 +28,7 @@ pub(super) struct Record {
 /// What runs where at one moment, as seen from outside.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Look {
+    /// When the look ended, so that it is later than the cause of all that it shows.
     pub(super) at_ms: u64,
     pub(super) instances: BTreeSet<Instance>,
 }

@@ -76,8 +76,9 @@ fn difference(
             .iter()
             .filter_map(|action| apply(action, &mut expected)),
     );
-    // The connections of remote nodes cannot be seen from outside.
-    let is_visible = |id: &str| id == MACHINE || service::ALL.iter().any(|it| it.owns(id));
+    // Checks and the connections of remote nodes cannot be seen from outside.
+    let is_visible =
+        |id: &str| id == MACHINE || id.ends_with("-address") || id.ends_with("-server");
     expected.retain(|(resource, ..)| is_visible(resource));
     if expected != found {
         return Some(format!(
