@@ -283,9 +283,22 @@ impl Cluster {
                     to.join(format!("{node}.status")),
                     self.side.run(node, status).text,
                 )?;
+                if plan.site.is_some() {
+                    self.save_scheduler_inputs(node, to);
+                }
             }
         }
         Ok(())
+    }
+
+    /// A node that has never coordinated has none.
+    fn save_scheduler_inputs(&self, node: Node, to: &Path) {
+        let name = format!("{node}.pengine.tar");
+        let pack = format!(
+            "cd $SYSTOLE_ROOT/var/lib/systole && ls pengine/* && tar -cf /run/lab/told/{name} pengine"
+        );
+        self.side.run(node, &pack);
+        let _ = fs::copy(self.side.exchange_dir().join(&name), to.join(&name));
     }
 }
 

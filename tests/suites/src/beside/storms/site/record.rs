@@ -137,10 +137,12 @@ impl Look {
 
     /// Whether a part of the service is on this machine, or in a guest that the machine runs.
     pub(super) fn depends_on(&self, service: Service, machine: Node) -> bool {
+        self.of(service).any(|it| it.node == machine) || self.is_in_guest_of(service, machine)
+    }
+
+    pub(super) fn is_in_guest_of(&self, service: Service, host: Node) -> bool {
         let mut machines = self.instances.iter().filter(|it| it.resource == MACHINE);
-        let is_host = machines.any(|it| it.node == machine);
-        self.of(service)
-            .any(|it| it.node == machine || is_host && it.node == GUEST_NODE)
+        machines.any(|it| it.node == host) && self.of(service).any(|it| it.node == GUEST_NODE)
     }
 }
 

@@ -34,16 +34,35 @@ struct Course {
     /// From here on nothing was missing any more.
     over_ms: u64,
     concerns_service: bool,
-    costs_a_vote: bool,
+    /// Without enough voters there is no quorum, and without a member in service no remote node is connected.
+    hits_a_voter: bool,
+    /// Whether the service has no fencing and no guest to wait for, however long the disturbance lasts.
+    is_brief: bool,
+}
+
+/// A time in which a service may be down, and for how long at a stretch.
+struct Excuse {
+    during_ms: Range<u64>,
+    longest_ms: u64,
 }
 
 pub(super) fn needless_outages(record: &Record) -> Vec<String> {
     let of_service = |served: &Served| {
         let (service, excuses) = (served.service, excuses(record, served.service));
-        let is_excused = |at_ms: u64| excuses.iter().any(|it| it.contains(&at_ms));
+        let is_excused = |since_ms: u64, at_ms: u64| {
+            excuses.iter().any(
+                |Excuse {
+                     during_ms,
+                     longest_ms,
+                 }| {
+                    during_ms.contains(&at_ms)
+                        && at_ms - since_ms.max(during_ms.start) <= *longest_ms
+                },
+            )
+        };
         let outage = served.gaps_ms().find_map(|gap| {
             let mut moments_ms = (gap.start + OUTAGE_MS..gap.end).step_by(500);
-            let at = time_of_day(moments_ms.find(|at_ms| !is_excused(*at_ms))?);
+            let at = time_of_day(moments_ms.find(|at_ms| !is_excused(gap.start, *at_ms))?);
             let (from, until) = (time_of_day(gap.start), time_of_day(gap.end));
             Some(format!("{service} is down from {from} to {until}, and at {at} nothing that concerns it explains that"))
         });
@@ -52,8 +71,7 @@ pub(super) fn needless_outages(record: &Record) -> Vec<String> {
                 .serving(service)
                 .find(|it| !pair[1].instances.contains(it))?;
             let at_ms = pair[1].at_ms;
-            let is_own = [pair[0].at_ms, at_ms].into_iter().any(is_excused);
-            (served.wanted_ms.contains(&at_ms) && !is_own).then(|| {
+            (served.wanted_ms.contains(&at_ms) && !is_excused(at_ms, at_ms)).then(|| {
                 let (resource, node, at) = (&gone.resource, gone.node, time_of_day(at_ms));
                 format!("{resource} ends on {node} at {at}, although nothing concerns {service}")
             })
@@ -63,13 +81,12 @@ pub(super) fn needless_outages(record: &Record) -> Vec<String> {
     record.served.iter().filter_map(of_service).collect()
 }
 
-/// Returns the times at which a service may be down.
-fn excuses(record: &Record, service: Service) -> Vec<Range<u64>> {
+fn excuses(record: &Record, service: Service) -> Vec<Excuse> {
     let courses = record
         .disturbances
         .iter()
         .map(|it| Course::of(it, record, service));
-    let courses = Vec::from_iter(courses.filter(|it| it.concerns_service || it.costs_a_vote));
+    let courses = Vec::from_iter(courses.filter(|it| it.concerns_service || it.hits_a_voter));
     let recovery_ms = RECOVERY_MS + service.slowness_ms;
     // Once the site has settled, nothing earlier excuses anything.
     let limited = |cause_ms: u64, end_ms: u64| {
@@ -77,15 +94,20 @@ fn excuses(record: &Record, service: Service) -> Vec<Range<u64>> {
         end_ms.min(*settled_ms.unwrap_or(&NEVER_MS))
     };
     let own = courses.iter().filter(|it| it.concerns_service);
-    let mut all =
-        Vec::from_iter(own.map(|it| it.began_ms..limited(it.began_ms, it.freed_ms + recovery_ms)));
+    let mut all = Vec::from_iter(own.map(|it| Excuse {
+        during_ms: it.began_ms..limited(it.began_ms, it.freed_ms + recovery_ms),
+        longest_ms: if it.is_brief { recovery_ms } else { NEVER_MS },
+    }));
     // Two at once may leave no quorum or no fit node, until both are over.
     for (at, one) in courses.iter().enumerate() {
         for other in &courses[..at] {
             let both_ms = one.began_ms.max(other.began_ms);
             if both_ms < one.over_ms.min(other.over_ms) + recovery_ms {
                 let end_ms = one.over_ms.max(other.over_ms) + recovery_ms + RETRY_MS;
-                all.push(both_ms..limited(one.began_ms.min(other.began_ms), end_ms));
+                all.push(Excuse {
+                    during_ms: both_ms..limited(one.began_ms.min(other.began_ms), end_ms),
+                    longest_ms: NEVER_MS,
+                });
             }
         }
     }
@@ -110,16 +132,25 @@ impl Course {
             .looks
             .partition_point(|it| it.at_ms < during_ms.start)
             .saturating_sub(2);
-        let mut looks = record.looks[since..]
-            .iter()
-            .take_while(|it| it.at_ms <= freed_ms);
+        let looks = || {
+            record.looks[since..]
+                .iter()
+                .take_while(|it| it.at_ms <= freed_ms)
+        };
         Self {
             began_ms: during_ms.start,
             freed_ms,
             over_ms: over_ms.max(during_ms.end),
             concerns_service: *target == Target::Service(service)
-                || looks.any(|look| machines.iter().any(|node| look.depends_on(service, node))),
-            costs_a_vote: may_go_down && machines.iter().any(|node| record.voters.contains(node)),
+                || looks().any(|look| machines.iter().any(|node| look.depends_on(service, node))),
+            is_brief: match target {
+                Target::Service(_) => true,
+                Target::Machines(_) => false,
+                Target::Standby(node) | Target::Reboot(node) => {
+                    !looks().any(|look| look.is_in_guest_of(service, node))
+                }
+            },
+            hits_a_voter: machines.iter().any(|node| record.voters.contains(node)),
         }
     }
 }
@@ -208,6 +239,17 @@ mod tests {
             &[Target::Machines(vec!["alpha"]), Target::Service(SLOW)],
             11..70
         ));
+    }
+
+    #[test]
+    fn a_command_that_takes_long_excuses_no_long_outage() {
+        let fails = |down_s| {
+            let mut record = record(&[Target::Service(WEB)], down_s);
+            record.disturbances[0].during_ms.end = 70_000;
+            !needless_outages(&record).is_empty()
+        };
+        assert!(fails(15..60));
+        assert!(!fails(50..60));
     }
 
     #[test]
