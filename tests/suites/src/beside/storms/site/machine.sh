@@ -2,7 +2,7 @@
 # A machine of the lab as a virtual one. It has power while this resource runs, and the lab's switch is as slow as for any other.
 power() {
 	perl -MIO::Socket::UNIX -e '$s = IO::Socket::UNIX->new(Peer => "/run/lab/fence.sock") or die $!;
-		print $s qq({"op":"$ARGV[0]","node":"$ARGV[1]"}\n); exit(<$s> !~ /"ok":true/)' "$1" "$OCF_RESKEY_CRM_meta_remote_node"
+		print $s qq({"op":"$ARGV[0]","node":"$ARGV[1]"}\n); exit(<$s> !~ /"ok":true/)' "$1" "${OCF_RESKEY_CRM_meta_remote_node:?}"
 }
 case $1 in
 start) : >/run/machine && power on ;;
