@@ -123,7 +123,7 @@ fn is_relied_on(name: &str) -> bool {
         "terminate",
         "shutdown",
         "site-name",
-        "cluster-name",
+        options::cluster::CLUSTER_NAME.name,
         "resource-discovery-enabled",
     ];
     let beginnings = [
