@@ -103,7 +103,7 @@ impl Add {
             report.set("changed", json!(true));
             match source.is_file() {
                 true => Ok(()),
-                false => wait(source, &name, self.manner.limit()),
+                false => wait(source, &name, self.manner.limit()).map(drop),
             }
         };
         let Some((document, view)) =
@@ -116,8 +116,8 @@ impl Add {
         if is_copied {
             report.set("service", json!(service));
             copies::wait(&mut source, &name, self.manner.limit(), report)?;
-            let document = source.document()?;
-            service = Service::of(&name, &document, &View::of(&document, time::now_s()));
+            // The address for readers moves to a standby that has caught up.
+            service = wait(&mut source, &name, self.manner.limit())?;
         }
         report.set("service", json!(service));
         report.line(&format!("{name} {}.", service.state()));
@@ -246,7 +246,8 @@ fn check_nodes(
     Ok(findings)
 }
 
-fn wait(source: &mut Source, name: &str, limit: Duration) -> Result<(), Failure> {
+/// Returns the service once it runs and is at rest.
+fn wait(source: &mut Source, name: &str, limit: Duration) -> Result<Service, Failure> {
     let progress = Progress::begin(format!("Starting {name}"));
     let (until, mut idle_looks) = (Instant::now() + limit, 0);
     let document = source.document()?;
@@ -258,7 +259,7 @@ fn wait(source: &mut Source, name: &str, limit: Duration) -> Result<(), Failure>
         let service = Service::of(name, document, view);
         let is_late = Instant::now() >= until;
         if service.runs && (is_idle || is_late) {
-            return Ok(());
+            return Ok(service);
         }
         // An agent needs a few monitors to choose a primary, and the cluster is idle in between.
         let elects = !service.runs
