@@ -149,7 +149,7 @@ fn a_reader_gets_from_keepalived_to_a_drill_and_back() {
     types(&switch, &["runs on alpha at 192.0.2.100, 192.0.2.101"]);
     is_served_by(&lab, "alpha");
     eventually("alpha is told that it is the master", || {
-        lab.on("alpha", "cat /run/told").contains("MASTER")
+        lab.sh("alpha", "cat /run/told").text.contains("MASTER")
     });
     types(
         &drill,
@@ -214,10 +214,10 @@ fn a_reader_gets_from_keepalived_to_a_drill_and_back() {
 
     // The weight moves the address. If the script fails everywhere, the priorities decide again.
     eventually("beta is a backup again", || {
-        lab.on("beta", "cat /run/told").contains("BACKUP")
+        lab.sh("beta", "cat /run/told").text.contains("BACKUP")
     });
     eventually("alpha is the master again", || {
-        lab.on("alpha", "cat /run/told").contains("MASTER")
+        lab.sh("alpha", "cat /run/told").text.contains("MASTER")
     });
     forget_calls(&lab);
     lab.on("beta", "touch /run/stuck");

@@ -320,7 +320,7 @@ fn a_guest_is_fenced_by_stopping_its_machine_and_migrates_without_a_restart() {
     await_invitation(&cluster);
     let machine = r#"<primitive id="vm" class="ocf" provider="systole" type="Machine"><meta_attributes id="vm-meta">
         <nvpair id="vm-node" name="remote-node" value="guest1"/><nvpair id="vm-live" name="allow-migrate" value="true"/></meta_attributes>
-        <operations><op id="vm-monitor" name="monitor" interval="60s"/></operations></primitive>"#;
+        <operations><op id="vm-monitor" name="monitor" interval="2s"/></operations></primitive>"#;
     cluster.configure(&format!("{FENCE}{DB}{machine}"), &prefers("guest1"));
     eventually("db runs in the guest", || runs_on(&cluster, "guest1"));
     cluster.rest();
