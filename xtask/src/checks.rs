@@ -22,7 +22,9 @@ pub fn verify(mut tally: Tally) -> Tally {
     form(&mut tally);
     lints(&mut tally);
     if let Some(tests) = Tests::plain(&mut tally) {
-        tests.leave(Kind::Needy, "run by 'cargo xtask test'", &mut tally);
+        for kind in [Kind::Needy, Kind::Alone] {
+            tests.leave(kind, "run by 'cargo xtask test'", &mut tally);
+        }
         for kind in [Kind::Long, Kind::Measuring] {
             tests.leave(kind, "run by 'cargo xtask soak'", &mut tally);
         }
@@ -49,14 +51,11 @@ pub fn test(tally: Tally) -> Tally {
     lints(&mut tally);
     // Nothing else runs meanwhile: the daemons would react to a busy disk, and elect another coordinator.
     tally.group("tests with daemons");
-    tests.run(
-        Kind::Needy,
-        &[
-            ("SYSTOLE_BIN", &executable("test")),
-            ("SYSTOLE_SSHD", &sshd::program()),
-        ],
-        &mut tally,
-    );
+    let (systole, sshd) = (executable("test"), sshd::program());
+    for kind in [Kind::Needy, Kind::Alone] {
+        let programs = [("SYSTOLE_BIN", &*systole), ("SYSTOLE_SSHD", &*sshd)];
+        tests.run(kind, &programs, &mut tally);
+    }
     for kind in [Kind::Long, Kind::Measuring] {
         tests.leave(kind, "run by 'cargo xtask soak'", &mut tally);
     }

@@ -25,6 +25,8 @@ const DEADLINE: Duration = Duration::from_secs(20 * 60);
 pub enum Kind {
     /// "needs …": a lab, root, a package or data. `test` runs it. If that is missing, it prints `skipped: REASON`.
     Needy,
+    /// "needs the machine to itself …": the same, but nothing runs beside it.
+    Alone,
     /// "soak: …": `soak` runs it.
     Long,
     /// "soak: a measurement …": `soak` runs it alone.
@@ -36,6 +38,7 @@ pub enum Kind {
 impl Kind {
     fn of(reason: &str) -> Option<Self> {
         let kinds = [
+            ("needs the machine to itself", Self::Alone),
             ("needs ", Self::Needy),
             ("soak: a measurement", Self::Measuring),
             ("soak: ", Self::Long),
@@ -51,7 +54,7 @@ impl Kind {
         match self {
             Self::Needy => cores + 2,
             Self::Long => cores + 1,
-            Self::Measuring | Self::NoTest => 1,
+            Self::Alone | Self::Measuring | Self::NoTest => 1,
         }
     }
 }

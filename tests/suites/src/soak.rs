@@ -102,7 +102,7 @@ fn tests(tally: &mut Tally) {
     let mut variables = vec![("SYSTOLE_BIN", new.as_path())];
     variables.extend(old.as_deref().map(|old| ("SYSTOLE_OLD_BIN", old)));
     tally.group("tests with daemons");
-    for kind in [Kind::Needy, Kind::Long, Kind::Measuring] {
+    for kind in [Kind::Needy, Kind::Alone, Kind::Long, Kind::Measuring] {
         tests.run(kind, &variables, tally);
     }
 }

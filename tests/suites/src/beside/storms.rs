@@ -218,15 +218,15 @@ fn play_all<T: Judged>(
     all
 }
 
-/// Checks the machine. Returns the executable, and a new folder for the logs.
-fn prepare(args: &StormsArgs) -> Result<(PathBuf, PathBuf), String> {
+/// Fails if this machine lacks something that the storms need.
+fn check_machine(args: &StormsArgs) -> Result<(), String> {
     if !run::is_root() {
         return Err("needs root".into());
     }
     let servers: &[&str] = match args.data {
-        None if args.site => postgresql::programs().map(|_| &[redis::PROGRAM, "curl", "ip"])?,
+        None if args.site => postgresql::programs().map(|_| &[redis::EXECUTABLE, "curl", "ip"])?,
         None => &PEER,
-        Some(Server::Redis) => &[redis::PROGRAM],
+        Some(Server::Redis) => &[redis::EXECUTABLE],
         Some(Server::Postgresql) => postgresql::programs().map(|_| &[])?,
     };
     let missing: Vec<_> = servers
@@ -238,6 +238,12 @@ fn prepare(args: &StormsArgs) -> Result<(PathBuf, PathBuf), String> {
     if !missing.is_empty() {
         return Err(format!("not installed here: {}", missing.join(", ")));
     }
+    Ok(())
+}
+
+/// Returns the executable, and a new folder for the logs.
+fn prepare(args: &StormsArgs) -> Result<(PathBuf, PathBuf), String> {
+    check_machine(args)?;
     let built = || programs::build("release").then(|| programs::executable("release"));
     let program = args
         .program
@@ -292,4 +298,35 @@ fn on_new_cluster<T>(
         .save_logs(plan, logs)
         .map_err(|e| format!("{}: {e}", logs.display()))?;
     outcome
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs the machine to itself, root, a lab and the databases"]
+    fn a_site_comes_through_a_storm() {
+        let Some(program) = ::tests::executable("a storm on a site") else {
+            return;
+        };
+        let args = StormsArgs {
+            seed: 1,
+            storms: 1,
+            jobs: 1,
+            data: None,
+            site: true,
+            prove: false,
+            list: false,
+            logs: None,
+            all_logs: false,
+            program: Some(program),
+        };
+        if let Err(why) = check_machine(&args) {
+            return println!("skipped: a storm on a site: {why}");
+        }
+        let mut tally = Tally::default();
+        storms(&args, &mut tally);
+        assert_eq!(tally.failed(), 0);
+    }
 }

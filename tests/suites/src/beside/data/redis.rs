@@ -16,6 +16,8 @@ use std::{
 
 pub(crate) const PID_FILE: &str = "/run/redis/redis-server.pid";
 pub(crate) const PROGRAM: &str = "redis-server";
+/// Debian's `redis-server` is a link to this program, whose package starts no service.
+pub(crate) const EXECUTABLE: &str = "/usr/bin/redis-check-rdb";
 /// The title of a server that the cluster has taken out of its record.
 const LEFT_OUT: &str = "left-out";
 const SENTINEL_PORT: u16 = 26379;
@@ -128,7 +130,13 @@ impl<'a> Redis<'a> {
             side.run(node, &instance.configure_script())
                 .output("configure Redis")?;
         }
-        let options = format!("--template redis --config {}.conf", instance.folder);
+        let link = format!("/run/lab/told/{PROGRAM}");
+        side.run(side.nodes()[0], &format!("ln -sf {EXECUTABLE} {link}"))
+            .output("link Redis")?;
+        let options = format!(
+            "--template redis --config {}.conf -p bin={link}",
+            instance.folder
+        );
         add_service(side, instance.name, instance.address, &options)
     }
 
