@@ -158,9 +158,9 @@ fn after_start(c: &mut Cluster, connection: RscIx, act: ActIx, extra: Relation) 
     order_task_action(c, connection, Task::Start, act, flags);
 }
 
-fn before_stop(c: &mut Cluster, connection: RscIx, act: ActIx, extra: Relation) {
+fn before_stop(c: &mut Cluster, carrier: RscIx, act: ActIx, extra: Relation) {
     let flags = ar::UNRUNNABLE_FIRST_BLOCKS | extra;
-    order_action_task(c, act, connection, Task::Stop, flags);
+    order_action_task(c, act, carrier, Task::Stop, flags);
 }
 
 fn order_guest(c: &mut Cluster, act: ActIx, node: NodeIx, connection: RscIx, container: RscIx) {
@@ -175,8 +175,16 @@ fn order_guest(c: &mut Cluster, act: ActIx, node: NodeIx, connection: RscIx, con
         }
         // A failed container has already taken down everything in it.
         Task::Stop | Task::Demote | Task::MigrateTo | Task::MigrateFrom => {
-            if !failed {
-                before_stop(c, connection, act, ar::empty());
+            if failed {
+                return;
+            }
+            before_stop(c, connection, act, ar::empty());
+            // A guest with a heartbeat runs on without its connection, which a migration stops first.
+            if c.nodes[node].heard == Some(Heard::Online)
+                && c.nodes[node].online
+                && c.rscs[connection].running_on.is_empty()
+            {
+                before_stop(c, container, act, ar::empty());
             }
         }
         // A cancellation only needs the existing connection.

@@ -153,3 +153,20 @@ fn at_equal_scores_a_living_node_beats_a_dead_guest() {
         assert!(steps.iter().any(|step| step == place), "{steps:?}");
     }
 }
+
+/// The connection of a migrating machine stops first, and the migration may then be given up.
+#[test]
+fn a_machine_stops_after_what_runs_in_it_even_if_its_connection_has_stopped() {
+    let disabled = r#"<nvpair id="t" name="target-role" value="Stopped"/><nvpair id="g""#;
+    let document = (document(MACHINE, ONLINE, ONLINE).to_string())
+        .replace(r#"<nvpair id="g""#, disabled)
+        .replace(
+            r#""start" operation_key="x_start_0""#,
+            r#""stop" operation_key="x_stop_0""#,
+        );
+    let graph = scheduler::schedule(&Element::parse(&document).unwrap(), 1_800_000_000).graph;
+    let synapse = |key: &str| graph.synapses.iter().find(|it| it.actions[0].key == key);
+    let (inside, machine) = (synapse("r_stop_0").unwrap(), synapse("vm_stop_0").unwrap());
+    assert!(synapse("x_stop_0").is_none());
+    assert!(machine.inputs.contains(&inside.actions[0].id));
+}
