@@ -3,6 +3,7 @@
 
 pub(crate) mod actions;
 pub(crate) mod devices;
+pub(crate) mod families;
 pub(crate) mod fences;
 pub(crate) mod ordering;
 pub(crate) mod params;

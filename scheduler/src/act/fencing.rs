@@ -1,9 +1,14 @@
 //! Schedules the fencing and shutdown of nodes, and orders other actions around them.
 
+use std::collections::BTreeSet;
+
+use cib::options::resource;
+
 use crate::{
-    act::notify,
+    act::{notify, probes},
     ledger::{
         actions,
+        families::Families,
         fences::{can_fence, fence_op},
         ordering,
     },
@@ -90,12 +95,37 @@ fn order_shutdown(c: &mut Cluster, node: NodeIx, shutdown: ActIx) {
 
 /// Orders actions after the fencing of a node.
 pub(crate) fn order_fencing(c: &mut Cluster, node: NodeIx, fence: ActIx) {
+    let bystanders = bystanders(c, node);
     for rsc in c.rscs.indices() {
         if c.rscs[rsc].kind == model::Kind::Primitive && c.rscs[rsc].managed {
-            order_starts(c, rsc, fence);
+            if !bystanders.contains(&rsc) {
+                order_starts(c, rsc, fence);
+            }
             order_stops(c, rsc, node, fence);
         }
     }
+}
+
+/// The resources that start without waiting for the fencing of a remote or guest node, because nothing of their family can be
+/// running there (safety.md, 44). A `requires` that somebody has set still holds.
+fn bystanders(c: &Cluster, node: NodeIx) -> BTreeSet<RscIx> {
+    if c.nodes[node].heard.is_none() {
+        return BTreeSet::new();
+    }
+    let mut families = Families::of(c);
+    let may_run_there = |rsc: &RscIx| {
+        let r = &c.rscs[*rsc];
+        r.kind == model::Kind::Primitive
+            && (r.running_on.contains(&node) || probes::wanted(c, *rsc, node))
+    };
+    let concerned = c.rscs.indices().filter(may_run_there);
+    let concerned = concerned.chain(c.nodes[node].connection);
+    let concerned = BTreeSet::from_iter(concerned.map(|rsc| families.number_of_resource(rsc)));
+    let is_bystander = |rsc: &RscIx| {
+        resource::REQUIRES.text(&c.rscs[*rsc].meta).is_none()
+            && !concerned.contains(&families.number_of_resource(*rsc))
+    };
+    c.rscs.indices().filter(is_bystander).collect()
 }
 
 fn order_starts(c: &mut Cluster, rsc: RscIx, fence: ActIx) {

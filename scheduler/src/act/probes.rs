@@ -132,7 +132,8 @@ fn probe_top(c: &Cluster, rsc: RscIx) -> RscIx {
     }
 }
 
-fn wanted(c: &Cluster, rsc: RscIx, node: NodeIx) -> bool {
+/// Whether the state of a resource on a node is unknown, and is to be found out.
+pub(super) fn wanted(c: &Cluster, rsc: RscIx, node: NodeIx) -> bool {
     let r = &c.rscs[rsc];
     if c.is_remote_node(node) {
         if r.is_fence_device() || !r.traits.allow_remote || r.is_connection() {

@@ -10,7 +10,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
     act::capacity,
-    model::{Act, ActIx, Cluster, End, Kind, NodeIx, RscIx, Task},
+    ledger::families::Families,
+    model::{Act, ActIx, Cluster, Kind, NodeIx, RscIx, Task},
     value::names::base_name,
 };
 
@@ -93,7 +94,7 @@ pub(crate) fn find(c: &Cluster) -> Relations {
     // A deleted instance may be outside its clone, but has the same name.
     for (rsc, r) in c.rscs.indexed() {
         let first = *resources.entry(base_name(&r.id)).or_insert(rsc);
-        families.join(first.into(), rsc.into());
+        families.join_resources(first, rsc);
     }
     let resources = resources.into_iter();
     let resources = resources.map(|(name, rsc)| (name.to_owned(), families.of_resource(rsc)));
@@ -173,42 +174,9 @@ fn is_unfencing(act: &Act) -> bool {
     act.task == Task::Fence && act.extra.iter().any(says_on)
 }
 
-/// Disjoint sets of resources and actions. The resources are numbered first, and each set is named by its lowest number.
-struct Families {
-    parents: Vec<usize>,
-    first_action: usize,
-}
-
 impl Families {
-    fn of(c: &Cluster) -> Self {
-        let mut families = Self {
-            parents: (0..c.rscs.len() + c.acts.len()).collect(),
-            first_action: c.rscs.len(),
-        };
-        for (rsc, r) in c.rscs.indexed() {
-            for around in r.parent.into_iter().chain(r.container) {
-                families.join(around.into(), rsc.into());
-            }
-        }
-        for colocation in &c.colocations {
-            families.join(colocation.primary.into(), colocation.dependent.into());
-        }
-        for ordering in c.orderings.iter().take(c.configured_orderings) {
-            let ends = [&ordering.first, &ordering.then].map(|end| families.number_of(end));
-            if let [Some(first), Some(then)] = ends {
-                families.join(first, then);
-            }
-        }
-        families
-    }
-
-    fn number_of(&self, end: &End) -> Option<usize> {
-        let of_action = end.act.map(|act| self.first_action + usize::from(act));
-        end.rsc.map(usize::from).or(of_action)
-    }
-
     fn of_resource(&mut self, rsc: RscIx) -> Family {
-        Family(self.root(rsc.into()))
+        Family(self.number_of_resource(rsc))
     }
 
     fn of_action(&mut self, c: &Cluster, act: ActIx) -> Option<Family> {
@@ -219,21 +187,8 @@ impl Families {
             (None, Task::Fence) if !is_unfencing(a) => {
                 Some(self.of_resource(connection_behind_fencing(c, a.node?)?))
             }
-            _ => Some(Family(self.root(self.first_action + usize::from(act)))),
+            _ => Some(Family(self.number_of_action(act))),
         }
-    }
-
-    fn root(&mut self, mut at: usize) -> usize {
-        while self.parents[at] != at {
-            self.parents[at] = self.parents[self.parents[at]];
-            at = self.parents[at];
-        }
-        at
-    }
-
-    fn join(&mut self, one: usize, other: usize) {
-        let (one, other) = (self.root(one), self.root(other));
-        self.parents[one.max(other)] = one.min(other);
     }
 }
 

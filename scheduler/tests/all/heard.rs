@@ -170,3 +170,40 @@ fn a_machine_stops_after_what_runs_in_it_even_if_its_connection_has_stopped() {
     assert!(synapse("x_stop_0").is_none());
     assert!(machine.inputs.contains(&inside.actions[0].id));
 }
+
+/// Whether a stopped service q waits for the fencing of x, if x has this history of it and the configuration has these additions.
+fn waits_for_the_fencing(connects: &str, history: &str, meta: &str, constraint: &str) -> bool {
+    let q = format!(
+        r#"<primitive id="q" class="ocf" provider="heartbeat" type="Dummy"><meta_attributes id="qm">{meta}</meta_attributes></primitive>"#
+    );
+    let mut document = document(connects, ONLINE, LOST).to_string();
+    let end = document.rfind("</lrm_resources>").unwrap();
+    document.insert_str(end, history);
+    let document = document
+        .replace("</resources>", &format!("{q}</resources>"))
+        .replace("</constraints>", &format!("{constraint}</constraints>"));
+    let graph = scheduler::schedule(&Element::parse(&document).unwrap(), 1_800_000_000).graph;
+    let synapse = |begin: &str| {
+        let mut all = graph.synapses.iter();
+        all.find(|it| it.actions[0].key.starts_with(begin)).unwrap()
+    };
+    let fencing = synapse("stonith").actions[0].id;
+    synapse("q_start_0").inputs.contains(&fencing)
+}
+
+#[test]
+fn a_service_waits_for_the_fencing_of_a_remote_node_only_if_that_may_concern_it() {
+    let stopped = started("q").replace("start", "stop");
+    let never =
+        r#"<rsc_location id="n" rsc="q" node="x" score="-INFINITY" resource-discovery="never"/>"#;
+    let apart = r#"<rsc_colocation id="c" rsc="q" with-rsc="r" score="-10"/>"#;
+    let explicit = r#"<nvpair id="qr" name="requires" value="fencing"/>"#;
+    for connects in [CONNECTION, MACHINE] {
+        assert!(!waits_for_the_fencing(connects, &stopped, "", ""));
+        assert!(!waits_for_the_fencing(connects, "", "", never));
+        assert!(waits_for_the_fencing(connects, "", "", ""));
+        assert!(waits_for_the_fencing(connects, &started("q"), "", ""));
+        assert!(waits_for_the_fencing(connects, &stopped, "", apart));
+        assert!(waits_for_the_fencing(connects, &stopped, explicit, ""));
+    }
+}
