@@ -10,6 +10,7 @@ mod replay;
 mod restarts;
 mod short_copies;
 mod sickness;
+mod site_upgrade;
 
 use super::{ADDRESS, Site, WAIT};
 use std::time::Duration;

@@ -11,8 +11,8 @@ use tests::{
     executable, is_root,
 };
 
-/// A lab of the last release. `lab` has further options of `systole lab up`.
-fn of_last_release(test: &str, lab: &[&str]) -> Option<Cluster> {
+/// A lab of the last release. `lab` has the options of `systole lab up`.
+pub(super) fn of_last_release(test: &str, lab: &[&str]) -> Option<Cluster> {
     let old = std::env::var_os("SYSTOLE_OLD_BIN").map(PathBuf::from);
     let is_ready = is_root() && NEEDED_BY_REDIS.iter().all(|it| Path::new(it).exists());
     let Some(old) = old.filter(|_| is_ready) else {
@@ -20,10 +20,14 @@ fn of_last_release(test: &str, lab: &[&str]) -> Option<Cluster> {
         return None;
     };
     let new = executable(test)?;
-    let lab = CommandLab::up(&old, &[&["--guests", "1"], lab].concat());
+    let lab = CommandLab::up(&old, lab);
     fs::copy(new, lab.dir().join("shared/new")).unwrap();
     Some(Cluster { lab })
 }
+
+/// Installs the new program on a node, until that boots again.
+pub(super) const UPGRADE: &str =
+    "mount --bind /run/lab/new /run/lab/bin/systole && systole cluster restart";
 
 impl Redis {
     /// Installs the new program on a node, whose server must go on running.
@@ -31,10 +35,7 @@ impl Redis {
         let cluster = &self.0.cluster;
         let server = || cluster.lab.sh(node, "pgrep -ox redis-server").text;
         let before = server();
-        cluster.on(
-            node,
-            "mount --bind /run/lab/new /run/lab/bin/systole && systole cluster restart",
-        );
+        cluster.on(node, UPGRADE);
         cluster.rest();
         assert_eq!(server(), before, "on {node}");
     }
@@ -49,7 +50,7 @@ impl Redis {
 #[test]
 #[ignore = "soak: needs a build of the last release"]
 fn redis_fails_over_and_moves_between_the_releases() {
-    let Some(cluster) = of_last_release("Redis in an upgrade", &[]) else {
+    let Some(cluster) = of_last_release("Redis in an upgrade", &["--guests", "1"]) else {
         return;
     };
     let redis = Redis::on(cluster, EVERY_WRITE_ON_DISK, "");
@@ -86,7 +87,8 @@ fn redis_fails_over_and_moves_between_the_releases() {
 #[test]
 #[ignore = "soak: needs a build of the last release"]
 fn a_primary_on_a_remote_node_hands_over_after_an_upgrade() {
-    let Some(cluster) = of_last_release("remote Redis in an upgrade", &["--remotes", "1"]) else {
+    let lab = ["--guests", "1", "--remotes", "1"];
+    let Some(cluster) = of_last_release("remote Redis in an upgrade", &lab) else {
         return;
     };
     cluster.on("remote1", "install -d -o redis -g redis /run/node/redis");
