@@ -11,12 +11,18 @@ use crmd_core::{
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex, PoisonError},
+    time::Duration,
 };
+use tokio::time::Instant;
 use transport::{local::REJECTED, tls::ConnectError};
 
-/// The addresses of one member at which the last attempt to connect was rejected, each with the reason. Clones share them.
+/// Time in which a member that is behind learns of a new member or key.
+const CATCHING_UP: Duration = Duration::from_secs(10);
+
+/// The addresses of one member at which the last attempt to connect was rejected, each with the reason, and the time from which that
+/// counts. Clones share them.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Rejections(Arc<Mutex<BTreeMap<String, String>>>);
+pub(crate) struct Rejections(Arc<Mutex<BTreeMap<String, (String, Instant)>>>);
 
 impl Rejections {
     /// Notes how an attempt has ended.
@@ -28,7 +34,15 @@ impl Rejections {
             Some(
                 WireError::Disowned(reason) | WireError::Connect(ConnectError::Tls { reason, .. }),
             ) => {
-                reasons.insert(address.to_owned(), reason.clone());
+                reasons.insert(address.to_owned(), (reason.clone(), Instant::now()));
+            }
+            // A member that serves from a restored disk never catches up.
+            Some(WireError::Unrecorded(reason)) => {
+                let reason = format!(
+                    "{reason}; if the refusing node was restored from an old disk, this one has newer data"
+                );
+                let entry = reasons.entry(address.to_owned());
+                entry.or_insert((reason, Instant::now() + CATCHING_UP));
             }
             Some(WireError::Connect(
                 ConnectError::Silent { .. } | ConnectError::Refused { .. },
@@ -41,7 +55,8 @@ impl Rejections {
 
     pub(crate) fn reason(&self) -> Option<String> {
         let reasons = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        reasons.values().next().cloned()
+        let counting = reasons.values().find(|(_, from)| *from <= Instant::now());
+        counting.map(|(reason, _)| reason.clone())
     }
 }
 
@@ -64,7 +79,7 @@ pub(crate) fn add_to(view: &mut NodeView, peer: &str, reason: &str) {
         kind: REJECTED.to_owned(),
         node: own.as_str().into(),
         what: format!("{peer} is running, but {own} is not a member there: {own} was removed, or their keys no longer match ({reason})"),
-        next: format!("if {peer} has a quorum, on {own}: systole cluster leave, then join again"),
+        next: format!("if {peer} has a quorum, on {own}: systole cluster leave, then join again; if not, start the other members"),
         is_hidden: true,
         barred_device: None,
     });
@@ -82,8 +97,24 @@ pub(crate) fn of_takeover(peer: &str) -> Refusal {
 
 #[cfg(test)]
 mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_member_that_does_not_catch_up_with_this_node_rejects_it() {
+        let rejections = Rejections::default();
+        let unrecorded = WireError::Unrecorded("not recorded".to_owned());
+        for _ in 0..2 {
+            rejections.note("192.0.2.2", Some(&unrecorded));
+            assert_eq!(rejections.reason(), None);
+            tokio::time::advance(CATCHING_UP / 2).await;
+        }
+        assert!(rejections.reason().unwrap().contains("old disk"));
+        rejections.note("192.0.2.2", None);
+        assert_eq!(rejections.reason(), None);
+    }
+
     #[test]
     fn the_tools_take_the_concern_of_the_core_for_a_rejection() {
-        assert_eq!(crmd_core::view::REJECTED, super::REJECTED);
+        assert_eq!(crmd_core::view::REJECTED, REJECTED);
     }
 }

@@ -45,6 +45,7 @@ pub(crate) struct Wire {
     connector: Arc<Connector>,
     hello: Arc<Hello>,
     own: BinaryMetadataValue,
+    is_remote: bool,
     hardware: Option<AsciiMetadataValue>,
     members: Members,
     sides: Sides,
@@ -69,6 +70,9 @@ pub(crate) enum WireError {
     /// The peer does not accept this node as a member.
     #[error("the peer refused the connection: {0}")]
     Disowned(String),
+    /// The peer's log is older than this member's certificate. It may be about to catch up.
+    #[error("the peer refused the connection: {0}")]
+    Unrecorded(String),
     /// This node refused the peer.
     #[error(transparent)]
     RefusedIt(#[from] hello::Refusal),
@@ -82,7 +86,11 @@ impl WireError {
     pub(crate) fn is_refusal(&self) -> bool {
         matches!(
             self,
-            Self::RefusedUs(_) | Self::Disowned(_) | Self::RefusedIt(_) | Self::NotAMember(_)
+            Self::RefusedUs(_)
+                | Self::Disowned(_)
+                | Self::Unrecorded(_)
+                | Self::RefusedIt(_)
+                | Self::NotAMember(_)
         )
     }
 }
@@ -102,6 +110,7 @@ impl Wire {
             connector: Arc::new(connector),
             hello: Arc::new(hello),
             own: BinaryMetadataValue::from_bytes(&serde_json::to_vec(own).unwrap_or_default()),
+            is_remote: cib::remote::is_id(own.raft_id),
             hardware: hardware.and_then(|text| text.parse().ok()),
             members,
             sides,
@@ -193,12 +202,20 @@ impl Wire {
         let theirs = self
             .exchange(greeting, connection)
             .await
-            .map_err(|status| match status.code() {
-                Code::PermissionDenied => WireError::Disowned(status.message().to_owned()),
-                _ => WireError::RefusedUs(status.message().to_owned()),
-            })?;
+            .map_err(|status| self.refusal(&status))?;
         let level = self.members.feature_level();
         Ok(hello::check(&self.hello, &theirs, node, level)?)
+    }
+
+    fn refusal(&self, status: &Status) -> WireError {
+        let reason = status.message().to_owned();
+        let unrecorded = NotAMember::Unrecorded(self.hello.node.clone()).to_string();
+        match status.code() {
+            Code::PermissionDenied => WireError::Disowned(reason),
+            // A remote node would give up its place, although any member that is behind answers it so.
+            _ if reason == unrecorded && !self.is_remote => WireError::Unrecorded(reason),
+            _ => WireError::RefusedUs(reason),
+        }
     }
 }
 
