@@ -70,8 +70,8 @@ impl Lead<'_> {
         }
     }
 
-    /// Notes when every member has answered for the first time in this term. Until then, nothing is started. A lost guest is not
-    /// waited for, because it may be fenced only by the stop of its machine, or not at all: the doubts hold up what it may be running.
+    /// Notes when every member has answered for the first time in this term. Until then, nothing is started. A lost remote or
+    /// guest node is not waited for: the doubts hold up what it may be running. A guest's fencing even needs operations.
     pub(in crate::lead) fn settle(&mut self) {
         if self.c.queries.is_settled() {
             return;
@@ -79,10 +79,10 @@ impl Lead<'_> {
         let facts = &self.local.facts;
         let open = self.c.queries.unanswered(facts);
         self.c.doubts.doubt_the_silent(facts, &open);
-        let is_lost_guest = |node: &NodeName| {
-            facts.machine_of(node).is_some() && facts.standing(node) == Standing::Unclean
+        let is_lost_remote = |node: &NodeName| {
+            facts.state.is_remote(node) && facts.standing(node) == Standing::Unclean
         };
-        if open.iter().all(is_lost_guest) {
+        if open.iter().all(is_lost_remote) {
             self.c.queries.settle();
             self.c.planner.review(facts.ms());
             self.c.doubts.doubt_the_lost(facts);

@@ -12,6 +12,7 @@ use crate::{
     member::{Facts, Local},
     recovery_without_fencing::without_instance,
 };
+use cib::Element;
 use std::collections::BTreeSet;
 
 /// The doubts of one term.
@@ -102,6 +103,12 @@ impl DoubtTracker {
         let names: Vec<String> = names.into_iter().map(str::to_owned).collect();
         for node in lost {
             names.iter().for_each(|name| self.doubt(facts, &node, name));
+            // A clone runs elsewhere too, and its promotion waits for a remote node's fencing only if the last report names it.
+            if facts.state.is_remote(&node) {
+                facts
+                    .cloned()
+                    .for_each(|name| self.doubt(facts, &node, name));
+            }
         }
     }
 
@@ -170,6 +177,18 @@ impl Facts {
         let running: BTreeSet<&str> = running.map(without_instance).collect();
         let names = self.primitives.iter().map(String::as_str);
         names.filter(|id| !running.contains(id)).collect()
+    }
+
+    /// The primitives in clones.
+    fn cloned(&self) -> impl Iterator<Item = &str> {
+        let configuration = self.state.cib.child("configuration");
+        let resources = configuration.and_then(|it| it.child("resources"));
+        let tops = resources.into_iter().flat_map(Element::children);
+        let clones = tops.filter(|top| ["clone", "master"].contains(&top.name()));
+        let parts = clones.flat_map(Element::descendants);
+        parts
+            .filter(|it| it.name() == "primitive")
+            .filter_map(Element::id)
     }
 
     /// How many resources may have been started on a lost node after its last report.

@@ -62,9 +62,12 @@ pub(crate) fn assemble(
         if is_lost(node) {
             let lrm = state.child_mut("lrm");
             let lrm = lrm.and_then(|l| l.child_mut("lrm_resources")).into_iter();
-            lrm.for_each(|l| {
-                l.retain_children(|h| !h.id().is_some_and(|id| elsewhere.contains(id)))
-            });
+            // That a resource was stopped there spares its next start the wait for a remote node's fencing.
+            let is_outdated = |h: &Element| {
+                h.id().is_some_and(|id| elsewhere.contains(id))
+                    && (scheduler::history::is_running(h) || history::is_pending(h))
+            };
+            lrm.for_each(|l| l.retain_children(|h| !is_outdated(h)));
         }
         status.push(state);
     }
@@ -300,7 +303,7 @@ mod tests {
         let configuration = cib.child_or_insert("configuration");
         configuration.retain_children(|c| c.name() != "resources");
         configuration.push(Element::parse(resources).unwrap());
-        let resources_on_lost = |operation: &str, rc: &str, lost: Standing| {
+        let resources_on_lost = |operation: &str, rc: &str, last_there: &str, lost: Standing| {
             let known = |operation: &str, rc: &str| {
                 let history = |id: &str| {
                     let entry = format!(
@@ -315,7 +318,7 @@ mod tests {
                     ..HeldStatus::default()
                 }
             };
-            let (here, there) = (known(operation, rc), known("start", "0"));
+            let (here, there) = (known(operation, rc), known(last_there, "0"));
             let shown = |name, id: &str, standing, status| Shown {
                 name,
                 id: id.into(),
@@ -336,10 +339,14 @@ mod tests {
                 .collect::<Vec<_>>()
         };
         for lost in [Standing::Unclean, Standing::Held] {
-            assert_eq!(resources_on_lost("start", "0", lost), ["net"]);
-            let after_a_refresh = resources_on_lost("monitor", "0", lost);
+            assert_eq!(resources_on_lost("start", "0", "start", lost), ["net"]);
+            assert_eq!(resources_on_lost("start", "0", "stop", lost), ["db", "net"]);
+            let after_a_refresh = resources_on_lost("monitor", "0", "start", lost);
             assert_eq!(after_a_refresh, ["net"]);
-            assert_eq!(resources_on_lost("monitor", "7", lost), ["db", "net"]);
+            assert_eq!(
+                resources_on_lost("monitor", "7", "start", lost),
+                ["db", "net"]
+            );
         }
     }
 }
