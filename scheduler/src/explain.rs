@@ -43,7 +43,7 @@ pub struct Explanation {
     pub nodes: Vec<NodeReasons>,
     /// For a promotable clone: each placed instance and whether it is promoted, in order of promotion.
     pub promotion: Vec<NodeReasons>,
-    /// What must happen before it can start on its node (fencing of a node).
+    /// What must happen before it can start on its node, or be promoted (fencing of a node).
     pub waits: Vec<Reason>,
 }
 
@@ -353,7 +353,7 @@ fn explanation(c: &mut Cluster, rsc: RscIx, plan: &Plan) -> Explanation {
         ..Explanation::default()
     };
     out.blockers = obstacles::of_resource(c, lead);
-    out.waits = obstacles::waits(c, lead);
+    out.waits = obstacles::waits(c, lead, &parts(c, rsc));
     for node in c.node_order.clone() {
         if c.nodes[node].bundle && !c.is_bundled(rsc) {
             // A guest node inside a bundle's container is only for the bundled resource.

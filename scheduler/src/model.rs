@@ -634,6 +634,17 @@ impl<'a> Cluster<'a> {
         })
     }
 
+    /// Whether a resource that is `active` on some node would have to wait for a guest's machine, which boots or migrates.
+    pub(crate) fn is_unready_guest(&self, node: NodeIx, active: Option<NodeIx>) -> bool {
+        let n = &self.nodes[node];
+        let moves = |connection: RscIx| {
+            let r = &self.rscs[connection];
+            r.assigned.is_some_and(|host| !r.running_on.contains(&host))
+        };
+        let is_newcomer = n.heard.is_some() && self.is_guest(node) && active != Some(node);
+        self.is_dead_guest(node) || is_newcomer && n.connection.is_some_and(moves)
+    }
+
     pub(crate) fn is_remote_node(&self, node: NodeIx) -> bool {
         self.nodes[node].kind == NodeKind::Remote
     }

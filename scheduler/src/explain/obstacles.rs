@@ -278,17 +278,16 @@ fn order_id(c: &Cluster, first: RscIx, then: RscIx) -> Option<String> {
     found.id().map(str::to_owned)
 }
 
-/// Returns the fencing that must be complete before a primitive can start on its node.
-pub(crate) fn waits(c: &Cluster, rsc: RscIx) -> Vec<Reason> {
-    let Some((node, _)) = explain::runs_on(c, rsc) else {
-        return Vec::new();
-    };
-    let Some(start) = on(c, rsc, Task::Start, node).filter(|ix| !c.acts[*ix].optional) else {
-        return Vec::new();
-    };
+/// Returns the fencing that must be complete before a primitive can start on its node, or one of `parts` can be promoted.
+pub(crate) fn waits(c: &Cluster, rsc: RscIx, parts: &[RscIx]) -> Vec<Reason> {
+    let start = explain::runs_on(c, rsc).and_then(|(node, _)| on(c, rsc, Task::Start, node));
+    let promotions = parts
+        .iter()
+        .flat_map(|part| c.rscs[*part].actions_of(Task::Promote));
+    let planned = start.into_iter().chain(promotions);
+    let mut queue = Vec::from_iter(planned.filter(|ix| !c.acts[*ix].optional));
+    let mut seen = queue.clone();
     let mut out: Vec<Reason> = Vec::new();
-    let mut queue = vec![start];
-    let mut seen = vec![start];
     let mut at = 0;
     while let Some(act) = queue.get(at).copied() {
         at += 1;

@@ -422,7 +422,12 @@ fn best_node(c: &mut Cluster, rsc: RscIx, prefer: Option<NodeIx>, stop_if_fail: 
     let mut chosen = None;
     if let (Some(prefer), Some(first)) = (prefer, first) {
         let known = c.rscs[rsc].allowed.get(prefer).is_some();
-        let merit = |node| (score_of(c, node), !c.is_dead_guest(node));
+        let merit = |node| {
+            (
+                score_of(c, node),
+                !c.is_unready_guest(node, c.current_node(rsc)),
+            )
+        };
         let worse = merit(prefer) < merit(first);
         if known && !worse && available(c, rsc, prefer, true, false) {
             chosen = Some(prefer);
@@ -517,7 +522,7 @@ fn key(
     let n = &c.nodes[node];
     (
         Reverse(sort_score(c, table, node)),
-        c.is_dead_guest(node),
+        c.is_unready_guest(node, active),
         n.placed,
         active != Some(node),
         n.rank,
@@ -533,7 +538,7 @@ fn sort_score(c: &Cluster, table: &model::NodeTable, node: NodeIx) -> i32 {
     }
 }
 
-/// Sorts nodes by score, then the living before dead guests, then by capacity and load, then by name.
+/// Sorts nodes by score, then the others before guests that are not ready, then by capacity and load, then by name.
 pub(crate) fn sort_table(
     c: &Cluster,
     table: &model::NodeTable,
@@ -544,12 +549,13 @@ pub(crate) fn sort_table(
         return nodes.sort_by_cached_key(|node| key(c, table, active, *node));
     }
     let score = |node: NodeIx| sort_score(c, table, node);
+    let is_unready = |node: NodeIx| c.is_unready_guest(node, active);
     // With `minimal`, as few nodes as possible are used: neither load nor the current node counts.
     let balances = c.options.placement != Placement::Minimal;
     let sorted = merge_sort::sort_by(nodes.to_vec(), &mut |a, b| {
         score(*b)
             .cmp(&score(*a))
-            .then_with(|| c.is_dead_guest(*a).cmp(&c.is_dead_guest(*b)))
+            .then_with(|| is_unready(*a).cmp(&is_unready(*b)))
             .then_with(|| by_load(c, *a, *b))
             .then_with(|| match active.filter(|_| balances) {
                 Some(active) if active == *a => std::cmp::Ordering::Less,

@@ -207,3 +207,39 @@ fn a_service_waits_for_the_fencing_of_a_remote_node_only_if_that_may_concern_it(
         assert!(waits_for_the_fencing(connects, &stopped, explicit, ""));
     }
 }
+
+#[test]
+fn at_equal_scores_a_stopped_service_avoids_a_guest_that_migrates() {
+    let q = r#"<primitive id="q" class="ocf" provider="heartbeat" type="Dummy"/></resources>"#;
+    let live = r#"<nvpair id="live" name="allow-migrate" value="true"/><nvpair id="g""#;
+    let constraints = r#"<rsc_location id="not-b" rsc="q" node="b" score="-1"/>
+        <rsc_location id="move" rsc="vm" node="a" score="INFINITY"/></constraints>"#;
+    let text = (document(MACHINE, ONLINE, ONLINE).to_string())
+        .replace(r#"<nvpair id="g""#, live)
+        .replace("</resources>", q)
+        .replace("</constraints>", constraints);
+    let steps = steps(&Element::parse(&text).unwrap());
+    assert!(steps.iter().any(|it| it == "q_start_0 a"), "{steps:?}");
+}
+
+#[test]
+fn an_explanation_names_the_fencing_for_which_a_promotion_waits() {
+    let clone = r#"<clone id="c"><meta_attributes id="cm"><nvpair id="cp" name="promotable" value="true"/>
+        <nvpair id="cx" name="clone-max" value="1"/></meta_attributes>
+        <primitive id="q" class="ocf" provider="heartbeat" type="Dummy"/></clone></resources>"#;
+    let waits = |discovery: &str| {
+        let constraints = format!(
+            r#"<rsc_location id="first" rsc="c" role="Promoted" node="b" score="100"/>
+            <rsc_location id="ban" rsc="c" node="x" score="-INFINITY" resource-discovery="{discovery}"/></constraints>"#
+        );
+        let text = (document(CONNECTION, ONLINE, LOST).to_string())
+            .replacen("</lrm_resources>", &(started("q") + "</lrm_resources>"), 1)
+            .replace("</resources>", clone)
+            .replace("</constraints>", &constraints);
+        let document = Element::parse(&text).unwrap();
+        let explanation = scheduler::explain::explain(&document, 1_800_000_000, "c").unwrap();
+        String::from_iter(explanation.waits.into_iter().map(|it| it.text))
+    };
+    assert!(waits("always").starts_with("x must be fenced first"));
+    assert_eq!(waits("never"), "");
+}
