@@ -208,8 +208,9 @@ pub struct Daemon {
 /// Whether the document that this program has read last was only the part that a remote node has itself.
 static IS_EXCERPT: AtomicBool = AtomicBool::new(false);
 
-/// Says so, if it was. What such a document lacks is unknown, and not absent.
-pub(crate) fn excerpt_warning() -> Option<&'static str> {
+/// Says so if the document that was read last was only a remote node's own part. What that lacks is unknown, and not absent.
+#[must_use]
+pub fn excerpt_warning() -> Option<&'static str> {
     let text = "this remote node reaches no member, and knows only its own part of the cluster";
     IS_EXCERPT.load(Ordering::Relaxed).then_some(text)
 }

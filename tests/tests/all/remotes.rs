@@ -11,10 +11,10 @@ use tests::{
 const DB: &str = r#"<primitive id="db" class="ocf" provider="systole" type="Audited"><operations><op id="db-m" name="monitor" interval="1s" timeout="20s"/></operations></primitive>"#;
 
 /// A machine of the lab as a resource: it has power while the resource runs, and a migration leaves it on.
-const MACHINE: &str = r#"#!/bin/sh
+pub(crate) const MACHINE: &str = r#"#!/bin/sh
 power() {
     perl -MIO::Socket::UNIX -e '$s = IO::Socket::UNIX->new(Peer => "/run/lab/fence.sock") or die $!;
-        print $s qq({"op":"$ARGV[0]","node":"guest1"}\n); print scalar <$s>' "$1"
+        print $s qq({"op":"$ARGV[0]","node":"$ARGV[1]"}\n); print scalar <$s>' "$1" "$OCF_RESKEY_CRM_meta_remote_node"
 }
 case $1 in
 start) power on; : >/run/machine ;;
@@ -89,7 +89,7 @@ fn await_invitation(cluster: &Cluster) {
     cluster.on("guest1", service);
 }
 
-fn install(cluster: &Cluster, file: &str, text: &str) {
+pub(crate) fn install(cluster: &Cluster, file: &str, text: &str) {
     let file = cluster.lab.dir().join("shared").join(file);
     fs::write(&file, text).unwrap();
     fs::set_permissions(&file, fs::Permissions::from_mode(0o755)).unwrap();
@@ -162,6 +162,46 @@ fn losing_the_member_with_the_connection_or_the_coordinator_restarts_nothing() {
     cluster.rest();
     assert_eq!(cluster.events(before), []);
     assert!(runs_on(&cluster, "remote1"));
+}
+
+#[test]
+#[ignore = "needs a lab"]
+fn a_remote_node_that_cannot_be_fenced_holds_up_only_its_own_service() {
+    let Some(cluster) = serving("a remote node without a device") else {
+        return;
+    };
+    let coordinator = cluster.run("crmadmin --dc_lookup --quiet");
+    let (coordinator, survivor) = (coordinator.trim(), other(coordinator.trim()));
+    cluster.add(&DB.replace("\"db", "\"web"));
+    cluster.run(&format!(
+        "crm_resource --move -r web -N {coordinator}; crm_resource --wait"
+    ));
+    cluster.lab.must("break-device", &["remote1"]);
+    cluster.lab.must("pause", &["remote1"]);
+    let status = || cluster.lab.sh(survivor, "systole status").text;
+    eventually("it is lost", || status().contains("remote1 UNCLEAN"));
+    assert!(!status().contains("web will not run"), "{}", status());
+
+    let starts = |id: &str| {
+        let events = cluster.events(0).into_iter();
+        events
+            .filter(|(what, of, _)| what == "start" && of == id)
+            .count()
+    };
+    let (web, db) = (starts("web"), starts("db"));
+    cluster.on(
+        coordinator,
+        "kill -9 $(cat /run/resource-agents/Audited-web.pid)",
+    );
+    eventually("web is restarted", || starts("web") == web + 1);
+    // A node that was lost only just before the coordinator may have got an order from it.
+    eventually("it has long been lost", || {
+        let log = cluster.on(coordinator, "cat /run/node/log/systole.log");
+        log.contains("after fencing attempt 2")
+    });
+    cluster.lab.must("kill", &[coordinator, "--keep"]);
+    eventually("web fails over", || starts("web") == web + 2);
+    assert_eq!(starts("db"), db);
 }
 
 #[test]
@@ -307,6 +347,20 @@ fn an_invited_machine_is_probed_and_one_that_does_not_answer_is_fenced_first() {
         connection("guest1", "")
     ));
     eventually("db is back there", || runs_on(&cluster, "guest1"));
+
+    // So can one that is reinstalled.
+    cluster.on(
+        "guest1",
+        "systole cluster stop && rm -r $SYSTOLE_CONFIG $SYSTOLE_ROOT/var/lib/systole $SYSTOLE_ROOT/etc/systole",
+    );
+    cluster.lab.must("kill", &["guest1", "--keep"]);
+    cluster.lab.must("on", &["guest1"]);
+    cluster.tells("systole status || :", &["crm_resource --restart -r guest1"]);
+    eventually("it is invited", || {
+        cluster.run("crm_resource --restart -r guest1");
+        cluster.lab.sh("guest1", "test -e $SYSTOLE_CONFIG").code == Some(0)
+    });
+    eventually("db is there once more", || runs_on(&cluster, "guest1"));
     assert_eq!(cluster.fenced(), 1);
 }
 
@@ -480,14 +534,15 @@ fn a_remote_node_outlasts_maintenance_and_stops_its_service_without_a_quorum() {
         "{status}"
     );
 
-    // What its own part lacks is unknown.
+    // What its own part lacks is unknown, and so is what it has stopped.
     cluster.lab.must("kill", &["alpha", "--keep"]);
-    eventually("it says that it cannot know", || {
-        let ended = cluster
-            .lab
-            .sh("remote1", "crm_resource --locate --resource fence-lab");
-        ended.code == Some(102) && ended.text.contains("unknown")
-    });
+    for id in ["fence-lab", "db"] {
+        eventually("it says that it cannot know", || {
+            let locate = format!("crm_resource --locate --resource {id}");
+            let ended = cluster.lab.sh("remote1", &locate);
+            ended.code == Some(102) && ended.text.contains("unknown")
+        });
+    }
 }
 
 #[test]

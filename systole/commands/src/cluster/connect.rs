@@ -45,14 +45,19 @@ impl Connect {
     pub(super) async fn run(&self, config: &Config) -> Result<(), Failure> {
         let mut reason = "the daemon of this node does not answer".to_owned();
         let until = Instant::now() + Duration::from_millis(self.within_ms);
-        match timeout_at(until, self.wait(config, &mut reason)).await {
+        match timeout_at(until, self.wait(config, until, &mut reason)).await {
             Ok(outcome) => outcome,
             Err(_) => Err(reason.into()),
         }
     }
 
     /// Keeps in `reason` what it is waiting for.
-    async fn wait(&self, config: &Config, reason: &mut String) -> Result<(), Failure> {
+    async fn wait(
+        &self,
+        config: &Config,
+        until: Instant,
+        reason: &mut String,
+    ) -> Result<(), Failure> {
         let (node, mut next_invitation) = (&self.node, Instant::now());
         loop {
             let Ok(view) = call::state(config).await else {
@@ -70,6 +75,8 @@ impl Connect {
                 Some(member) if member.state == "online" => return Ok(()),
                 // The cluster knows what it runs, and uses it when it returns.
                 Some(member) if !self.guest && member.life > 0 && member.state != "joining" => {
+                    // It waits for an invitation only if it has been reinstalled.
+                    let _ = timeout_at(until, self.invite(config)).await;
                     return Ok(());
                 }
                 Some(_) => {

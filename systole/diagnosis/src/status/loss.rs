@@ -164,6 +164,7 @@ fn running(view: &View) -> BTreeMap<String, Role> {
 fn idle(view: &View, running: &BTreeMap<String, Role>) -> Vec<String> {
     let all = in_service::configured(view).filter_map(|at| view.resources.get(at));
     let services = all.filter(|r| !marks::is_of(marks::ROLLING, &r.id));
+    let services = services.filter(|r| !in_service::connects_online_guest(view, r));
     let idle = services.filter(|r| !running.contains_key(&r.name));
     idle.map(|r| r.name.clone()).collect()
 }

@@ -677,7 +677,8 @@ fn node(view: &View, cluster: &Cluster, node: &Node, running: &[&str]) -> Option
             format!("The remote node {name} is offline."),
             format!(
                 "if that is not intended: check that its connection runs (systole explain {name}), that it has power \
-                 (stonith_admin --on {name}), and that systole runs there (systole cluster start)"
+                 (stonith_admin --on {name}), and that systole runs there (systole cluster start); if it was reinstalled, \
+                 invite it again: crm_resource --restart -r {name}"
             ),
         ),
         n if !n.online => problem(

@@ -229,7 +229,8 @@ impl Service<'_> {
                 self.clean_up(),
             ));
         }
-        quorum.then(|| {
+        let is_missed = !in_service::connects_online_guest(self.view, self.resource);
+        (quorum && is_missed).then(|| {
             problem(
                 format!("{name} is not running anywhere.{}", self.why_no_primary()),
                 format!("see why: systole explain {name}"),

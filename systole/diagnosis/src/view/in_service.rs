@@ -4,7 +4,9 @@
 use std::fmt;
 
 use super::Lookup;
-use scheduler::view::{Kind, Node, NodeIndex, Operation, Resource, ResourceIndex, Role, View};
+use scheduler::view::{
+    Kind, Node, NodeIndex, NodeKind, Operation, Resource, ResourceIndex, Role, View,
+};
 use serde::Serialize;
 
 /// The exit code in a history while an operation is in progress.
@@ -18,6 +20,12 @@ pub(crate) fn configured(view: &View) -> impl Iterator<Item = ResourceIndex> {
             Some(group) if group.kind == Kind::Group => group.children.clone(),
             _ => vec![*top],
         })
+}
+
+/// Whether a resource connects a guest that is online. Such a connection is stopped while the machine migrates, which harms nothing.
+pub(crate) fn connects_online_guest(view: &View, resource: &Resource) -> bool {
+    let mut guests = view.nodes.iter().filter(|it| it.kind == NodeKind::Guest);
+    guests.any(|it| it.online && it.name == resource.id)
 }
 
 /// Whether a resource is in service: every member of a group, any instance of a clone.

@@ -100,6 +100,10 @@ pub(super) fn locate(
     let place = state.find(name)?;
     let places = state.places(place, name);
     if places.is_empty() {
+        if client::daemon::excerpt_warning().is_some() {
+            // The output turns this into "unknown".
+            return Ok(exit::NO_SUCH);
+        }
         output.line_to_error(&format!("resource {name} is NOT running"));
     }
     let mut nodes = Element::new("nodes").with_attr("resource", name);
