@@ -2,7 +2,7 @@
 
 use crate::{
     actual_events::ActualEvent,
-    character::{Device, Twist},
+    character::{Course, Device, Twist},
     clients::Purpose,
     configuration::{self, change},
     days::{option, refresh},
@@ -15,7 +15,7 @@ use crmd_core::{
     generation::{ABSENT, STALE_DATA},
     ids::NodeName,
     request::{Request, Response},
-    view::{Alone, Concern, Waits},
+    view::{Alone, Concern, TakeoverView, Waits},
 };
 use std::collections::{BTreeSet, VecDeque};
 
@@ -272,6 +272,7 @@ impl World<'_> {
         self.see_who_went_on();
         self.list_repairs();
         self.help_the_lonely();
+        self.take_over_from_the_replaced();
         self.allow_promotions();
         self.reboot_the_cut_off();
         while let Some(step) = self.steps.front().cloned() {
@@ -430,6 +431,36 @@ impl World<'_> {
             self.confirm_down(node);
         }
         self.steps.extend(later);
+    }
+
+    /// Orders the takeover that the status advises, once routine work has destroyed the disks of half of the voters. That happens
+    /// if a second machine is replaced before the first has its vote, and no rule lets the others go on then (safety.md, 17).
+    fn take_over_from_the_replaced(&mut self) {
+        let universe = &self.universe;
+        let takes_over = |s: &Step| matches!(s, Step::AskAt(_, Request::TakeOver { .. }));
+        let may_happen =
+            universe.course == Course::Days && universe.plain_majority && universe.nodes > 2;
+        if !may_happen || self.steps.iter().any(takes_over) {
+            return;
+        }
+        let lacks_half = |voters: &BTreeSet<_>| {
+            let disks = self.hosts.iter().filter(|h| h.log().last().1 > 0);
+            2 * disks.filter(|h| voters.contains(&h.member.raft_id)).count() <= voters.len()
+        };
+        let is_advised = |host: &Host| {
+            let mut views = host.daemon.iter().map(|d| d.core.view(host.now(self.now)));
+            host.serves()
+                && host.log().config().1.voters.iter().any(lacks_half)
+                && views.any(|view| matches!(view.takeover, Some(TakeoverView::Removes(_))))
+        };
+        if let Some(node) = self.hosts.iter().position(is_advised) {
+            let origin = "root/sim".to_owned();
+            // The answer to the step that is put off must not be taken for the takeover's.
+            self.asked.retain(|_, asked| asked.purpose != Purpose::Step);
+            self.steps
+                .push_front(Step::AskAt(node, Request::TakeOver { origin }));
+            self.given_up += 1;
+        }
     }
 
     /// Returns the request that deletes the `<node>` entry of a node, if there is one.
