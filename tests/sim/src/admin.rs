@@ -275,6 +275,7 @@ impl World<'_> {
         self.take_over_from_the_replaced();
         self.allow_promotions();
         self.reboot_the_cut_off();
+        self.forgive_the_device();
         while let Some(step) = self.steps.front().cloned() {
             match step {
                 // Wait until a node that was just switched on has started.

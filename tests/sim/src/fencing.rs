@@ -5,6 +5,7 @@ mod other_devices;
 
 use crate::{
     actual_events::{ActualEvent, Place},
+    admin::Step,
     character::{Device, Twist},
     clients::Purpose,
     days::refresh,
@@ -17,6 +18,8 @@ use crmd_core::{
     entry::Grade,
     ids::NodeName,
     input::{DeviceSays, FenceOutcome, Input},
+    request::Request,
+    view::WIRING,
 };
 
 /// The time within which a trusted device that only accepts orders carries them out. It is less than the silence that the cores
@@ -310,6 +313,20 @@ impl World<'_> {
     pub(crate) fn fence_neglected(&mut self, by: usize, target: usize, boots: bool) {
         if !self.hears(by, target) {
             self.fence_acts(target, boots);
+        }
+    }
+
+    /// After the repairs, clears the blame of a trusted device that has neglected an order, as the status advises. Until then the
+    /// device is not used for that node (safety.md, 24).
+    pub(crate) fn forgive_the_device(&mut self) {
+        if !self.healed || !self.steps.is_empty() || self.universe.device != Device::Trusted {
+            return;
+        }
+        if let Some(node) = self.concerned(WIRING).first() {
+            let target = Some(self.hosts[*node].name.clone());
+            self.statistics.interventions += 1;
+            self.steps
+                .push_back(Step::Ask(Request::ForgetFencing { target }));
         }
     }
 
