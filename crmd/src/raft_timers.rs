@@ -136,10 +136,12 @@ impl Pace {
     /// Raft has stopped.
     pub(crate) async fn transfer(&self, raft: &Raft, to: RaftId) -> Result<(), Fatal<TypeConfig>> {
         let mut server = raft.server_metrics();
-        let vote = server.borrow_watched().vote;
+        // The vote in the metrics is the one on the disk, which may still change after the election has been won.
+        let term = || raft.metrics().borrow_watched().current_term;
+        let led = term();
         raft.trigger().transfer_leader(to).await?;
         let others_had_their_turn = Instant::now() + 2 * self.rhythm.patience_max;
-        while raft.is_leader() && server.borrow_watched().vote == vote {
+        while raft.is_leader() && term() == led {
             if Instant::now() >= others_had_their_turn {
                 raft.runtime_config().elect(self.may_stand());
                 // Raft reads the switch when it next wakes up.
