@@ -358,7 +358,10 @@ impl Fencing {
         }
         let failed = self.last.as_ref().filter(|s| s.succeeded == Some(false));
         let is_online = |name: &str| view.nodes.iter().any(|n| n.name == name && n.online);
+        let is_removed =
+            |node: &str| !view.nodes.is_empty() && view.nodes.iter().all(|it| it.name != node);
         match failed {
+            Some(shot) if is_removed(&shot.node) => {}
             // It is on now or has been since, so the failure no longer matters.
             Some(shot)
                 if shot.action == "on"
@@ -696,6 +699,14 @@ mod tests {
                -> compare the host lists of the devices with the node names: stonith_admin --list-registered -V
             The last attempt to fence beta failed: no device is for it
                -> test each device (stonith_admin --query DEVICE); to verify that fencing works again, when beta may reboot: stonith_admin --reboot beta"#]].assert_eq(&text);
+        let without_beta = r#"<cib><configuration><nodes><node id="1" uname="alpha"/></nodes></configuration></cib>"#;
+        let without_beta = View::of(&Element::parse(without_beta).unwrap(), 0);
+        let problems = fencing.problems(&without_beta, &[]);
+        assert!(
+            problems
+                .iter()
+                .all(|it| !it.to_string().contains("last attempt"))
+        );
         fencing.last = None;
         fencing.devices.push("ipmi-beta".to_owned());
         fencing.idle = vec!["ipmi-beta".to_owned()];
