@@ -355,6 +355,10 @@ fn an_invited_machine_is_probed_and_one_that_does_not_answer_is_fenced_first() {
     );
     cluster.lab.must("kill", &["guest1", "--keep"]);
     cluster.lab.must("on", &["guest1"]);
+    eventually("it has booted", || {
+        cluster.lab.sh("guest1", "true").code == Some(0)
+    });
+    await_invitation(&cluster);
     cluster.tells("systole status || :", &["crm_resource --restart -r guest1"]);
     eventually("it is invited", || {
         cluster.run("crm_resource --restart -r guest1");
