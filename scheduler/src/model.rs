@@ -365,6 +365,8 @@ pub(crate) struct Rsc {
     pub(crate) dangling_migrations: Vec<NodeIx>,
     pub(crate) partial_target: Option<NodeIx>,
     pub(crate) partial_source: Option<NodeIx>,
+    /// Whether one of our coordinators has begun the partial or dangling migration.
+    pub(crate) is_migration_ours: bool,
     pub(crate) role: Role,
     pub(crate) next_role: Role,
     pub(crate) pending_op: Option<String>,

@@ -413,14 +413,21 @@ fn primitive(
     c.rscs[rsc].assigned
 }
 
+/// The time after which a resource that has to move again looks whether its last migration is over.
+const AFTER_MIGRATION_S: i64 = 2;
+
 fn best_node(c: &mut Cluster, rsc: RscIx, prefer: Option<NodeIx>, stop_if_fail: bool) -> bool {
     let roomiest = utilization::ban_full(c, rsc);
     let prefer = prefer.or(roomiest);
     let first = first_node(c, rsc);
+    let mut chosen = arrival(c, rsc);
+    // The end of `migrate_from` brings another decision, but that of the stop does not.
+    if chosen.is_some() && chosen != first && c.rscs[rsc].partial_target.is_none() {
+        c.recheck.note(c.now_s, c.now_s + AFTER_MIGRATION_S);
+    }
     let score_of =
         |c: &Cluster, node: NodeIx| c.rscs[rsc].allowed.get(node).map_or(-INFINITY, |e| e.score);
-    let mut chosen = None;
-    if let (Some(prefer), Some(first)) = (prefer, first) {
+    if let (None, Some(prefer), Some(first)) = (chosen, prefer, first) {
         let known = c.rscs[rsc].allowed.get(prefer).is_some();
         let merit = |node| {
             (
@@ -449,6 +456,25 @@ fn best_node(c: &mut Cluster, rsc: RscIx, prefer: Option<NodeIx>, stop_if_fail: 
     }
     place(c, rsc, chosen, false, stop_if_fail);
     c.rscs[rsc].assigned.is_some()
+}
+
+/// Returns the target of a migration that has begun and can be finished. The resource stays with it even if another node has
+/// become better, because a move before the stop on the source would be a restart.
+fn arrival(c: &Cluster, rsc: RscIx) -> Option<NodeIx> {
+    let r = &c.rscs[rsc];
+    if !r.is_migration_ours {
+        return None;
+    }
+    let target = match (&r.dangling_migrations[..], &r.running_on[..]) {
+        ([source], [target]) if c.nodes[*source].online && !c.nodes[*source].unclean => *target,
+        _ => r.partial_target?,
+    };
+    let can_finish = r.traits.migratable
+        && !r.has_failed()
+        && c.clone_of(rsc).is_none()
+        && r.allowed.get(target).is_some()
+        && available(c, rsc, target, true, false);
+    can_finish.then_some(target)
 }
 
 /// Whether a resource can run on a node: the node is up and, if requested, the score and the guest's host allow it.

@@ -432,6 +432,11 @@ fn term(maker: &str) -> Option<u64> {
     u64::from_str_radix(rest.strip_prefix("0000-4000-8000-")?, 16).ok()
 }
 
+/// Whether one of our coordinators has ordered the operation of an entry.
+fn is_ours(xml: &Element) -> bool {
+    transition(xml).is_some_and(|(_, maker)| term(maker).is_some())
+}
+
 /// Returns the number of the transition that an entry comes from, and the id of the coordinator that created it.
 fn transition(xml: &Element) -> Option<(i64, &str)> {
     let magic = xml.attr("transition-magic")?;

@@ -8,7 +8,7 @@ use cib::{Element, value};
 
 use crate::{
     model::{Cluster, Failed, NodeIx, Role, RscIx},
-    read::histories::{Entry, exec, newer, state::add_running, transition},
+    read::histories::{Entry, exec, is_ours, newer, state::add_running, transition},
 };
 
 // Each half of a migration stays in a history until the next migration between the same nodes. A half that was
@@ -36,6 +36,7 @@ pub(crate) fn to_success(c: &mut Cluster, rsc: RscIx, source: NodeIx, entry: &En
         return;
     }
     if rc == 0 && status == exec::DONE {
+        c.rscs[rsc].is_migration_ours = is_ours(entry.xml);
         return dangles(c, rsc, source);
     }
     c.rscs[rsc].role = Role::Started;
@@ -64,6 +65,7 @@ pub(crate) fn to_success(c: &mut Cluster, rsc: RscIx, source: NodeIx, entry: &En
         if let Some(source) = source.filter(|s| c.nodes[*s].online) {
             c.rscs[rsc].partial_target = Some(target);
             c.rscs[rsc].partial_source = Some(source);
+            c.rscs[rsc].is_migration_ours = is_ours(entry.xml);
         }
     } else if !source_newer {
         unfinished(c, rsc);

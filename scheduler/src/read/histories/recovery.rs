@@ -49,8 +49,7 @@ impl Recovery {
 }
 
 fn is_ours(history: &Element) -> bool {
-    let mut transitions = history.children().filter_map(histories::transition);
-    transitions.any(|(_, maker)| histories::term(maker).is_some())
+    history.children().any(histories::is_ours)
 }
 
 /// Whether an entry is the record of a failure after which the resource may be active.

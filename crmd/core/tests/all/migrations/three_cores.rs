@@ -35,6 +35,40 @@ fn a_clean_up_after_a_migration_restarts_nothing() {
 }
 
 #[test]
+fn a_change_of_the_destination_lets_the_migration_finish_first() {
+    for (node, at_ms) in ["a", "b"]
+        .into_iter()
+        .flat_map(|node| [2_000, 8_400, 8_800].map(|ms| (node, ms)))
+    {
+        let mut cluster = with_machine();
+        cluster.prefer("r", "c");
+        cluster.pass(at_ms);
+        cluster.prefer("r", node);
+        cluster.pass(30_000);
+        let onwards = ["migrate_to c", &format!("migrate_from {node}"), "stop c"];
+        assert_eq!(cluster.calls_of("r"), [TO_C, onwards].concat(), "{at_ms}");
+    }
+}
+
+#[test]
+fn a_migration_does_not_finish_on_a_node_that_is_banned_meanwhile() {
+    let mut cluster = with_machine();
+    cluster.prefer("r", "c");
+    cluster.pass(2_000);
+    let ban = r#"<rsc_location id="ban" rsc="r" node="c" score="-INFINITY"/>"#;
+    cluster.ask(change("create", "constraints", ban));
+    cluster.pass(30_000);
+    let places = cluster.places("r");
+    assert!(places.len() == 1 && !places.contains("c"), "{places:?}");
+    assert!(
+        !cluster
+            .calls_of("r")
+            .iter()
+            .any(|it| it == "migrate_from c")
+    );
+}
+
+#[test]
 fn source_and_target_need_not_hear_each_other() {
     let (there, back) = (["b", "c"], ["c", "b"]);
     for (cuts, cut_for_ms) in [
