@@ -193,7 +193,7 @@ impl World<'_> {
                 daemon.raft.propose(now, proposal, term, entry);
             }
             Command::Campaign => daemon.raft.campaign(now),
-            Command::TransferLeadership { to } => daemon.raft.transfer(to),
+            Command::TransferLeadership { to } => daemon.raft.transfer(now, to),
             Command::TakeOver(takeover) => daemon.raft.take_over(now, takeover),
             Command::FeedWatchdog { .. } => self.feed_watchdog(node, epoch),
             Command::StopWatchdog => host.reset_ms = None,

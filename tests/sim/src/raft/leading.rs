@@ -1,7 +1,7 @@
 //! The leader's work: replicate, commit, change the membership, transfer the leadership.
 
 use super::{
-    HEARTBEAT_MS, Leading, Output, Raft, Role, Wire,
+    ELECTION_MS, HEARTBEAT_MS, Leading, Output, Raft, Role, Wire,
     store::{Config, Payload},
 };
 use crmd_core::ids::{Index, RaftId, Term};
@@ -20,6 +20,7 @@ impl Raft {
             ready: false,
             open: BTreeMap::new(),
             wanted: None,
+            successor: None,
             beat_at_ms: now_ms,
         });
         self.leader = Some(self.me);
@@ -43,12 +44,22 @@ impl Raft {
         }
     }
 
-    /// Transfers the leadership if the other node has the whole log.
-    pub(crate) fn transfer(&mut self, to: RaftId) {
+    /// Transfers the leadership once the other node has the whole log. Like openraft, it waits for that for one election timeout.
+    pub(crate) fn transfer(&mut self, now_ms: u64, to: RaftId) {
+        if let Role::Leader(leading) = &mut self.role {
+            leading.successor = Some((to, now_ms + ELECTION_MS));
+            self.call_successor(now_ms);
+        }
+    }
+
+    fn call_successor(&mut self, now_ms: u64) {
         let (term, last) = (self.store.term, self.store.last().1);
-        if let Role::Leader(leading) = &self.role
+        if let Role::Leader(leading) = &mut self.role
+            && let Some((to, until_ms)) = leading.successor
+            && now_ms <= until_ms
             && leading.matched.get(&to) == Some(&last)
         {
+            leading.successor = None;
             self.out.push(Output::Send(to, Wire::TimeoutNow { term }));
         }
     }
@@ -135,6 +146,7 @@ impl Raft {
                 self.advance(now_ms);
                 if self.leads() {
                     self.append_to(from, false);
+                    self.call_successor(now_ms);
                 }
             }
             Err(hint) => {

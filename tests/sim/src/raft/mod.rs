@@ -151,6 +151,8 @@ struct Leading {
     ready: bool,
     open: BTreeMap<Index, ProposalId>,
     wanted: Option<(BTreeSet<RaftId>, BTreeSet<RaftId>)>,
+    /// The node that is to lead next, and until when it may catch up.
+    successor: Option<(RaftId, u64)>,
     beat_at_ms: u64,
 }
 

@@ -62,7 +62,7 @@ impl Cluster {
             970..975 => self.rafts[one].campaign(now_ms),
             975..980 => {
                 let to = self.rng.range(1, self.rafts.len() as u64);
-                self.rafts[one].transfer(to);
+                self.rafts[one].transfer(now_ms, to);
             }
             980..985 => self.change(one),
             985..990 => self.rafts[one].compact(vec![1], 2),
@@ -148,4 +148,24 @@ fn no_two_nodes_apply_different_entries() {
     assert!(ready > 100, "{ready} leaders");
     assert!(acknowledged > 1_000, "{acknowledged} acknowledged");
     assert!(installed > 50, "{installed} snapshots");
+}
+
+#[test]
+fn a_successor_that_still_lacks_an_entry_leads_once_it_has_it() {
+    let mut cluster = Cluster::new(1, 3);
+    let settle = |cluster: &mut Cluster| {
+        cluster.collect();
+        while !cluster.wires.is_empty() {
+            let (from, to, wire) = cluster.wires.remove(0);
+            cluster.rafts[to as usize - 1].receive(0, from, wire);
+            cluster.collect();
+        }
+    };
+    cluster.rafts[0].campaign(0);
+    settle(&mut cluster);
+    let term = cluster.rafts[0].store.term;
+    cluster.rafts[0].propose(0, 1, term, named(1));
+    cluster.rafts[0].transfer(0, 2);
+    settle(&mut cluster);
+    assert!(cluster.rafts[1].leads());
 }
