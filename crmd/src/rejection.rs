@@ -1,4 +1,5 @@
-//! Knows which members answer but do not accept this node, as after its removal. To the core they are merely silent.
+//! Knows which members answer but do not accept this node, as after its removal, or show a key that it does not accept. To the
+//! core they are merely silent.
 //!
 //! Such a member is alive, so a person's takeover must never switch it off. A failed handshake proves nothing about who has
 //! answered, so this knowledge only ever refuses a takeover, and decides nothing else.
@@ -44,6 +45,11 @@ impl Rejections {
                 let entry = reasons.entry(address.to_owned());
                 entry.or_insert((reason, Instant::now() + CATCHING_UP));
             }
+            Some(WireError::OtherKey(_)) => {
+                let reason = "it shows another key than this node has on record; one of them may have been restored from an old disk";
+                let entry = reasons.entry(address.to_owned());
+                entry.or_insert((reason.to_owned(), Instant::now() + CATCHING_UP));
+            }
             Some(WireError::Connect(
                 ConnectError::Silent { .. } | ConnectError::Refused { .. },
             )) => {
@@ -78,8 +84,8 @@ pub(crate) fn add_to(view: &mut NodeView, peer: &str, reason: &str) {
     view.concerns.push(Concern {
         kind: REJECTED.to_owned(),
         node: own.as_str().into(),
-        what: format!("{peer} is running, but {own} is not a member there: {own} was removed, or their keys no longer match ({reason})"),
-        next: format!("if {peer} has a quorum, on {own}: systole cluster leave, then join again; if not, start the other members"),
+        what: format!("{peer} is running, but cannot form a cluster with {own}: {own} was removed, or their keys no longer match ({reason})"),
+        next: format!("if {peer} has a quorum, on {own}: systole cluster leave, then join again; if not, start the other members; if there are none, switch off the node with the older data, and let it join again"),
         is_hidden: true,
         barred_device: None,
     });
@@ -89,7 +95,7 @@ pub(crate) fn of_takeover(peer: &str) -> Refusal {
     Refusal {
         kind: RefusalKind::Other,
         text: format!(
-            "{peer} is running and does not accept this node as a member, so a takeover would switch off a live cluster: run \
+            "{peer} is running but cannot form a cluster with this node, so a takeover could switch off a live cluster: run \
              `systole cluster leave` here and join again, or stop {peer} first"
         ),
     }
@@ -98,19 +104,24 @@ pub(crate) fn of_takeover(peer: &str) -> Refusal {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use transport::members::NotAMember;
 
     #[tokio::test(start_paused = true)]
-    async fn a_member_that_does_not_catch_up_with_this_node_rejects_it() {
-        let rejections = Rejections::default();
-        let unrecorded = WireError::Unrecorded("not recorded".to_owned());
-        for _ in 0..2 {
-            rejections.note("192.0.2.2", Some(&unrecorded));
+    async fn keys_that_do_not_match_count_once_there_was_time_to_catch_up() {
+        for error in [
+            WireError::Unrecorded("not recorded".to_owned()),
+            WireError::OtherKey(NotAMember::Earlier("beta".to_owned())),
+        ] {
+            let rejections = Rejections::default();
+            for _ in 0..2 {
+                rejections.note("192.0.2.2", Some(&error));
+                assert_eq!(rejections.reason(), None);
+                tokio::time::advance(CATCHING_UP / 2).await;
+            }
+            assert!(rejections.reason().unwrap().contains("old disk"));
+            rejections.note("192.0.2.2", None);
             assert_eq!(rejections.reason(), None);
-            tokio::time::advance(CATCHING_UP / 2).await;
         }
-        assert!(rejections.reason().unwrap().contains("old disk"));
-        rejections.note("192.0.2.2", None);
-        assert_eq!(rejections.reason(), None);
     }
 
     #[test]

@@ -73,6 +73,9 @@ pub(crate) enum WireError {
     /// The peer's log is older than this member's certificate. It may be about to catch up.
     #[error("the peer refused the connection: {0}")]
     Unrecorded(String),
+    /// The peer shows an older or a later key than this node's log has. One of them may be about to catch up.
+    #[error(transparent)]
+    OtherKey(NotAMember),
     /// This node refused the peer.
     #[error(transparent)]
     RefusedIt(#[from] hello::Refusal),
@@ -89,6 +92,7 @@ impl WireError {
             Self::RefusedUs(_)
                 | Self::Disowned(_)
                 | Self::Unrecorded(_)
+                | Self::OtherKey(_)
                 | Self::RefusedIt(_)
                 | Self::NotAMember(_)
         )
@@ -192,7 +196,13 @@ impl Wire {
 
     async fn greet(&self, node: &str, connection: &Connection) -> Result<(), WireError> {
         self.members.wait_for_list().await;
-        self.members.check(&connection.peer)?;
+        let are_full = !self.is_remote && !connection.peer.is_remote();
+        (self.members.check(&connection.peer)).map_err(|stranger| match stranger {
+            NotAMember::Earlier(_) | NotAMember::Unrecorded(_) if are_full => {
+                WireError::OtherKey(stranger)
+            }
+            _ => stranger.into(),
+        })?;
         let mut greeting = Request::new(Hello::clone(&self.hello));
         let headers = greeting.metadata_mut();
         headers.insert_bin(MEMBER_HEADER, self.own.clone());
