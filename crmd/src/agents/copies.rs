@@ -60,9 +60,47 @@ fn verb(action: &AgentAction, rc: i32) -> Option<&'static str> {
         return None;
     }
     let runs = [OcfCode::Success, OcfCode::RunningPromoted].map(OcfCode::number);
+    let is = |name: &str, value: &str| {
+        let given = action.parameters.get(&format!("CRM_meta_notify_{name}"));
+        given.is_some_and(|given| given == value)
+    };
     match action.operation.as_str() {
         "stop" => Some("forget"),
         "start" | "monitor" | "promote" | "demote" if runs.contains(&rc) => Some("observe"),
+        // The agent returns from this when its replica has the data. Until that is reported, a held copy cannot take over.
+        "notify" if is("type", "post") && is("operation", "promote") => Some("observe"),
         _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_replica_is_observed_once_it_has_been_told_of_a_new_primary() {
+        let after = |moment: &str, operation: &str| {
+            let parameters = [
+                ("CRM_meta_promoted_max", "1"),
+                ("CRM_meta_notify_type", moment),
+                ("CRM_meta_notify_operation", operation),
+            ];
+            let action = AgentAction {
+                resource: "cache".to_owned(),
+                class: "ocf".to_owned(),
+                provider: Some("heartbeat".to_owned()),
+                kind: "redis".to_owned(),
+                operation: "notify".to_owned(),
+                interval_ms: 0,
+                timeout_ms: 20_000,
+                parameters: (parameters.iter())
+                    .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
+                    .collect(),
+            };
+            verb(&action, 0)
+        };
+        assert_eq!(after("post", "promote"), Some("observe"));
+        assert_eq!(after("pre", "promote"), None);
+        assert_eq!(after("post", "stop"), None);
     }
 }

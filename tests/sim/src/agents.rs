@@ -305,19 +305,25 @@ impl World<'_> {
     /// Reports the state of a copy after the same operations as crmd does for Redis.
     fn observe(&mut self, node: usize, action: &AgentAction, rc: i32) {
         let service = self.meant(node, action);
+        let told = |name| action.parameters.get(name).map(String::as_str);
+        let is_told_of_a_primary = told("CRM_meta_notify_type") == Some("post")
+            && told("CRM_meta_notify_operation") == Some("promote");
         let state = match (&*action.operation, rc) {
             ("stop", _) => None,
-            ("start" | "monitor" | "promote" | "demote", 0 | OCF_RUNNING_PROMOTED) => self.hosts
-                [node]
-                .active
-                .get(&service)
-                .map(|copy| match copy.promoted {
-                    true => State::Primary,
-                    false if copy.full && self.reaches_primary(node, &service) => {
-                        State::Asynchronous
-                    }
-                    false => State::Waiting,
-                }),
+            ("notify", _) if !is_told_of_a_primary => return,
+            ("start" | "monitor" | "promote" | "demote", 0 | OCF_RUNNING_PROMOTED)
+            | ("notify", _) => {
+                self.hosts[node]
+                    .active
+                    .get(&service)
+                    .map(|copy| match copy.promoted {
+                        true => State::Primary,
+                        false if copy.full && self.reaches_primary(node, &service) => {
+                            State::Asynchronous
+                        }
+                        false => State::Waiting,
+                    })
+            }
             _ => return,
         };
         let request = Request::Attribute {
