@@ -66,15 +66,19 @@ impl Cluster<'_> {
         // An empty copy that is promoted erases all others, so its hold is the last to be offered.
         let (new, others): (Vec<_>, Vec<_>) =
             holds.into_iter().partition(|hold| hold.is_for_new_nodes());
-        let empty = names(&new.iter().flat_map(|hold| hold.nodes.clone()).collect());
-        let (holds, place) = match (new.is_empty(), others.is_empty()) {
+        let empty = BTreeSet::from_iter(new.iter().flat_map(|hold| hold.nodes.clone()));
+        let mut members = self.members.keys();
+        let has_older =
+            members.any(|node| !empty.contains(node) && !resource.banned.contains(node));
+        let empty = names(&empty);
+        let (holds, place) = match (new.is_empty(), has_older && !others.is_empty()) {
             (true, _) => (others, "anywhere".to_owned()),
-            (_, false) => (
+            (_, true) => (
                 others,
                 format!("anywhere but on the newly installed {empty}"),
             ),
-            (_, true) => (
-                new,
+            (_, false) => (
+                [others, new].concat(),
                 format!("on the newly installed {empty} too, whose copy may be EMPTY"),
             ),
         };

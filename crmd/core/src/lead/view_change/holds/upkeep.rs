@@ -493,6 +493,21 @@ mod tests {
     }
 
     #[test]
+    fn the_advice_ends_every_hold_if_all_nodes_are_new() {
+        let mut cib = awaiting_c(&configuration("", ""), 3);
+        let (holds, all) = (Holds::of(&cib), ["a".into(), "b".into(), "c".into()]);
+        let new = holds.widened_for_new(&holds.promotables[0], 3, all.iter());
+        holds::write(&mut cib, &new.unwrap());
+        let roles = [Some(Role::Replica); 3];
+        after(&cib, (3, false, true), roles, None, |cluster| {
+            let advice = format!("{:?}", cluster.concerns(&"a".into()));
+            assert_eq!(advice.matches("cibadmin --delete").count(), 2, "{advice}");
+            assert!(advice.contains("may be EMPTY"), "{advice}");
+            Draft::default()
+        });
+    }
+
+    #[test]
     fn data_that_was_given_up_stays_so_unless_it_was_written_later() {
         let roles = [Some(Role::Primary), Some(Role::Replica), None];
         let ours = after(&configuration("", ""), (3, true, true), roles, None, |c| {
