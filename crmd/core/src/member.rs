@@ -248,6 +248,7 @@ impl Local {
             self.view_change.takeover.positions.forget(&gone);
             self.facts.evidence.forget(&gone);
             self.power.forget(&gone);
+            self.wiring.forget(&gone);
             self.facts.hearsay.forget(&gone);
         }
         for (name, m) in &self.facts.state.members {

@@ -121,6 +121,11 @@ impl Wiring {
         self.blamed.forgive(entry);
     }
 
+    /// Forgets what devices have said of a machine that was removed or replaced. Its successor counts its lives from 1 again.
+    pub(crate) fn forget(&mut self, node: &NodeName) {
+        self.suspects.retain(|(suspected, _), _| suspected != node);
+    }
+
     /// Blames the devices that should have ended a life which goes on.
     pub(crate) fn blame(&mut self, seen: &Observed<'_>, claim: &Claim) {
         // A device that only accepts commands may yet act.

@@ -170,6 +170,26 @@ fn a_device_that_reports_a_running_node_as_off_is_named() {
     assert!(!blames(&stage));
 }
 
+#[test]
+fn what_a_device_said_of_a_machine_is_not_held_against_it_after_a_reinstallation() {
+    let say_off_once = |stage: &mut Stage| {
+        stage.power = Some(("power", false));
+        stage.asked_power.clear();
+        while !stage.asked_power.iter().any(|(node, _)| node == "b") {
+            stage.pass(100);
+        }
+        stage.power = None;
+    };
+    let mut stage = serving_on_b();
+    say_off_once(&mut stage);
+    stage.apply(Entry::MemberAdded(member("b", 4)));
+    stage.lives.insert("b", (1, "new", 1));
+    stage.pass(10_000);
+    say_off_once(&mut stage);
+    stage.pass(10_000);
+    assert!(!blames(&stage));
+}
+
 /// The log prefers this node, and b knows that.
 fn prefer(stage: &mut Stage, node: &str) {
     let known = stage.node.replicated().preferred.clone();
