@@ -21,6 +21,7 @@ mod pauses;
 mod races;
 mod reboots;
 mod reinstalled;
+mod remote_losses;
 mod remote_rights;
 mod removed_nodes;
 mod stage;

@@ -16,7 +16,7 @@ use crmd_core::{
 const REMOTE_ID: u64 = cib::remote::IDS_ABOVE + 1;
 
 /// Members a, b and c, and the remote node x, which is admitted.
-fn with_remote() -> Stage {
+pub(crate) fn with_remote() -> Stage {
     let mut stage = Stage::serving();
     stage.ask(options());
     stage.ask(device());

@@ -133,9 +133,12 @@ impl DoubtTracker {
         if broken::is(Breakage::DecideWithoutAnswer) {
             return None;
         }
+        // Only members run connections. The fencing of a lost guest may wait for a probe behind one of them.
+        let is_connection = facts.connected.contains_key(name);
         let is_doubted = |node: &NodeName| {
             let doubts = self.doubts.get(node);
-            doubts.is_some_and(|d| d.contains(name)) || facts.may_run_unseen(node, name)
+            (doubts.is_some_and(|d| d.contains(name)) || facts.may_run_unseen(node, name))
+                && !(is_connection && facts.state.is_remote(node))
         };
         let mut nodes = facts.state.members.iter().filter(|(node, member)| {
             let unfenced = !facts.options.fencing && facts.roster().is_lost(node);

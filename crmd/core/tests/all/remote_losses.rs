@@ -1,0 +1,50 @@
+//! What a new coordinator suspects of a remote node that was lost together with the last one (safety.md, 8 and 44).
+
+use crate::{remote_rights::with_remote, stage::change};
+use crmd_core::journal::JournalRecord;
+
+#[test]
+fn the_connection_of_another_node_does_not_wait() {
+    let connection = |role: &str| {
+        let xml = format!(
+            r#"<primitive id="r" class="ocf" provider="pacemaker" type="remote"><meta_attributes id="m">
+            <nvpair id="role" name="target-role" value="{role}"/></meta_attributes></primitive>"#
+        );
+        change("modify", "resources", &xml)
+    };
+    let mut stage = with_remote();
+    stage.ask(connection("Stopped"));
+    stage.pass(5_000);
+    stage.heard.remove("x");
+    stage.lead(stage.term + 1);
+    stage.pass(20_000);
+    assert!(stage.starts().is_empty());
+    stage.ask(connection("Started"));
+    stage.pass(5_000);
+    assert_eq!(stage.starts().len(), 1);
+}
+
+#[test]
+fn a_clone_is_in_doubt_there_although_it_runs_elsewhere() {
+    let mut stage = with_remote();
+    for resource in [
+        r#"<primitive id="plain" class="ocf" provider="heartbeat" type="Dummy"/>"#,
+        r#"<clone id="copies"><primitive id="copy" class="ocf" provider="heartbeat" type="Dummy"/></clone>"#,
+    ] {
+        stage.ask(change("create", "resources", resource));
+    }
+    stage.pass(5_000);
+    stage.journal.clear();
+    stage.heard.remove("x");
+    stage.lead(stage.term + 1);
+    stage.pass(20_000);
+    let lists = stage.journal.iter().filter_map(|record| match record {
+        JournalRecord::Attribute { name, value } if name.ends_with("systole-doubts") => {
+            value.as_deref()
+        }
+        _ => None,
+    });
+    let doubts = Vec::from_iter(lists.flat_map(str::split_whitespace));
+    assert!(doubts.contains(&"x/copy"), "{doubts:?}");
+    assert!(!doubts.contains(&"x/plain"), "{doubts:?}");
+}
