@@ -444,6 +444,18 @@ impl World<'_> {
         if !may_happen || self.steps.iter().any(takes_over) {
             return;
         }
+        if let Some(node) = self.advised_takeover() {
+            let origin = "root/sim".to_owned();
+            // The answer to the step that is put off must not be taken for the takeover's.
+            self.asked.retain(|_, asked| asked.purpose != Purpose::Step);
+            self.steps
+                .push_front(Step::AskAt(node, Request::TakeOver { origin }));
+            self.given_up += 1;
+        }
+    }
+
+    /// Returns the node whose status advises a takeover, if the disks of half of its voters are gone.
+    pub(crate) fn advised_takeover(&self) -> Option<usize> {
         let lacks_half = |voters: &BTreeSet<_>| {
             let disks = self.hosts.iter().filter(|h| h.log().last().1 > 0);
             2 * disks.filter(|h| voters.contains(&h.member.raft_id)).count() <= voters.len()
@@ -454,14 +466,8 @@ impl World<'_> {
                 && host.log().config().1.voters.iter().any(lacks_half)
                 && views.any(|view| matches!(view.takeover, Some(TakeoverView::Removes(_))))
         };
-        if let Some(node) = self.hosts.iter().position(is_advised) {
-            let origin = "root/sim".to_owned();
-            // The answer to the step that is put off must not be taken for the takeover's.
-            self.asked.retain(|_, asked| asked.purpose != Purpose::Step);
-            self.steps
-                .push_front(Step::AskAt(node, Request::TakeOver { origin }));
-            self.given_up += 1;
-        }
+        let node = self.hosts.iter().position(is_advised)?;
+        self.ahead_of(node).or(Some(node))
     }
 
     /// Returns the request that deletes the `<node>` entry of a node, if there is one.

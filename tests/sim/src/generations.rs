@@ -230,7 +230,13 @@ impl World<'_> {
             self.index(node)
                 .is_some_and(|n| self.hosts[n].lost.is_some() || self.hosts[n].has_lost_records)
         };
-        concerns.retain(|c| is_lost(&c.node) || c.next.contains("is no longer a member"));
+        // If every copy is held, the concern names no node whose return would help.
+        let is_disk_lost = self.hosts.iter().any(|h| h.has_lost_records);
+        concerns.retain(|c| {
+            is_lost(&c.node)
+                || c.next.contains("is no longer a member")
+                || is_disk_lost && c.next.starts_with("compare the copies")
+        });
         for id in offered_lifts(&concerns) {
             self.statistics.interventions += 1;
             let request = change(

@@ -17,6 +17,8 @@ use std::sync::Arc;
 const FIRST_LIST_MS: u64 = 5_000;
 /// A machine that was switched off is confirmed after this time, when nobody counts it as heard any more.
 const SILENT_MS: u64 = 3_000;
+/// After this time, the status of a node says that it is rejected, as in `crmd/src/rejection.rs`.
+const REJECTED_MS: u64 = 10_000;
 
 impl World<'_> {
     /// Switches a machine off, gets a token, empties the disk, and joins. The machine stays off.
@@ -178,6 +180,7 @@ impl World<'_> {
             world.members().all(|n| world.hosts[n].daemon.is_some())
         });
         let has_introduced = self.introduce_strangers();
+        self.take_out_the_rejected();
         let is_open = |world: &Self, node: usize| {
             [Standing::Wiped, Standing::PerhapsRemoved].contains(&world.hosts[node].standing)
         };
@@ -206,6 +209,56 @@ impl World<'_> {
         has_introduced
     }
 
+    /// Takes out each member whose status says that its keys and those of the only voter do not match, so that it can join again.
+    /// That happens when one of them has gone on from a restored disk (safety.md, 34).
+    fn take_out_the_rejected(&mut self) {
+        for node in 0..self.hosts.len() {
+            if self.until(REJECTED_MS, |w| !w.is_rejected(node)).is_none() {
+                self.unplug(node);
+                self.wipe(node);
+                *self.statistics.chores.entry("rejoin").or_default() += 1;
+            }
+        }
+    }
+
+    fn is_rejected(&self, node: usize) -> bool {
+        // The node that serves stays. If none does, it is the one that may go on alone, or that has the newer data.
+        let rank = |n: usize| {
+            let (log, id) = (self.hosts[n].log(), self.hosts[n].member.raft_id);
+            let votes_alone = log.config().1.is_quorum(|voter| voter == id);
+            (votes_alone, self.is_quorate(n), log.last())
+        };
+        let stays = |peer: usize| {
+            (self.hosts[peer].has_lost_records || self.hosts[node].has_lost_records)
+                && self.hears(node, peer)
+                && !self.accept_each_other(node, peer)
+                && rank(peer).0
+                && rank(peer) > rank(node)
+        };
+        self.hosts[node].standing == Standing::Member
+            && !self.is_quorate(node)
+            && self.members().any(stays)
+    }
+
+    /// Orders the takeover that the status advises, if the members that have run and still have their disks are no majority. Except
+    /// in a pair, no rule lets them go on (safety.md, 33 and 43).
+    fn take_over_without_a_majority(&mut self) -> Option<Response> {
+        let via = self.advised_takeover()?;
+        let state = self.hosts[via].daemon.as_ref()?.core.replicated();
+        let has_run = |n: &usize| {
+            let member = state.members.get(&self.hosts[*n].name);
+            member.is_some_and(|m| m.admitted.is_some())
+        };
+        let (all, fit) = (state.members.len(), self.members().filter(has_run).count());
+        if all <= 2 || 2 * fit > all {
+            return None;
+        }
+        let origin = "root/sim".to_owned();
+        let answer = self.call(via, Request::TakeOver { origin })?;
+        *self.statistics.chores.entry("takeover").or_default() += 1;
+        Some(answer)
+    }
+
     fn complete_chore(&mut self, node: usize) -> Option<()> {
         match self.hosts[node].standing {
             Standing::Wiped => {
@@ -217,6 +270,7 @@ impl World<'_> {
                 if self.quorate().is_none() && self.members().count() == 1 {
                     return self.reimage(node);
                 }
+                self.take_over_without_a_majority();
                 self.quorate()?;
                 self.install(node)?;
                 self.bring_up(node);
