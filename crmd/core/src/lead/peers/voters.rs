@@ -61,7 +61,8 @@ impl Voters {
     }
 
     /// Changes the Raft voters to the wanted set. A member that has left gets the log again if it `asks` for a quorum: its
-    /// heartbeats may be ignored until it has read there that its boot counter has gone back.
+    /// heartbeats may be ignored until it has read there that its boot counter has gone back. So does one that greets in another
+    /// life, because its restored disk may have no log at all.
     pub(in crate::lead) fn step(
         &mut self,
         facts: &Facts,
@@ -78,8 +79,10 @@ impl Voters {
             return;
         }
         let follow = facts.state.full_members().iter().filter(|(name, m)| {
+            let greeter = facts.membership.peer(name).and_then(|p| p.greeter.as_ref());
+            let has_booted = greeter.is_some_and(|life| m.admitted.as_ref() != Some(life));
             !voters.contains(&m.member.raft_id)
-                && (!m.left || self.may_vote(facts, name, false) || asks(name))
+                && (!m.left || self.may_vote(facts, name, false) || asks(name) || has_booted)
         });
         let learners: BTreeSet<RaftId> = follow.map(|(_, m)| m.member.raft_id).collect();
         let ms = facts.ms();

@@ -76,6 +76,8 @@ pub(crate) struct Peer {
     copy: Option<String>,
     /// Another life has greeted since the last heartbeat that was accepted, so other messages may be from that one.
     is_greeted_by_other: bool,
+    /// The life that has last greeted this node. It may send no heartbeats, because a daemon without a log knows no peers.
+    pub(crate) greeter: Option<Life>,
     /// The last life whose heartbeats were reported as ignored.
     ignored: Option<Life>,
     /// It is heard but did not answer a query: it counts as up again only when it has answered.
@@ -288,6 +290,7 @@ impl Membership {
     pub(crate) fn greeted(&mut self, from: &str, life: &Life) {
         if let Some(peer) = self.peers.get_mut(from) {
             peer.is_greeted_by_other |= peer.identity.as_ref().is_some_and(|i| i.life != *life);
+            peer.greeter = Some(life.clone());
         }
     }
 
@@ -868,6 +871,7 @@ impl Peer {
             rival_since: None,
             copy: None,
             is_greeted_by_other: false,
+            greeter: None,
             ignored: None,
             owes_answer: false,
             unproven_ms: None,

@@ -314,6 +314,32 @@ fn the_first_messages_after_a_boot_are_no_sign_of_the_life_before() {
     assert_eq!(stage.node.replicated().members["b"].ended, 1);
 }
 
+/// It was restored from an image that is older than its first start, so it knows no peer and sends no heartbeat.
+#[test]
+fn a_member_that_has_left_gets_the_log_when_it_greets_after_a_boot() {
+    let mut stage = Stage::pair();
+    let admitted = stage.node.replicated().members["b"].admitted.clone();
+    let admitted = admitted.unwrap();
+    stage.wishes_to_leave("b", true);
+    stage.pass(5_000);
+    assert!(stage.node.replicated().members["b"].left);
+    stage.heard.remove("b");
+    stage.pass(10_000);
+    for (life, gets_the_log) in [(admitted, false), (life(2, "restored"), true)] {
+        stage.tell(Input::Greeted {
+            from: "b".into(),
+            daemon: PeerIdentity {
+                life,
+                incarnation: 1,
+            },
+            member: None,
+        });
+        stage.pass(20_000);
+        assert!(!stage.voters.last().unwrap().contains(&2));
+        assert_eq!(stage.learners.contains(&2), gets_the_log);
+    }
+}
+
 /// Until then, the loss of one more member would end the quorum, although the others are a majority of those that remain.
 #[test]
 fn a_removal_is_answered_only_when_the_member_has_lost_its_vote() {

@@ -104,6 +104,8 @@ pub(crate) struct Stage {
     pub(crate) opened: Vec<String>,
     /// The voter sets that it requested.
     pub(crate) voters: Vec<BTreeSet<RaftId>>,
+    /// The learners that were last requested.
+    pub(crate) learners: BTreeSet<RaftId>,
     /// For each takeover, the voters declared down.
     pub(crate) took_over: Vec<BTreeSet<RaftId>>,
     /// A request for a new generation is carried out, like a takeover.
@@ -245,6 +247,7 @@ impl Stage {
             applied: Vec::new(),
             opened: Vec::new(),
             voters: Vec::new(),
+            learners: BTreeSet::new(),
             took_over: Vec::new(),
             founds: false,
             handed_to: Vec::new(),
@@ -385,6 +388,7 @@ impl Stage {
             }
             Command::ChangeVoters { voters, learners } => {
                 self.voters.push(voters.clone());
+                self.learners.clone_from(&learners);
                 if !self.keeps_voters {
                     let voters = vec![voters];
                     self.tell(Input::RaftMembers { voters, learners });
