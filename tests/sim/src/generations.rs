@@ -122,13 +122,14 @@ impl World<'_> {
         }
     }
 
-    /// Lets a disk work again. If nothing else has gone wrong, its node should have been fenced instead.
+    /// Lets a disk work again. If nothing else has gone wrong, its node should have been fenced instead, except in
+    /// maintenance mode (safety.md, 15).
     pub(crate) fn repair_disk(&mut self, node: usize) {
-        let now = self.now;
+        let (now, may_be_fenced) = (self.now, !self.is_in_maintenance(node));
         let Some(daemon) = self.hosts[node].daemon.as_mut().filter(|d| d.is_disk_hung) else {
             return;
         };
-        if self.universe.twist == Twist::HungDisk && self.universe.faults == 0 {
+        if self.universe.twist == Twist::HungDisk && self.universe.faults == 0 && may_be_fenced {
             return;
         }
         daemon.is_disk_hung = false;
