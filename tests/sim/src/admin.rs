@@ -17,7 +17,10 @@ use crmd_core::{
     request::{Request, Response},
     view::{Alone, Concern, TakeoverView, Waits},
 };
-use std::collections::{BTreeSet, VecDeque};
+use std::{
+    collections::{BTreeSet, VecDeque},
+    sync::Arc,
+};
 
 /// Time after which every machine that can has booted and communicates.
 const TAKEOVER_AFTER_MS: u64 = 25_000;
@@ -535,6 +538,10 @@ impl World<'_> {
             let node = *node;
             self.take_identity(node, member.clone(), key.clone());
             self.hosts[node].note_members(members);
+            // As a real join does, this brings the members' keys along. The log may arrive in pieces that do not have them yet.
+            let logs = self.hosts.iter().filter(|h| h.is_member()).map(Host::log);
+            let list = logs.max_by_key(|log| log.last()).map(|log| log.state());
+            self.hosts[node].credentials.first = list.map(Arc::new);
         }
         self.step_over();
     }
