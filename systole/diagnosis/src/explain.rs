@@ -22,7 +22,7 @@ use scheduler::{explain::Explanation, view::View};
 use crate::{
     history,
     next_start::NextStarts,
-    no_primary, status,
+    no_primary, restarts, status,
     waiting::Waits,
     what_if::{Edit, status::NodeChange},
 };
@@ -457,9 +457,10 @@ pub fn new_actions(before: &Element, after: &Element, now_s: i64) -> Vec<String>
 
 /// Like [`new_actions`], as values.
 pub fn new_changes(before: &Element, after: &Element, now_s: i64) -> Vec<scheduler::Planned> {
-    let run = |cib: &Element| scheduler::run(cib, now_s, false);
-    let old = BTreeSet::from_iter(run(before).transition_summary());
-    let mut changes = run(after).plan;
+    let decide = |cib: &Element| scheduler::schedule(cib, now_s);
+    let plan = |cib: &Element| restarts::last_decision(cib, decide, now_s).1.plan;
+    let old = BTreeSet::from_iter(plan(before).iter().map(ToString::to_string));
+    let mut changes = plan(after);
     changes.retain(|change| !old.contains(&change.to_string()));
     changes
 }

@@ -16,6 +16,7 @@ mod no_primary;
 pub mod operation_input;
 mod private_attributes;
 mod redis;
+mod restarts;
 pub mod rolling;
 mod settled_state;
 pub mod status;

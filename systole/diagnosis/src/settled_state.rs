@@ -1,5 +1,6 @@
 //! Computes the state that the cluster reaches when the scheduler has nothing left to do.
 
+use crate::restarts;
 use cib::Element;
 use scheduler::{
     Planned,
@@ -64,22 +65,24 @@ pub(crate) fn course(
     limit: Limit,
 ) -> Option<(Element, Vec<Planned>)> {
     let (mut cib, mut changes) = (cib.clone(), Vec::new());
+    let decide = |cib: &Element| {
+        let mut decision = scheduler::schedule(cib, limit.now_s);
+        // Actions that depend on failing fencing wait for ever.
+        let fails = |a: &Action| fences(a) && !can_fence(a.node.as_deref().unwrap_or_default());
+        let synapses = &mut decision.graph.synapses;
+        synapses.retain(|s| !s.actions.iter().any(fails));
+        decision
+    };
     for _ in 0..ROUNDS {
         if limit.is_over() {
             return None;
         }
-        let scheduler::Decision {
-            mut graph,
-            mut plan,
-            ..
-        } = scheduler::schedule(&cib, limit.now_s);
+        let (basis, decision) = restarts::last_decision(&cib, decide, limit.now_s);
+        let (graph, mut plan) = (decision.graph, decision.plan);
         // What is blocked is planned again in every round.
         plan.retain(|change| !change.blocked || !changes.contains(change));
         changes.append(&mut plan);
-        // Actions that depend on failing fencing wait for ever.
-        let fails = |a: &Action| fences(a) && !can_fence(a.node.as_deref().unwrap_or_default());
-        graph.synapses.retain(|s| !s.actions.iter().any(fails));
-        let after = scheduler::simulate(&cib, &graph, limit.now_s).cib;
+        let after = scheduler::simulate(&basis, &graph, limit.now_s).cib;
         if after == cib {
             break;
         }
