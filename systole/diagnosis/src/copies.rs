@@ -7,7 +7,7 @@ use cib::{
 };
 use crmd_core::copies::{self, Report, State};
 use ocf_agents::postgresql;
-use scheduler::view::{Role, View};
+use scheduler::view::{Node, Resource, Role, View};
 use serde::{Serialize, Serializer, ser::SerializeMap as _};
 use std::{collections::BTreeMap, fmt};
 
@@ -29,7 +29,7 @@ pub fn all(document: &Element, view: &View) -> Vec<Copy> {
         let mut instances = view.resources.iter().filter(|instance| {
             instance.name == primitive && instance.in_promotable && !instance.maintenance
         });
-        let is_here = |at: &scheduler::view::Node| at.name == node && !at.maintenance;
+        let is_here = |at: &Node| at.name == node && !at.maintenance;
         let instance = instances.find(|it| in_service::serves_on(view, it).any(is_here))?;
         // The report on a change of the role follows the change.
         let is_promoted = in_service::role_of(instance) == Role::Promoted;
@@ -55,17 +55,27 @@ pub fn all(document: &Element, view: &View) -> Vec<Copy> {
 ///
 /// Only a primary that is looked after drops a standby. Its agent cannot report this, because it is not called.
 pub fn blocked(document: &Element, view: &View) -> BTreeMap<String, Vec<String>> {
+    lacking_standbys(document, view, |primary, node| {
+        node.maintenance || primary.maintenance || !primary.managed
+    })
+}
+
+/// The same for the primaries that `is_stuck` chooses, which is also told the node of each.
+pub(crate) fn lacking_standbys(
+    document: &Element,
+    view: &View,
+    is_stuck: impl Fn(&Resource, &Node) -> bool,
+) -> BTreeMap<String, Vec<String>> {
     let servers = || {
         view.resources
             .iter()
             .filter(|it| Agent::named(&it.agent).has(Capability::WaitsForStandbys))
     };
-    let left_alone = servers().filter(|it| {
+    let stuck = servers().filter(|it| {
         let mut nodes = in_service::serves_on(view, it);
-        in_service::role_of(it) == Role::Promoted
-            && nodes.any(|node| node.maintenance || it.maintenance || !it.managed)
+        in_service::role_of(it) == Role::Promoted && nodes.any(|node| is_stuck(it, node))
     });
-    let blocked = left_alone.filter_map(|primary| {
+    let blocked = stuck.filter_map(|primary| {
         let record = property(document, &format!("{}{}", primary.name, postgresql::RECORD))?;
         let mut missing = postgresql::complete_copies(record);
         let instances = servers().filter(|it| it.name == primary.name);

@@ -631,6 +631,7 @@ impl Answer {
         };
         problems.extend(copies::without_primary(&reported));
         problems.extend(copies::blocked(cib, view).filter(|_| cluster.quorum));
+        problems.extend(copies::undropped(cib, view, &reported, cluster.quorum));
         problems.extend(checks::silent(cib, view));
         problems.extend(converted::problems(cib, view));
         problems.extend(services.down);
@@ -739,6 +740,7 @@ impl Answer {
             notes.clear();
         } else if live.is_some_and(|live| limited::is_remote(live) && !live.quorate) {
             (problems, notes) = (vec![remotes::cut_off(view, own)], Vec::new());
+            problems.extend(copies::undropped(cib, view, &[], false));
         } else if is_limited {
             notes = vec![limited::note(live)];
         } else {

@@ -48,6 +48,47 @@ pub(super) fn blocked(cib: &Element, view: &View) -> impl Iterator<Item = Proble
     })
 }
 
+/// The databases that acknowledge nothing until their primary has dropped a standby whose node is gone.
+pub(super) fn undropped(
+    cib: &Element,
+    view: &View,
+    reported: &[Copy],
+    has_quorum: bool,
+) -> Vec<Problem> {
+    let blocked = crate::copies::blocked(cib, view);
+    let is_explained = |resource: &String| {
+        let mut own = reported.iter().filter(|it| it.resource == *resource);
+        has_quorum && blocked.contains_key(resource)
+            || own.any(|it| it.report.state == State::Primary && it.report.problem.is_some())
+    };
+    // A node that was stopped in maintenance has left its server running.
+    let is_gone = |name: &String| {
+        let mut nodes = view.nodes.iter();
+        nodes.any(|it| it.name == *name && !it.online && !it.maintenance)
+    };
+    let mut all = crate::copies::lacking_standbys(cib, view, |_, _| true);
+    all.values_mut().for_each(|nodes| nodes.retain(is_gone));
+    all.retain(|resource, nodes| !nodes.is_empty() && !is_explained(resource));
+    let (why, next) = match has_quorum {
+        true => (
+            "has not yet dropped a lost standby",
+            "wait; the primary sees to that by itself",
+        ),
+        false => (
+            "cannot drop a lost standby without a quorum",
+            "they go on by themselves once there is quorum again",
+        ),
+    };
+    let told = |(resource, nodes): (String, Vec<String>)| {
+        let nodes = nodes.join(", ");
+        problem(
+            format!("The primary of {resource} {why}: COMMITS WAIT for {nodes}."),
+            next,
+        )
+    };
+    all.into_iter().map(told).collect()
+}
+
 /// The copies of services with a primary that do not get every write.
 pub(super) fn incomplete(copies: &[Copy]) -> impl Iterator<Item = Problem> {
     let has_primary = |copy: &&Copy| {

@@ -163,8 +163,8 @@ fn problem_when_alone(view: &View, cluster: &Cluster, own: &str, alone: Alone) -
     match alone {
         Alone::FencesIn(ms) => problem(
             format!(
-                "{own} hears no other node and is half of the cluster: in {} s it will fence {others} and continue alone. \
-                 If {others} is alive, it will fence {own} first.",
+                "{own} hears no other node and is half of the cluster: it is fencing {others}, or will within {} s, and then continues alone. \
+                 If the other member is alive, it will fence {own} first.",
                 ms.div_ceil(1_000)
             ),
             format!("wait; or, once you have seen that it is off: {confirm}"),
@@ -225,13 +225,13 @@ fn problem_of_half(view: &View, cluster: &Cluster, own: &str, alone: Alone) -> O
     };
     let confirm = format!("{seen}: {}", for_each("--confirm", &open));
     let what = format!(
-        "{} are lost, and the half with {own} has no quorum",
+        "The half with {own} has lost {}, and has no quorum",
         lost.join(" and ")
     );
     match alone {
         Alone::FencesIn(ms) => Some(problem(
             format!(
-                "{what}: in {} s it will fence them and take over. If they are alive, they fence first.",
+                "{what}: it is fencing the other half, or will within {} s, and then takes over. If that half is alive, it fences first.",
                 ms.div_ceil(1_000)
             ),
             format!("wait; or, {confirm}"),

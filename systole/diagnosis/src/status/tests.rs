@@ -990,4 +990,39 @@ fn a_monitor_that_the_loss_of_quorum_has_stopped_is_not_missed() {
     assert!(fencing::notes(&view, false).is_empty());
 }
 
+#[test]
+fn commits_that_wait_for_a_lost_standby_are_a_problem() {
+    let clone = r#"<clone id="db"><meta_attributes id="m"><nvpair id="m1" name="promotable" value="true"/>
+        </meta_attributes><primitive id="server" class="ocf" provider="systole" type="postgresql"/></clone>"#;
+    let runs = ["alpha", "beta"].map(|node| ("server", "postgresql", node));
+    let text = three(clone, "", &runs)
+        .replace("heartbeat", "systole")
+        .replacen(
+            r#""server_start_0" operation="start""#,
+            r#""server_promote_0" operation="promote""#,
+            1,
+        );
+    let recorded = |standbys: &str| {
+        let record = format!(
+            "primary=alpha standbys={standbys} lineage=1 timeline=1 serial=1 position=1 system=1 port=5432"
+        );
+        with_option(&text, "server-copies", &record)
+    };
+    let alone = |standbys| shown_without_quorum(&recorded(standbys), [30_000; 2]);
+    assert!(
+        alone("beta")
+            .contains("db cannot drop a lost standby without a quorum: COMMITS WAIT for beta.")
+    );
+    assert!(!alone("").contains("COMMITS WAIT"));
+    assert!(!shown(&recorded("beta")).contains("COMMITS WAIT"));
+    let without_beta = recorded("beta").replace(
+        r#"uname="beta" in_ccm="true" crmd="online""#,
+        r#"uname="beta" in_ccm="false" crmd="offline""#,
+    );
+    assert!(
+        shown(&without_beta)
+            .contains("db has not yet dropped a lost standby: COMMITS WAIT for beta.")
+    );
+}
+
 mod one_finding;
