@@ -506,7 +506,7 @@ impl Instance<'_> {
         report.problem = effect.map(|effect| {
             Advice::new(
                 format!("The primary of {service} on {me} has no synchronous standby: {effect}"),
-                "bring a standby back, or wait for one that is catching up: systole service list",
+                format!("bring a standby back, or wait for one that is catching up; see where they run: systole explain {service}"),
             )
         });
         if facts.is_read_only {
