@@ -7,7 +7,7 @@
         <nvpair id="redis-clone-notify" name="notify" value="true"/>
         <!-- A killed primary would restart with what it last saved, and the replicas would copy that. -->
         <nvpair id="redis-clone-migration-threshold" name="migration-threshold" value="1"/>
-        <nvpair id="redis-clone-failure-timeout" name="failure-timeout" value="130s"/>
+        <nvpair id="redis-clone-failure-timeout" name="failure-timeout" value="30s"/>
       </meta_attributes>
       <primitive id="redis" class="ocf" provider="heartbeat" type="redis">
         <instance_attributes id="redis-params">

@@ -245,6 +245,10 @@ impl Maker<'_> {
     /// Failures expire, or a passing fault on each node would leave a service with no node. They last until the last node has
     /// had its turn, or two nodes on which the start hangs could hand the service back and forth.
     fn failure_timeout_s(&self, resource: &Element) -> u64 {
+        // One crash bars Redis from a node, which may be the only one with its data.
+        if self.template == Template::Redis && self.edition == Edition::Present {
+            return FAILURE_TIMEOUT_S;
+        }
         let operations = resource.descendants().filter(|e| e.name() == "op");
         let starts = operations.filter(|op| op.attr("name") == Some("start"));
         let timeouts_ms = starts.filter_map(|op| values::time_ms(op.attr("timeout")?).ok());
@@ -331,10 +335,21 @@ mod tests {
     fn a_remote_node_has_no_turn_in_a_database() {
         let xml = r#"<cib><configuration><nodes><node id="1" uname="a"/><node id="2" uname="b"/></nodes><resources>
             <primitive id="far" class="ocf" provider="pacemaker" type="remote"/></resources></configuration><status/></cib>"#;
+        assert_eq!(timeout_of_database(Template::Postgresql, xml), "30s");
+    }
+
+    #[test]
+    fn a_crashed_redis_is_soon_tried_again_in_a_larger_cluster() {
+        let xml = r#"<cib><configuration><nodes><node id="1" uname="a"/><node id="2" uname="b"/><node id="3" uname="c"/></nodes>
+            <resources/></configuration><status/></cib>"#;
+        assert_eq!(timeout_of_database(Template::Redis, xml), "30s");
+    }
+
+    fn timeout_of_database(template: Template, xml: &str) -> String {
         let document = Element::parse(xml).unwrap();
         let made = make(
             "db",
-            Template::Redis,
+            template,
             &Wish::default(),
             &document,
             Edition::Present,
@@ -342,7 +357,7 @@ mod tests {
         .unwrap();
         let mut all = made.descendants();
         let pair = all.find(|e| e.attr("name") == Some(FAILURE_TIMEOUT.name));
-        assert_eq!(pair.unwrap().attr("value"), Some("30s"));
+        pair.unwrap().attr("value").unwrap().to_owned()
     }
 
     #[test]
