@@ -140,7 +140,11 @@ fn pins(
     let unaided = Forecast::of(document, document);
     let end = cib::dates::show(time::now_s().saturating_add_unsigned(limit.as_secs()));
     let strays = unaided.end.iter().flat_map(|view| away(homes, view));
+    // No constraint can name the connection of a guest, which follows its machine.
+    let is_configured =
+        |top: &str| config::section(document, "resources").any(|it| it.id() == Some(top));
     let strays: BTreeSet<_> = strays
+        .filter(|(_, was)| is_configured(&was.top))
         .map(|((_, node), was)| (&was.top, node, was.is_promoted))
         .collect();
     let ids = (1..)
@@ -185,4 +189,32 @@ fn pin(id: &str, resource: &str, node: &str, is_promoted: bool, end: &str) -> El
 fn add(configuration: &mut Element, pins: &[Element]) {
     let constraints = configuration.child_or_insert("constraints");
     pins.iter().for_each(|pin| constraints.push(pin.clone()));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use diagnosis::status::settled_document;
+
+    #[test]
+    fn a_guest_returns_with_its_machine() {
+        let xml = r#"<cib have-quorum="1"><configuration><crm_config><cluster_property_set id="o">
+            <nvpair id="f" name="stonith-enabled" value="false"/></cluster_property_set></crm_config>
+            <nodes><node id="1" uname="a"/><node id="2" uname="b"/></nodes><resources>
+            <primitive id="vm" class="ocf" provider="heartbeat" type="Dummy"><meta_attributes id="m">
+            <nvpair id="n" name="remote-node" value="inside"/></meta_attributes></primitive></resources>
+            <constraints><rsc_location id="l" rsc="vm" node="HOST" score="10"/></constraints></configuration>
+            <status><node_state id="1" uname="a" in_ccm="true" crmd="online" join="member" expected="member"/>
+            <node_state id="2" uname="b" in_ccm="true" crmd="online" join="member" expected="member"/></status></cib>"#;
+        let on = |host| {
+            settled_document(&Element::parse(&xml.replace("HOST", host)).unwrap(), 0).unwrap()
+        };
+        let homes = instances::of(&View::of(&on("a"), 0));
+        assert!(homes.contains_key(&("inside".to_owned(), "a".to_owned())));
+        let pins = pins(&on("b"), &homes, "test", Duration::from_secs(60));
+        assert_eq!(
+            Vec::from_iter(pins.iter().filter_map(|it| it.attr("rsc"))),
+            ["vm"]
+        );
+    }
 }
