@@ -43,7 +43,8 @@ pub(crate) struct Forecast {
     pub(crate) demotes: BTreeSet<String>,
     /// The state afterwards; `None` if it is not known.
     pub(crate) end: Option<View>,
-    scope: Scope,
+    /// What the change concerns.
+    pub(crate) scope: Scope,
     /// The document from which that state follows.
     basis: Option<Element>,
 }

@@ -300,6 +300,13 @@ impl Order {
         else {
             return Err(failure);
         };
+        if self.needs_goal && self.is_replaced(source, &after) {
+            let text = format!(
+                "{}\nSomebody has replaced the change meanwhile, so nothing was undone.",
+                failure.text
+            );
+            return Err(Failure::new(failure.code, text));
+        }
         let result = self.undo(source, &after, manner, report);
         let cause = failure
             .text
@@ -455,6 +462,15 @@ impl Order {
         forecast.end.is_some() && !due.is_subset(&serving)
     }
 
+    /// Whether nothing of this change is left in the configuration.
+    fn is_replaced(&self, source: &mut Source, after: &Element) -> bool {
+        source.document().is_ok_and(|present| {
+            let [old, new, present] =
+                [&self.before, after, &present].map(|d| d.child("configuration").unwrap_or(d));
+            old != new && merge::reverted(old, new, present) == *present
+        })
+    }
+
     /// Takes back this change, but not those that others have made meanwhile. Returns the result in words.
     fn undo(
         &self,
@@ -471,8 +487,14 @@ impl Order {
             return format!("The change COULD NOT BE UNDONE: {}", failure.text);
         }
         report.set("undone", json!(true));
+        // An unrelated service may have moved meanwhile for its own reasons.
+        let scope = self
+            .forecast
+            .as_ref()
+            .map(|it| it.scope.clone())
+            .unwrap_or_default();
         let wrong = recovery::forget_failures_of_edited(source, &self.before, after)
-            .and_then(|()| bring_back(source, &self.before, "systole", manner.limit()))
+            .and_then(|()| bring_back(source, &self.before, &scope, "systole", manner.limit()))
             .and_then(|mut wrong| {
                 let longest = manner.hold.map_or(LONGEST_HOLD, Duration::from_millis);
                 wrong.extend(hold(

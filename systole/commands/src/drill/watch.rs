@@ -10,6 +10,7 @@ use crate::{
     configuration, interruption, order,
     parts::{IDLE_LOOKS, PAUSE},
     progress::Progress,
+    scope::Scope,
 };
 use cib::Element;
 use client::{
@@ -166,7 +167,7 @@ impl<'d> Watch<'d> {
             self.seen.troubles.extend(silent.map(|(probe, why)| {
                 format!("{probe} did not work once the fault was lifted: {why}")
             }));
-            let wrong = order::bring_back(source, &self.last_good, owner, limit);
+            let wrong = order::bring_back(source, &self.last_good, &Scope::default(), owner, limit);
             self.seen.still_wrong = wrong.unwrap_or_else(|failure| vec![failure.text]);
             let _ = self.look(source);
             self.seen.silent_after = self.silent_probes(source, Instant::now() + limit, expected);

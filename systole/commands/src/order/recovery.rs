@@ -6,6 +6,7 @@ use crate::{
     configuration as config,
     forecast::{self, Forecast, Goal},
     instances::{self, Instance, Place},
+    scope::Scope,
 };
 use cib::Element;
 use client::{
@@ -31,7 +32,7 @@ pub(crate) fn is_harmed(source: &mut Source, before: &Element) -> bool {
     })
 }
 
-/// Steers everything to where it ran in the document `before`, once the failed change has been taken back. The ids of the
+/// Steers everything in the `scope` to where it ran in the document `before`, once the failed change has been taken back. The ids of the
 /// temporary constraints begin with `owner`. Returns what is still wrong, in words.
 ///
 /// # Errors
@@ -39,11 +40,13 @@ pub(crate) fn is_harmed(source: &mut Source, before: &Element) -> bool {
 pub(crate) fn bring_back(
     source: &mut Source,
     before: &Element,
+    scope: &Scope,
     owner: &str,
     limit: Duration,
 ) -> Result<Vec<String>, Failure> {
     let before = View::of(before, time::now_s());
-    let homes = instances::of(&before);
+    let mut homes = instances::of(&before);
+    homes.retain(|(name, _), _| scope.covers(name));
     forget_failures(source, &before, |place| homes.contains_key(place))?;
     let document = source.document()?;
     let pins = pins(&document, &homes, owner, limit);

@@ -6,6 +6,7 @@ use crate::{
     failures,
     forecast::{self, Forecast, Goal},
     order,
+    scope::Scope,
 };
 use cib::Element;
 use client::{Failure, source::Source, time};
@@ -72,7 +73,7 @@ impl Checkpoint {
             .document
             .as_ref()
             .filter(|before| order::is_harmed(source, before))?;
-        let wrong = order::bring_back(source, before, ID, plan.limit());
+        let wrong = order::bring_back(source, before, &Scope::default(), ID, plan.limit());
         Some(
             match wrong
                 .unwrap_or_else(|failure| vec![failure.text])

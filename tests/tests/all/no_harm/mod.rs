@@ -13,9 +13,10 @@ use std::{fs, path::Path};
 use tests::{CommandLab, executable, hosts::put, is_root};
 
 /// A service that notes its starts and stops. The file `refuses-NODE` makes its start fail there, and with `dies-NODE` it passes
-/// only the monitor that follows the start at once.
+/// only the monitor that follows the start at once. Its start hangs while the file `hangs-RESOURCE` exists.
 const AGENT: &str = r#"#!/bin/sh
 name=$OCF_RESOURCE_INSTANCE node=$(uname -n) state=/run/$OCF_RESOURCE_INSTANCE.state
+while [ "$1" = start ] && [ -e "/run/lab/hangs-$name" ]; do sleep 0.1; done
 case $1 in
 start) [ ! -e "/run/lab/refuses-$node" ] && touch "$state" && echo "start $name $node" >>/run/lab/calls ;;
 stop) [ ! -e "$state" ] || { rm "$state"; echo "stop $name $node" >>/run/lab/calls; } ;;

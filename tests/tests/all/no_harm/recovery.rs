@@ -120,6 +120,46 @@ fn a_change_that_was_undone_does_not_pass_at_the_second_try() {
     pair.root("node standby alpha", 0, "OUT OF SERVICE then: site");
 }
 
+/// Moves `site` to beta, and runs `meanwhile` while its start hangs. The move must fail, and say this.
+fn move_fails(pair: &Pair, meanwhile: &str, says: &str) {
+    let line = format!(
+        "touch /run/lab/hangs-site; systole service move site beta --yes & \
+         until grep -q 'stop site alpha' /run/lab/calls; do sleep 0.1; done; \
+         {meanwhile}; rm /run/lab/hangs-site; wait $!"
+    );
+    crate::everyday::expect(&pair.lab, "alpha", &line, 1, says);
+}
+
+#[test]
+#[ignore = "needs a lab"]
+fn taking_a_move_back_leaves_an_unrelated_service_where_it_has_gone() {
+    let Some(pair) = Pair::up("an unrelated service has moved", SELDOM) else {
+        return;
+    };
+    pair.add(
+        r#"<resources><primitive id="other" class="ocf" provider="test" type="Noted"><meta_attributes id="other-meta">
+        <nvpair id="other-sticks" name="resource-stickiness" value="100"/></meta_attributes></primitive></resources>
+        <constraints><rsc_location id="other-home" rsc="other" node="alpha" score="10"/></constraints>"#,
+    );
+    let other_moves = "crm_resource --ban -r other -N alpha; \
+        until crm_mon -1 | grep -q 'other.*Started beta'; do sleep 0.1; done; \
+        crm_resource --clear -r other; touch /run/lab/refuses-beta";
+    move_fails(&pair, other_moves, "was undone");
+    assert_eq!(home(&pair), "alpha");
+    assert!(!pair.calls().contains(&"stop other beta".to_owned()));
+}
+
+#[test]
+#[ignore = "needs a lab"]
+fn a_move_that_a_colleague_has_replaced_is_not_taken_back() {
+    let Some(pair) = Pair::up("a replaced move", SELDOM) else {
+        return;
+    };
+    let colleague = r#"cibadmin --delete -X '<rsc_location id="cli-prefer-site"/>'; crm_resource --ban -r site -N beta"#;
+    move_fails(&pair, colleague, "Somebody has replaced the change");
+    assert_eq!(home(&pair), "alpha");
+}
+
 #[test]
 #[ignore = "needs a lab"]
 fn a_user_with_a_partial_view_is_told_of_an_outage() {
