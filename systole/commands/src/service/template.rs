@@ -246,7 +246,8 @@ impl Maker<'_> {
     /// had its turn, or two nodes on which the start hangs could hand the service back and forth.
     fn failure_timeout_s(&self, resource: &Element) -> u64 {
         // One crash bars Redis from a node, which may be the only one with its data.
-        if self.template == Template::Redis && self.edition == Edition::Present {
+        let is_redis = self.template == Template::Redis && resource.name() == "clone";
+        if is_redis && self.edition == Edition::Present {
             return FAILURE_TIMEOUT_S;
         }
         let operations = resource.descendants().filter(|e| e.name() == "op");
