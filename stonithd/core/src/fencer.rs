@@ -3,6 +3,7 @@
 mod attempt;
 mod calls;
 mod debts;
+mod ended_lives;
 mod other_nodes;
 mod paths;
 mod plan;
@@ -67,6 +68,8 @@ pub struct Fencer {
     term: u64,
     /// The newest identity and life in which each node was seen.
     lives: BTreeMap<String, (u64, u64)>,
+    /// By node, a life that an order for an earlier one has ended.
+    ended_lives: BTreeMap<String, ended_lives::EndedLife>,
     operations: BTreeMap<OperationId, Operation>,
     debts: Debts,
     /// Requests that wait for another operation on the same target.
@@ -105,6 +108,7 @@ impl Fencer {
             fencing_timeout_ms: None,
             term: 0,
             lives: BTreeMap::new(),
+            ended_lives: BTreeMap::new(),
             operations: BTreeMap::new(),
             debts: Debts::default(),
             waiting: VecDeque::new(),
@@ -382,7 +386,8 @@ impl Fencer {
             return;
         }
         self.term = self.term.max(request.term);
-        if let Some(reply) = self.answered_before(&request) {
+        let known = self.answered_before(&request);
+        if let Some(reply) = known.or_else(|| self.has_ended_already(now, &request)) {
             self.commands.push_back(Command::Reply { client, reply });
             return;
         }

@@ -124,6 +124,8 @@ pub(crate) struct Level {
     pub(crate) by: BTreeSet<String>,
     /// Devices that a reboot has switched off, and has to switch on again.
     pub(crate) owed: BTreeSet<String>,
+    /// A life after the one to end, if it was known before the status of the last device was asked for.
+    pub(crate) newer_life: Option<u64>,
 }
 
 /// First all devices switch off, then the earlier ones confirm that they are still off, then all switch on.
@@ -162,6 +164,7 @@ impl Level {
             check: BTreeSet::new(),
             by: BTreeSet::new(),
             owed: BTreeSet::new(),
+            newer_life: None,
         }
     }
 

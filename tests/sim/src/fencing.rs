@@ -63,20 +63,15 @@ impl World<'_> {
         };
         if self.ended_reboots.remove(&(epoch, order.intent.clone())) {
             // Its fencing daemon has switched the target on already, and asks no device again.
-            let outcome = FenceOutcome::Confirmed {
-                grade: Grade::VerifiedOff,
-                device: "fencing".to_owned(),
-                by: self.hosts[by].name.clone(),
-                tried: String::new(),
-            };
-            let (node, intent) = (by, order.intent);
-            let input = Input::FenceDone { intent, outcome };
-            return self.after(1, Event::ForDaemon { node, epoch, input });
+            return self.confirm_unasked(by, epoch, order.intent);
+        }
+        let life = (epoch, order.target.clone(), order.life_number);
+        if order.at_once && order.action == "reboot" && self.lives_ended_too.remove(&life) {
+            return self.confirm_unasked(by, epoch, order.intent);
         }
         self.statistics.fencings += 1;
         if order.action != "on" {
             self.tell(ActualEvent::FencingOrdered(order.target.clone()));
-            let life = (epoch, order.target.clone(), order.life_number);
             let by_cluster = !order.is_requested();
             if by_cluster && self.ended_lives.contains_key(&life) {
                 self.tell(ActualEvent::FencedAgain(order.target.clone()));
@@ -119,6 +114,18 @@ impl World<'_> {
         };
         self.shots.insert(id, shot);
         self.after(fires_ms, Event::FenceFires(id));
+    }
+
+    /// Answers an order from what the fencing daemon has done before, without a call to a device.
+    fn confirm_unasked(&mut self, node: usize, epoch: u64, intent: String) {
+        let outcome = FenceOutcome::Confirmed {
+            grade: Grade::VerifiedOff,
+            device: "fencing".to_owned(),
+            by: self.hosts[node].name.clone(),
+            tried: String::new(),
+        };
+        let input = Input::FenceDone { intent, outcome };
+        self.after(1, Event::ForDaemon { node, epoch, input });
     }
 
     /// Lets an administrator work on other nodes while this one is being fenced: some resources move, and before all of them have
@@ -368,6 +375,11 @@ impl World<'_> {
         if shot.order.action == "reboot" {
             let order = cib::fencing::Purpose::EndOfReboot.id(&shot.order.intent);
             self.ended_reboots.insert((shot.epoch, order));
+            let life = self.life_known_to(shot.by, &shot.order.target);
+            if life > shot.order.life_number {
+                let ended = (shot.epoch, shot.order.target.clone(), life);
+                self.lives_ended_too.insert(ended);
+            }
         }
         self.confirm(&shot, Grade::VerifiedOff);
     }

@@ -272,6 +272,8 @@ pub(crate) struct World<'a> {
     pub(crate) ended_lives: BTreeMap<(u64, NodeName, u64), u64>,
     /// The orders to end a reboot that a fencing daemon has carried out unasked, each with the run of its node daemon.
     pub(crate) ended_reboots: BTreeSet<(u64, String)>,
+    /// The lives that a reboot of an earlier one has ended too, likewise.
+    pub(crate) lives_ended_too: BTreeSet<(u64, NodeName, u64)>,
     /// Until when the cluster must not fence a node, or any node if there is no name.
     pub(crate) fencing_pause: Option<(Option<NodeName>, u64)>,
     /// By how many seconds the clock of each machine has been set during that pause, since its daemon started.
@@ -338,6 +340,7 @@ impl<'a> World<'a> {
             defects: Defects::default(),
             ended_lives: BTreeMap::new(),
             ended_reboots: BTreeSet::new(),
+            lives_ended_too: BTreeSet::new(),
             fencing_pause: None,
             set_in_pause_s: BTreeMap::new(),
             acts_until_ms: 0,

@@ -7,9 +7,10 @@ use crate::stage;
 
 use crmd_core::{
     entry::{Entry, Grade},
-    input::{HostFinding, Input},
+    input::{FenceOutcome, HostFinding, Input},
     message::Message,
     request::{Request, Response},
+    settings::Settings,
     view::{Alone, TakeoverView},
 };
 use stage::{Stage, device, life, member, options, prefers, resource};
@@ -418,6 +419,60 @@ fn a_voter_that_has_booted_is_fenced_in_its_new_life() {
     stage.lose_b();
     stage.pass(60_000);
     assert_eq!(stage.fenced_life, 2);
+}
+
+/// A pair in which this node is not preferred, and has given an order that takes long.
+fn fences_b_slowly() -> Stage {
+    let mut stage = pair("b");
+    stage.fences_with = None;
+    stage.lose_b();
+    let lost_ms = stage.now_ms;
+    fires_at(&mut stage, lost_ms);
+    stage
+}
+
+/// How long this node takes to fence b again. b boots before the open order ends with this grade, and is heard for `heard_ms` after it.
+fn fires_after_next_life(stage: &mut Stage, grade: Grade, heard_ms: u64) -> u64 {
+    let number = stage.fenced_life + 1;
+    let id = ["b2", "b3"][number as usize - 2];
+    stage.lives.insert("b", (number, id, 1));
+    stage.heard.insert("b");
+    stage.stalls = false;
+    stage.lead(stage.term + 1);
+    stage.pass(3_000);
+    let outcome = FenceOutcome::Confirmed {
+        grade,
+        device: "power".to_owned(),
+        by: "a".into(),
+        tried: String::new(),
+    };
+    let intent = stage.fenced_intent.clone();
+    stage.tell(Input::FenceDone { intent, outcome });
+    stage.pass(heard_ms);
+    stage.fenced.clear();
+    stage.lose_b();
+    let lost_ms = stage.now_ms;
+    let after_ms = fires_at(stage, lost_ms);
+    assert_eq!(stage.fenced_life, number);
+    after_ms
+}
+
+#[test]
+fn no_turn_is_waited_for_a_node_that_the_last_order_has_switched_off_in_its_next_life() {
+    let after = |grade, heard_ms| fires_after_next_life(&mut fences_b_slowly(), grade, heard_ms);
+    let settings = Settings::default();
+    let turn_ms = settings.failure_timeout_ms + settings.takeover_delay_ms - 500;
+    assert!(after(Grade::VerifiedOff, 0) < settings.failure_timeout_ms + 500);
+    assert!(after(Grade::VerifiedOff, 3_000) > turn_ms);
+    assert!(after(Grade::Acknowledged, 0) > turn_ms);
+}
+
+#[test]
+fn orders_that_keep_hitting_the_next_life_come_later() {
+    let mut stage = fences_b_slowly();
+    let first_ms = fires_after_next_life(&mut stage, Grade::VerifiedOff, 0);
+    let second_ms = fires_after_next_life(&mut stage, Grade::VerifiedOff, 0);
+    assert!(second_ms > first_ms + 4_000, "{first_ms} {second_ms}");
 }
 
 /// Seed 70009597 of three nodes and `Lasting`: the other survivor kept entries that the new leader overwrote.

@@ -261,7 +261,12 @@ impl Fencer {
 
     fn call(&mut self, now: Now, op: &mut Operation, device: &Device) {
         let Some(level) = &op.level else { return };
-        if let (false, Some(number)) = (op.answered, self.newer_life(&op.request)) {
+        // An order that was given is verified even if it may have hit a newer life, or a reboot would leave that node off.
+        let is_verifying = matches!(level.stage, Stage::Verify { .. });
+        let newer_life = self.newer_life(&op.request);
+        let may_switch_off = !op.answered && !is_verifying && level.phase != Phase::Check;
+        if let Some(number) = newer_life.filter(|_| may_switch_off) {
+            self.warn_of_what_stays_off(op);
             let reason = format!(
                 "{} has already rebooted into life {number}; only life {} was to be fenced",
                 op.request.target, op.request.life_number
@@ -285,7 +290,7 @@ impl Fencer {
         let Some(level) = &mut op.level else { return };
         let ends_ms = now.mono_ms.saturating_add(own_ms);
         match level.stage {
-            Stage::Verify { .. } => {}
+            Stage::Verify { .. } => level.newer_life = newer_life,
             _ => {
                 level.order = verb;
                 let until_ms = if has_window { ends_ms } else { u64::MAX };
@@ -603,8 +608,12 @@ impl Fencer {
         }
         let Some(level) = &mut op.level else { return };
         level.begin(Phase::On);
+        let newer_life = level.newer_life.filter(|_| grade == Grade::VerifiedOff);
         if owes {
             self.owe(&op.request.target, level.owed.clone());
+        }
+        if let Some(number) = newer_life {
+            self.note_ended_life(op, number, &devices, &by);
         }
         // The answer does not wait until the target is on again: its state is proven now.
         self.finish(now, op, Ok(grade), devices, by);

@@ -99,9 +99,9 @@ impl Local {
         match outcome {
             FenceOutcome::Confirmed { grade, .. } => {
                 let took_ms = roster.ms().saturating_sub(attempt.fired_ms);
-                self.view_change
-                    .takeover
-                    .note_success(roster.ms(), target, *grade, took_ms);
+                let has_hit_next_life = self.facts.proofs().has_hit_next_life(target);
+                let takeover = &mut self.view_change.takeover;
+                takeover.note_success(roster.ms(), target, *grade, took_ms, has_hit_next_life);
                 // With a machine that has no power a device may be done at once, which says nothing about the next time.
                 if *grade == Grade::VerifiedOff && !self.power.is_reported_off(&roster, target) {
                     self.stopwatch

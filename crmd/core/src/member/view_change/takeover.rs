@@ -50,7 +50,7 @@ pub(crate) struct Takeover {
     in_half_ms: u64,
     /// When to ask Raft (again) for the takeover; `None`: the other half is not proven down.
     next_ms: Option<u64>,
-    /// Attempts for which a device only accepted the command: how many in a row, and when the last one was.
+    /// Attempts for which a device only accepted the command, or that hit the next life: how many in a row, and when the last one was.
     echoes: BTreeMap<NodeName, (u32, u64)>,
     pub(crate) relay: ProofRelay,
     pub(crate) weighing: Weighing,
@@ -71,17 +71,18 @@ impl Takeover {
         self.in_half_ms
     }
 
-    /// Notes that a device has reported success.
+    /// Notes that a device has reported success. `has_hit_next_life`: its target had come back meanwhile.
     pub(crate) fn note_success(
         &mut self,
         at_ms: u64,
         target: &NodeName,
         grade: Grade,
         took_ms: u64,
+        has_hit_next_life: bool,
     ) {
         self.relay.hurry();
         self.weighing.note_fence_time(took_ms);
-        if !grade.frees_leadership() {
+        if has_hit_next_life || !grade.frees_leadership() {
             let (times, last_ms) = self.echoes.entry(target.clone()).or_default();
             let goes_on = at_ms < *last_ms + ECHO_FORGOTTEN_MS;
             *times = if goes_on { *times + 1 } else { 1 };

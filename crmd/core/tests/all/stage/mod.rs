@@ -77,6 +77,8 @@ pub(crate) struct Stage {
     pub(crate) forgetful: bool,
     /// The life that the last fencing order named.
     pub(crate) fenced_life: u64,
+    /// The intent of that order.
+    pub(crate) fenced_intent: String,
     /// This many of the next questions hang: the test answers them.
     pub(crate) power_hangs: usize,
     /// The device reports this node itself as off.
@@ -232,6 +234,7 @@ impl Stage {
             power: None,
             forgetful: false,
             fenced_life: 0,
+            fenced_intent: String::new(),
             power_hangs: 0,
             is_cut_off: false,
             asked_power: Vec::new(),
@@ -431,6 +434,7 @@ impl Stage {
             Command::Fence(order) => {
                 let target = order.target.to_string();
                 self.fenced_life = order.life_number;
+                self.fenced_intent.clone_from(&order.intent);
                 match &*order.action {
                     "on" => self.opened.push(target),
                     _ => self.fenced.push(target),

@@ -212,6 +212,16 @@ impl<'a> Proofs<'a> {
         })
     }
 
+    /// Whether an order of this node has found its target off after that had come back in a newer life, which has been silent since.
+    pub(crate) fn has_hit_next_life(&self, node: &NodeName) -> bool {
+        let report = self.own_shot(node).and_then(Shot::standing_report);
+        self.shot_at(node).is_none()
+            && self.reset_after_return_ms(node).is_some()
+            && report.is_some_and(|report| {
+                report.grade == Grade::VerifiedOff && !self.roster.spoke_since(node, report.at_ms)
+            })
+    }
+
     /// When an order of this node took effect, if its target had come back meanwhile.
     pub(crate) fn reset_after_return_ms(&self, node: &NodeName) -> Option<u64> {
         let shot = self.own_shot(node)?;

@@ -46,6 +46,12 @@ impl Takeover {
             {
                 return None;
             }
+            // The report was about an earlier life, so it is no proof. But a node that is off cannot fence this one.
+            // Only a repetition waits, or each order could hit the life that the order before has booted.
+            None if race.proofs.has_hit_next_life(rival) && !race.refuses(rival) => {
+                let echo_ms = self.echo_ms(race.roster.ms(), rival);
+                return Some(paused_ms.max(self.since_ms?) + echo_ms.saturating_sub(ECHO_MS));
+            }
             Some(Phase::Reported(_)) | None => {
                 paused_ms.max(self.since_ms?) + turn_ms.max(self.echo_ms(race.roster.ms(), rival))
             }
