@@ -438,6 +438,21 @@ fn news_that_comes_during_every_notification_does_not_put_off_a_promotion() {
     assert_eq!((count("pre-promote db a"), count("promote db c")), (1, 1));
 }
 
+/// A notification leaves nothing in the history, so only a message says that it has ended.
+#[test]
+fn the_end_of_a_notification_is_asked_for_again_if_it_is_lost() {
+    let mut cluster = with_database();
+    cluster.takes("db", "pre-promote", 10_000);
+    set_attribute(&mut cluster, "c", "master-db", "100");
+    cluster.pass(9_800);
+    cluster.cuts.push(["b", "a"]);
+    cluster.pass(800);
+    cluster.cuts.clear();
+    cluster.pass(3_000);
+    let count = |call: &str| cluster.calls.iter().filter(|it| *it == call).count();
+    assert_eq!((count("pre-promote db b"), count("promote db c")), (1, 1));
+}
+
 #[test]
 fn a_notification_is_repeated_for_another_plan() {
     let mut cluster = with_database();

@@ -272,8 +272,7 @@ impl Lead<'_> {
         self.term == term && self.c.orders.get(number).is_some_and(|s| s.node == *to)
     }
 
-    /// An order was accepted. Orders whose completion is reported only by a message are resent until it arrives,
-    /// because the message may be lost.
+    /// An order was accepted.
     pub(in crate::lead) fn order_taken(&mut self, from: &NodeName, term: Term, number: u64) {
         if self.was_sent(from, term, number) {
             self.c.orders.acknowledge(number, None);

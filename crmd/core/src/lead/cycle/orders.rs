@@ -1,6 +1,7 @@
 //! The orders that the coordinator has given and that have not ended, and when each is sent again.
 
 use crate::{
+    executor::ends_by_message,
     ids::{NodeName, Stamp},
     invariant::{Checked, ensure},
     member::Facts,
@@ -25,6 +26,7 @@ pub(in crate::lead) struct Sent {
     pub(in crate::lead) step: Option<(u64, u32)>,
     /// The client request it belongs to.
     pub(in crate::lead) work: Option<u64>,
+    /// The node has acknowledged it.
     taken: bool,
     /// When it was created.
     since_ms: u64,
@@ -34,6 +36,16 @@ pub(in crate::lead) struct Sent {
 }
 
 impl Sent {
+    /// Whether it is sent again. If only a message reports its end, that goes on until the message arrives, because it may be lost.
+    fn is_repeated(&self) -> bool {
+        let needs_message = match &self.order.kind {
+            OrderKind::Run { action, .. } => ends_by_message(action),
+            OrderKind::Leave => false,
+            _ => true,
+        };
+        !self.taken || needs_message && self.done.is_none()
+    }
+
     /// The resource that this order may have started or promoted.
     pub(in crate::lead) fn brings_up(&self) -> Option<&str> {
         match &self.order.kind {
@@ -116,15 +128,14 @@ impl Orders {
     /// Notes that a node has accepted an order, or has executed it with the status `done`.
     pub(in crate::lead) fn acknowledge(&mut self, number: u64, done: Option<Stamp>) {
         if let Some(sent) = self.orders.get_mut(&number) {
-            sent.taken = done.is_some()
-                || matches!(sent.order.kind, OrderKind::Run { .. } | OrderKind::Leave);
+            sent.taken = true;
             sent.done = done.or(sent.done.take());
         }
     }
 
     /// When the next order is sent again.
     pub(in crate::lead) fn deadline(&self) -> Option<u64> {
-        let open = self.orders.values().filter(|sent| !sent.taken);
+        let open = self.orders.values().filter(|sent| sent.is_repeated());
         open.map(|sent| sent.next_ms).min()
     }
 
@@ -138,11 +149,12 @@ impl Orders {
         for (number, sent) in self
             .orders
             .iter_mut()
-            .filter(|(_, s)| !s.taken && s.next_ms <= ms)
+            .filter(|(_, s)| s.is_repeated() && s.next_ms <= ms)
         {
             sent.next_ms = again_ms;
             due.push(*number);
-            if sent.since_ms + timeout_ms <= ms {
+            let is_running = sent.taken && matches!(sent.order.kind, OrderKind::Run { .. });
+            if !is_running && sent.since_ms + timeout_ms <= ms {
                 deaf.insert(sent.node.clone());
             }
         }

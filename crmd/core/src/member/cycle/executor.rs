@@ -34,8 +34,8 @@ use cib::Element;
 pub(crate) use departures::Departure;
 use departures::Held;
 use events::{EarlyRuns, LinkTrouble};
-use job::{count_failure, has_left, is_in_history, not_seen};
-pub(crate) use job::{evaluated, start_delay_ms};
+use job::{count_failure, has_left, is_in_history, not_seen, starts_too_late};
+pub(crate) use job::{ends_by_message, evaluated, start_delay_ms};
 use reports::Reports;
 use scheduler::{history::NO_CARRIER, view::StopLimits};
 use started::Started;
@@ -55,9 +55,6 @@ const FAILED_PROMOTED: i32 = 9;
 /// Time-out for stops and probes that nobody ordered, if no other limit is known.
 const DEFAULT_LIMIT_MS: u64 = 20_000;
 
-/// Recurring operations with a longer `start-delay` than this count as complete in their transition at once.
-const LONG_DELAY_MS: u64 = 5 * 60_000;
-
 /// How many accepted orders are remembered, so that a repeated one is not carried out twice. A coordinator repeats an order
 /// only for seconds, and gives a node few at a time.
 const ORDERS_REMEMBERED: usize = 10_000;
@@ -68,8 +65,9 @@ pub(crate) struct Executor {
     me: NodeName,
     life: Life,
     term: Term,
-    /// The numbers of the latest orders of this term that were accepted. Once it is full, any lower number is refused.
-    taken: BTreeSet<u64>,
+    /// The numbers of the latest orders of this term that were accepted, and whether each was reported as done. Once it is full,
+    /// any lower number is refused.
+    taken: BTreeMap<u64, bool>,
     /// Orders of this term with lower numbers are void, unless they were accepted before.
     void_below: u64,
     slots: BTreeMap<String, Slot>,
@@ -169,7 +167,7 @@ impl Executor {
             me,
             life,
             term: 0,
-            taken: BTreeSet::new(),
+            taken: BTreeMap::new(),
             void_below: 0,
             slots: BTreeMap::new(),
             queued: BTreeSet::new(),
@@ -307,12 +305,13 @@ impl Executor {
         self.adopt(term, out);
         self.outbox
             .push((from.clone(), Message::OrderTaken { term, number }));
-        if !self.taken.insert(number) {
-            if !matches!(order.kind, OrderKind::Run { .. }) {
+        if let Some(is_done) = self.taken.get(&number) {
+            if *is_done {
                 self.say_done(from, term, number, own);
             }
             return true;
         }
+        self.taken.insert(number, false);
         if self.taken.len() > ORDERS_REMEMBERED {
             self.taken.pop_first();
         }
@@ -323,7 +322,7 @@ impl Executor {
                 record,
             } => {
                 let delay_ms = start_delay_ms(&action);
-                let recurs = action.interval_ms > 0;
+                let is_done = starts_too_late(&action);
                 let job = Job {
                     action,
                     transition_key: order.transition_key,
@@ -338,8 +337,7 @@ impl Executor {
                 } else {
                     self.enqueue(job);
                 }
-                // The transition does not wait for a monitor that starts so late.
-                recurs && delay_ms > LONG_DELAY_MS
+                is_done
             }
             OrderKind::CancelRecurring {
                 resource,
@@ -375,6 +373,9 @@ impl Executor {
     }
 
     fn say_done(&mut self, to: &NodeName, term: Term, number: u64, own: &Own) {
+        if let Some(is_done) = self.taken.get_mut(&number).filter(|_| term == self.term) {
+            *is_done = true;
+        }
         let stamp = own.stamp().clone();
         let done = Message::OrderDone {
             term,
@@ -394,11 +395,11 @@ impl Executor {
                 self.life
             ));
         }
-        if term == self.term && number < self.void_below && !self.taken.contains(&number) {
+        if term == self.term && number < self.void_below && !self.taken.contains_key(&number) {
             return Some("the coordinator has recalculated since".to_owned());
         }
         let is_full = self.taken.len() >= ORDERS_REMEMBERED;
-        if term == self.term && is_full && Some(&number) < self.taken.first() {
+        if term == self.term && is_full && Some(&number) < self.taken.keys().next() {
             return Some("it is too old to tell whether it was carried out".to_owned());
         }
         None

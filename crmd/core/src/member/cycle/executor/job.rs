@@ -173,3 +173,14 @@ pub(crate) fn start_delay_ms(action: &AgentAction) -> u64 {
     let delay = action.parameters.get("CRM_meta_start_delay");
     delay.and_then(|ms| ms.parse().ok()).unwrap_or(0)
 }
+
+/// Whether this is a recurring operation with so long a `start-delay` that its transition does not wait for it.
+pub(super) fn starts_too_late(action: &AgentAction) -> bool {
+    const LONG_DELAY_MS: u64 = 5 * 60_000;
+    action.interval_ms > 0 && start_delay_ms(action) > LONG_DELAY_MS
+}
+
+/// Whether only a message tells the coordinator that an operation is complete, and no entry in the history.
+pub(crate) fn ends_by_message(action: &AgentAction) -> bool {
+    action.operation == "notify" || starts_too_late(action)
+}
