@@ -317,6 +317,12 @@ impl<'c> Instance<'c> {
             }
             (("post", "promote"), true) => self.lead(&nobody, patience)?,
             (("post", "promote"), false) if self.is_alive() => {
+                // The service's address waits for this operation. A copy that no commit waits for is started by its monitor.
+                let me = self.me()?;
+                let is_awaited = self.record()?.is_some_and(|record| record.holds(&me));
+                if !is_awaited && self.server.postmaster().is_none() {
+                    return Ok(());
+                }
                 // If the primary is the same as before, nothing else wakes a standby that waits for its next attempt.
                 self.server.reload();
                 self.follow(true, patience)?;
