@@ -117,7 +117,11 @@ fn is_later(list: &Replicated, host: &Host) -> bool {
 fn list_of(host: &Host) -> Option<&Replicated> {
     let own = host.daemon.as_ref()?.core.replicated();
     let first = host.credentials.first.as_deref();
-    first
-        .filter(|_| own.last_raft_id < host.member.raft_id)
-        .or(Some(own))
+    // The id of a remote node is not among those that the members count.
+    let joined_id = |first: &Replicated| match host.is_remote() {
+        true => first.last_raft_id,
+        false => host.member.raft_id,
+    };
+    let first = first.filter(|first| own.last_raft_id < joined_id(first));
+    first.or(Some(own))
 }
