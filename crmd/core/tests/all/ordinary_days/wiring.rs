@@ -60,6 +60,18 @@ fn off_is_not_believed_while_another_member_hears_the_node() {
 }
 
 #[test]
+fn a_device_is_not_blamed_for_a_restored_machine_that_repeats_the_number_of_its_life() {
+    let mut stage = serving_on_b();
+    stage.fences_with = Some(Grade::VerifiedOff);
+    only_c_hears_b(&mut stage);
+    stage.lives.insert("b", (1, "restored", 1));
+    stage.beat("b");
+    stage.pass(20_000);
+    assert_eq!(stage.fenced.first().map(String::as_str), Some("b"));
+    assert!(!blames(&stage));
+}
+
+#[test]
 fn nor_is_an_off_that_comes_without_a_shot() {
     let mut stage = serving_on_b();
     stage.power = Some(("power", true));
