@@ -192,7 +192,8 @@ impl Trial<'_> {
             processes = self.lasting(before).await;
         }
         if processes.is_empty() {
-            self.skipped(check, "its start leaves no process running");
+            let why = "its start leaves no process of its own running, and the test touches none that another daemon starts";
+            self.skipped(check, why);
             return None;
         }
         self.find_state_files();

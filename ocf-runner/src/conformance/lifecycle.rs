@@ -1,6 +1,6 @@
 //! Checks the normal life cycle: probe, start, monitor, stop.
 
-use super::Trial;
+use super::{Trial, snapshot};
 use crate::effective_code;
 use futures::future::join_all;
 use std::time::Duration;
@@ -30,8 +30,15 @@ impl Trial<'_> {
             return false;
         }
         self.running().await;
+        let own = self.snapshot().new_processes(&before);
+        let mut others = self.state_files.servers();
+        others.retain(|server| !own.contains(server));
         let stops = self.stopping().await;
-        let left = self.snapshot().more_than(&before);
+        let mut left = self.snapshot().more_than(&before);
+        let others = others.into_iter().filter(snapshot::runs);
+        left.extend(others.map(|(pid, _)| {
+            format!("process {pid} of its pid file (another daemon has started it, so the test leaves it running)")
+        }));
         if !left.is_empty() {
             self.failed(
                 "a stop leaves no process, address, mount or route behind",

@@ -70,6 +70,12 @@ pub(super) fn signal(processes: &[Process], signal: Signal) {
     }
 }
 
+/// Whether a process has not ended, even if its parent has yet to notice that.
+pub(super) fn runs(process: &Process) -> bool {
+    let command = fs::read(format!("/proc/{}/cmdline", process.0));
+    exists(process) && command.is_ok_and(|it| !it.is_empty())
+}
+
 fn exists((pid, started): &Process) -> bool {
     process::start_time(*pid) == Some(*started)
 }

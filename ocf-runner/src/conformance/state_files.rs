@@ -1,5 +1,6 @@
 //! Finds the pid and state files of the resource. The test deletes them, so a file of another program must never be among them.
 
+use super::snapshot::Process;
 use crate::{Action, Agent, Runner, metadata::Metadata};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -75,6 +76,15 @@ impl StateFiles {
                 self.found.insert(file);
             }
         }
+    }
+
+    /// The processes that the resource's named pid files hold, if they are younger than the test. Another daemon may have started them.
+    pub(super) fn servers(&self) -> Vec<Process> {
+        let began = i32::try_from(std::process::id()).ok();
+        let began = began.and_then(process::start_time).unwrap_or(u64::MAX);
+        let pids = self.named.iter().filter_map(|file| pid_in(file));
+        let servers = pids.filter_map(|pid| Some((pid, process::start_time(pid)?)));
+        servers.filter(|(_, started)| *started >= began).collect()
     }
 
     /// Deletes the files that were found, and returns those that were still there.

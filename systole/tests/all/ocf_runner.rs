@@ -599,6 +599,48 @@ fn a_stop_that_lies_is_found() {
     }
 }
 
+/// This test plays the other daemon. The agent's stop only deletes the pid file.
+#[test]
+fn a_stop_that_leaves_a_server_of_another_daemon_is_found() {
+    let dir = TempDir::new().unwrap();
+    let script = r#"#!/bin/sh
+file=$OCF_RESKEY_state
+case $1 in
+meta-data) echo '<resource-agent name="Asks"><version>1.1</version><parameters><parameter name="state"/></parameters>
+<actions><action name="start" timeout="20s"/><action name="stop" timeout="20s"/><action name="monitor" timeout="20s"/></actions></resource-agent>' ;;
+start) [ -s "$file" ] && exit; [ -d "${file%/*}" ] || exit 6; : >"$file.wanted"; until [ -s "$file" ]; do sleep 0.1; done ;;
+stop) rm -f "$file" ;;
+monitor) [ -s "$file" ] || exit 7 ;;
+*) exit 3 ;;
+esac
+"#;
+    write_agent(dir.path(), "wrong/Asks", script);
+    let state = dir.path().join("state");
+    let mut servers = Vec::new();
+    let (code, failed) = std::thread::scope(|scope| {
+        let trial = scope.spawn(|| test(dir.path(), "ocf:wrong:Asks"));
+        while !trial.is_finished() {
+            if fs::remove_file(state.with_extension("wanted")).is_ok() {
+                let server = Command::new("sleep").arg("300").spawn().unwrap();
+                fs::write(&state, server.id().to_string()).unwrap();
+                servers.push(server);
+            }
+            std::thread::sleep(std::time::Duration::from_millis(20));
+        }
+        trial.join().unwrap()
+    });
+    for mut server in servers {
+        assert_eq!(server.try_wait().unwrap(), None, "the test has ended it");
+        server.kill().unwrap();
+        server.wait().unwrap();
+    }
+    assert_eq!(code, 1);
+    let is_found = failed
+        .iter()
+        .any(|f| f.contains("a stop leaves no process"));
+    assert!(is_found, "{failed:?}");
+}
+
 /// The stop of the frozen server kills the test, which gets no chance to clean up.
 #[test]
 fn a_killed_test_leaves_nothing_frozen() {
