@@ -89,6 +89,9 @@ pub(super) struct Shot {
     /// It has only taken the node's access away, so the node may still be running.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(super) cut_off: bool,
+    /// No device has done it: a person has said that the node is down.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(super) confirmed: bool,
     pub(super) reason: String,
     /// When it ended, or when the cluster will give up, in UTC.
     pub(super) at: String,
@@ -302,6 +305,7 @@ impl Fencing {
         let outcome = match last.succeeded {
             None => "in progress",
             Some(true) if last.cut_off => "successful (cut off, not switched off)",
+            Some(true) if last.confirmed => "not by a device: a person has confirmed it down",
             Some(true) => "successful",
             Some(false) => "FAILED",
         };
@@ -434,6 +438,7 @@ impl Shot {
             action: record.action.clone(),
             succeeded: record.result.as_ref().map(Result::is_ok),
             cut_off: how == Some(Confirmation::CutOff),
+            confirmed: how == Some(Confirmation::Human),
             reason,
             at: scheduler::show_moment(record.at_s),
         }
@@ -682,6 +687,7 @@ mod tests {
                 action: "reboot".to_owned(),
                 succeeded: Some(false),
                 cut_off: false,
+                confirmed: false,
                 reason: "no device is for it".to_owned(),
                 at: "2026-12-21 00:26:34Z".to_owned(),
             }),
@@ -726,12 +732,33 @@ mod tests {
     }
 
     #[test]
+    fn a_persons_word_is_not_called_a_successful_reboot() {
+        let last = Shot {
+            node: "beta".to_owned(),
+            action: "reboot".to_owned(),
+            succeeded: Some(true),
+            cut_off: false,
+            confirmed: true,
+            reason: String::new(),
+            at: "2026-12-21 00:26:34Z".to_owned(),
+        };
+        let fencing = Fencing {
+            last: Some(last),
+            ..Fencing::default()
+        };
+        let line = fencing.line(&[]);
+        assert!(line.contains("a person has confirmed it down"), "{line}");
+        assert!(!line.contains("successful"), "{line}");
+    }
+
+    #[test]
     fn switching_on_is_not_fencing() {
         let mut shot = Shot {
             node: "gamma".to_owned(),
             action: "on".to_owned(),
             succeeded: Some(false),
             cut_off: false,
+            confirmed: false,
             reason: "no answer".to_owned(),
             at: "2026-12-21 00:26:34Z".to_owned(),
         };
