@@ -448,6 +448,9 @@ impl Daemon {
     }
 }
 
+/// The tool that is named as the author of the stop in a restart. A rollback never goes back to that version by itself.
+pub const RESTARTING: &str = "crm_resource --restart";
+
 thread_local! {
     /// See [`in_the_name_of`].
     static NAMED_TOOL: Cell<Option<&'static str>> = const { Cell::new(None) };

@@ -411,6 +411,23 @@ fn copies_of_one_version_conflict_and_apply_again_after_a_rollback() {
     says("systole config apply /tmp/one.xml", 0, "Applied");
 }
 
+#[test]
+#[ignore = "needs a lab"]
+fn a_rollback_after_a_restart_undoes_the_change_before_it() {
+    let Some(lab) = frail_lab() else {
+        return;
+    };
+    let says = |line: &str, code, words| expect(&lab, "alpha", line, code, words);
+    wait_until_saved(&lab, "nobody");
+    says("crm_resource -r vault -p refuses -v somebody", 0, "");
+    wait_until_saved(&lab, "somebody");
+    says("crm_resource --wait", 0, "");
+    says("systole service restart vault", 0, "was restarted");
+    says("systole config rollback --list", 0, "target-role Stopped");
+    says("systole config rollback", 0, "refuses nobody");
+    says("crm_resource --locate -r vault", 0, "running on: alpha");
+}
+
 /// SAP HANA's agent stores a time stamp at every monitor.
 #[test]
 #[ignore = "needs a lab"]

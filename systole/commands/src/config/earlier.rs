@@ -7,7 +7,7 @@ use cib::{
     store::{Finding, Store},
 };
 use clap::Args;
-use client::{Failure, exit, source::Source};
+use client::{Failure, daemon::RESTARTING, exit, source::Source};
 use serde_json::json;
 use std::{cmp::Reverse, fs, io, path::Path, thread, time::Duration};
 
@@ -45,13 +45,14 @@ impl Rollback {
             Some(_) => Reach::AllButProtectionsAndSecrets,
             None => Reach::AllButProtections,
         });
+        let lasting = without_restarts(&earlier);
         let differs = |old: &&Element| {
             !marks::are_alike(&present, old)
                 && !between(&present, old, Reach::Everything).is_empty()
         };
         let old = match &self.to {
             Some(to) => at(to, &present, &earlier),
-            None => earlier.iter().find(differs),
+            None => lasting.iter().copied().find(differs),
         };
         let Some(old) = old else {
             let which = self.to.as_deref().unwrap_or("that differs");
@@ -67,8 +68,8 @@ impl Rollback {
             ));
         }
         if self.to.is_none() && between(&present, old, reach).is_empty() {
-            let further = earlier
-                .iter()
+            let further = lasting
+                .into_iter()
                 .find(|old| !between(&present, old, reach).is_empty());
             return Err(protected(
                 &between(old, &present, Reach::Everything),
@@ -93,6 +94,14 @@ fn at<'e>(version: &str, present: &Element, earlier: &'e [Element]) -> Option<&'
         .map_or(present, |newer| &earlier[newer]);
     let old = &earlier[found];
     (number(old) == wanted || wanted < number(next) && marks::are_alike(old, next)).then_some(old)
+}
+
+/// Leaves out the versions in which a restart had stopped something, with those that agents have written during that stop.
+fn without_restarts(earlier: &[Element]) -> Vec<&Element> {
+    let is_of_restart = |version: &Element| version.attr("update-client") == Some(RESTARTING);
+    let rows = earlier.chunk_by(marks::are_alike);
+    let lasting = rows.filter(|row| !row.last().is_some_and(is_of_restart));
+    lasting.flatten().collect()
 }
 
 /// Whether this node lacks the version that came right after `old`.

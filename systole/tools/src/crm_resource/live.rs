@@ -8,7 +8,7 @@ use cib::{
 };
 use client::{
     Failure,
-    daemon::DaemonError,
+    daemon::{DaemonError, RESTARTING, in_the_name_of},
     exit, names,
     output::Output,
     resources::{self, Definition},
@@ -335,7 +335,7 @@ impl TemporaryStop {
         limit: Duration,
     ) -> Result<State, Failure> {
         let signals = HeldSignals::new();
-        source.apply(&self.set)?;
+        in_the_name_of(RESTARTING, || source.apply(&self.set))?;
         let stopped = rest(source, Some(limit), Some(resource), signals.as_ref())
             .and_then(|()| State::read(source));
         source.apply(&self.release)?;
