@@ -86,6 +86,11 @@ impl Local {
         let may_run = former.is_some_and(|(former, member)| member.is_active_in(&former.life));
         if !may_run || !self.facts.has_lease() && self.facts.half().is_none() {
             self.facts.membership.forget_life(ms, from);
+            // It may repeat the number of a life that a device has ended, which must not count against that device.
+            let claims = self.facts.proofs().open_claims();
+            if claims.iter().any(|claim| claim.target == *from) {
+                self.facts.evidence.close_claim(from);
+            }
         }
     }
 

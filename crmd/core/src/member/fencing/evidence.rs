@@ -44,7 +44,7 @@ pub(crate) struct Shot {
     /// The last life it is meant to end.
     life_number: u64,
     fired_ms: u64,
-    /// Its target has outlived the report, and the device is blamed for that.
+    /// Its target has outlived the report, or has come back from an older disk.
     is_refuted: bool,
     pub(crate) phase: Phase,
 }

@@ -545,14 +545,6 @@ impl Membership {
             .map_or(0, |p| p.heard_ms.max(p.unproven_ms.unwrap_or(0)))
     }
 
-    /// Whether heartbeats have come from a life that has the number of the known one, as after a restore from a snapshot.
-    pub(crate) fn has_namesake(&self, node: &str) -> bool {
-        self.peer(node).is_some_and(|peer| {
-            let lives = peer.ignored.as_ref().zip(peer.identity.as_ref());
-            lives.is_some_and(|(life, known)| life.number == known.life.number)
-        })
-    }
-
     /// When the last heartbeat of a peer was accepted. Unlike [`Self::last_word_ms`], this is never later than the peer's death.
     pub(crate) fn heartbeat_ms(&self, node: &str) -> u64 {
         self.peer(node).map_or(0, |p| p.spoke_ms)

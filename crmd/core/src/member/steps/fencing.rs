@@ -232,15 +232,11 @@ impl Local {
                 false => self.facts.roster().word_ms(target),
             };
             // What this node reads after a suspension may have been sent long before.
-            let late_ms =
-                claim.at_ms.max(self.facts.woke_ms) + self.facts.settings.acknowledged_silence_ms;
-            if word_ms > late_ms {
+            if word_ms
+                > claim.at_ms.max(self.facts.woke_ms) + self.facts.settings.acknowledged_silence_ms
+            {
                 self.facts.evidence.close_claim(target);
-                // The others name a life only by its number, so they may be hearing a later boot from an older disk.
-                let membership = &self.facts.membership;
-                if !membership.has_namesake(target) || membership.last_word_ms(target) > late_ms {
-                    self.wiring.blame(&self.facts.for_wiring(), &claim);
-                }
+                self.wiring.blame(&self.facts.for_wiring(), &claim);
             }
         }
     }

@@ -61,13 +61,21 @@ fn off_is_not_believed_while_another_member_hears_the_node() {
 
 #[test]
 fn a_device_is_not_blamed_for_a_restored_machine_that_repeats_the_number_of_its_life() {
-    let mut stage = serving_on_b();
-    stage.fences_with = Some(Grade::VerifiedOff);
-    only_c_hears_b(&mut stage);
-    stage.lives.insert("b", (1, "restored", 1));
+    let mut stage = Stage::pair();
+    stage.fences_with = None;
+    stage.heard.remove("b");
+    stage.pass(1_000);
+    stage.lives.insert("b", (2, "b2", 1));
     stage.beat("b");
+    stage.pass(1_000);
+    stage.beat("b");
+    stage.lose_b();
+    stage.fences_with = Some(Grade::VerifiedOff);
+    stage.pass(40_000);
+    assert_eq!(stage.fenced_life, 2);
+    stage.lives.insert("b", (2, "restored", 1));
+    stage.heard.insert("b");
     stage.pass(20_000);
-    assert_eq!(stage.fenced.first().map(String::as_str), Some("b"));
     assert!(!blames(&stage));
 }
 
