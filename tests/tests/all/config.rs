@@ -418,6 +418,10 @@ fn a_rollback_after_a_restart_undoes_the_change_before_it() {
         return;
     };
     let says = |line: &str, code, words| expect(&lab, "alpha", line, code, words);
+    says("systole node standby beta", 0, "");
+    // A version that lasts only a moment is not stored.
+    let slow = FRAIL.replacen('\n', "\n[ \"$1\" = stop ] && sleep 1\n", 1);
+    fs::write(lab.dir().join("shared/agents/systole/Vault"), slow).unwrap();
     wait_until_saved(&lab, "nobody");
     says("crm_resource -r vault -p refuses -v somebody", 0, "");
     wait_until_saved(&lab, "somebody");
