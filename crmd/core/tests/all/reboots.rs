@@ -6,7 +6,7 @@ use crate::stage;
 
 use crmd_core::{
     entry::{Entry, Grade},
-    input::{FenceOutcome, Input},
+    input::{DeviceSays, FenceOutcome, Input},
     level::Level,
     request::Request,
     settings::Settings,
@@ -112,6 +112,45 @@ fn the_last_node_of_three_switches_it_on_without_a_quorum() {
     stage.pass(20_000);
     assert_eq!(stage.opened, ["c"]);
     assert!(stage.fenced.is_empty());
+}
+
+/// Its log may be old: the others may have switched the target on, and gone on with it.
+#[test]
+fn without_a_quorum_nothing_is_switched_on_that_has_had_power_since() {
+    for (has_power, orders) in [(true, 0), (false, 1)] {
+        let mut stage = c_is_left_off();
+        stage.power = Some(("power", has_power));
+        stage.lose_b();
+        stage.pass(20_000);
+        stage.power = Some(("power", false));
+        stage.pass(60_000);
+        assert_eq!(stage.opened.len(), orders, "{has_power}");
+    }
+}
+
+#[test]
+fn a_late_answer_from_before_the_off_does_not_leave_the_target_off() {
+    let mut stage = c_is_left_off();
+    stage.power_hangs = 100;
+    stage.asked_power.clear();
+    stage.lose_b();
+    for _ in 0..100 {
+        if !stage.asked_power.iter().any(|(node, _)| node == "c") {
+            stage.pass(200);
+        }
+    }
+    for is_on in [true, false] {
+        assert!(stage.opened.is_empty());
+        let says = DeviceSays {
+            device: "power".to_owned(),
+            config_hash: 1,
+            is_on,
+        };
+        let (peer, said) = ("c".into(), vec![says]);
+        stage.tell(Input::PowerSaid { peer, said });
+        stage.pass(500);
+    }
+    assert_eq!(stage.opened, ["c"]);
 }
 
 #[test]

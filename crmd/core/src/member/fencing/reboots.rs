@@ -2,13 +2,14 @@
 //!
 //! The result of a fencing is committed at the "off", so that the recovery does not wait. The missing "on" is an order in the log
 //! until a fencing daemon has confirmed it. Normally that is the daemon that has just carried it out, and no device is asked twice.
-//! If that node is lost, another one gives the order. A fencing daemon whose device fails keeps trying by itself.
+//! If that node is lost, another one gives the order. Without a quorum it asks the devices first, because its log may be old.
+//! A fencing daemon whose device fails keeps trying by itself.
 
 use super::{history::FenceHistory, own_orders::AGAIN_MS};
 use crate::{
     entry::{Entry, FenceRecord, Grade},
     ids::NodeName,
-    input::FenceOutcome,
+    input::{DeviceSays, FenceOutcome},
     member::peers::roster::Roster,
     state::Intent,
 };
@@ -136,7 +137,30 @@ impl Observed<'_> {
 
 /// How far this node has come with each open reboot, by the id of its order.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct PowerOns(BTreeMap<String, Attempt>);
+pub(crate) struct PowerOns {
+    attempts: BTreeMap<String, Attempt>,
+    questions: BTreeMap<String, Question>,
+}
+
+/// A question to the devices of a reboot's target.
+#[derive(Clone, Debug)]
+struct Question {
+    target: NodeName,
+    /// Until then an "on" may be the late answer to an earlier question, so an "off" overrides it.
+    until_ms: u64,
+    look: Look,
+}
+
+/// What a node without a quorum knows of a target's power.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Look {
+    /// The devices have been asked.
+    Open,
+    /// Somebody has switched it on. If it is off later, that is not this reboot's doing.
+    On,
+    /// It is off, or no device can tell.
+    NotOn,
+}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Attempt {
@@ -166,12 +190,45 @@ impl Attempt {
 impl PowerOns {
     /// Forgets the reboots that the log has closed.
     pub(crate) fn keep(&mut self, open: &[Reboot]) {
-        self.0
-            .retain(|order, _| open.iter().any(|r| order_for(&r.record.intent) == *order));
+        let is_open = |order: &String| open.iter().any(|r| order_for(&r.record.intent) == *order);
+        self.attempts.retain(|order, _| is_open(order));
+        self.questions.retain(|order, _| is_open(order));
+    }
+
+    /// What is known of the target's power, if its devices have been asked.
+    pub(crate) fn look(&self, reboot: &Reboot) -> Option<Look> {
+        let question = self.questions.get(&order_for(&reboot.record.intent));
+        question.map(|it| it.look)
+    }
+
+    /// Notes that the devices have been asked, and answer until this time.
+    pub(crate) fn note_question(&mut self, until_ms: u64, reboot: &Reboot) {
+        let question = Question {
+            target: reboot.record.target.clone(),
+            until_ms,
+            look: Look::Open,
+        };
+        self.questions
+            .insert(order_for(&reboot.record.intent), question);
+    }
+
+    /// Takes what the devices say of a node.
+    pub(crate) fn note_power(&mut self, now_ms: u64, node: &NodeName, said: &[DeviceSays]) {
+        let is_off = said.iter().any(|it| !it.is_on);
+        for question in self.questions.values_mut().filter(|it| it.target == *node) {
+            question.look = match question.look {
+                Look::Open if is_off || said.is_empty() => Look::NotOn,
+                Look::Open => Look::On,
+                Look::On if is_off && now_ms <= question.until_ms => Look::NotOn,
+                known => known,
+            };
+        }
     }
 
     fn of(&self, reboot: &Reboot) -> Option<Attempt> {
-        self.0.get(&order_for(&reboot.record.intent)).copied()
+        self.attempts
+            .get(&order_for(&reboot.record.intent))
+            .copied()
     }
 
     /// Whether the order is to be given now.
@@ -186,12 +243,13 @@ impl PowerOns {
             again_ms: now_ms + timeout_ms + AGAIN_MS,
             is_first: self.of(reboot).is_none(),
         };
-        self.0.insert(order_for(&reboot.record.intent), attempt);
+        self.attempts
+            .insert(order_for(&reboot.record.intent), attempt);
     }
 
     /// Takes an outcome, if it belongs to one of these orders.
     pub(crate) fn note_outcome(&mut self, now_ms: u64, order: &str, outcome: &FenceOutcome) {
-        if let Some(attempt) = self.0.get_mut(order) {
+        if let Some(attempt) = self.attempts.get_mut(order) {
             *attempt = match outcome {
                 FenceOutcome::Confirmed { .. } => Attempt::Done,
                 FenceOutcome::Failed { .. } => Attempt::Failed,
@@ -208,15 +266,20 @@ impl PowerOns {
         is_done.then_some("it has been switched on").or(reboot.moot)
     }
 
-    /// Whether an order is on its first try, or has succeeded and the log does not say so yet.
+    /// Whether an order waits for the devices' answer, is on its first try, or has succeeded and the log does not say so yet.
     pub(crate) fn is_ending_any(&self) -> bool {
-        let mut attempts = self.0.values();
-        attempts.any(|a| matches!(a, Attempt::Ordered { is_first: true, .. } | Attempt::Done))
+        let mut attempts = self.attempts.values();
+        self.questions.values().any(|it| it.look == Look::Open)
+            || attempts
+                .any(|a| matches!(a, Attempt::Ordered { is_first: true, .. } | Attempt::Done))
     }
 
     /// When an order is next given again.
     pub(crate) fn deadline(&self, now_ms: u64) -> Option<u64> {
-        let times = self.0.values().filter_map(|attempt| attempt.again_ms());
+        let times = self
+            .attempts
+            .values()
+            .filter_map(|attempt| attempt.again_ms());
         times.filter(|ms| *ms > now_ms).min()
     }
 }

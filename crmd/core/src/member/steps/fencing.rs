@@ -2,7 +2,7 @@
 
 use crate::{
     attributes::Attribute,
-    command::{FenceOrder, Severity},
+    command::{Command, FenceOrder, Severity},
     electorate::Majority,
     entry::{Entry, Grade},
     ids::NodeName,
@@ -10,7 +10,12 @@ use crate::{
     level::Level,
     member::{
         Local,
-        fencing::{Engine, Record, open_orders, own_orders::FenceRequest, reboots, watchdog},
+        fencing::{
+            Engine, Record, open_orders,
+            own_orders::FenceRequest,
+            reboots::{self, Look, Reboot},
+            watchdog,
+        },
         peers::roster::Roster,
     },
     membership::Event,
@@ -127,6 +132,9 @@ impl Local {
             if !self.power_ons.is_due(now_ms, &reboot) || !self.may_switch_on(&record.target) {
                 continue;
             }
+            if !self.facts.may_coordinate() && !self.may_be_off(&reboot) {
+                continue;
+            }
             let sender = self.facts.sender();
             let order = FenceOrder {
                 intent: reboots::order_for(&record.intent),
@@ -142,6 +150,22 @@ impl Local {
             self.power_ons.note_order(now_ms, &reboot, order.timeout_ms);
             self.fencing().switch_on(order, &record.device);
         }
+    }
+
+    /// Whether the devices of a reboot's target have been asked, and have not reported it as on. Asks them the first time.
+    fn may_be_off(&mut self, reboot: &Reboot) -> bool {
+        let look = self.power_ons.look(reboot);
+        if look.is_none() {
+            let timeout_ms = self.facts.settings.power_timeout_ms;
+            self.power_ons
+                .note_question(self.facts.ms() + timeout_ms, reboot);
+            self.out.push(Command::AskPower {
+                target: reboot.record.target.clone(),
+                in_doubt: true,
+                timeout_ms,
+            });
+        }
+        look == Some(Look::NotOn)
     }
 
     /// Whether this node may end the reboot of another now. Without a quorum it may only if the remaining voters have none either,
@@ -185,6 +209,7 @@ impl Local {
             return None;
         }
         self.outsider_power_said(node, said);
+        self.power_ons.note_power(self.facts.ms(), node, said);
         let (facts, out) = (&self.facts, &mut self.out);
         let (seen, wired) = (facts.for_power(), facts.for_wiring());
         let is_heard = seen.is_doubtful(node) == Some(false);
