@@ -413,18 +413,11 @@ fn primitive(
     c.rscs[rsc].assigned
 }
 
-/// The time after which a resource that has to move again looks whether its last migration is over.
-const AFTER_MIGRATION_S: i64 = 2;
-
 fn best_node(c: &mut Cluster, rsc: RscIx, prefer: Option<NodeIx>, stop_if_fail: bool) -> bool {
     let roomiest = utilization::ban_full(c, rsc);
     let prefer = prefer.or(roomiest);
     let first = first_node(c, rsc);
     let mut chosen = arrival(c, rsc);
-    // The end of `migrate_from` brings another decision, but that of the stop does not.
-    if chosen.is_some() && chosen != first && c.rscs[rsc].partial_target.is_none() {
-        c.recheck.note(c.now_s, c.now_s + AFTER_MIGRATION_S);
-    }
     let score_of =
         |c: &Cluster, node: NodeIx| c.rscs[rsc].allowed.get(node).map_or(-INFINITY, |e| e.score);
     if let (None, Some(prefer), Some(first)) = (chosen, prefer, first) {

@@ -175,6 +175,11 @@ impl Cores {
         self.active.retain(|(id, _), _| id != resource);
     }
 
+    /// Whether a node says that the cluster has nothing left to do.
+    pub(crate) fn is_idle_for(&self, node: &str) -> bool {
+        self.nodes[node].view(at(self.now_ms)).idle
+    }
+
     /// The document that the tools get on a node.
     pub(crate) fn document_on(&self, node: &str) -> cib::Element {
         self.nodes[node].document()

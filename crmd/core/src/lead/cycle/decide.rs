@@ -20,10 +20,7 @@ use crate::{
     transition::Load,
 };
 use cib::{Element, options::cluster};
-use scheduler::{
-    Decision,
-    graph::{Action, Graph},
-};
+use scheduler::{Decision, graph::Action};
 
 impl Lead<'_> {
     /// Whether the last decision is up to date and carried out.
@@ -248,8 +245,9 @@ impl Lead<'_> {
             false => cluster::PE_WARN_SERIES_MAX,
         };
 
-        let unlocked = self.ends_of_waits(&decision.graph);
-        let recovered = self.ends_of_failures(&decision.graph);
+        let actions = decision.graph.synapses.iter().flat_map(|s| &s.actions);
+        let last_foreseen =
+            Vec::from_iter(actions.filter(|a| self.calls_for_more(a)).map(|a| a.id));
         let Some((transition, actions)) = self.c.planner.accept(run, decision, latest_s) else {
             return;
         };
@@ -257,8 +255,7 @@ impl Lead<'_> {
         transition.node_limit = node_limit;
         self.c.notified.keep_planned(transition.graph());
 
-        transition.call_for_more_after(unlocked);
-        transition.call_for_more_after(recovered);
+        transition.call_for_more_after(last_foreseen);
 
         self.c.announcements.planned();
         self.c
@@ -278,27 +275,27 @@ impl Lead<'_> {
         }
     }
 
-    /// The starts of resources that were waiting for their node (`shutdown-lock`): only afterwards may they be moved to
-    /// where they belong by now.
-    fn ends_of_waits(&self, graph: &Graph) -> Vec<u32> {
-        let actions = graph.synapses.iter().flat_map(|s| &s.actions);
-        let ends = actions.filter(|a| {
-            let history = self.history_for(a);
-            a.operation == "start" && history.is_some_and(|h| h.attr(history::LOCKED).is_some())
-        });
-        ends.map(|a| a.id).collect()
-    }
-
-    /// The stops and demotions of resources that have failed: only afterwards does the scheduler say when those failures expire.
-    fn ends_of_failures(&self, graph: &Graph) -> Vec<u32> {
-        let actions = graph.synapses.iter().flat_map(|s| &s.actions);
-        let ends = actions.filter(|a| {
-            matches!(&*a.operation, "stop" | "demote")
-                && self
-                    .history_for(a)
-                    .is_some_and(|h| h.children().any(history::is_last_failure))
-        });
-        ends.map(|a| a.id).collect()
+    /// Whether the scheduler may have more to say once this action is complete, although nothing new has happened.
+    fn calls_for_more(&self, action: &Action) -> bool {
+        let Some(history) = self.history_for(action) else {
+            return false;
+        };
+        // Only after the recovery does it say when a failure expires.
+        let has_failed = || history.children().any(history::is_last_failure);
+        // A resource that has migrated stays with its target until it is stopped on the source.
+        let has_migrated = || {
+            let entries = history.children();
+            let changes = entries.filter(|it| it.attr("operation") != Some("monitor"));
+            let last = changes.max_by_key(|it| it.attr("call-id").and_then(cib::value::integer));
+            last.is_some_and(|it| it.attr("operation") == Some("migrate_to"))
+        };
+        match &*action.operation {
+            // A resource that has waited for its node (`shutdown-lock`) may belong elsewhere by now.
+            "start" => history.attr(history::LOCKED).is_some(),
+            "stop" => has_failed() || has_migrated(),
+            "demote" => has_failed(),
+            _ => false,
+        }
     }
 
     /// The history of an action's resource on its node.

@@ -44,9 +44,14 @@ fn a_change_of_the_destination_lets_the_migration_finish_first() {
         cluster.prefer("r", "c");
         cluster.pass(at_ms);
         cluster.prefer("r", node);
-        cluster.pass(30_000);
         let onwards = ["migrate_to c", &format!("migrate_from {node}"), "stop c"];
-        assert_eq!(cluster.calls_of("r"), [TO_C, onwards].concat(), "{at_ms}");
+        let all = [TO_C, onwards].concat();
+        for _ in 0..150 {
+            cluster.pass(200);
+            let is_early = cluster.is_idle_for("a") && cluster.calls_of("r") != all;
+            assert!(!is_early, "idle between two migrations: {at_ms}");
+        }
+        assert_eq!(cluster.calls_of("r"), all, "{at_ms}");
     }
 }
 
