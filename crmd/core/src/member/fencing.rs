@@ -23,7 +23,7 @@ pub(crate) mod power;
 pub(crate) mod reboots;
 pub(super) mod sbd;
 pub(crate) mod watchdog;
-pub(super) mod wiring;
+pub(crate) mod wiring;
 
 use crate::{
     command::{Command, FenceOrder, Severity},

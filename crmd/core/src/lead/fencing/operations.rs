@@ -24,7 +24,7 @@ use crate::{
             lifecycle::Phase,
             own_orders::LAST_NODE,
             policy::Policy,
-            reboots,
+            reboots, wiring,
         },
         peers::{clocks::Clocks, roster::Roster},
     },
@@ -502,6 +502,7 @@ impl Operations {
             return None;
         }
         if f.target == *cx.roster.me() && f.action.fences() && !cx.roster.is_anybody_else_there() {
+            wiring::ask_about_own_power(&cx.roster, cx.proofs.devices, cx.out);
             self.ended(cx, intent, Err(LAST_NODE.to_owned()), String::new(), None);
             return None;
         }

@@ -1,9 +1,9 @@
 //! Fence devices that do not control the node they are configured for (safety.md, 24).
 //!
-//! A device is blamed if its target lives on after it has reported success, or if it keeps reporting a running node as off.
-//! It is then neither fired at that node nor
-//! believed about it, until its parameters change or a person acknowledges the node's fencing history. The node that has
-//! found it out acts on it at once, with or without a quorum; the log tells all later coordinators.
+//! A device is blamed if its target lives on after it has reported success, if it keeps reporting a running node as off, or
+//! if it tells a node that it is off itself. It is then neither fired at that node nor believed about it, until its parameters change or a
+//! person acknowledges the node's fencing history. The node that has found it out acts on it at once, with or without a quorum;
+//! the log tells all later coordinators.
 
 use super::{
     devices::{Devices, ids_in},
@@ -164,12 +164,8 @@ impl Wiring {
                 .get(&key)
                 .is_some_and(|suspect| suspect.is_refuted(seen, node))
             {
-                let text = format!(
-                    "{device} reports {node} as off, but {node} is up: check which outlet the device controls; it may switch off another machine"
-                );
-                out.log(Severity::Error, text);
                 self.suspects.remove(&key);
-                ids_in(device).for_each(|id| self.blamed.add(&seen.miswiring(node, id, None)));
+                self.blame_for_report(seen, node, device, out);
             } else if is_heard && seen.roster.membership.heartbeat_ms(node) > seen.roster.woke_ms {
                 let (life_number, setup) =
                     (seen.roster.life_to_end(node), seen.devices.setup.clone());
@@ -180,6 +176,35 @@ impl Wiring {
                 });
             }
         }
+    }
+
+    /// Checks the answer to [`ask_about_own_power`]. One "off" is enough, because this node is running.
+    pub(crate) fn check_own_reports(
+        &mut self,
+        seen: &Observed<'_>,
+        said: &[DeviceSays],
+        out: &mut Outbox,
+    ) {
+        let me = seen.roster.me();
+        for DeviceSays { device, is_on, .. } in said {
+            if !is_on && !seen.devices.is_delegated(device) && !self.is_miswired(seen, device, me) {
+                self.blame_for_report(seen, me, device, out);
+            }
+        }
+    }
+
+    fn blame_for_report(
+        &mut self,
+        seen: &Observed<'_>,
+        node: &NodeName,
+        device: &str,
+        out: &mut Outbox,
+    ) {
+        let text = format!(
+            "{device} reports {node} as off, but {node} is up: check which outlet the device controls; it may switch off another machine"
+        );
+        out.log(Severity::Error, text);
+        ids_in(device).for_each(|id| self.blamed.add(&seen.miswiring(node, id, None)));
     }
 
     /// What this node has found out, and the log does not say.
@@ -307,6 +332,19 @@ impl Observed<'_> {
                 || self.roster.ms() < self.roster.word_ms(node) + silence_ms
                 || self.roster.is_heard_elsewhere(node, life_number)
         })
+    }
+}
+
+/// Asks this node's devices about its own power, when it was to be fenced and finds itself the last node. They may have switched off the
+/// node that fired them, which cannot tell of it. Devices that guard access are asked about this node for another reason, and those
+/// answers could not be told apart.
+pub(crate) fn ask_about_own_power(roster: &Roster<'_>, devices: &Devices, out: &mut Outbox) {
+    if !devices.any_is(Kind::Access) {
+        out.push(Command::AskPower {
+            target: roster.me().clone(),
+            in_doubt: true,
+            timeout_ms: roster.settings.power_timeout_ms,
+        });
     }
 }
 

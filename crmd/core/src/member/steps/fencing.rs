@@ -24,7 +24,7 @@ use crate::{
     request::{RefusalKind, Response, refused},
     view::Alone,
 };
-use cib::fencing::Action;
+use cib::fencing::{Action, Kind};
 use std::collections::BTreeSet;
 
 impl Local {
@@ -206,6 +206,10 @@ impl Local {
     pub(crate) fn power_said(&mut self, node: &NodeName, said: &[DeviceSays]) -> Option<Event> {
         if node == self.facts.me() {
             self.own_access_said(said);
+            if !self.facts.devices.any_is(Kind::Access) {
+                self.wiring
+                    .check_own_reports(&self.facts.for_wiring(), said, &mut self.out);
+            }
             return None;
         }
         self.outsider_power_said(node, said);

@@ -190,6 +190,35 @@ fn a_device_that_reports_a_running_node_as_off_is_named() {
     assert!(!blames(&stage));
 }
 
+/// Node b fires the device of a, which controls b's own outlet. So b can never report what the device has said.
+#[test]
+fn a_device_that_has_switched_off_the_node_that_fired_it_is_named() {
+    for is_on in [false, true] {
+        let mut stage = Stage::pair();
+        (stage.term, stage.leader) = (stage.term + 1, "b");
+        let (term, leader) = (stage.term, Some("b".into()));
+        stage.tell(Input::Leader { term, leader });
+        stage.pass(1_000);
+        stage.apply(Entry::FenceIntent {
+            intent: "asked-b-1".to_owned(),
+            target: "a".into(),
+            life_number: 1,
+            action: "reboot".to_owned(),
+            deadline_s: stage.moment().wall_s + 120,
+            origin: "root".to_owned(),
+        });
+        stage.lose_b();
+        (stage.power, stage.fences_with) = (Some(("power", is_on)), Some(Grade::VerifiedOff));
+        stage.pass(60_000);
+        assert_eq!(stage.took_over.len(), 1);
+        let concerns = stage.node.view(stage.moment()).concerns;
+        let is_named = concerns
+            .iter()
+            .any(|c| c.what.contains("power has reported a as off"));
+        assert_eq!(is_named, !is_on);
+    }
+}
+
 #[test]
 fn what_a_device_said_of_a_machine_is_not_held_against_it_after_a_reinstallation() {
     let say_off_once = |stage: &mut Stage| {
