@@ -16,7 +16,7 @@ use crate::{
 use crmd_core::{
     command::FenceOrder,
     entry::Grade,
-    ids::NodeName,
+    ids::{NodeName, RaftId},
     input::{DeviceSays, FenceOutcome, Input},
     request::Request,
     view::WIRING,
@@ -44,6 +44,8 @@ pub(crate) enum Meddling {
 pub(crate) struct Shot {
     order: FenceOrder,
     target: usize,
+    /// The target's identity at the time of the order. After a reinstallation, its lives count from 1 again.
+    target_id: RaftId,
     /// What the device controls.
     outlet: Outlet,
     /// The node that carries it out, and the run of its daemon that waits for the result.
@@ -105,6 +107,7 @@ impl World<'_> {
         let shot = Shot {
             order,
             target,
+            target_id: self.hosts[target].member.raft_id,
             outlet: self.outlet_of(target),
             by,
             epoch,
@@ -395,7 +398,9 @@ impl World<'_> {
                 let intents = &d.core.replicated().intents;
                 intents.contains_key(&shot.order.intent)
             });
-            if grade == Grade::VerifiedOff && is_open && shot.outlet == Outlet::Of(shot.target) {
+            let has_hit = shot.outlet == Outlet::Of(shot.target)
+                && shot.target_id == self.hosts[shot.target].member.raft_id;
+            if grade == Grade::VerifiedOff && is_open && has_hit {
                 let (target, life) = (shot.order.target.clone(), shot.order.life_number);
                 self.ended_lives
                     .insert((shot.epoch, target, life), self.now);
