@@ -733,17 +733,18 @@ mod tests {
 
     #[test]
     fn a_persons_word_is_not_called_a_successful_reboot() {
-        let last = Shot {
-            node: "beta".to_owned(),
+        let record = FenceRecord {
+            intent: "1".to_owned(),
+            target: "beta".into(),
             action: "reboot".to_owned(),
-            succeeded: Some(true),
-            cut_off: false,
-            confirmed: true,
-            reason: String::new(),
-            at: "2026-12-21 00:26:34Z".to_owned(),
+            origin: "root/stonith_admin".to_owned(),
+            result: Some(Ok(crmd_core::entry::Grade::Human)),
+            device: String::new(),
+            by: None,
+            at_s: 0,
         };
         let fencing = Fencing {
-            last: Some(last),
+            last: Some(Shot::of(&record, Some(&Element::new("cib")))),
             ..Fencing::default()
         };
         let line = fencing.line(&[]);
