@@ -4,6 +4,7 @@ mod advice_cost;
 mod background;
 mod boot;
 mod by_hand;
+mod causes;
 mod checks;
 mod converted;
 mod copies;
@@ -145,7 +146,9 @@ impl Tool for Arguments {
 /// # Errors
 /// The cluster cannot be asked.
 pub fn unintended_problems(cib: &Element, view: &View) -> Result<Vec<Problem>, Failure> {
-    let intended = [by_hand::stops(view), by_hand::bans(cib, view)].concat();
+    let stops = by_hand::stops(cib, view).into_iter().map(|it| it.problem);
+    let others = by_hand::demotions(view).chain(by_hand::bans(cib, view));
+    let intended = Vec::from_iter(stops.chain(others));
     let mut all = Answer::now(background::PATIENTLY)?.problems;
     all.retain(|problem| !intended.iter().any(|i| i.what == problem.what));
     Ok(all)
@@ -614,7 +617,7 @@ impl Answer {
         };
         let cuts = live.map_or_else(Vec::new, network::cuts);
         let own = cluster.node.as_deref().unwrap_or_default();
-        let services = Services::of(cib, view, &revisions, &cluster, now_s);
+        let services = Services::of(cib, view, &revisions, &cluster, &waits, now_s);
         // Worst first: problems of the whole cluster, then what is down, then what is only a restriction.
         let mut problems = problems::whole(cib, view, &cluster);
         problems.extend(live.and_then(|live| network::edited(live, &in_file, ports_in_file?)));
@@ -671,7 +674,8 @@ impl Answer {
         let seen = at_rest.as_ref();
         problems.extend(seen.and_then(|then| services::not_seen_yet(view, then, now_s)));
         problems.extend(problems::unmanaged(view));
-        problems.extend(by_hand::stops(view));
+        problems.extend(services.stopped);
+        problems.extend(by_hand::demotions(view));
         problems.extend(by_hand::bans(cib, view));
         let votes = self::votes(view, live, &fencing, rules);
         let loss = loss::find(

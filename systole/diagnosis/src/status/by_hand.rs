@@ -4,19 +4,21 @@ use crate::{
     moves::{BAN, PREFER},
     rolling::StoredPlan,
     status::{
+        causes::{Basis, Finding},
         is_disabled,
         problems::{Problem, problem},
     },
+    verification::retries::meta,
     what_if::Edit,
 };
 use cib::{Element, marks::ROLLING, options::resource};
 use client::time;
-use scheduler::view::{Kind, Resource, View};
+use scheduler::view::{Kind, Resource, ResourceIndex, View};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Resources that are configured to stay stopped: not a failure, but no service either. A group stopped as a whole counts
-/// once.
-pub(super) fn stops(view: &View) -> Vec<Problem> {
+/// Resources that are configured to stay stopped: not a failure, but no service either. A group or a service that is stopped as
+/// a whole counts once.
+pub(super) fn stops(cib: &Element, view: &View) -> Vec<Finding> {
     let all = view
         .top
         .iter()
@@ -24,30 +26,59 @@ pub(super) fn stops(view: &View) -> Vec<Problem> {
             Some(r) if r.kind == Kind::Group && !is_disabled(view, r) => r.children.clone(),
             _ => vec![*top],
         });
-    let all = all.filter_map(|at| view.resources.get(at));
-    let stopped = all.filter(|r| is_disabled(view, r) && r.name != ROLLING).map(|r| {
-        let name = &r.name;
-        problem(
+    let id = |at: &ResourceIndex| view.resources[*at].id.as_str();
+    let stopped = all.filter(|at| is_disabled(view, &view.resources[*at]) && id(at) != ROLLING);
+    let stopped = Vec::from_iter(stopped);
+    let ids = BTreeSet::from_iter(stopped.iter().map(id));
+    let services = services(cib);
+    let stopped_service = |at: &ResourceIndex| services.get(id(at)).filter(|it| ids.contains(*it));
+    let mut parts: BTreeMap<&str, Vec<ResourceIndex>> = BTreeMap::new();
+    for at in &stopped {
+        let whole = stopped_service(at).copied().unwrap_or(id(at));
+        parts.entry(whole).or_default().push(*at);
+    }
+    let findings = stopped.iter().filter_map(|at| {
+        let (name, subjects) = parts.remove_entry(id(at))?;
+        let command = match stopped_service(at) {
+            Some(_) => format!("systole service start {name}"),
+            None => format!("crm_resource -r {name} -m -p target-role -v Started"),
+        };
+        let stop = problem(
             format!("{name} is configured to stay stopped (target-role=Stopped): the cluster does not start it."),
-            format!("to start it again: crm_resource -r {name} -m -p target-role -v Started"),
-        )
-        .by(Edit::Meta(
-            name.clone(),
-            resource::TARGET_ROLE.name.to_owned(),
-            "Started".to_owned(),
-        ))
+            format!("to start it again: {command}"),
+        );
+        let option = resource::TARGET_ROLE.name;
+        let starts = subjects.iter().map(|at| Edit::Meta(id(at).to_owned(), option.to_owned(), "Started".to_owned()));
+        Some(Finding {
+            problem: starts.fold(stop, Problem::by),
+            basis: Basis::Stopped,
+            subjects,
+        })
     });
+    findings.collect()
+}
+
+/// The service of each outermost resource that belongs to one.
+fn services(cib: &Element) -> BTreeMap<&str, &str> {
+    let resources = cib
+        .child("configuration")
+        .and_then(|c| c.child("resources"));
+    let tops = resources.into_iter().flat_map(Element::children);
+    tops.filter_map(|top| top.id().zip(meta(top, scheduler::SERVICE)))
+        .collect()
+}
+
+/// Resources that are configured not to be promoted.
+pub(super) fn demotions(view: &View) -> impl Iterator<Item = Problem> {
     let top = view.top.iter().filter_map(|at| view.resources.get(*at));
-    let demoted = top
-        .filter(|r| r.promotable && is_kept_unpromoted(r))
+    top.filter(|r| r.promotable && is_kept_unpromoted(r))
         .map(|r| {
             let name = &r.name;
             problem(
                 format!("{name} is configured not to be promoted (target-role=Unpromoted)."),
                 format!("to allow promotion again: crm_resource -r {name} -m -d target-role"),
             )
-        });
-    stopped.chain(demoted).collect()
+        })
 }
 
 /// A rolling maintenance that goes on by itself, or waits for a person.

@@ -1,8 +1,10 @@
 //! Problems of resources: those that are down, have failed, or are not monitored. Each resource gets one problem with all its
-//! failures, and that problem also names the later members of its group that are down with it.
+//! failures.
 
 use super::{
-    by_hand, is_disabled,
+    by_hand,
+    causes::{Basis, Causes, Finding},
+    is_disabled,
     problems::{self, Problem, problem},
 };
 use crate::{
@@ -13,6 +15,7 @@ use crate::{
         Lookup,
         in_service::{self, Change},
     },
+    waiting::Waits,
 };
 use cib::Element;
 use crmd_core::record::Record;
@@ -26,12 +29,14 @@ use std::{cell::LazyCell, collections::BTreeSet};
 const FIRST_LOOK_S: i64 = 2;
 
 /// The problems of all resources.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Services {
     /// Resources that should be in service and are not.
     pub(super) down: Vec<Problem>,
     /// Resources that failed but are in service again, or need not be.
     pub(super) failed_before: Vec<Problem>,
+    /// Resources that are configured to stay stopped, and that nothing else needs.
+    pub(super) stopped: Vec<Problem>,
 }
 
 impl Services {
@@ -41,16 +46,15 @@ impl Services {
         view: &View,
         revisions: &[Record],
         cluster: &super::Cluster,
+        waits: &Waits,
         now_s: i64,
     ) -> Self {
         let quorum = cluster.quorum;
-        let mut services = Self::default();
+        let (mut findings, mut failed_before) = (Vec::new(), Vec::new());
         let mut next_starts = NextStarts::new(cib, view, now_s);
         // The scheduler runs only if a primary is missing.
         let explanations: LazyCell<Vec<Explanation>, _> =
             LazyCell::new(|| explain::everything(cib, now_s));
-        // The group of each problem in `down`, and the members that are down with it.
-        let mut followers: Vec<(Option<ResourceIndex>, Vec<&str>)> = Vec::new();
         for at in in_service::configured(view) {
             let Some(resource) = view.resources.get(at) else {
                 continue;
@@ -84,29 +88,23 @@ impl Services {
                     .flatten()
                     .map(|it| no_primary::why(view, it, quorum)),
             };
-            let Some(trouble) = service.trouble(quorum, now_s).filter(|_| is_wanted) else {
-                services.failed_before.extend(service.failed_before());
+            let Some(problem) = service.trouble(quorum, now_s).filter(|_| is_wanted) else {
+                failed_before.extend(service.failed_before());
                 continue;
             };
-            let may_follow = resource.parent.is_some()
-                && service.failures.is_none()
-                && in_service::changes(view, at, now_s).is_empty();
-            match followers.last_mut() {
-                Some((group, names)) if may_follow && *group == resource.parent => {
-                    names.push(&resource.name);
-                }
-                _ => {
-                    services.down.push(trouble);
-                    followers.push((resource.parent, Vec::new()));
-                }
-            }
+            findings.push(Finding {
+                subjects: vec![at],
+                basis: service.basis(now_s),
+                problem,
+            });
         }
-        for (trouble, (_, names)) in services.down.iter_mut().zip(followers) {
-            if !names.is_empty() {
-                trouble.what += &format!(" Also down in its group: {}.", names.join(", "));
-            }
+        findings.extend(by_hand::stops(cib, view));
+        let Causes { down, stopped } = Causes::of(findings, cib, view, waits, now_s);
+        Self {
+            down,
+            failed_before,
+            stopped,
         }
-        services
     }
 }
 
@@ -236,6 +234,16 @@ impl Service<'_> {
                 format!("see why: systole explain {name}"),
             )
         })
+    }
+
+    fn basis(&self, now_s: i64) -> Basis {
+        let is_only_absent = self.failures.is_none()
+            && in_service::role(self.view, self.at).is_none()
+            && in_service::changes(self.view, self.at, now_s).is_empty();
+        match is_only_absent {
+            true => Basis::Absence,
+            false => Basis::OwnTrouble,
+        }
     }
 
     fn is_on_lost_nodes(&self) -> bool {
