@@ -41,7 +41,7 @@ pub(crate) fn boot(layout: &Layout, node: &str) -> Result<(), LabError> {
     }
     // The first child after this becomes process 1 of the node, so nothing else may be started in between.
     unshare(CloneFlags::CLONE_NEWPID)
-        .map_err(|e| LabError::NoNamespaces(format!("process namespace of {node}: {e}")))?;
+        .map_err(|e| LabError::refused(&format!("process namespace of {node}"), e))?;
     let mut first = first_process(&Inside::mounted(), node);
     if spec.power.is_rented() {
         first.arg("--rented");
@@ -81,7 +81,7 @@ fn enter(node: &str) -> Result<(), LabError> {
         | CloneFlags::CLONE_NEWNET
         | CloneFlags::CLONE_NEWUTS
         | CloneFlags::CLONE_NEWIPC;
-    unshare(all).map_err(|e| LabError::NoNamespaces(format!("namespaces of node {node}: {e}")))?;
+    unshare(all).map_err(|e| LabError::refused(&format!("namespaces of node {node}"), e))?;
     isolate::private_mounts()?;
     nix::unistd::sethostname(node)
         .map_err(io::Error::from)

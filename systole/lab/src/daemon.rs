@@ -29,6 +29,9 @@ use std::{
 
 /// Interval between two checks of crashed nodes.
 const TICK: Duration = Duration::from_millis(50);
+/// How often, and how far apart, a busy node is asked whether a caller runs in it.
+const LOCK_ATTEMPTS: u32 = 10;
+const LOCK_PAUSE: Duration = Duration::from_millis(5);
 /// Time limit for a client to send its request, so that a silent one does not block a thread forever.
 const CLIENT_LIMIT: Duration = Duration::from_secs(5);
 
@@ -169,12 +172,24 @@ impl Lab {
             return "unknown".into();
         };
         let pid = peer.pid.as_raw_nonzero().get();
-        // A node that is being fenced holds its lock, and cannot be the caller.
-        let owner = self
-            .machines
-            .iter()
-            .find(|(_, m)| m.try_lock().is_ok_and(|m| m.runs(pid)));
-        owner.map_or_else(|| "unknown".into(), |(name, _)| name.clone())
+        // A node that is being fenced keeps its lock, and cannot be the caller. Any other request holds a lock only briefly.
+        let mut open = Vec::from_iter(&self.machines);
+        for _ in 0..LOCK_ATTEMPTS {
+            let mut busy = Vec::new();
+            for (name, machine) in open {
+                match machine.try_lock() {
+                    Ok(machine) if machine.runs(pid) => return name.clone(),
+                    Ok(_) => {}
+                    Err(_) => busy.push((name, machine)),
+                }
+            }
+            if busy.is_empty() {
+                break;
+            }
+            open = busy;
+            thread::sleep(LOCK_PAUSE);
+        }
+        "unknown".into()
     }
 
     fn answer(&self, ask: &Ask, by: &str) -> Result<Answer, LabError> {

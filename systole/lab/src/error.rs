@@ -1,5 +1,6 @@
 //! Errors of the lab. Each names what it happened to.
 
+use nix::errno::Errno;
 use std::io;
 
 /// An operating error of the lab.
@@ -29,6 +30,17 @@ pub enum LabError {
         /// The time limit in milliseconds.
         limit_ms: u64,
     },
+}
+
+impl LabError {
+    /// The kernel has refused to create these namespaces.
+    pub(crate) fn refused(namespaces: &str, cause: Errno) -> Self {
+        Self::NoNamespaces(match cause {
+            // Its usual text speaks of a full disk.
+            Errno::ENOSPC => format!("{namespaces}: the limit on their number is reached"),
+            _ => format!("{namespaces}: {cause}"),
+        })
+    }
 }
 
 impl From<::client::Failure> for LabError {

@@ -6,10 +6,20 @@ use crate::{
     up::TiedLab,
 };
 use std::{
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, Ordering},
+    },
     thread,
 };
 use tokio::signal::unix::{SignalKind, signal};
+
+static HAS_ARRIVED: AtomicBool = AtomicBool::new(false);
+
+/// Whether a signal is ending this process. What fails from then on is no fault of the cluster.
+pub(crate) fn has_arrived() -> bool {
+    HAS_ARRIVED.load(Ordering::Relaxed)
+}
 
 /// A lab that is also taken down if a signal ends this process.
 #[derive(Clone, Default)]
@@ -38,11 +48,11 @@ impl Guard {
             runtime.block_on(async {
                 tokio::select! { _ = a.recv() => {}, _ = b.recv() => {}, _ = c.recv() => {} }
             });
-            let lab = watched.locked().take();
-            eprintln!("\ninterrupted: taking the lab down");
+            HAS_ARRIVED.store(true, Ordering::Relaxed);
             // Stays locked until the process ends, so that no other thread reports errors caused by the interruption.
-            let _held = watched.locked();
-            drop(lab);
+            let mut held = watched.locked();
+            eprintln!("\ninterrupted: taking the lab down");
+            drop(held.take());
             std::process::exit(130);
         });
         Ok(guard)

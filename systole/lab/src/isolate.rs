@@ -44,9 +44,8 @@ fn enter() -> Result<(), LabError> {
     let uid = rustix::process::geteuid().as_raw();
     let gid = rustix::process::getegid().as_raw();
     if uid != 0 {
-        unshare(CloneFlags::CLONE_NEWUSER).map_err(|e| {
-            LabError::NoNamespaces(format!("user namespace (never possible in a chroot): {e}"))
-        })?;
+        unshare(CloneFlags::CLONE_NEWUSER)
+            .map_err(|e| LabError::refused("user namespace (never possible in a chroot)", e))?;
         let map = |file: &str, text: String| {
             fs::write(file, text).map_err(|e| LabError::NoNamespaces(format!("write {file}: {e}")))
         };
@@ -55,16 +54,13 @@ fn enter() -> Result<(), LabError> {
         map("/proc/self/gid_map", format!("0 {gid} 1"))?;
     }
     let all = CloneFlags::CLONE_NEWNS | CloneFlags::CLONE_NEWNET | CloneFlags::CLONE_NEWPID;
-    unshare(all).map_err(|e| {
-        LabError::NoNamespaces(format!("network, mount and process namespaces: {e}"))
-    })?;
+    unshare(all).map_err(|e| LabError::refused("network, mount and process namespaces", e))?;
     private_mounts()
 }
 
 /// Gives this process its own mounts. They disappear with it and never block the removal of the directory.
 pub(crate) fn own_mounts() -> Result<(), LabError> {
-    unshare(CloneFlags::CLONE_NEWNS)
-        .map_err(|e| LabError::NoNamespaces(format!("mount namespace: {e}")))?;
+    unshare(CloneFlags::CLONE_NEWNS).map_err(|e| LabError::refused("mount namespace", e))?;
     private_mounts()
 }
 
