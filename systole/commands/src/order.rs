@@ -508,9 +508,13 @@ impl Order {
             .unwrap_or_else(|failure| vec![failure.text]);
         failures::note_recovery(source, &self.before);
         report.set("still_wrong", json!(wrong));
-        match wrong.is_empty() {
-            true => "The change was undone, and everything runs where it did. To keep such a change: --no-undo".to_owned(),
-            false => format!("The change was undone, but this is STILL WRONG:\n  {}", wrong.join("\n  ")),
+        let wrong = wrong.join("\n  ");
+        // A restart or a clean-up has no change to take back.
+        match (old != new, wrong.is_empty()) {
+            (true, true) => "The change was undone, and everything runs where it did. To keep such a change: --no-undo".to_owned(),
+            (true, false) => format!("The change was undone, but this is STILL WRONG:\n  {wrong}"),
+            (false, true) => "Everything was brought back, and runs where it did.".to_owned(),
+            (false, false) => format!("After an attempt to bring everything back, this is STILL WRONG:\n  {wrong}"),
         }
     }
 }
