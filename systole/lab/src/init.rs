@@ -69,8 +69,11 @@ pub(crate) fn run(
         }
     };
     let socket = run.join(SOCKET);
-    let listener =
-        UnixListener::bind(&socket).during(|| format!("listen at {}", socket.display()))?;
+    // Others take the file as the sign that the node has booted, so it gets its name only once it accepts connections.
+    let unready = socket.with_extension("new");
+    let listener = UnixListener::bind(&unready)
+        .and_then(|listener| fs::rename(&unready, &socket).map(|()| listener))
+        .during(|| format!("listen at {}", socket.display()))?;
     if rented {
         thread::spawn(hetzner::serve);
     }
