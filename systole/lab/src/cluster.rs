@@ -8,6 +8,7 @@ use crate::{
     error::{LabError, While, said},
     events::Event,
     init,
+    interrupt::print_logs_unless_interrupted,
     layout::{IN_NODE_OWN, Power},
     loopback, pace,
     remote::Lab,
@@ -60,7 +61,7 @@ impl<'a> Cluster<'a> {
         configuration: &str,
         progress: &mut dyn FnMut(&str),
     ) -> Result<Self, LabError> {
-        Self::form(lab, configuration, progress).inspect_err(|_| lab.print_logs())
+        Self::form(lab, configuration, progress).inspect_err(|_| print_logs_unless_interrupted(lab))
     }
 
     fn form(

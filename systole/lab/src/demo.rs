@@ -4,7 +4,7 @@ use crate::{
     cluster::{self, Cluster},
     drill::{self, Drill, report::Report},
     error::LabError,
-    interrupt::Guard,
+    interrupt::{Guard, print_logs_unless_interrupted},
     layout::{Isolation, Layout, Spec},
     program,
     remote::Lab,
@@ -59,7 +59,9 @@ fn demo(command: &Command) -> Result<Report, LabError> {
     let lab = boot(&guard, &Spec::new(command.nodes, 1)?)?;
     let result = configuration(lab.layout())
         .and_then(|configuration| Cluster::make(&lab, &configuration, &mut progress))
-        .and_then(|c| watch(command, &lab, &c, paint).inspect_err(|_| lab.print_logs()));
+        .and_then(|c| {
+            watch(command, &lab, &c, paint).inspect_err(|_| print_logs_unless_interrupted(&lab))
+        });
     guard.end();
     let left = lab.layout().dir();
     if left.exists() {

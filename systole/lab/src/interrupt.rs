@@ -16,9 +16,11 @@ use tokio::signal::unix::{SignalKind, signal};
 
 static HAS_ARRIVED: AtomicBool = AtomicBool::new(false);
 
-/// Whether a signal is ending this process. What fails from then on is no fault of the cluster.
-pub(crate) fn has_arrived() -> bool {
-    HAS_ARRIVED.load(Ordering::Relaxed)
+/// Prints the nodes' logs after a failure, unless a signal is ending this process: then it is no fault of the cluster.
+pub(crate) fn print_logs_unless_interrupted(lab: &Lab) {
+    if !HAS_ARRIVED.load(Ordering::Relaxed) {
+        lab.print_logs();
+    }
 }
 
 /// A lab that is also taken down if a signal ends this process.

@@ -5,7 +5,6 @@ use crate::{
     error::LabError,
     events::{self, Event},
     exec::{self, CommandOutput},
-    interrupt,
     layout::{Layout, Spec},
     wire::{self, Answer, Ask, MachineState, Slowness},
 };
@@ -160,9 +159,6 @@ impl Lab {
 
     /// Prints the end of the nodes' logs after an error, because the directory with the logs may be about to be removed.
     pub(crate) fn print_logs(&self) {
-        if interrupt::has_arrived() {
-            return;
-        }
         eprintln!("\nThe last log lines of each node:");
         for node in &self.spec.nodes {
             let text = std::fs::read_to_string(self.layout.node_log(node)).unwrap_or_default();
