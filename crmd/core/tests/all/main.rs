@@ -27,4 +27,5 @@ mod removed_nodes;
 mod stage;
 mod stories;
 mod tickets;
+mod unseen;
 mod witness;

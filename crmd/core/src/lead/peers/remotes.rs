@@ -1,6 +1,7 @@
 //! The coordinator's care for remote nodes: it briefs them, and keeps each admitted while its connection runs (safety.md, 44 and 46).
 
 use crate::{
+    document::Standing,
     evaluate, history,
     ids::{Index, NodeName},
     lead::Lead,
@@ -165,13 +166,17 @@ impl Lead<'_> {
     }
 
     /// The guest that has to leave before its machine stops. Otherwise it would count as lost, and the machine's next boot would be
-    /// ended to fence it.
+    /// ended to fence it. One with an erased history has to look first what it runs, because the scheduler does not probe there.
     pub(in crate::lead) fn leaving_guest_in<'s>(
         &'s self,
         machine: &'s str,
     ) -> Option<&'s NodeName> {
+        let facts = &self.local.facts;
+        let has_to_look = |guest: &NodeName| {
+            facts.standing(guest) == Standing::Online && facts.unseen_on(guest).next().is_some()
+        };
         self.guests_in(machine)
-            .find(|guest| self.is_to_be_let_go(guest))
+            .find(|guest| has_to_look(guest) || self.is_to_be_let_go(guest))
     }
 
     /// Whether a name is that of a member, or of a remote node that has yet to join.

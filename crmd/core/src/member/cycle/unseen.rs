@@ -35,12 +35,15 @@ pub(crate) struct ProbeTimer {
 
 impl ProbeTimer {
     /// Returns what may run here without a history, for the others. What is being migrated here is known to them.
+    ///
+    /// A node that has left tells it too, because the coordinator admits it again before it can learn of that.
     pub(crate) fn update(&mut self, facts: &Facts, has_seen_all: bool) -> BTreeSet<String> {
         let names: BTreeSet<String> = match has_seen_all {
             true => BTreeSet::new(),
             false => {
                 let unseen = facts
-                    .unseen()
+                    .executor
+                    .unseen(&facts.own)
                     .into_iter()
                     .filter(|by| by.operation != "stop");
                 unseen
@@ -48,8 +51,8 @@ impl ProbeTimer {
                     .collect()
             }
         };
-        let since_ms = (!names.is_empty()).then_some(facts.ms());
-        self.since_ms = self.since_ms.or(since_ms).filter(|_| !names.is_empty());
+        let waits = !names.is_empty() && !facts.has_left_itself();
+        self.since_ms = self.since_ms.or(Some(facts.ms())).filter(|_| waits);
         names
     }
 
@@ -76,11 +79,14 @@ impl Facts {
     /// The actions that settle whether anything runs here that the histories do not show. A node that has left erased
     /// its histories: what still runs there does so with everybody's knowledge.
     pub(crate) fn unseen(&self) -> Vec<AgentAction> {
-        let me = self.state.members.get(self.me());
-        match me.is_some_and(|m| m.left) {
+        match self.has_left_itself() {
             true => Vec::new(),
             false => self.executor.unseen(&self.own),
         }
+    }
+
+    fn has_left_itself(&self) -> bool {
+        self.state.members.get(self.me()).is_some_and(|m| m.left)
     }
 
     /// Whether the cluster is told not to stop deleted resources on this node.
