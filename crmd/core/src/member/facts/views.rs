@@ -24,7 +24,7 @@ use crate::{
             decide::{Gathering, Observation},
             founding, hung_disk,
             own_state::OwnState,
-            pending::{self, Pending},
+            pending::{self, Change, Pending},
             regroup::{self, Means, Restraints},
             sides, spared,
             takeover::{Half, Race, RivalDevices},
@@ -58,16 +58,20 @@ impl Facts {
             raft: &self.raft,
             every_side_serves: !self.options.fencing && self.options.no_quorum == NoQuorum::Ignore,
             may_heed_quorum_soon: self
-                .pending()
-                .and_then(Pending::change)
+                .change_in_doubt()
                 .is_some_and(|change| change.heeds_quorum),
         }
     }
 
     /// What the end of the log would change, if that has been read and is not applied yet.
     fn pending(&self) -> Option<&Pending> {
-        pending::indexes(&self.raft, self.state.applied, self.leads.is_some())?;
+        pending::indexes(&self.raft, self.state.applied)?;
         Some(&self.pending).filter(|pending| pending.is_current(&self.raft))
+    }
+
+    /// The change of the configuration in that, if it may have been acknowledged. A coordinator acknowledges only what it has applied.
+    fn change_in_doubt(&self) -> Option<&Change> {
+        self.pending().filter(|_| self.leads.is_none())?.change()
     }
 }
 
@@ -79,8 +83,7 @@ impl Facts {
             is_enabled: options.fencing,
             may_fence_alone: self.unmanaged.lets_fence(options)
                 && self
-                    .pending()
-                    .and_then(Pending::change)
+                    .change_in_doubt()
                     .is_none_or(|change| change.allows_shots),
             relies_on_watchdogs: options.fencing && options.watchdog_timeout_ms != 0,
             watchdog_timeout_ms: u64::try_from(options.watchdog_timeout_ms).unwrap_or(0),

@@ -67,9 +67,10 @@ impl Local {
     /// The entries that must be read before this node goes on without a quorum.
     pub(crate) fn unread_entries(&self) -> Option<RangeInclusive<Index>> {
         let facts = &self.facts;
-        pending::indexes(&facts.raft, facts.state.applied, facts.leads.is_some()).filter(|_| {
+        pending::indexes(&facts.raft, facts.state.applied).filter(|_| {
             !facts.pending.is_current(&facts.raft)
-                && (self.view_change.regroup.is_gathered() || facts.parted_half().is_some())
+                && (self.view_change.regroup.is_gathered()
+                    || facts.leads.is_none() && facts.parted_half().is_some())
         })
     }
 
@@ -291,7 +292,7 @@ impl Local {
     pub(crate) fn admits(&mut self, from: &NodeName, message: &Message) -> bool {
         let facts = &mut self.facts;
         if let Message::Position(position) = message {
-            // Only a newcomer without a log answers with the term 0.
+            // Only a member without a log answers with the term 0.
             if position.term == 0 && position.raft_id.is_some() {
                 facts
                     .boot_guard

@@ -108,9 +108,8 @@ impl Change {
     }
 }
 
-/// The indexes of the entries that are not known to be committed, if there are any. A coordinator has none, because it has
-/// acknowledged nothing that it has not applied.
-pub(crate) fn indexes(raft: &Raft, applied: Index, leads: bool) -> Option<RangeInclusive<Index>> {
-    let are_any = raft.log_end.1 > applied && !leads && !broken::omits(Omission::PendingIsIgnored);
+/// The indexes of the entries that are not known to be committed, if there are any.
+pub(crate) fn indexes(raft: &Raft, applied: Index) -> Option<RangeInclusive<Index>> {
+    let are_any = raft.log_end.1 > applied && !broken::omits(Omission::PendingIsIgnored);
     are_any.then(|| applied + 1..=raft.log_end.1)
 }
