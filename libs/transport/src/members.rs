@@ -524,7 +524,10 @@ impl Members {
         let configured = self.before.members.get(&named.node);
         let configured = configured.filter(|m| m.shows(named)).map(|m| m.raft_id);
         let joined = named.raft_id.or(configured);
-        for list in [now, &*self.before] {
+        // A member that was introduced by hand is none if the current list lacks it: this node went on from a restored disk.
+        let is_final = now.is_current && now.has_removals();
+        let file = Some(&*self.before).filter(|_| !is_final);
+        for list in [now].into_iter().chain(file) {
             if list.shows(named) {
                 return Ok(());
             }
@@ -620,10 +623,14 @@ mod tests {
     }
 
     #[test]
-    fn the_configuration_file_can_name_a_member_that_nobody_confirms() {
+    fn the_configuration_file_can_name_a_member_until_the_list_is_current() {
         let members = Members::new(list(&[("d", 4, None)], 4));
-        members.learn(list(&[("a", 1, Some("ka"))], 3));
-        assert_eq!(members.check(&named("d", Some(4), "kd")), Ok(()));
+        let (mut log, d) = (list(&[("a", 1, Some("ka"))], 3), named("d", Some(4), "kd"));
+        members.learn(log.clone());
+        assert_eq!(members.check(&d), Ok(()));
+        log.is_current = true;
+        members.learn(log);
+        assert_eq!(members.check(&d), Err(NotAMember::Unrecorded("d".into())));
     }
 
     #[test]

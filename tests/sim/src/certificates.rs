@@ -46,11 +46,11 @@ impl World<'_> {
             return Verdict::Former;
         }
         let id = other.member.raft_id;
-        if id > list.last_raft_id && host.credentials.introduced.contains(&id) {
-            return Verdict::Accepted;
-        }
         let since_ms = host.daemon.as_ref().and_then(|d| d.keeps_up_since_ms);
         let is_current = since_ms.is_some_and(|ms| ms + CATCH_UP_MS <= self.now);
+        if id > list.last_raft_id && host.credentials.introduced.contains(&id) && !is_current {
+            return Verdict::Accepted;
+        }
         let vouches = |(n, voucher): (usize, &Host)| {
             self.hears(node, n)
                 && !voucher.is_remote()

@@ -2,7 +2,7 @@
 
 use crate::{
     actual_events::ActualEvent,
-    certificates::{Credentials, shows},
+    certificates::{CATCH_UP_MS, Credentials, shows},
     checkers::CONVERGENCE_BOUND_MS,
     host::{Power, Standing},
     world::World,
@@ -180,7 +180,13 @@ impl World<'_> {
             world.members().all(|n| world.hosts[n].daemon.is_some())
         });
         let has_introduced = self.introduce_strangers();
+        if has_introduced {
+            // Only a node that has caught up knows whether the strangers are members.
+            self.until(CONVERGENCE_BOUND_MS, |world| world.quorate().is_some());
+            self.until(2 * CATCH_UP_MS, |_| false);
+        }
         self.take_out_the_rejected();
+        let has_confirmed = self.confirm_lost_log().is_some();
         let is_open = |world: &Self, node: usize| {
             [Standing::Wiped, Standing::PerhapsRemoved].contains(&world.hosts[node].standing)
         };
@@ -191,7 +197,7 @@ impl World<'_> {
                 self.complete_chore(*node);
             }
         }
-        has_introduced || !open.is_empty()
+        has_introduced || has_confirmed || !open.is_empty()
     }
 
     /// Enters the members for which nobody can vouch in the file of each node that needs it, and restarts that node.
@@ -219,6 +225,29 @@ impl World<'_> {
                 *self.statistics.chores.entry("rejoin").or_default() += 1;
             }
         }
+    }
+
+    /// Follows the advice of a node that waits for a member whose restored disk has no log: that one is switched off, confirmed and
+    /// switched on again.
+    fn confirm_lost_log(&mut self) -> Option<()> {
+        let node = self.members().find(|n| {
+            let host = &self.hosts[*n];
+            host.has_lost_records && host.log().last().1 == 0
+        })?;
+        let advice = format!("{} is running but has lost its log", self.hosts[node].name);
+        let adviser = |world: &Self| {
+            let mut views = world.views();
+            let found = views.find(|(_, v)| v.concerns.iter().any(|c| c.next.starts_with(&advice)));
+            found.map(|(via, _)| via)
+        };
+        self.until(CONVERGENCE_BOUND_MS, |world| {
+            world.quorate().is_some() || adviser(world).is_some()
+        });
+        let via = adviser(self)?;
+        self.unplug(node);
+        self.confirm_off(via, node);
+        self.bring_up(node);
+        Some(())
     }
 
     fn is_rejected(&self, node: usize) -> bool {

@@ -9,7 +9,7 @@ use crmd_core::{
 
 impl World<'_> {
     /// Returns what the status shows on each member whose daemon runs.
-    pub(super) fn views(&self) -> impl Iterator<Item = (usize, NodeView)> {
+    pub(crate) fn views(&self) -> impl Iterator<Item = (usize, NodeView)> {
         let hosts = self.members().map(|n| (n, &self.hosts[n]));
         hosts.filter_map(|(n, h)| Some((n, h.daemon.as_ref()?.core.view(h.now(self.now)))))
     }

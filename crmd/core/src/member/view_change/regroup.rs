@@ -22,6 +22,7 @@ use crate::{
     attributes::Published,
     broken::{self, Breakage},
     command::Command,
+    electorate::Majority,
     entry::Grade,
     generation::{Group, Position, Spared},
     ids::{NodeName, Term},
@@ -120,7 +121,7 @@ impl Regroup {
             .note_service(roster.ms(), state.is_stuck, seen.coordinator);
         self.ballot.prepare(seen, &self.positions, half);
         let mut receivers = self.positions.receivers(quorum, state);
-        receivers.extend(seen.newcomers_to_ask().cloned());
+        receivers.extend(seen.members_to_ask().cloned());
         if self.positions.seeks_unknown(roster) {
             receivers.extend(unknown);
         }
@@ -333,7 +334,11 @@ impl Regroup {
     /// Returns whether this node waits for a person's word that a node is off, and then notes that no coordinator hears it.
     pub(crate) fn awaits_word(&mut self, seen: &Observed<'_>, node: &NodeName) -> bool {
         let present = self.positions.present(&seen.roster);
-        let waits = self.ballot.ready_since_ms().is_some() && seen.roster.is_most_members(&present)
+        // A longer log may have admitted members that this node does not count.
+        let is_behind = (self.positions.all()).any(|(_, p)| p.log_end > seen.quorum.raft.log_end);
+        let may_be_most = seen.roster.is_most_members(&present)
+            || is_behind && Majority::of(seen.roster.members.len()).is_met_by(present.len());
+        let waits = self.is_gathered() && may_be_most
             || seen.state.is_held_back && seen.quorum.raft.leader.is_some();
         let is_unheard = seen.state.doubts_own_log
             && seen.quorum.has_listened()

@@ -5,7 +5,8 @@
 //!
 //! The only voter of a log could elect itself, although its disk may have been restored. Its first entry would then make the old log
 //! look like the newest. So it does not even stand for election until it has compared its log with another member's.
-//! A newcomer without a log says so when it is asked. That shows only that it has not gone on itself.
+//! A member without a log says so when it is asked. Of a newcomer, that shows that it has not gone on itself. Any other has lost its
+//! log, and may have newer data all the same.
 
 use super::{Confirmed, Observed, positions::Positions, reconcile};
 use crate::{
@@ -39,7 +40,7 @@ pub(crate) struct BootGuard {
     ask_ms: u64,
     /// The node that they have last reported as off, when, and which of them.
     off: Option<(NodeName, u64, String)>,
-    /// When each newcomer has last said that it has no log.
+    /// When each member has last said that it has no log.
     empty_ms: BTreeMap<RaftId, u64>,
     /// The highest Raft id that has greeted this node. If the log lacks it, the cluster has gone on without this log.
     greeted_by: RaftId,
@@ -144,16 +145,21 @@ impl BootGuard {
             seen.state.doubts_own_log && seen.roster.woke_ms + seen.grace_ms <= seen.roster.ms();
         let node = unknown.iter().find(|node| {
             (seen.roster.is_gone(node) || is_overdue && positions.of(node).is_none())
-                && !self.has_empty_log(&seen.roster, node)
+                && !self.has_never_run(&seen.roster, node)
                 && positions.confirmed_by(&seen.confirmed, node).is_none()
         })?;
         let what = format!(
             "{me} has booted, and starts nothing because {} may have gone on without it",
             names(&unknown)
         );
-        let next = format!(
-            "start those nodes or repair the network; if you have seen that all of them are off, run for each, within a minute, on {me}: stonith_admin --confirm {node}"
-        );
+        let next = match self.has_empty_log(&seen.roster, node) {
+            true => format!(
+                "{node} is running but has lost its log, so it cannot tell; to go on with the data on {me}, switch {node} off, run on {me}: stonith_admin --confirm {node}, and switch it on again"
+            ),
+            false => format!(
+                "start those nodes or repair the network; if you have seen that all of them are off, run for each, within a minute, on {me}: stonith_admin --confirm {node}"
+            ),
+        };
         Some(finding(ABSENT, node, LASTING_MS, what, next).hidden())
     }
 
@@ -187,11 +193,15 @@ impl BootGuard {
         said_ms.is_some_and(|ms| roster.ms() < ms + OFF_MS)
     }
 
+    fn has_never_run(&self, roster: &Roster<'_>, node: &NodeName) -> bool {
+        self.has_empty_log(roster, node) && !roster.was_ever_admitted(node)
+    }
+
     /// Whether some members have no log yet, and a person has confirmed that all others are off.
     fn is_among_empty_logs(&self, roster: &Roster<'_>, confirmed: &Confirmed<'_>) -> bool {
         let mut others = roster.members.keys().filter(|node| *node != roster.me());
-        others.clone().any(|node| self.has_empty_log(roster, node))
-            && others.all(|node| self.has_empty_log(roster, node) || confirmed.contains_key(node))
+        others.clone().any(|node| self.has_never_run(roster, node))
+            && others.all(|node| self.has_never_run(roster, node) || confirmed.contains_key(node))
     }
 
     /// The other node of a pair, if this one waits for it after a boot, and its devices may be believed. A node that has missed a
@@ -248,13 +258,18 @@ fn unknown(seen: &Observed<'_>, positions: &Positions) -> BTreeSet<NodeName> {
 }
 
 impl Observed<'_> {
-    /// The members that were never admitted, while this node doubts its log. Without a log they send nothing unless they are asked.
-    pub(super) fn newcomers_to_ask(&self) -> impl Iterator<Item = &NodeName> {
-        let members = self.roster.members.iter();
-        let new = members.filter(|(node, m)| {
-            m.admitted.is_none() && *node != self.roster.me() && self.state.doubts_own_log
-        });
-        new.map(|(node, _)| node)
+    /// The members that may have no log, while this node doubts its own. They greet, but send nothing else unless they are asked.
+    pub(super) fn members_to_ask(&self) -> impl Iterator<Item = &NodeName> {
+        let roster = &self.roster;
+        let only_greets = |node: &NodeName| {
+            let peer = roster.membership.peer(node);
+            peer.is_some_and(|peer| peer.greeter.is_some()) && !roster.is_present(node)
+        };
+        roster.members.keys().filter(move |node| {
+            self.state.doubts_own_log
+                && *node != roster.me()
+                && (!roster.was_ever_admitted(node) || only_greets(node))
+        })
     }
 
     /// Whether there may have been a later generation while the nodes that are here were off: of these members, or of suspects.
