@@ -272,6 +272,7 @@ impl Driver {
             Event::Successor { successor, reply } => {
                 answer(reply, self.node.successor_asks(self.now(), successor));
             }
+            Event::Stranger(id) => self.node.meet_stranger(id),
             Event::Side { from, report } => {
                 if self.node.hear_side(self.now(), &from, report) {
                     self.handle(Input::Tick);

@@ -5,6 +5,7 @@ use crmd_core::{
     Successor,
     command::{ExecId, RunId},
     host::HostEvent,
+    ids::RaftId,
     input::{ClientId, Input},
     metrics::Figures,
     request::{Request, Response},
@@ -60,6 +61,8 @@ pub(crate) enum Event {
         /// Where the answer goes.
         reply: oneshot::Sender<Result<(), String>>,
     },
+    /// A machine with this Raft id has answered under a member's name, with a key that this node does not accept.
+    Stranger(RaftId),
     /// What another node has said about its side of a takeover.
     Side {
         /// Who.

@@ -206,15 +206,16 @@ impl Links {
         let (events, peer) = (self.0.events.clone(), name.clone());
         peer_link::Reporter::new(move |news| {
             let peer = peer.clone();
-            let input = match news {
+            let event = match news {
                 News::Closed => {
                     tracing::info!(%peer, "the peer closed the last connection");
-                    Input::LinkClosed { peer }
+                    Event::Input(Input::LinkClosed { peer })
                 }
-                News::Disowned => Input::Disowned { by: peer },
+                News::Disowned => Event::Input(Input::Disowned { by: peer }),
+                News::Stranger(id) => Event::Stranger(id),
             };
             // A closed queue means that the daemon is stopping.
-            let _ = events.send(Event::Input(input));
+            let _ = events.send(event);
         })
     }
 }

@@ -8,7 +8,10 @@ mod incoming;
 mod keeper;
 mod outbox;
 
-use crate::{raft_types::PeerNode, wire::Wire};
+use crate::{
+    raft_types::PeerNode,
+    wire::{Wire, WireError},
+};
 use crmd_core::ids::RaftId;
 use health::Health;
 pub(crate) use heartbeat_channel::Answer;
@@ -84,6 +87,8 @@ pub(crate) enum News {
     Closed,
     /// The peer does not accept this node as a member.
     Disowned,
+    /// A machine with this Raft id has answered, and this node does not accept its key.
+    Stranger(RaftId),
 }
 
 /// Reports what the peer has done.
@@ -267,8 +272,12 @@ impl Reporter {
         }
     }
 
-    fn disowned(&self) {
-        (self.report)(News::Disowned);
+    fn failed(&self, error: &WireError) {
+        match error {
+            WireError::Disowned(_) => (self.report)(News::Disowned),
+            WireError::OtherKey(_, Some(id)) => (self.report)(News::Stranger(*id)),
+            _ => {}
+        }
     }
 }
 

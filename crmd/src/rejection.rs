@@ -45,7 +45,7 @@ impl Rejections {
                 let entry = reasons.entry(address.to_owned());
                 entry.or_insert((reason, Instant::now() + CATCHING_UP));
             }
-            Some(WireError::OtherKey(_)) => {
+            Some(WireError::OtherKey(..)) => {
                 let reason = "it shows another key than this node has on record; one of them may have been restored from an old disk";
                 let entry = reasons.entry(address.to_owned());
                 entry.or_insert((reason.to_owned(), Instant::now() + CATCHING_UP));
@@ -110,7 +110,7 @@ mod tests {
     async fn keys_that_do_not_match_count_once_there_was_time_to_catch_up() {
         for error in [
             WireError::Unrecorded("not recorded".to_owned()),
-            WireError::OtherKey(NotAMember::Earlier("beta".to_owned())),
+            WireError::OtherKey(NotAMember::Earlier("beta".to_owned()), None),
         ] {
             let rejections = Rejections::default();
             for _ in 0..2 {

@@ -1,7 +1,7 @@
 //! Opens connections to other members, including the greeting.
 
 use crate::sides::Sides;
-use crmd_core::entry::Member;
+use crmd_core::{entry::Member, ids::RaftId};
 use proto::peer::{Hello, peer_client::PeerClient};
 use std::{net::IpAddr, sync::Arc, time::Duration};
 use tokio::time::timeout;
@@ -73,9 +73,10 @@ pub(crate) enum WireError {
     /// The peer's log is older than this member's certificate. It may be about to catch up.
     #[error("the peer refused the connection: {0}")]
     Unrecorded(String),
-    /// The peer shows an older or a later key than this node's log has. One of them may be about to catch up.
-    #[error(transparent)]
-    OtherKey(NotAMember),
+    /// The peer shows an older or a later key than this node's log has. One of them may be about to catch up. The number is the
+    /// Raft id in its certificate.
+    #[error("{0}")]
+    OtherKey(NotAMember, Option<RaftId>),
     /// This node refused the peer.
     #[error(transparent)]
     RefusedIt(#[from] hello::Refusal),
@@ -92,7 +93,7 @@ impl WireError {
             Self::RefusedUs(_)
                 | Self::Disowned(_)
                 | Self::Unrecorded(_)
-                | Self::OtherKey(_)
+                | Self::OtherKey(..)
                 | Self::RefusedIt(_)
                 | Self::NotAMember(_)
         )
@@ -199,7 +200,7 @@ impl Wire {
         let are_full = !self.is_remote && !connection.peer.is_remote();
         (self.members.check(&connection.peer)).map_err(|stranger| match stranger {
             NotAMember::Earlier(_) | NotAMember::Unrecorded(_) if are_full => {
-                WireError::OtherKey(stranger)
+                WireError::OtherKey(stranger, connection.peer.raft_id)
             }
             _ => stranger.into(),
         })?;

@@ -76,6 +76,12 @@ impl Node {
         self.local.recover(records);
     }
 
+    /// Notes the Raft id of a full member that this node has called, and whose key it does not accept. If the log lacks that id, the
+    /// cluster has gone on without this log (safety.md, 34).
+    pub fn meet_stranger(&mut self, id: RaftId) {
+        self.local.facts.boot_guard.note_member(id);
+    }
+
     /// Passes on what [`Replicated::carried_into`] has returned when this node last gave way. Call it after [`Node::recover`].
     pub fn take_along(&mut self, carried: String) {
         self.local.publish(Attribute::Carried(Some(carried)));
@@ -289,7 +295,7 @@ impl Node {
             } => {
                 let by = member.as_ref().map_or(0, |member| member.raft_id);
                 if !cib::remote::is_id(by) && !self.local.facts.state.is_remote(&from) {
-                    self.local.facts.boot_guard.note_greeting(by);
+                    self.local.facts.boot_guard.note_member(by);
                 }
                 if let Some(member) = member.as_ref().filter(|m| m.node == from) {
                     self.meet(member);

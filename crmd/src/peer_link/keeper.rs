@@ -75,9 +75,7 @@ impl Keeper {
                 Ok(opened) => opened,
                 Err(error) => {
                     log.failed(&self.node.node, address, &error);
-                    if matches!(error, WireError::Disowned(_)) {
-                        self.reporter.disowned();
-                    }
+                    self.reporter.failed(&error);
                     // The port of a dying daemon outlasts its connections by a moment, and only a refusal shows its end.
                     match std::mem::take(&mut was_reset) {
                         true => tokio::time::sleep(SETTLE).await,

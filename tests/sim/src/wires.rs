@@ -99,6 +99,7 @@ impl World<'_> {
             (Verdict::Accepted, Verdict::Unrecorded) if lane == Lane::Beats => {
                 self.greet_in_vain(from, to)
             }
+            (Verdict::Unrecorded, _) if lane == Lane::Beats => self.call_in_vain(from, to),
             _ => {}
         }
     }
@@ -109,6 +110,15 @@ impl World<'_> {
             let by = self.hosts[peer].name.clone();
             let input = Input::Disowned { by };
             self.after(1, Event::ForDaemon { node, epoch, input });
+        }
+    }
+
+    /// Tells a node the id in the certificate of a member that it has called, and does not accept.
+    fn call_in_vain(&mut self, node: usize, peer: usize) {
+        let are_full = !self.hosts[node].is_remote() && !self.hosts[peer].is_remote();
+        if are_full && self.hosts[peer].daemon.is_some() && self.hears(node, peer) {
+            let id = self.hosts[peer].member.raft_id;
+            self.guarded(node, "meet a stranger", |core, _| core.meet_stranger(id));
         }
     }
 

@@ -42,8 +42,8 @@ pub(crate) struct BootGuard {
     off: Option<(NodeName, u64, String)>,
     /// When each member has last said that it has no log.
     empty_ms: BTreeMap<RaftId, u64>,
-    /// The highest Raft id that has greeted this node. If the log lacks it, the cluster has gone on without this log.
-    greeted_by: RaftId,
+    /// The highest Raft id that has greeted or answered this node. If the log lacks it, the cluster has gone on without this log.
+    latest_member: RaftId,
 }
 
 impl BootGuard {
@@ -59,8 +59,8 @@ impl BootGuard {
         self.has_compared = true;
     }
 
-    pub(crate) fn note_greeting(&mut self, by: RaftId) {
-        self.greeted_by = self.greeted_by.max(by);
+    pub(crate) fn note_member(&mut self, id: RaftId) {
+        self.latest_member = self.latest_member.max(id);
     }
 
     pub(crate) fn note_empty_log(&mut self, now_ms: u64, of: Option<RaftId>) {
@@ -217,7 +217,7 @@ impl BootGuard {
         let other = members.keys().find(|node| *node != quorum.roster.me())?;
         let is_pair = members.len() == 2
             && quorum.log.lineage.removals_missed_by(other) == 0
-            && self.greeted_by <= quorum.log.last_raft_id;
+            && self.latest_member <= quorum.log.last_raft_id;
         let waits = || {
             state.doubts_own_log
                 || !quorum.roster.is_admitted()
