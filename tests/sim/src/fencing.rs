@@ -155,9 +155,23 @@ impl World<'_> {
             }
             Meddling::Refresh => {
                 self.note(Some(node), format_args!("all resources are refreshed"));
-                self.ask_at(node, refresh(None), Purpose::Noise);
+                for request in self.refreshes(node) {
+                    self.ask_at(node, request, Purpose::Noise);
+                }
             }
             Meddling::Stop => self.ask_to_leave(node),
+        }
+    }
+
+    /// Returns the requests that refresh all resources. In maintenance, those that are deleted are left out: that is how a service is
+    /// taken out of the cluster and left running (safety.md, 8), and this administrator wants it stopped.
+    fn refreshes(&self, node: usize) -> Vec<Request> {
+        let cib = self.hosts[node].log().state().cib;
+        let ids = self.wanted.iter().filter(|r| r.present).map(|r| &r.id);
+        let (configured, deleted): (Vec<_>, Vec<_>) = ids.partition(|id| cib.find_id(id).is_some());
+        match deleted.is_empty() || !self.is_in_maintenance(node) {
+            true => vec![refresh(None)],
+            false => Vec::from_iter(configured.into_iter().map(|id| refresh(Some(id.clone())))),
         }
     }
 
