@@ -476,6 +476,9 @@ impl Executor {
             self.overtakes_arrival(now, &job, out);
         }
         self.started.begins(&job.action, out);
+        if job.action.operation == "start" && job.cut_off.is_none() {
+            forget::last_report(resource, own, out);
+        }
         let departs = job.action.operation == "migrate_to" && job.cut_off.is_none();
         if departs {
             let moves = AgentAction {

@@ -65,6 +65,12 @@ fn start_copy(stage: &mut Stage) {
     assert!(stage.ran.contains(&("r".into(), "start".into())));
 }
 
+fn lose_primary(stage: &mut Stage) {
+    stage.heard.remove("b");
+    stage.pass(15_000);
+    assert!(!stage.node.replicated().members["b"].is_active());
+}
+
 /// If the hold outlasted the primary, that would be promoted again after its boot, when a database in memory is empty.
 #[test]
 fn a_copy_that_follows_counts_at_once_although_the_cluster_is_busy() {
@@ -75,6 +81,29 @@ fn a_copy_that_follows_counts_at_once_although_the_cluster_is_busy() {
     assert!(is_held(&stage));
     report(&mut stage, State::Asynchronous);
     assert!(!is_held(&stage));
+}
+
+/// The primary may be lost before a coordinator has acted on the report. Its own copy may then be empty.
+#[test]
+fn a_copy_that_has_followed_counts_although_the_primary_is_lost() {
+    let mut stage = with_held_copy("Store");
+    stage.hangs.insert("monitor");
+    start_copy(&mut stage);
+    report(&mut stage, State::Copying);
+    lose_primary(&mut stage);
+    assert!(is_held(&stage));
+    report(&mut stage, State::Asynchronous);
+    assert!(!is_held(&stage));
+}
+
+#[test]
+fn a_report_from_before_the_start_ends_no_hold() {
+    let mut stage = with_held_copy("Store");
+    report(&mut stage, State::Asynchronous);
+    lose_primary(&mut stage);
+    start_copy(&mut stage);
+    stage.pass(30_000);
+    assert!(is_held(&stage));
 }
 
 #[test]

@@ -221,19 +221,17 @@ impl Cluster<'_> {
 
     /// Outdates the copies that an exposed primary serves without. A copy counts again once it has run beside a primary.
     ///
-    /// One that is reported to follow does not wait for the rest of the transition. If the primary were lost meanwhile, it would be
-    /// promoted again after its boot, although a database in memory is empty then.
+    /// One that is reported to follow does not wait for the rest of the transition, and counts even if the primary has been lost
+    /// since. Otherwise that would be promoted again after its boot, although a database in memory is empty then.
     fn follow_primary(&self, resource: &Promotable, draft: &mut Draft) {
         let (id, holds) = (&resource.id, self.holds);
         let is_primary = |node: &NodeName| self.role(id, node) == Some(Role::Primary);
-        if !self.members.keys().any(is_primary) {
-            return;
-        }
+        let has_primary = self.members.keys().any(is_primary);
         let is_stopped =
             |node: &NodeName| self.members.contains_key(node) && self.role(id, node).is_none();
         let stopped = self.members.keys().filter(|node| is_stopped(node));
         let wider = holds.widened(resource, Kind::Outdates, self.generation, stopped);
-        let is_exposed = self.is_exposed || self.led_remotely.contains(&**id);
+        let is_exposed = has_primary && (self.is_exposed || self.led_remotely.contains(&**id));
         if let Some(hold) =
             wider.filter(|_| is_exposed && !broken::omits(Omission::CopiesAreNotOutdated))
         {
@@ -242,7 +240,7 @@ impl Cluster<'_> {
         let stays = |node: &NodeName| match self.first_sync(id, node) {
             _ if is_stopped(node) => true,
             Some(sync) => sync != FirstSync::Done,
-            None => !self.at_rest.contains(&**id),
+            None => !has_primary || !self.at_rest.contains(&**id),
         };
         for hold in holds
             .on(id, Kind::Outdates)

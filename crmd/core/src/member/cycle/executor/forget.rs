@@ -1,6 +1,8 @@
-//! Orders that take something out of the history: a recurring operation, or all of a resource.
+//! Orders that take something out of the history: a recurring operation, or all of a resource. A start takes out the
+//! last report on a copy.
 
 use super::*;
+use crate::copies::{self, Report};
 
 /// Takes the entry of a resource's last failure out of its history.
 pub(super) fn last_failure(resource: &str, own: &mut Own, out: &mut Vec<Command>) {
@@ -8,6 +10,16 @@ pub(super) fn last_failure(resource: &str, own: &mut Own, out: &mut Vec<Command>
     if let Some(mut history) = history.filter(|h| h.children().any(history::is_last_failure)) {
         history.retain_children(|entry| !history::is_last_failure(entry));
         own.set_resource(resource, Some(history), out);
+    }
+}
+
+/// Deletes a report that a copy is current, which only an earlier run can have left. It would end a hold (safety.md, 36).
+pub(super) fn last_report(resource: &str, own: &mut Own, out: &mut Vec<Command>) {
+    let name = copies::attribute(scheduler::base_name(resource));
+    let value = own.status().attributes.get(&name);
+    let report = value.and_then(|value| Report::read(&name, value));
+    if report.is_some_and(|(_, report)| report.state.is_current()) {
+        own.set_attribute(&name, None, out);
     }
 }
 
