@@ -1,7 +1,14 @@
-//! What a new coordinator suspects of a remote node that was lost together with the last one (safety.md, 8 and 44).
+//! What a new coordinator suspects of a remote node that was lost together with the last one (safety.md, 8 and 44), and when
+//! such a node counts as clean again.
 
-use crate::{remote_rights::with_remote, stage::change};
-use crmd_core::journal::JournalRecord;
+use crate::{
+    remote_rights::with_remote,
+    stage::{change, life},
+};
+use crmd_core::{
+    entry::{Entry, Grade},
+    journal::JournalRecord,
+};
 
 #[test]
 fn the_connection_of_another_node_does_not_wait() {
@@ -47,4 +54,24 @@ fn a_clone_is_in_doubt_there_although_it_runs_elsewhere() {
     let doubts = Vec::from_iter(lists.flat_map(str::split_whitespace));
     assert!(doubts.contains(&"x/copy"), "{doubts:?}");
     assert!(!doubts.contains(&"x/plain"), "{doubts:?}");
+}
+
+/// It is not admitted without a connection, which does not start while the node has to be fenced.
+#[test]
+fn a_boot_ends_what_a_remote_node_has_left_running() {
+    let failed = r#"<lrm_resource id="r" class="ocf" provider="heartbeat" type="Dummy"><lrm_rsc_op id="r_last_0"
+        operation="stop" call-id="2" rc-code="1" op-status="0" interval="0"/></lrm_resource>"#;
+    let mut stage = with_remote();
+    stage.ask(change("delete", "resources", r#"<primitive id="x"/>"#));
+    stage.pass(5_000);
+    stage.fences_with = Some(Grade::Asked);
+    stage.apply(Entry::Left {
+        node: "x".into(),
+        life: life(1, "x"),
+        detached: vec![failed.to_owned()],
+    });
+    stage.lives.insert("x", (2, "x again", 1));
+    stage.pass(10_000);
+    let member = &stage.node.replicated().members["x"];
+    assert!(member.detached.is_empty() && member.ended == 1);
 }

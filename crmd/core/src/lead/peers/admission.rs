@@ -275,6 +275,11 @@ impl Lead<'_> {
             }
             return;
         }
+        // The admission would end what it has left running. But that needs its connection, which does not start if it is to be fenced.
+        let left_in = (member.admitted.clone()).filter(|old| old.number < life.number);
+        if let Some(old) = left_in.filter(|_| member.is_remote() && !member.detached.is_empty()) {
+            return self.old_life_over(name, &old);
+        }
         // A restored node takes another number as soon as it has the log, and would then be ignored (safety.md, 17).
         let is_taken = |old: &Life| old.id != life.id && old.number >= life.number;
         if member.admitted.as_ref().is_some_and(is_taken) {
