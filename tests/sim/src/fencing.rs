@@ -167,8 +167,11 @@ impl World<'_> {
     /// taken out of the cluster and left running (safety.md, 8), and this administrator wants it stopped.
     fn refreshes(&self, node: usize) -> Vec<Request> {
         let cib = self.hosts[node].log().state().cib;
+        let resources = cib.descendants().filter(|e| e.name() == "primitive");
+        let resources = Vec::from_iter(resources.filter_map(cib::Element::id));
         let ids = self.wanted.iter().filter(|r| r.present).map(|r| &r.id);
-        let (configured, deleted): (Vec<_>, Vec<_>) = ids.partition(|id| cib.find_id(id).is_some());
+        let (configured, deleted): (Vec<_>, Vec<_>) =
+            ids.partition(|id| resources.contains(&id.as_str()));
         match deleted.is_empty() || !self.is_in_maintenance(node) {
             true => vec![refresh(None)],
             false => Vec::from_iter(configured.into_iter().map(|id| refresh(Some(id.clone())))),
