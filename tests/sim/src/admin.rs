@@ -454,6 +454,10 @@ impl World<'_> {
             self.steps
                 .push_front(Step::AskAt(node, Request::TakeOver { origin }));
             self.given_up += 1;
+            // The takeover holds promotions for the machines that it removes, and their disks can no longer tell.
+            for host in self.hosts.iter_mut().filter(|h| !h.is_remote()) {
+                host.has_lost_records |= host.log().last().1 == 0;
+            }
         }
     }
 
