@@ -21,6 +21,7 @@ impl Raft {
             open: BTreeMap::new(),
             wanted: None,
             successor: None,
+            awaited: None,
             beat_at_ms: now_ms,
         });
         self.leader = Some(self.me);
@@ -44,10 +45,12 @@ impl Raft {
         }
     }
 
-    /// Transfers the leadership once the other node has the whole log. Like openraft, it waits for that for one election timeout.
+    /// Transfers the leadership once the other node has the whole log. Like openraft, it waits for that for one election timeout,
+    /// and refuses proposals meanwhile.
     pub(crate) fn transfer(&mut self, now_ms: u64, to: RaftId) {
         if let Role::Leader(leading) = &mut self.role {
             leading.successor = Some((to, now_ms + ELECTION_MS));
+            leading.awaited = leading.successor;
             self.call_successor(now_ms);
         }
     }

@@ -153,6 +153,8 @@ struct Leading {
     wanted: Option<(BTreeSet<RaftId>, BTreeSet<RaftId>)>,
     /// The node that is to lead next, and until when it may catch up.
     successor: Option<(RaftId, u64)>,
+    /// That node, and until when proposals are refused for its sake. It would lose the election if it lacked one.
+    awaited: Option<(RaftId, u64)>,
     beat_at_ms: u64,
 }
 
@@ -294,6 +296,10 @@ impl Raft {
     pub(crate) fn propose(&mut self, now_ms: u64, id: ProposalId, term: Term, entry: Entry) {
         let leader = self.leader;
         match &mut self.role {
+            Role::Leader(Leading {
+                awaited: Some((to, until_ms)),
+                ..
+            }) if now_ms <= *until_ms => self.out.push(Output::Proposed(id, Err(Some(*to)))),
             Role::Leader(leading) if term == self.store.term => {
                 let payload = Payload::Fact(Arc::new(entry));
                 let index = self.store.append(payload);

@@ -166,6 +166,9 @@ fn a_successor_that_still_lacks_an_entry_leads_once_it_has_it() {
     let term = cluster.rafts[0].store.term;
     cluster.rafts[0].propose(0, 1, term, named(1));
     cluster.rafts[0].transfer(0, 2);
+    let last = cluster.rafts[0].store.last();
+    cluster.rafts[0].propose(0, 2, term, named(2));
+    assert_eq!(cluster.rafts[0].store.last(), last);
     settle(&mut cluster);
     assert!(cluster.rafts[1].leads());
 }
