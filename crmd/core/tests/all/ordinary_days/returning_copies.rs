@@ -91,8 +91,19 @@ fn a_copy_that_has_followed_counts_although_the_primary_is_lost() {
     start_copy(&mut stage);
     report(&mut stage, State::Copying);
     lose_primary(&mut stage);
+    // DRBD says this of any two copies that are connected.
+    report(&mut stage, State::Synchronous);
     assert!(is_held(&stage));
     report(&mut stage, State::Asynchronous);
+    assert!(!is_held(&stage));
+}
+
+#[test]
+fn a_synchronous_copy_counts_at_once_beside_a_primary() {
+    let mut stage = with_held_copy("Store");
+    stage.hangs.insert("monitor");
+    start_copy(&mut stage);
+    report(&mut stage, State::Synchronous);
     assert!(!is_held(&stage));
 }
 

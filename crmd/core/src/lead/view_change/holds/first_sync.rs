@@ -17,6 +17,8 @@ pub(super) enum FirstSync {
     UnderWay,
     /// It has started, has not failed since, and is reported to follow a primary.
     Done,
+    /// The same, but it is reported as synchronous. DRBD says that of any two connected copies, so it counts only beside a primary.
+    Connected,
 }
 
 impl FirstSync {
@@ -37,9 +39,13 @@ impl FirstSync {
         if states.clone().flatten().any(|state| !state.is_current()) {
             return Some(Self::UnderWay);
         }
+        let reached = match states.clone().any(|it| it == Some(State::Synchronous)) {
+            true => Self::Connected,
+            false => Self::Done,
+        };
         let follows = states.all(|state| state.is_some_and(|state| state != State::Primary));
         let is_done = follows && super::histories(resource, status).all(is_calm);
-        is_done.then_some(Self::Done)
+        is_done.then_some(reached)
     }
 }
 

@@ -127,7 +127,7 @@ impl Cluster<'_> {
 
     pub(super) fn is_unsynced(&self, resource: &str, node: &NodeName) -> bool {
         self.first_sync(resource, node)
-            .is_some_and(|sync| sync != FirstSync::Done)
+            .is_some_and(|sync| matches!(sync, FirstSync::Unreported | FirstSync::UnderWay))
     }
 
     /// While other copies are forbidden, an empty one could be the only one that is not. A reinstalled member also inherits whatever
@@ -239,6 +239,7 @@ impl Cluster<'_> {
         }
         let stays = |node: &NodeName| match self.first_sync(id, node) {
             _ if is_stopped(node) => true,
+            Some(FirstSync::Connected) => !has_primary,
             Some(sync) => sync != FirstSync::Done,
             None => !has_primary || !self.at_rest.contains(&**id),
         };
