@@ -11,6 +11,8 @@ use tests::{
 
 const WEB: &str = r#"<primitive id="web" class="ocf" provider="systole" type="Audited"><meta_attributes id="web-meta"><nvpair id="web-stays" name="resource-stickiness" value="100"/></meta_attributes><operations><op id="web-monitor" name="monitor" interval="1s" timeout="10s"/></operations></primitive>"#;
 
+const FOUR_NODES: [&str; 4] = ["alpha", "beta", "gamma", "delta"];
+
 const LONG: Wait = Wait::up_to(Duration::from_secs(90)).every_ms(300);
 
 fn slow_cluster(lab: &[&str], login_ms: &str, off_ms: &str) -> Option<Cluster> {
@@ -24,7 +26,8 @@ fn slow_cluster(lab: &[&str], login_ms: &str, off_ms: &str) -> Option<Cluster> {
 
 fn coordinator(cluster: &Cluster) -> &'static str {
     let said = cluster.run("crmadmin --dc_lookup --quiet");
-    NODES.into_iter().find(|n| said.contains(n)).unwrap()
+    let found = FOUR_NODES.into_iter().find(|n| said.contains(n));
+    found.unwrap_or_else(|| panic!("no node is the coordinator: {said}"))
 }
 
 fn others(node: &str) -> Vec<&'static str> {
@@ -94,15 +97,17 @@ fn a_fencing_that_outlives_its_coordinator_is_not_repeated() {
     let Some(cluster) = slow_cluster(&["--nodes", "4"], "0", "12000") else {
         return;
     };
-    let first = coordinator(&cluster);
-    let target = others(first)[0];
+    let target = others(coordinator(&cluster))[0];
     move_web(&cluster, target);
     // With four nodes, the first coordinator's vote is still needed, but it need not lead again.
     cluster.lab.must("kill", &[target]);
-    eventually("the device has the order", || {
-        cluster.lab.log(first).contains("starting 'reboot'")
-    });
-    cluster.on(first, "kill -KILL $(pgrep -f '^crmd --config')");
+    // On a busy machine, another node may have been elected meanwhile.
+    let fencer = || {
+        let mut nodes = FOUR_NODES.into_iter();
+        nodes.find(|node| cluster.lab.log(node).contains("starting 'reboot'"))
+    };
+    eventually("the device has the order", || fencer().is_some());
+    cluster.on(fencer().unwrap(), "kill -KILL $(pgrep -f '^crmd --config')");
     LONG.until("web runs elsewhere", || {
         cluster.places().get("web").is_some_and(|n| n != target)
     });
