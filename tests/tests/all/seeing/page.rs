@@ -259,6 +259,46 @@ fn a_service_is_moved_restarted_and_cleaned_up_after_a_prediction() {
 
 #[test]
 #[ignore = "needs a lab"]
+fn one_fault_has_one_remedy_in_the_status_and_on_the_page() {
+    let Some(lab) = lab_with_haclient("one finding") else {
+        return;
+    };
+    let url = serve(&lab, "alpha");
+    let ann = Visitor {
+        lab: &lab,
+        url: &url,
+        name: "ann",
+    };
+    ann.log_in("sesame");
+    lab.run("crm_resource -r web -p port -v none");
+    lab.rest();
+    lab.add(
+        r#"<primitive id="proxy" class="ocf" provider="systole" type="Audited">
+        <operations><op id="proxy-monitor" name="monitor" interval="10s"/></operations></primitive>"#,
+    );
+    let order = r#"<rsc_order id="proxy-after-site" first="site" then="proxy"/>"#;
+    lab.run(&format!("cibadmin --create -o constraints -X '{order}'"));
+    lab.rest();
+
+    let remedy = "crm_resource --cleanup -r web";
+    let (status, page) = (lab.run("systole status || true"), ann.curl("/", ""));
+    for shown in [&status, &page] {
+        assert_has(shown, "Down as a result: proxy.");
+        assert_has(shown, remedy);
+        assert_eq!(shown.matches("--cleanup").count(), 1, "{shown}");
+    }
+    assert_has(&page, ">1 problem<");
+    assert_has(&page, "group, not in service");
+
+    lab.run(&format!("crm_resource -r web -p port -v 80 && {remedy}"));
+    eventually("the remedy has helped", || {
+        ann.curl("/", "").contains("Nothing is wrong")
+    });
+    assert!(lab.places().contains_key("proxy"));
+}
+
+#[test]
+#[ignore = "needs a lab"]
 fn requests_are_read_without_rights() {
     let Some(lab) = lab_with_haclient("the page's rights") else {
         return;
