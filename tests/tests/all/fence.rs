@@ -3,6 +3,7 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // nothing here but tests
 
+use crate::ssh_cluster::STUCK;
 use cib::fencing::Kind;
 use std::{
     path::{Path, PathBuf},
@@ -642,14 +643,9 @@ fn the_maintenance_switch_says_what_it_will_fire() {
         "alpha",
         "systole fence disable --node beta --for 1h --reason upgrade",
     );
-    let replace = |xml: &str| {
-        cluster.on(
-            "alpha",
-            &format!("cibadmin --replace -o resources --xml-text '{xml}'"),
-        )
-    };
-    let hasty = r#"<op id="web-s" name="stop" interval="0" timeout="1ms"/></operations>"#;
-    replace(&WEB.replace("</operations>", hasty));
+    cluster.lab.share("agents/systole/Stuck", STUCK);
+    let stuck = WEB.replace("Audited", "Stuck");
+    cluster.run(&format!("cibadmin --replace -o resources -X '{stuck}'"));
     cluster.rest();
     cluster.on(
         "alpha",
@@ -668,7 +664,7 @@ fn the_maintenance_switch_says_what_it_will_fire() {
         on_a_terminal(&cluster, "systole fence enable", "n"),
         "This FENCES beta",
     );
-    replace(WEB);
+    cluster.on("beta", "rm /run/stuck");
     cluster.on("alpha", "crm_resource --cleanup -N beta");
     cluster.rest();
     cluster.on("alpha", "systole fence enable --node beta");

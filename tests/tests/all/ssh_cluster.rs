@@ -51,7 +51,7 @@ esac
 "#;
 
 /// An agent whose stop fails once it has started.
-const STUCK: &str = r#"#!/bin/sh
+pub(crate) const STUCK: &str = r#"#!/bin/sh
 case "$1" in
 start) touch /run/stuck ;;
 stop) test ! -e /run/stuck ;;
