@@ -26,6 +26,9 @@ pub struct SimArgs {
     /// What is special about the clusters, such as `Administrator` [default: from the seed].
     #[arg(long)]
     pub twist: Option<String>,
+    /// Add remote nodes and guests to each cluster.
+    #[arg(long, conflicts_with_all = ["enumerate", "sample", "mutations"])]
+    pub remotes: bool,
     /// The value of that cluster option [default: from the seed; both for scripts].
     #[arg(long, value_name = "BOOL")]
     pub last_man_standing: Option<bool>,
@@ -92,6 +95,7 @@ pub fn sim(args: &SimArgs, built: Simulators, mut tally: Tally) -> Tally {
             command.args([option, &value]);
         }
     }
+    command.args(args.remotes.then_some("--remotes"));
     let outcome = run::run(&mut command, Show::Everything, 4 * BUILD);
     tally.check("simulated clusters pass every check", outcome.ok);
     tally
