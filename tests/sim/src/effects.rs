@@ -25,11 +25,6 @@ use std::{
 /// Highest number of wake-ups per second that is useful.
 const MOST_TICKS: u32 = 300;
 
-thread_local! {
-    /// Speeds up the run of the scheduler that finds the causes of a decision. It has no effect on them.
-    static MEMORY: std::cell::RefCell<scheduler::Memory> = std::cell::RefCell::default();
-}
-
 impl World<'_> {
     /// Passes an input to a core, and handles everything that follows immediately.
     pub(crate) fn input(&mut self, node: usize, input: Input) {
@@ -213,15 +208,12 @@ impl World<'_> {
             Command::KillAgent { exec } => self.kill_agent(node, exec),
             Command::Schedule { run, cib, now_s } => {
                 self.statistics.schedules += 1;
-                let schedule = self.schedule;
-                match catch_unwind(AssertUnwindSafe(|| schedule(&cib, now_s))) {
-                    Ok(decision) => {
+                let (schedule, memory) = (self.schedule, &mut self.memory);
+                match catch_unwind(AssertUnwindSafe(|| schedule(&cib, now_s, memory))) {
+                    Ok((decision, causes)) => {
                         let has_use =
                             self.hosts[node].coordinates() || !decision.fencing.is_empty();
                         if let Some(daemon) = self.hosts[node].daemon.as_mut().filter(|_| has_use) {
-                            let (_, causes) = MEMORY.with_borrow_mut(|memory| {
-                                scheduler::schedule_with_causes(&cib, now_s, memory)
-                            });
                             daemon.core.note_causes(run, causes);
                         }
                         let decision = Box::new(decision);

@@ -303,7 +303,7 @@ mod tests {
             keep: Keep::Nothing,
             broken: None,
         };
-        let outcomes = (0..12).map(|seed| run(seed, &scheduler::schedule, &manner));
+        let outcomes = (0..12).map(|seed| run(seed, &scheduler::schedule_with_causes, &manner));
         // Only in these is the disk never repaired.
         let hung: Vec<_> = outcomes.filter(|o| o.statistics.faults == 1).collect();
         assert!(hung.len() >= 3);

@@ -19,7 +19,6 @@ use std::{
     io::{IsTerminal, Write},
     process::ExitCode,
     sync::{
-        Mutex, PoisonError,
         atomic::{AtomicBool, AtomicU64, Ordering},
         mpsc,
     },
@@ -93,18 +92,14 @@ impl Options {
         };
         // Uses the memory of the previous decision, as a daemon does. That must never change a decision. This is verified only
         // now and then, because it takes as long as the decision itself.
-        let memory = Mutex::<Memory>::default();
-        let schedule = |cib: &Element, now_s| {
-            let decision = {
-                let mut memory = memory.lock().unwrap_or_else(PoisonError::into_inner);
-                scheduler::schedule_again(cib, now_s, &mut memory)
-            };
+        let schedule = |cib: &Element, now_s, memory: &mut Memory| {
+            let (decision, causes) = scheduler::schedule_with_causes(cib, now_s, memory);
             assert!(
                 !seed.is_multiple_of(VERIFIES_MEMORY_EVERY)
                     || decision == scheduler::schedule(cib, now_s),
                 "a decision with a memory differs from the one without"
             );
-            decision
+            (decision, causes)
         };
         sim::run(seed, &schedule, &manner)
     }

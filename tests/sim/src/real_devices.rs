@@ -193,7 +193,7 @@ mod tests {
             broken: None,
         };
         let has_moved = |seed: &u64| {
-            let outcome = run(*seed, &scheduler::schedule, &manner);
+            let outcome = run(*seed, &scheduler::schedule_with_causes, &manner);
             assert_eq!(outcome.violation, None, "seed {seed}");
             let mut lines = outcome.tail.iter();
             lines.any(|line| line.contains("moves to another hypervisor"))

@@ -454,7 +454,7 @@ mod tests {
             keep: Keep::Tail(60),
             broken: None,
         };
-        run(seed, &scheduler::schedule, &manner)
+        run(seed, &scheduler::schedule_with_causes, &manner)
     }
 
     #[test]

@@ -18,10 +18,10 @@ pub(crate) fn one(text: &str, keep: Keep, shortens: bool) -> ExitCode {
         }
     };
     if shortens {
-        script = scripts::shorten(script, &scheduler::schedule);
+        script = scripts::shorten(script, &scheduler::schedule_with_causes);
         println!("{script}");
     }
-    let played = scripts::play(&script, &scheduler::schedule, keep);
+    let played = scripts::play(&script, &scheduler::schedule_with_causes, keep);
     if let Some(violation) = &played.violation {
         played.tail.iter().for_each(|line| println!("{line}"));
         println!("{}: {}", violation.checker, violation.saw);
@@ -37,7 +37,7 @@ pub(crate) fn one(text: &str, keep: Keep, shortens: bool) -> ExitCode {
 /// Returns what the first script of the collection says that fails without a rule of the core.
 pub(crate) fn noticing(omission: Omission) -> Option<String> {
     sim::omit(Some(omission));
-    let played = scripts::play_collection(&scheduler::schedule);
+    let played = scripts::play_collection(&scheduler::schedule_with_causes);
     sim::omit(None);
     played.ok()?.into_iter().find_map(|(file, violation)| {
         let (name, violation) = (file.file_name()?.display(), violation?);
@@ -67,9 +67,9 @@ pub(crate) fn many(search: &Search, seeds: Option<Vec<u64>>, limit_s: Option<u64
     };
     let is_over = || limit_s.is_some_and(|s| begun.elapsed().as_secs() >= s);
     let found = match seeds {
-        None => scripts::enumerate(search, &scheduler::schedule, is_over, report),
+        None => scripts::enumerate(search, &scheduler::schedule_with_causes, is_over, report),
         Some(seeds) => {
-            let found = scripts::sample(search, &seeds, &scheduler::schedule, is_over);
+            let found = scripts::sample(search, &seeds, &scheduler::schedule_with_causes, is_over);
             report(search.depth, &found);
             found
         }

@@ -86,12 +86,17 @@ mod tests {
     use super::*;
 
     fn violation(text: &str) -> Option<Violation> {
-        play(&text.parse().unwrap(), &scheduler::schedule, Keep::Nothing).violation
+        play(
+            &text.parse().unwrap(),
+            &scheduler::schedule_with_causes,
+            Keep::Nothing,
+        )
+        .violation
     }
 
     #[test]
     fn every_script_of_the_collection_passes() {
-        let mut played = play_collection(&scheduler::schedule).unwrap();
+        let mut played = play_collection(&scheduler::schedule_with_causes).unwrap();
         assert!(!played.is_empty());
         played.retain(|(_, violation)| violation.is_some());
         assert_eq!(played, []);

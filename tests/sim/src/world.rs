@@ -30,11 +30,11 @@ use crmd_core::{
     message::Message,
     request::Response,
 };
-use scheduler::Decision;
+use scheduler::{Causes, Decision, Memory};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// Makes a decision for a document and a time. Either the real scheduler, or a substitute in tests.
-pub type Schedule<'a> = &'a (dyn Fn(&Element, i64) -> Decision + Sync);
+/// Makes a decision for a document and a time, with the memory of the previous one. Either the real scheduler, or a substitute in tests.
+pub type Schedule<'a> = &'a (dyn Fn(&Element, i64, &mut Memory) -> (Decision, Causes) + Sync);
 
 /// A message on the network.
 #[derive(Clone, Debug)]
@@ -308,6 +308,8 @@ pub(crate) struct World<'a> {
     /// Who coordinates the slow site.
     pub(crate) office: Office,
     pub(crate) schedule: Schedule<'a>,
+    /// What the last decision of any node has left for the next. It must never change a decision.
+    pub(crate) memory: Memory,
     pub(crate) trace: Trace,
     pub(crate) statistics: Statistics,
     checkers: Vec<Box<dyn Checker>>,
@@ -359,6 +361,7 @@ impl<'a> World<'a> {
             clock_was_set: false,
             office: Office::default(),
             schedule,
+            memory: Memory::default(),
             trace,
             statistics: Statistics::default(),
             checkers: checkers::all(),

@@ -2,6 +2,7 @@
 
 use crate::{Keep, Manner, Outcome, Schedule, Wish, run};
 use cib::Element;
+use scheduler::Memory;
 use std::collections::BTreeMap;
 
 fn play(seed: u64, schedule: Schedule<'_>) -> Outcome {
@@ -24,7 +25,7 @@ fn play(seed: u64, schedule: Schedule<'_>) -> Outcome {
 fn remotes_and_guests_serve_and_are_fenced() {
     let mut happened = BTreeMap::new();
     for seed in 1..=24 {
-        let outcome = play(seed, &scheduler::schedule);
+        let outcome = play(seed, &scheduler::schedule_with_causes);
         assert_eq!(outcome.violation, None, "--remotes --seed {seed}");
         happened.extend(outcome.statistics.remotes);
     }
@@ -56,7 +57,7 @@ fn remotes_and_guests_come_through_rare_turns() {
             "an order, and no query, has brought it back from there",
         ),
     ] {
-        let outcome = play(seed, &scheduler::schedule);
+        let outcome = play(seed, &scheduler::schedule_with_causes);
         assert_eq!(outcome.violation, None, "--remotes --seed {seed}: {turn}");
     }
 }
@@ -83,8 +84,9 @@ fn a_lost_remote_or_guest_that_counts_as_down_is_noticed() {
     // The core's own doubts hold most such starts back, so few seeds show one. Any change to the messages moves those seeds: the
     // search then takes longer, until it begins with the seed that is printed.
     for (initial, first) in [('x', 10), ('g', 1018)] {
-        let schedule =
-            |cib: &Element, now_s| scheduler::schedule(&without_fencing_of(initial, cib), now_s);
+        let schedule = |cib: &Element, now_s, memory: &mut Memory| {
+            scheduler::schedule_with_causes(&without_fencing_of(initial, cib), now_s, memory)
+        };
         let is_noticed = |seed: &u64| {
             play(*seed, &schedule).violation.is_some_and(|v| {
                 v.checker == "start-before-down" && v.saw.contains(&format!("on {initial}"))
