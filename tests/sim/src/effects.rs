@@ -25,6 +25,11 @@ use std::{
 /// Highest number of wake-ups per second that is useful.
 const MOST_TICKS: u32 = 300;
 
+thread_local! {
+    /// What the last decision has left for the next. It never changes a decision, so the universes of a thread can share it.
+    static MEMORY: std::cell::RefCell<scheduler::Memory> = std::cell::RefCell::default();
+}
+
 impl World<'_> {
     /// Passes an input to a core, and handles everything that follows immediately.
     pub(crate) fn input(&mut self, node: usize, input: Input) {
@@ -208,9 +213,11 @@ impl World<'_> {
             Command::KillAgent { exec } => self.kill_agent(node, exec),
             Command::Schedule { run, cib, now_s } => {
                 self.statistics.schedules += 1;
-                let (schedule, memory) = (self.schedule, &mut self.memory);
-                match catch_unwind(AssertUnwindSafe(|| schedule(&cib, now_s, memory))) {
+                // A panic leaves no memory behind that the next run could stumble over.
+                let (schedule, mut memory) = (self.schedule, MEMORY.take());
+                match catch_unwind(AssertUnwindSafe(|| schedule(&cib, now_s, &mut memory))) {
                     Ok((decision, causes)) => {
+                        MEMORY.set(memory);
                         let has_use =
                             self.hosts[node].coordinates() || !decision.fencing.is_empty();
                         if let Some(daemon) = self.hosts[node].daemon.as_mut().filter(|_| has_use) {

@@ -308,8 +308,6 @@ pub(crate) struct World<'a> {
     /// Who coordinates the slow site.
     pub(crate) office: Office,
     pub(crate) schedule: Schedule<'a>,
-    /// What the last decision of any node has left for the next. It must never change a decision.
-    pub(crate) memory: Memory,
     pub(crate) trace: Trace,
     pub(crate) statistics: Statistics,
     checkers: Vec<Box<dyn Checker>>,
@@ -361,7 +359,6 @@ impl<'a> World<'a> {
             clock_was_set: false,
             office: Office::default(),
             schedule,
-            memory: Memory::default(),
             trace,
             statistics: Statistics::default(),
             checkers: checkers::all(),
