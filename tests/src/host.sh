@@ -7,10 +7,10 @@
 set -eu
 name=$(uname -n) own=/run/node/host pkg=/run/lab/pkg
 if [ "${1:-}" != inside ]; then
-	# A separate control group, which systemd uses as the root.
+	# A separate control group, which systemd uses as the root. It lies below the test's, which counts the processor time.
 	groups=$(mktemp -d)
 	mount -t cgroup2 cgroup2 "$groups"
-	group=$groups/$(cat /run/lab/groups)-$name
+	group=$groups$(sed -n 's/^0:://p' /proc/self/cgroup)/$(cat /run/lab/groups)-$name
 	[ ! -d "$group" ] || find "$group" -depth -type d -exec rmdir {} + 2>/dev/null || true
 	mkdir -p "$group"
 	echo $$ >"$group/cgroup.procs"

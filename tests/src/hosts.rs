@@ -330,7 +330,7 @@ impl Drop for Hosts {
         }
         // Control groups remain after their processes have ended.
         let clean = format!(
-            "d=$(mktemp -d); mount -t cgroup2 cgroup2 $d && find $d/{}-* -depth -type d -exec rmdir {{}} +; umount $d; rmdir $d",
+            "d=$(mktemp -d); mount -t cgroup2 cgroup2 $d && find $d$(sed -n 's/^0:://p' /proc/self/cgroup)/{}-* -depth -type d -exec rmdir {{}} +; umount $d; rmdir $d",
             self.groups
         );
         let mut clean_up = Command::new("unshare");
@@ -351,7 +351,7 @@ fn hindrance() -> Option<String> {
         return Some("systemd as a first process needs root".to_owned());
     }
     let mut possible = Command::new("unshare");
-    let groups = "d=$(mktemp -d); trap 'rmdir $d' EXIT; mount -t cgroup2 cgroup2 $d && mkdir $d/systole-test-try && rmdir $d/systole-test-try; r=$?; umount $d; exit $r";
+    let groups = "d=$(mktemp -d); trap 'rmdir $d' EXIT; mount -t cgroup2 cgroup2 $d && rmdir $(mktemp -d $d/systole-test-XXXXXX); r=$?; umount $d; exit $r";
     possible.args([
         "--mount", "--cgroup", "--pid", "--fork", "bash", "-c", groups,
     ]);

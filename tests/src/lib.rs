@@ -9,10 +9,12 @@ pub mod debian;
 pub mod fence_agents;
 pub mod hosts;
 pub mod lab;
+mod memory;
 pub mod reader;
 pub mod sshd;
 mod wait;
 
+pub use memory::folder_in_memory;
 pub use wait::Wait;
 
 use lab::Lab;
@@ -200,8 +202,7 @@ impl CommandLab {
     /// Panics with the output if the lab does not start.
     #[allow(clippy::expect_used)] // only tests call this
     pub fn up(program: &Path, args: &[&str]) -> Self {
-        let parent = tempfile::Builder::new().prefix("lab").tempdir();
-        let parent = parent.expect("a directory for the lab");
+        let parent = folder_in_memory().expect("a directory for the lab");
         let lab = Self {
             lab: Lab::new(program, &parent.path().join("lab")).expect("a lab"),
             _parent: parent,

@@ -7,7 +7,7 @@
     clippy::missing_panics_doc
 )] // only tests call this
 
-use crate::run;
+use crate::{folder_in_memory, run};
 use std::{fs, path::Path, process::Command, time::Duration};
 
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
@@ -31,7 +31,7 @@ impl Reader {
     pub fn new(program: &Path) -> Self {
         let path = std::env::var("PATH").unwrap();
         Self {
-            dir: tempfile::tempdir().unwrap(),
+            dir: folder_in_memory().unwrap(),
             path: format!("{}:{path}", program.parent().unwrap().display()),
         }
     }
