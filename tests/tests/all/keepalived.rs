@@ -64,7 +64,8 @@ fn prepare(lab: &CommandLab) {
         lab.on(
             node,
             &format!(
-                "mount -t tmpfs own /etc/keepalived && install -m 644 {file} /etc/keepalived/keepalived.conf && \
+                "cp -a /etc/keepalived /tmp/packaged && mount --bind /tmp/packaged /etc/keepalived && \
+                 install -m 644 {file} /etc/keepalived/keepalived.conf && \
                  mount -t tmpfs own /usr/local/bin && cp {systemctl} {tell} /usr/local/bin && \
                  setsid -f {server} >/dev/null 2>&1 && systemctl enable --now keepalived"
             ),
