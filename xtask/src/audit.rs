@@ -67,8 +67,8 @@ fn interfaces(tally: &mut Tally) -> io::Result<()> {
     print!("{}", current.warnings);
     tally.check("rustdoc has no warnings", current.warnings.is_empty());
     api::check(&workspace, tally)?;
-    let released =
-        rustdoc::enter(&last_release::unpack()?)?.describe(Items::All, "api/released")?;
+    let released = rustdoc::enter(&last_release::unpack(last_release::commit())?)?
+        .describe(Items::All, "api/released")?;
     for old in &released.files {
         let mut files = current.files.iter();
         match files.find(|new| new.file_name() == old.file_name()) {

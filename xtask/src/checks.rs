@@ -1,82 +1,137 @@
 //! The commands `verify`, `test` and `fix`.
 
 use crate::{
-    boundaries, floors, packages,
-    programs::{BUILD, Simulators, executable},
+    boundaries, features, floors, last_release, packages,
+    programs::{self, BUILD},
     rpm,
     run::{self, Show, cargo},
-    simulate::{self, ShellArgs, SimArgs},
-    sshd,
+    seeds, sshd,
     tally::Tally,
-    testing::{Kind, Tests},
+    testing::{self, Catalog, Choice, Executables, Job, Lane, Selection, Tier},
 };
 use std::{
     process::{Command, ExitCode},
+    thread,
     time::Duration,
 };
 
 const QUICK: Duration = Duration::from_secs(120);
 
-/// Checks format, lints, crate boundaries and unit tests. Changes nothing.
-pub fn verify(mut tally: Tally) -> Tally {
-    form(&mut tally);
-    lints(&mut tally);
-    if let Some(tests) = Tests::plain(&mut tally) {
-        for kind in [Kind::Needy, Kind::Alone] {
-            tests.leave(kind, "run by 'cargo xtask test'", &mut tally);
-        }
-        for kind in [Kind::Long, Kind::Measuring] {
-            tests.leave(kind, "run by 'cargo xtask soak'", &mut tally);
-        }
+/// The name by which the checks that need no compiler are chosen.
+const FORM: &str = "format and boundaries";
+
+/// Runs the chosen checks and tests of a tier. Changes nothing in the sources.
+pub fn test(tier: Tier, choice: &Choice, mut tally: Tally) -> Tally {
+    let mut selection = Selection::new(tier, choice);
+    let checks_form = selection.has(FORM);
+    tally.group("build; meanwhile:");
+    let (catalog, prepared) = thread::scope(|scope| {
+        let prepared = scope.spawn(|| prepare(tier, checks_form, Tally::default()));
+        let catalog = Catalog::build(&selection, &mut tally);
+        tally.end_group();
+        (catalog, prepared.join())
+    });
+    if checks_form {
+        selection.note(FORM, prepared.as_ref().is_ok_and(|it| it.failed() == 0));
     }
+    match prepared {
+        Ok(prepared) => tally.absorb(prepared),
+        Err(_) => tally.check("the preparation ran to its end", false),
+    }
+    if let Some(catalog) = catalog
+        && let Some(executables) = executables(&catalog, tier, &mut tally)
+    {
+        tally.group("tests, lints and simulated clusters");
+        let mut jobs = Vec::from(whole_workspace());
+        if tier >= Tier::Test {
+            jobs.extend(seeds::jobs(&selection));
+        }
+        jobs.retain(|job| selection.has(&job.name));
+        jobs.extend(catalog.jobs(tier, &executables, &mut tally));
+        testing::run_all(jobs, &mut selection, &mut tally);
+    }
+    selection.finish(&mut tally);
     tally
 }
 
-/// Gets the programs that tests need, and checks what needs no compiler.
-pub fn prepare(mut tally: Tally) -> Tally {
-    tally.group("packages");
-    packages::install(packages::TOOLS, &mut tally);
-    sshd::provide(&mut tally);
-    form(&mut tally);
-    other_languages(&mut tally);
+/// Gets the programs that the tests of a tier need, and checks what needs no compiler.
+pub fn prepare(tier: Tier, checks_form: bool, mut tally: Tally) -> Tally {
+    if tier >= Tier::Test {
+        tally.group("packages");
+        packages::install(packages::TOOLS, &mut tally);
+        packages::install(&packages::available(packages::FENCE_AGENTS), &mut tally);
+        sshd::provide(&mut tally);
+    }
+    if checks_form {
+        form(&mut tally);
+    }
+    if checks_form && tier >= Tier::Test {
+        other_languages(&mut tally);
+    }
+    tally.end_group();
     tally
 }
 
-/// Does what [`verify`] does, and runs the tests with daemons and a sample of simulated clusters.
-pub fn test(tally: Tally) -> Tally {
-    let mut tally = prepare(tally);
-    let Some(tests) = Tests::plain(&mut tally) else {
-        return tally;
+/// Builds the executables that the chosen tests start. Returns `None` if ours does not build.
+fn executables(catalog: &Catalog, tier: Tier, tally: &mut Tally) -> Option<Executables> {
+    let profile = if tier == Tier::Soak { "release" } else { "dev" };
+    let runs = |wanted: Tier| wanted <= tier && catalog.has(wanted);
+    if [Tier::Test, Tier::Full, Tier::Soak].into_iter().any(runs) {
+        tally.group("executables");
+        let is_built = programs::build(profile);
+        tally.check("the executable builds", is_built);
+        is_built.then_some(())?;
+    }
+    let built = |release: &str| {
+        Some((
+            release.to_owned(),
+            last_release::executable(release, tally)?,
+        ))
     };
-    lints(&mut tally);
-    // Nothing else runs meanwhile: the daemons would react to a busy disk, and elect another coordinator.
-    tally.group("tests with daemons");
-    let (systole, sshd) = (executable("test"), sshd::program());
-    for kind in [Kind::Needy, Kind::Alone] {
-        let programs = [("SYSTOLE_BIN", &*systole), ("SYSTOLE_SSHD", &*sshd)];
-        tests.run(kind, &programs, &mut tally);
-    }
-    for kind in [Kind::Long, Kind::Measuring] {
-        tests.leave(kind, "run by 'cargo xtask soak'", &mut tally);
-    }
-    simulated(tally)
+    Some(Executables {
+        systole: programs::executable(profile),
+        sshd: sshd::program(),
+        releases: catalog
+            .releases(tier)
+            .into_iter()
+            .filter_map(built)
+            .collect(),
+    })
+}
+
+/// Returns the checks of all crates that need the compiler.
+fn whole_workspace() -> [Job; 2] {
+    let mut clippy = cargo(&["clippy", "--workspace", "--all-targets", "--locked"]);
+    clippy.args(["--quiet", "--", "-D", "warnings"]);
+    let examples = cargo(&["test", "--workspace", "--locked", "--doc"]);
+    [
+        ("lints", clippy, false),
+        ("examples in comments", examples, true),
+    ]
+    .map(|(name, command, is_test)| Job {
+        name: name.to_owned(),
+        command,
+        lane: Lane::Idle,
+        is_test,
+    })
 }
 
 /// Checks what needs no compiler.
 fn form(tally: &mut Tally) {
-    tally.group("format and boundaries");
+    tally.group(FORM);
     let mut fmt = cargo(&["fmt", "--all", "--check"]);
     tally.check("format", run::run(&mut fmt, Show::OnlyFailure, QUICK).ok);
     floors::check(tally);
     boundaries::check(tally);
+    features::check(tally);
     // The fuzz targets are a separate workspace, which nothing else here builds.
     let mut fuzz = cargo(&["tree", "--locked", "--quiet", "--manifest-path"]);
     fuzz.arg(run::root().join("tests/fuzz/Cargo.toml"));
-    let fuzz = run::run(&mut fuzz, Show::OnlyFailure, QUICK);
+    let fuzz = run::run(&mut fuzz, Show::OnlyFailure, BUILD);
     tally.check("the lock file of the fuzz targets", fuzz.ok);
 }
 
-/// Lints the Ansible role, the RPM's spec file and the hosted workflow.
+/// Lints the Ansible role, the RPM's spec file and the hosted workflows.
 fn other_languages(tally: &mut Tally) {
     tally.group("lints of other languages");
     let mut ansible = Command::new("ansible-lint");
@@ -88,52 +143,8 @@ fn other_languages(tally: &mut Tally) {
     ]);
     tally.linter(ansible.env("LC_ALL", "C.UTF-8"));
     rpm::lint_spec(tally);
-    tally.linter(Command::new("actionlint").arg(".github/workflows/ci.yml"));
-}
-
-fn lints(tally: &mut Tally) {
-    tally.group("lints");
-    let mut clippy = cargo(&["clippy", "--workspace", "--all-targets", "--locked"]);
-    clippy.args(["--quiet", "--", "-D", "warnings"]);
-    let clippy = run::run(&mut clippy, Show::OnlyFailure, BUILD);
-    tally.check("lints", clippy.ok);
-}
-
-/// Runs a sample of simulated clusters. `soak` runs more, and proves that their checkers can fail.
-fn simulated(mut tally: Tally) -> Tally {
-    tally.group("simulated clusters");
-    for (runs, twice, damage) in [(4, false, false), (2, true, false), (1, false, true)] {
-        let shells = ShellArgs {
-            runs,
-            twice,
-            damage,
-            ..ShellArgs::default()
-        };
-        tally = simulate::sim_shell(&shells, Simulators::Tested, tally);
-    }
-    // The chores of the administrator would make the enumeration much longer, so they are only sampled.
-    let outages = "shutdown,stop,crash,boot,cut,heal,standby,online,maintain,resume,change,revoke,confirm,lift";
-    for (enumerate, sample) in [(Some(2), None), (None, Some(10))] {
-        let scripts = SimArgs {
-            enumerate,
-            sample,
-            verbs: enumerate.map(|_| outages.to_owned()),
-            runs: Some(8),
-            ..SimArgs::default()
-        };
-        tally = simulate::sim(&scripts, Simulators::Tested, tally);
-    }
-    let slow = SimArgs {
-        runs: Some(16),
-        twist: Some("SlowOperations".to_owned()),
-        ..SimArgs::default()
-    };
-    tally = simulate::sim(&slow, Simulators::Tested, tally);
-    let cores = SimArgs {
-        runs: Some(200),
-        ..SimArgs::default()
-    };
-    simulate::sim(&cores, Simulators::Tested, tally)
+    let workflows = [".github/workflows/ci.yml", ".github/workflows/full.yml"];
+    tally.linter(Command::new("actionlint").args(workflows));
 }
 
 /// Fixes format and lints.

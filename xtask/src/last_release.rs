@@ -1,7 +1,15 @@
-//! The sources of the last release, from the git history.
+//! The sources and the executable of the last release, or of an earlier one, from the git history.
 
-use crate::run;
-use std::{fs, io, path::PathBuf, process::Command};
+use crate::{
+    programs::BUILD,
+    run::{self, Show, cargo},
+    tally::Tally,
+};
+use std::{
+    fs, io,
+    path::{Path, PathBuf},
+    process::Command,
+};
 
 /// The released commits, oldest first.
 const RELEASES: &str = include_str!("../../crmd/releases/list");
@@ -20,16 +28,16 @@ pub fn version() -> Option<String> {
     Some(quoted.trim_matches('"').to_owned())
 }
 
-/// Returns the folder into which it is unpacked.
-pub fn tree() -> PathBuf {
-    run::target().join("releases").join(commit())
+/// Returns the folder into which a release is unpacked.
+pub fn tree(release: &str) -> PathBuf {
+    run::target().join("releases").join(release)
 }
 
-/// Writes its files and returns their folder. They get the commit's time, so a second build finds nothing to do.
-pub fn unpack() -> io::Result<PathBuf> {
-    let (tree, archive) = (tree(), tree().with_extension("tar"));
+/// Writes the files of a release and returns their folder. They get the commit's time, so a second build finds nothing to do.
+pub fn unpack(release: &str) -> io::Result<PathBuf> {
+    let (tree, archive) = (tree(release), tree(release).with_extension("tar"));
     fs::create_dir_all(&tree)?;
-    run::output(git(&["archive", commit(), "--output"]).arg(&archive))?;
+    run::output(git(&["archive", release, "--output"]).arg(&archive))?;
     run::output(
         Command::new("tar")
             .arg("-xf")
@@ -38,6 +46,28 @@ pub fn unpack() -> io::Result<PathBuf> {
             .arg(&tree),
     )?;
     Ok(tree)
+}
+
+/// Builds the executable of a release, unless the git history here lacks it. `SYSTOLE_OLD_BIN` names that of the last release, if
+/// it is built already.
+pub fn executable(release: &str, tally: &mut Tally) -> Option<PathBuf> {
+    if let Some(given) = std::env::var_os("SYSTOLE_OLD_BIN").filter(|_| release == commit()) {
+        return Some(given.into());
+    }
+    run::output(&mut git(&["cat-file", "-e", release])).ok()?;
+    let tree = unpack(release).inspect_err(|error| println!("{error}"));
+    let built = tree.ok().filter(|tree| build(tree));
+    tally.check(&format!("build of the release {release}"), built.is_some());
+    Some(built?.join("target/debug/systole"))
+}
+
+fn build(tree: &Path) -> bool {
+    let mut build = cargo(&["build", "--locked", "-p", "systole", "--profile=test"]);
+    build
+        .current_dir(tree)
+        .env("CARGO_TARGET_DIR", tree.join("target"))
+        .env("CARGO_INCREMENTAL", "0");
+    run::run(&mut build, Show::OnlyFailure, BUILD).ok
 }
 
 fn git(args: &[&str]) -> Command {

@@ -1,9 +1,16 @@
 //! `cargo xtask`: reads the command line. Commands that are not listed here belong to `tests/suites`, which is built only for them.
 
 use clap::{Parser, Subcommand};
-use std::{ffi::OsString, os::unix::process::CommandExt, path::PathBuf, process::ExitCode};
+use std::{
+    ffi::OsString,
+    os::unix::process::CommandExt,
+    path::PathBuf,
+    process::{Command, ExitCode},
+};
 use xtask::{
-    api, audit, checks, deb, dist, programs::Simulators, release, run, simulate, tally::Tally,
+    api, audit, checks, deb, dist, programs, release, run, simulate,
+    tally::Tally,
+    testing::{Choice, Tier},
 };
 
 #[derive(Parser)]
@@ -20,9 +27,15 @@ struct Args {
 #[derive(Subcommand)]
 enum Task {
     /// Check format, lints, crate boundaries and unit tests, without changing anything.
-    Verify,
+    Verify(Choice),
     /// Run `verify`, the tests with daemons and some simulated clusters, as CI does.
-    Test,
+    Test {
+        /// Add the slow tests, a storm on a site, new seeds and the upgrade from the last release.
+        #[arg(long)]
+        full: bool,
+        #[command(flatten)]
+        choice: Choice,
+    },
     /// Only get the programs that `test` needs (as root), and check what needs no compiler.
     Prepare,
     /// Fix format and lints.
@@ -37,7 +50,7 @@ enum Task {
     Dist {
         /// Root of the installation. It is created if it does not exist.
         dir: PathBuf,
-        /// Cargo profile of the executable: `release` (builds faster) or `dist` (used for packages).
+        /// Cargo profile of the executable: `release`, `optimised` (incremental, for tests only) or `dist` (used for packages).
         #[arg(long, default_value = "release")]
         profile: String,
     },
@@ -47,7 +60,7 @@ enum Task {
     Audit,
     /// Rewrite the listing of the public interface in xtask/api.
     Api,
-    /// Run `audit`, and create a Debian package, an RPM package and a tarball with checksums.
+    /// Run `test --full` and `audit`, and create a Debian package, an RPM package and a tarball with checksums.
     Release(release::ReleaseArgs),
     #[command(external_subcommand)]
     Suite(Vec<OsString>),
@@ -60,22 +73,34 @@ fn main() -> ExitCode {
     }
     let tally = Tally::default();
     match Args::parse().command {
-        Task::Verify => checks::verify(tally).finish(),
-        Task::Test => checks::test(tally).finish(),
-        Task::Prepare => checks::prepare(tally).finish(),
+        Task::Verify(choice) => checks::test(Tier::Verify, &choice, tally).finish(),
+        Task::Test { full, choice } => {
+            let tier = if full { Tier::Full } else { Tier::Test };
+            checks::test(tier, &choice, tally).finish()
+        }
+        Task::Prepare => checks::prepare(Tier::Test, true, tally).finish(),
         Task::Fix => checks::fix(),
-        Task::Sim(args) => simulate::sim(&args, Simulators::Optimised, tally).finish(),
-        Task::SimShell(args) => simulate::sim_shell(&args, Simulators::Optimised, tally).finish(),
+        Task::Sim(args) => simulate::sim(&args, tally).finish(),
+        Task::SimShell(args) => simulate::sim_shell(&args, tally).finish(),
         Task::Linearizability => simulate::linearizability(tally).finish(),
         Task::Dist { dir, profile } => dist::dist(&dir, &profile),
         Task::Deb(args) => deb::deb(&args),
         Task::Audit => audit::audit(tally).finish(),
         Task::Api => api::rewrite(tally).finish(),
         Task::Release(args) => release::release(&args, tally).finish(),
-        Task::Suite(words) => {
-            let mut suites = run::cargo(&["run", "--quiet", "--locked", "-p", "suites", "--"]);
-            eprintln!("xtask: cannot start cargo: {}", suites.args(words).exec());
-            ExitCode::FAILURE
-        }
+        Task::Suite(words) => suite(&words),
     }
+}
+
+fn suite(words: &[OsString]) -> ExitCode {
+    let built = programs::building("suites", "dev").arg("--quiet").status();
+    let error = match built {
+        Ok(status) if !status.success() => return ExitCode::FAILURE,
+        Ok(_) => Command::new(programs::executable("dev").with_file_name("suites"))
+            .args(words)
+            .exec(),
+        Err(error) => error,
+    };
+    eprintln!("xtask: cannot start the suites: {error}");
+    ExitCode::FAILURE
 }

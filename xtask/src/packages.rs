@@ -11,10 +11,12 @@ const DEADLINE: Duration = Duration::from_secs(20 * 60);
 /// While this file exists, installing PostgreSQL creates no database, so no server is left to start at a boot.
 const NO_DATABASE: &str = "/etc/postgresql-common/createcluster.d/systole-tests.conf";
 
-/// What `test` installs: tools, agents and the programs of servers. None of them is set up to listen on a port.
+/// What `test` installs: tools, agents and the programs of servers. None of them is left to listen on a port.
 pub const TOOLS: &[&str] = &[
     "ansible-lint",
+    "apache2",
     "curl",
+    "dbus",
     "e2fsprogs",
     "faketime",
     "fence-agents",
@@ -24,6 +26,7 @@ pub const TOOLS: &[&str] = &[
     "keepalived",
     "libxml2-utils",
     "nftables",
+    "nginx",
     "openipmi",
     "openssh-client",
     "pgbackrest",
@@ -33,7 +36,14 @@ pub const TOOLS: &[&str] = &[
     "resource-agents",
     "rpm",
     "rpmlint",
+    "systemd",
 ];
+
+/// Packages that Debian 13 has split off from `fence-agents`. They are installed where they exist.
+pub(crate) const FENCE_AGENTS: &[&str] = &["fence-agents-ipmilan", "fence-agents-sbd"];
+
+/// Packages that enable a server of the same name. It is disabled again if we have installed it.
+const SERVERS: [&str; 2] = ["apache2", "nginx"];
 
 /// Installs those that are missing, as root on Debian, and says so first. Tests that miss one are skipped.
 pub fn install(packages: &[&str], tally: &mut Tally) {
@@ -56,7 +66,11 @@ pub fn install(packages: &[&str], tally: &mut Tally) {
             return tally.check(&format!("{NO_DATABASE} is written: {error}"), false);
         }
     }
-    let done = run::run(apt(&["install"]).args(missing), Show::OnlyFailure, DEADLINE);
+    let done = run::run(
+        apt(&["install"]).args(&missing),
+        Show::OnlyFailure,
+        DEADLINE,
+    );
     if keeps_database_away {
         tally.check(
             &format!("{NO_DATABASE} is removed"),
@@ -64,6 +78,23 @@ pub fn install(packages: &[&str], tally: &mut Tally) {
         );
     }
     tally.check("the packages are installed", done.ok);
+    let is_new = |server: &&str| missing.contains(server) && installed(server);
+    for server in SERVERS.into_iter().filter(is_new) {
+        let disabled = run::output(Command::new("update-rc.d").args([server, "disable"]));
+        tally.check(
+            &format!("{server} does not start at a boot"),
+            disabled.is_ok(),
+        );
+    }
+}
+
+/// Returns those of the packages that this release of Debian has.
+pub(crate) fn available<'a>(packages: &[&'a str]) -> Vec<&'a str> {
+    let exists = |package: &&str| {
+        let shown = run::output(Command::new("apt-cache").args(["show", package]));
+        installed(package) || shown.is_ok_and(|text| !text.is_empty())
+    };
+    packages.iter().copied().filter(exists).collect()
 }
 
 pub(crate) fn can_install() -> bool {

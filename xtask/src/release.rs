@@ -3,9 +3,10 @@
 //! The checksums are written last, and only if no check has failed.
 
 use crate::{
-    audit, deb, dist, last_release, rpm,
+    audit, checks, deb, dist, last_release, rpm,
     run::{self, Show, cargo},
     tally::Tally,
+    testing::{Choice, Tier},
 };
 use clap::Args;
 use std::{
@@ -117,6 +118,11 @@ fn checked_build(args: &ReleaseArgs, tally: &mut Tally) -> Option<PathBuf> {
         .as_ref()
         .map_or_else(fetch_sysroot, fs::canonicalize);
     let sysroot = tally.made("the sysroot", sysroot)?;
+    tally.absorb(checks::test(
+        Tier::Full,
+        &Choice::default(),
+        Tally::default(),
+    ));
     tally.group("build; meanwhile:");
     // The last step of the build uses only one processor.
     let (built, audited) = thread::scope(|scope| {

@@ -14,7 +14,14 @@ use std::{
 const DEADLINE: Duration = Duration::from_secs(3600);
 
 /// The crates that only test or build the product. Their interfaces may change.
-const INTERNAL: [&str; 5] = ["sim", "sim-shell", "suites", "tests", "xtask"];
+const INTERNAL: [&str; 6] = [
+    "sim",
+    "sim-shell",
+    "suites",
+    "test-features",
+    "tests",
+    "xtask",
+];
 
 /// Which items are described.
 #[derive(Clone, Copy)]

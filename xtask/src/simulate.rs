@@ -1,7 +1,7 @@
 //! `sim` and `sim-shell`: run simulated clusters, and prove that each checker can fail.
 
 use crate::{
-    programs::{BUILD, Simulators},
+    programs::{BUILD, Rules, simulator},
     run::{self, Show},
     tally::Tally,
 };
@@ -52,6 +52,19 @@ pub struct SimArgs {
     pub mutations: bool,
 }
 
+/// The clusters on which scripts are played, as values of the simulator's `--nodes`.
+pub(crate) const SMALL_SIZES: [&str; 6] = [
+    "2",
+    "2 --witness",
+    "3",
+    "2 --majority",
+    "2 --witness --majority",
+    "3 --majority",
+];
+
+/// Those that have too many scripts for an enumeration.
+pub(crate) const LARGE_SIZES: [&str; 3] = ["4", "5", "4 --majority"];
+
 /// Number of runs within which a mutation must be detected.
 const MUTATION_RUNS: u64 = 600;
 
@@ -59,7 +72,7 @@ const MUTATION_RUNS: u64 = 600;
 const SHELL_MUTATION_RUNS: u64 = 16;
 
 /// Runs simulated clusters, or the mutations.
-pub fn sim(args: &SimArgs, built: Simulators, mut tally: Tally) -> Tally {
+pub fn sim(args: &SimArgs, mut tally: Tally) -> Tally {
     if args.mutations {
         mutations(&mut tally);
         let shells = ShellArgs {
@@ -67,12 +80,12 @@ pub fn sim(args: &SimArgs, built: Simulators, mut tally: Tally) -> Tally {
             unproven_off: true,
             ..ShellArgs::default()
         };
-        return sim_shell(&shells, built, tally);
+        return sim_shell(&shells, tally);
     }
     if args.enumerate.or(args.sample).is_some() {
-        return scripts(args, built, tally);
+        return scripts(args, tally);
     }
-    let mut command = built.command("sim");
+    let mut command = simulator("sim", Rules::AsShipped);
     for (option, value) in [
         ("--runs", args.runs),
         ("--seed", args.seed),
@@ -102,23 +115,14 @@ pub fn sim(args: &SimArgs, built: Simulators, mut tally: Tally) -> Tally {
 }
 
 /// Plays scripts on clusters of several sizes.
-fn scripts(args: &SimArgs, built: Simulators, mut tally: Tally) -> Tally {
-    let small = [
-        "2",
-        "2 --witness",
-        "3",
-        "2 --majority",
-        "2 --witness --majority",
-        "3 --majority",
-    ];
-    let large = ["4", "5", "4 --majority"];
-    let sizes = small
+fn scripts(args: &SimArgs, mut tally: Tally) -> Tally {
+    let sizes = SMALL_SIZES
         .into_iter()
-        .chain(large.into_iter().filter(|_| args.sample.is_some()));
+        .chain(LARGE_SIZES.into_iter().filter(|_| args.sample.is_some()));
     let is_wanted = |size: &&str| args.last_man_standing != Some(size.ends_with("--majority"));
     let sizes = Vec::from_iter(sizes.filter(is_wanted));
     for size in &sizes {
-        let mut command = built.command("sim");
+        let mut command = simulator("sim", Rules::AsShipped);
         command.arg("--nodes").args(size.split(' '));
         if let Some(verbs) = &args.verbs {
             command.args(["--verbs", verbs]);
@@ -190,8 +194,12 @@ impl Default for ShellArgs {
 }
 
 /// Runs clusters of real shells.
-pub fn sim_shell(args: &ShellArgs, built: Simulators, mut tally: Tally) -> Tally {
-    let mut command = built.command("sim-shell");
+pub fn sim_shell(args: &ShellArgs, mut tally: Tally) -> Tally {
+    let rules = match args.unproven_off {
+        true => Rules::Breakable,
+        false => Rules::AsShipped,
+    };
+    let mut command = simulator("sim-shell", rules);
     command
         .args(["--runs", &args.runs.to_string()])
         .args(["--seed", &args.seed.to_string()]);
@@ -228,7 +236,7 @@ pub fn linearizability(mut tally: Tally) -> Tally {
     let checked = |name: &str, more: &[&str]| {
         let dir = run::target().join("histories").join(name);
         fs::create_dir_all(&dir).ok()?;
-        let mut record = Simulators::Optimised.command("sim-shell");
+        let mut record = simulator("sim-shell", Rules::Breakable);
         record
             .args(HISTORIES)
             .args(more)
@@ -258,7 +266,7 @@ fn checker(verb: &str) -> Command {
 /// Disables each rule of crmd-core in turn, in a single build. A line for each says whether it was detected.
 fn mutations(tally: &mut Tally) {
     let runs = MUTATION_RUNS.to_string();
-    let mut command = Simulators::Optimised.command("sim");
+    let mut command = simulator("sim", Rules::Breakable);
     command.args(["--mutations", "--runs", &runs]);
     let outcome = run::run(&mut command, Show::Everything, BUILD);
     let lines = outcome.output.lines().filter_map(|l| l.split_once(": "));

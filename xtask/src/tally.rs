@@ -27,6 +27,8 @@ pub struct Tally {
     /// The first lines of what failed tests said. The end of a long log may be all that is kept.
     panics: Vec<String>,
     skipped: Vec<String>,
+    /// How many tests belong to a later tier, and its command.
+    left: Vec<(usize, &'static str)>,
 }
 
 impl Tally {
@@ -52,6 +54,7 @@ impl Tally {
         self.failures.extend(other.failures);
         self.panics.extend(other.panics);
         self.skipped.extend(other.skipped);
+        self.left.extend(other.left);
     }
 
     /// Records the result of a check. `name` describes what must be true.
@@ -92,24 +95,29 @@ impl Tally {
         self.skipped.push(what.to_owned());
     }
 
-    /// Adds the counters from the output of a test program, and shows that output if it has failed.
-    pub fn cargo_test(&mut self, step: &str, ran: &Outcome, took: Duration) {
-        let (ended_well, failed) = counts(&ran.output);
-        let skipped = skips(&ran.output).len() as u64;
-        let word = match ran.ok {
-            false => "FAILED",
-            true if ended_well > skipped => "ok    ",
-            true if skipped > 0 => "skip  ",
-            true => return,
-        };
+    /// Counts tests as skipped because another command runs them.
+    pub(crate) fn leave(&mut self, tests: usize, command: &'static str) {
+        self.left.extend((tests > 0).then_some((tests, command)));
+    }
+
+    /// Records the verdict of a program, and shows its output if it has failed.
+    pub(crate) fn program(&mut self, step: &str, ran: &Outcome) {
         if !ran.ok {
             print!("{}", ran.output);
         }
-        let number = match ended_well + failed {
-            1 => String::new(),
-            tests => format!("{tests} tests, "),
-        };
-        println!("{word} {step} ({number}{} s)", took.as_secs());
+        self.check(step, ran.ok);
+    }
+
+    /// Adds the counters from the output of a test program, and shows that output if it has failed. A test that has passed gets a
+    /// line only if it is notable.
+    pub(crate) fn test(&mut self, step: &str, ran: &Outcome, is_notable: bool) {
+        if !ran.ok {
+            println!("{}FAILED {step}", ran.output);
+        } else if !skips(&ran.output).is_empty() {
+            println!("skip   {step}");
+        } else if is_notable {
+            println!("ok     {step}");
+        }
         self.count(step, ran);
     }
 
@@ -145,13 +153,17 @@ impl Tally {
         for what in &self.skipped {
             println!("skipped: {what}");
         }
+        for (tests, command) in &self.left {
+            println!("skipped: {tests} tests that '{command}' runs");
+        }
         for line in &self.panics {
             println!("    {line}");
         }
         for what in &self.failures {
             println!("failed: {what}");
         }
-        let (passed, failed, skipped) = (self.passed, self.failed, self.skipped.len());
+        let left: usize = self.left.iter().map(|(tests, _)| tests).sum();
+        let (passed, failed, skipped) = (self.passed, self.failed, self.skipped.len() + left);
         println!("{passed} passed, {failed} failed, {skipped} skipped");
         match failed {
             0 => ExitCode::SUCCESS,

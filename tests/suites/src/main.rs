@@ -11,7 +11,6 @@ mod differential;
 mod fuzz;
 mod machines;
 mod soak;
-mod upgrade;
 mod usage;
 
 use clap::{Parser, Subcommand, ValueEnum};

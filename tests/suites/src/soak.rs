@@ -1,30 +1,26 @@
 //! `soak`: everything that takes long, or needs servers, Pacemaker or its clients. It tests the release build.
 
-use crate::{
-    bench_cluster::DRILLS, beside, clients, conformance, days, differential, fuzz, upgrade,
-};
+use crate::{bench_cluster::DRILLS, beside, clients, conformance, days, differential, fuzz};
 use std::{
     process::Command,
     time::{Duration, Instant},
 };
 use xtask::{
-    deb, packages,
-    programs::{self, BUILD, Simulators, executable},
+    checks, deb, packages,
+    programs::{self, BUILD, executable},
     run::{self, Show},
     simulate::{ShellArgs, SimArgs, linearizability, sim, sim_shell},
     tally::Tally,
-    testing::{Kind, Tests},
+    testing::{Choice, Tier},
 };
 
 /// What is installed besides the packages of `test`.
 const SERVERS_AND_PEERS: &[&str] = &[
-    "apache2",
     "booth-pacemaker",
     "corosync",
     "crmsh",
     "debootstrap",
     "kmod",
-    "nginx-light",
     "openssh-server",
     "pacemaker",
     "pacemaker-cli-utils",
@@ -63,7 +59,7 @@ pub(crate) fn soak(minutes: u64, mut tally: Tally) -> Tally {
     if tally.failed() > 0 {
         return tally;
     }
-    tests(&mut tally);
+    tally = checks::test(Tier::Soak, &Choice::default(), tally);
     let share = |full: u64| (full * minutes / FULL_MINUTES).clamp(1, full);
     peers(share(differential::MANY), &mut tally);
     tally.group("an administrator's days");
@@ -90,20 +86,6 @@ pub(crate) fn conformance(tally: &mut Tally) {
         tally.group("recorded decisions and answers");
         conformance::scheduler(tally, &executable("release"));
         conformance::cli::tools(tally, &executable("release"));
-    }
-}
-
-/// Runs the workspace's tests, now with their servers, and the long ones too.
-fn tests(tally: &mut Tally) {
-    let Some(tests) = Tests::plain(tally) else {
-        return;
-    };
-    let (new, old) = (executable("release"), upgrade::last_release(tally));
-    let mut variables = vec![("SYSTOLE_BIN", new.as_path())];
-    variables.extend(old.as_deref().map(|old| ("SYSTOLE_OLD_BIN", old)));
-    tally.group("tests with daemons");
-    for kind in [Kind::Needy, Kind::Alone, Kind::Long, Kind::Measuring] {
-        tests.run(kind, &variables, tally);
     }
 }
 
@@ -143,7 +125,7 @@ fn simulated(share: impl Fn(u64) -> u64, mut tally: Tally) -> Tally {
         },
     ];
     for args in shells {
-        tally = sim_shell(&args, Simulators::Optimised, tally);
+        tally = sim_shell(&args, tally);
     }
     for (enumerate, sample) in [(Some(4), None), (None, Some(14))] {
         let scripts = SimArgs {
@@ -152,13 +134,13 @@ fn simulated(share: impl Fn(u64) -> u64, mut tally: Tally) -> Tally {
             runs: Some(500),
             ..SimArgs::default()
         };
-        tally = sim(&scripts, Simulators::Optimised, tally);
+        tally = sim(&scripts, tally);
     }
     let mutations = SimArgs {
         mutations: true,
         ..SimArgs::default()
     };
-    linearizability(sim(&mutations, Simulators::Optimised, tally))
+    linearizability(sim(&mutations, tally))
 }
 
 fn until(end: Instant, mut tally: Tally) -> Tally {
@@ -170,7 +152,7 @@ fn until(end: Instant, mut tally: Tally) -> Tally {
             seed: Some(seed),
             ..SimArgs::default()
         };
-        tally = sim(&round, Simulators::Optimised, tally);
+        tally = sim(&round, tally);
         seed += 5000;
         for drill in DRILLS {
             let mut command = Command::new(executable("release"));

@@ -228,7 +228,7 @@ fn a_service_returns_to_a_node_that_works_again_and_keeps_its_server_when_its_ad
 }
 
 #[test]
-#[ignore = "soak: slow"]
+#[ignore = "slow: needs a lab"]
 fn a_running_service_gets_a_check_that_drills_use_and_loses_it() {
     let Some(site) = Site::up("a check for a running service", "") else {
         return;

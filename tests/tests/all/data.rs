@@ -266,7 +266,7 @@ fn a_frozen_redis_is_named_and_replaced_unless_it_has_the_only_copy() {
 }
 
 #[test]
-#[ignore = "soak: slow"]
+#[ignore = "slow: needs a lab"]
 fn a_busy_redis_is_left_alone_and_one_that_ignores_its_stop_is_killed() {
     let Some(redis) = Redis::up(
         "busy Redis",
@@ -338,7 +338,7 @@ fn redis_waits_for_its_last_primary_after_a_blackout() {
 }
 
 #[test]
-#[ignore = "soak: slow"]
+#[ignore = "slow: needs a lab"]
 fn an_older_redis_service_is_warned_of_and_the_advice_protects_it() {
     let older = "--meta migration-threshold=INFINITY -p wait_last_known_master=false";
     let Some(redis) = Redis::up("older Redis service", SNAPSHOTS, older) else {
@@ -359,7 +359,7 @@ fn an_older_redis_service_is_warned_of_and_the_advice_protects_it() {
 }
 
 #[test]
-#[ignore = "soak: slow"]
+#[ignore = "slow: needs a lab"]
 fn redis_goes_on_without_its_last_primary_as_status_advises() {
     let Some(redis) = Redis::up("Redis without its last primary", EVERY_WRITE_ON_DISK, "") else {
         return;
@@ -389,7 +389,7 @@ fn redis_goes_on_without_its_last_primary_as_status_advises() {
 }
 
 #[test]
-#[ignore = "soak: slow"]
+#[ignore = "slow: needs a lab"]
 fn a_move_does_not_get_an_old_copy_of_redis_promoted() {
     let Some(redis) = Redis::up("moved Redis", EVERY_WRITE_ON_DISK, "") else {
         return;
@@ -414,7 +414,7 @@ fn a_move_does_not_get_an_old_copy_of_redis_promoted() {
 }
 
 #[test]
-#[ignore = "soak: slow"]
+#[ignore = "slow: needs a lab"]
 fn adding_redis_over_existing_data_keeps_the_newest_or_is_refused() {
     let Some(redis) = Redis::up("Redis added again", EVERY_WRITE_ON_DISK, "") else {
         return;
@@ -439,7 +439,7 @@ fn adding_redis_over_existing_data_keeps_the_newest_or_is_refused() {
 }
 
 #[test]
-#[ignore = "soak: slow"]
+#[ignore = "slow: needs a lab"]
 fn a_replica_that_is_locked_out_is_reported() {
     let Some(redis) = Redis::up("Redis without replication", SNAPSHOTS, "") else {
         return;

@@ -12,7 +12,7 @@ use std::{
     time::Duration,
 };
 use tests::{
-    CommandLab,
+    CommandLab, Wait,
     cluster::{Cluster, NODES, eventually, other},
     executable, run,
 };
@@ -331,8 +331,7 @@ fn a_node_that_cannot_be_unfenced_holds_up_no_other_and_is_tried_again() {
     });
     std::fs::write(dir.join("3"), "2\n").unwrap();
     // The next attempt comes half a minute after the last.
-    std::thread::sleep(std::time::Duration::from_secs(25));
-    eventually("web moves", || {
+    Wait::up_to(Duration::from_secs(55)).until("web moves", || {
         cluster
             .places()
             .get("web")

@@ -444,7 +444,7 @@ fn the_last_node_does_nothing_that_the_absent_majority_would_not_know() {
 }
 
 #[test]
-#[ignore = "soak: needs a build of the last release"]
+#[ignore = "slow: needs a build of the last release"]
 fn a_hold_of_the_last_release_outlasts_an_upgrade_and_a_failover() {
     let Some(old) = std::env::var_os("SYSTOLE_OLD_BIN").map(PathBuf::from) else {
         return println!(

@@ -1,6 +1,4 @@
 //! Tests `systole service` and `systole compare`, and plays the example of each template in a fresh lab.
-//!
-//! Most take too long for CI: `cargo xtask soak` runs them.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // nothing here but tests
 
@@ -112,7 +110,7 @@ fn a_web_server() {
 }
 
 #[test]
-#[ignore = "soak: slow"]
+#[ignore = "needs a lab"]
 fn an_address() {
     Example {
         page: "examples/address/README.md",
@@ -125,7 +123,7 @@ fn an_address() {
 }
 
 #[test]
-#[ignore = "soak: slow"]
+#[ignore = "needs a lab"]
 fn a_job() {
     Example {
         page: "examples/job/README.md",
@@ -138,7 +136,7 @@ fn a_job() {
 }
 
 #[test]
-#[ignore = "soak: slow"]
+#[ignore = "needs a lab"]
 fn redis() {
     Example {
         page: "examples/redis/service.md",
@@ -151,7 +149,7 @@ fn redis() {
 }
 
 #[test]
-#[ignore = "soak: slow"]
+#[ignore = "needs a lab"]
 fn postgresql() {
     Example {
         page: "examples/postgresql/service.md",
@@ -167,7 +165,7 @@ fn postgresql() {
 }
 
 #[test]
-#[ignore = "soak: slow"]
+#[ignore = "needs a lab"]
 fn nfs() {
     Example {
         page: "examples/nfs/README.md",
@@ -185,7 +183,7 @@ fn nfs() {
 }
 
 #[test]
-#[ignore = "soak: slow"]
+#[ignore = "needs a lab"]
 fn a_virtual_machine() {
     Example {
         page: "examples/virtual-machine/README.md",
@@ -198,7 +196,7 @@ fn a_virtual_machine() {
 }
 
 #[test]
-#[ignore = "soak: slow"]
+#[ignore = "slow: needs a lab"]
 fn what_differs_is_refused_found_and_alerted() {
     let Some(program) = executable("compare") else {
         return;
@@ -276,7 +274,7 @@ fn what_differs_is_refused_found_and_alerted() {
 }
 
 #[test]
-#[ignore = "soak: slow"]
+#[ignore = "needs a lab"]
 fn a_unit_on_hosts_with_systemd() {
     let test = "a service that is a unit";
     let Some(program) = executable(test) else {

@@ -42,6 +42,7 @@ use std::{
     thread,
     time::Duration,
 };
+use xtask::programs::OPTIMISED;
 
 /// The programs that inject faults.
 const TOOLS: [&str; 6] = ["nft", "nsenter", "pgrep", "fsfreeze", "mkfs.ext4", "perl"];
@@ -79,7 +80,7 @@ pub(crate) struct StormsArgs {
     /// Keep the logs of all storms.
     #[arg(long)]
     all_logs: bool,
-    /// The executable to test [default: a new release build].
+    /// The executable to test [default: a new optimised build].
     #[arg(long, env = "SYSTOLE_BIN")]
     program: Option<PathBuf>,
 }
@@ -244,12 +245,12 @@ fn check_machine(args: &StormsArgs) -> Result<(), String> {
 /// Returns the executable, and a new folder for the logs.
 fn prepare(args: &StormsArgs) -> Result<(PathBuf, PathBuf), String> {
     check_machine(args)?;
-    let built = || programs::build("release").then(|| programs::executable("release"));
+    let built = || programs::build(OPTIMISED).then(|| programs::executable(OPTIMISED));
     let program = args
         .program
         .clone()
         .or_else(built)
-        .ok_or("the release build failed")?;
+        .ok_or("the optimised build failed")?;
     let program = fs::canonicalize(&program).map_err(|e| format!("{}: {e}", program.display()))?;
     let above = args
         .logs
@@ -305,7 +306,7 @@ mod tests {
     use super::*;
 
     #[test]
-    #[ignore = "needs the machine to itself, root, a lab and the databases"]
+    #[ignore = "slow: needs the machine to itself, root, a lab and the databases"]
     fn a_site_comes_through_a_storm() {
         let Some(program) = ::tests::executable("a storm on a site") else {
             return;

@@ -8,14 +8,13 @@ use crate::{
     programs::{self, BUILD, executable},
     run::cargo,
     tally::Tally,
-    upgrade,
 };
 use clap::Args;
 use std::{
     fs,
     path::{Path, PathBuf},
 };
-use xtask::deb;
+use xtask::{deb, last_release};
 
 /// What is already built.
 #[derive(Args)]
@@ -72,10 +71,14 @@ fn todays(program: Option<&Path>) -> Result<PathBuf> {
 
 /// Has the release pack itself, because its files and scripts are part of the upgrade.
 fn released(tally: &mut Tally) -> Result<Option<PathBuf>> {
-    let Some(program) = upgrade::last_release(tally) else {
+    let release = last_release::commit();
+    let Some(program) = last_release::executable(release, tally) else {
         return Ok(None);
     };
-    let (tree, dir) = (existing(&upgrade::tree())?, folder().join("old"));
+    let (tree, dir) = (
+        existing(&last_release::tree(release))?,
+        folder().join("old"),
+    );
     let _ = fs::remove_dir_all(&dir);
     let mut pack = cargo(&["run", "--locked", "-p", "xtask", "--", "deb"]);
     pack.arg(&dir).arg("--program").arg(stripped(&program)?);

@@ -294,7 +294,7 @@ fn an_old_copy_is_promoted_only_by_a_person() {
 }
 
 #[test]
-#[ignore = "soak: slow"]
+#[ignore = "slow: needs a lab"]
 fn the_agent_passes_the_conformance_test() {
     let programs = postgresql_programs();
     let test = "conformance of the agent for PostgreSQL";
@@ -317,7 +317,7 @@ fn the_agent_passes_the_conformance_test() {
 }
 
 #[test]
-#[ignore = "soak: slow"]
+#[ignore = "needs a lab"]
 fn commits_survive_killed_servers_and_a_blackout() {
     let Some(mut database) = Database::up("killed PostgreSQL", "") else {
         return;
@@ -338,7 +338,7 @@ fn commits_survive_killed_servers_and_a_blackout() {
 }
 
 #[test]
-#[ignore = "soak: slow"]
+#[ignore = "slow: needs a lab"]
 fn commits_wait_for_the_last_standby_if_that_is_chosen() {
     let Some(mut database) = Database::up("PostgreSQL that waits", "--without-standby wait") else {
         return;
@@ -357,7 +357,7 @@ fn commits_wait_for_the_last_standby_if_that_is_chosen() {
 }
 
 #[test]
-#[ignore = "soak: slow"]
+#[ignore = "slow: needs a lab"]
 fn a_standby_that_is_locked_out_is_reported_and_returns() {
     let Some(database) = Database::up("PostgreSQL without replication", "") else {
         return;
@@ -394,7 +394,7 @@ fn a_standby_that_is_locked_out_is_reported_and_returns() {
 }
 
 #[test]
-#[ignore = "soak: slow"]
+#[ignore = "slow: needs a lab"]
 fn nothing_is_overwritten_and_a_full_disk_is_named() {
     let programs = postgresql_programs();
     let Some(mut database) = Database::up("PostgreSQL beside other data", "") else {
@@ -420,7 +420,7 @@ fn nothing_is_overwritten_and_a_full_disk_is_named() {
 }
 
 #[test]
-#[ignore = "soak: slow"]
+#[ignore = "slow: needs a lab"]
 fn an_absent_standby_does_not_fill_the_disk() {
     let Some(mut database) = Database::up("PostgreSQL with an absent standby", "") else {
         return;
@@ -478,7 +478,7 @@ fn a_backup_on_one_node_does_not_replace_the_other_copies() {
 }
 
 #[test]
-#[ignore = "soak: slow"]
+#[ignore = "slow: needs a lab"]
 fn commits_that_were_unblocked_by_hand_in_maintenance_are_kept() {
     let programs = postgresql_programs();
     let Some(mut database) = Database::up("PostgreSQL in maintenance", "") else {
@@ -507,7 +507,7 @@ fn commits_that_were_unblocked_by_hand_in_maintenance_are_kept() {
 }
 
 #[test]
-#[ignore = "soak: slow"]
+#[ignore = "slow: needs a lab"]
 fn a_former_copy_is_not_added_while_a_node_is_away() {
     let Some(database) = Database::up("PostgreSQL added again", "") else {
         return;
@@ -526,7 +526,7 @@ fn a_former_copy_is_not_added_while_a_node_is_away() {
 }
 
 #[test]
-#[ignore = "soak: slow"]
+#[ignore = "slow: needs a lab"]
 fn an_old_configuration_does_not_get_an_old_copy_promoted() {
     let Some(mut database) = Database::up("PostgreSQL with an old record", "") else {
         return;
@@ -552,7 +552,7 @@ fn an_old_configuration_does_not_get_an_old_copy_promoted() {
 }
 
 #[test]
-#[ignore = "soak: slow"]
+#[ignore = "slow: needs a lab"]
 fn a_rolling_maintenance_and_a_new_address_leave_every_copy_replicating() {
     let Some(mut database) = Database::up("PostgreSQL in a rolling maintenance", "") else {
         return;
@@ -572,7 +572,7 @@ fn a_rolling_maintenance_and_a_new_address_leave_every_copy_replicating() {
 }
 
 #[test]
-#[ignore = "soak: slow"]
+#[ignore = "slow: needs a lab"]
 fn debians_agent_keeps_the_commits_of_killed_servers() {
     let Some(mut database) = Database::with_pgsql("killed PostgreSQL with pgsql") else {
         return;
@@ -589,7 +589,7 @@ fn debians_agent_keeps_the_commits_of_killed_servers() {
 }
 
 #[test]
-#[ignore = "soak: slow"]
+#[ignore = "slow: needs a lab"]
 fn debians_agent_keeps_its_commits_in_a_blackout() {
     let Some(mut database) = Database::with_pgsql("PostgreSQL with pgsql in a blackout") else {
         return;
@@ -601,7 +601,7 @@ fn debians_agent_keeps_its_commits_in_a_blackout() {
 }
 
 #[test]
-#[ignore = "soak: slow"]
+#[ignore = "slow: needs a lab"]
 fn a_service_of_debians_agent_is_warned_of_and_converted() {
     let Some(mut database) = Database::with_pgsql("PostgreSQL that is converted") else {
         return;

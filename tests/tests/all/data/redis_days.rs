@@ -73,7 +73,7 @@ fn a_primary_that_refuses_its_agent_or_its_clients_is_named_and_left_alone() {
 }
 
 #[test]
-#[ignore = "soak: slow"]
+#[ignore = "slow: needs a lab"]
 fn a_replica_that_was_promoted_by_hand_keeps_its_writes() {
     let Some(redis) = Redis::up("Redis promoted by hand", EVERY_WRITE_ON_DISK, "") else {
         return;
@@ -94,7 +94,7 @@ fn a_replica_that_was_promoted_by_hand_keeps_its_writes() {
 }
 
 #[test]
-#[ignore = "soak: slow"]
+#[ignore = "slow: needs a lab"]
 fn a_restart_keeps_the_data_when_a_log_is_switched_on_and_warns_without_any_persistence() {
     let Some(redis) = Redis::up("Redis with a new log", SNAPSHOTS, "") else {
         return;
@@ -115,7 +115,7 @@ fn a_restart_keeps_the_data_when_a_log_is_switched_on_and_warns_without_any_pers
 }
 
 #[test]
-#[ignore = "soak: slow"]
+#[ignore = "slow: needs a lab"]
 fn the_primary_of_redis_leaves_a_node_whose_cable_is_pulled() {
     let Some(cluster) = Site::with_links("Redis without its cable", NEEDED_BY_REDIS, "2") else {
         return;

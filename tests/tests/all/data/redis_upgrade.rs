@@ -1,4 +1,4 @@
-//! Tests that a Redis service of the last release is taken over without a restart, and keeps its data while the versions are mixed.
+//! Tests that a Redis service of an earlier release is taken over without a restart, and keeps its data while the versions are mixed.
 
 use super::{EVERY_WRITE_ON_DISK, NEEDED_BY_REDIS, Redis, WAIT};
 use std::{
@@ -11,12 +11,12 @@ use tests::{
     executable, is_root,
 };
 
-/// A lab of the last release. `lab` has the options of `systole lab up`.
+/// A lab of the release that `SYSTOLE_OLD_BIN` names. `lab` has the options of `systole lab up`.
 pub(super) fn of_last_release(test: &str, lab: &[&str]) -> Option<Cluster> {
     let old = std::env::var_os("SYSTOLE_OLD_BIN").map(PathBuf::from);
     let is_ready = is_root() && NEEDED_BY_REDIS.iter().all(|it| Path::new(it).exists());
     let Some(old) = old.filter(|_| is_ready) else {
-        println!("skipped: {test}: needs root, Redis, and the last release in SYSTOLE_OLD_BIN");
+        println!("skipped: {test}: needs root, Redis, and a release in SYSTOLE_OLD_BIN");
         return None;
     };
     let new = executable(test)?;
@@ -48,8 +48,20 @@ impl Redis {
 }
 
 #[test]
-#[ignore = "soak: needs a build of the last release"]
+#[ignore = "slow: needs a build of the last release"]
 fn redis_fails_over_and_moves_between_the_releases() {
+    fail_over_and_move(|others| others.join(","));
+}
+
+/// The copies that the agent of 0.4.0 runs do not count.
+#[test]
+#[ignore = "soak: needs a build of 60233f9a"]
+fn so_it_does_beside_the_agent_that_called_debians() {
+    fail_over_and_move(|others| others[0].to_owned());
+}
+
+/// `counted` returns the standbys in the record after the first upgrade. It gets the replicas, of which the first is upgraded.
+fn fail_over_and_move(counted: fn(&[&str]) -> String) {
     let Some(cluster) = of_last_release("Redis in an upgrade", &["--guests", "1"]) else {
         return;
     };
@@ -58,7 +70,10 @@ fn redis_fails_over_and_moves_between_the_releases() {
     let second = other(first);
     redis.write(1..=100, 2);
     redis.upgrade(second);
-    redis.wait_for_record(&format!("primary={first} standbys={second} "));
+    let standbys = counted(&Vec::from_iter(
+        NODES.into_iter().filter(|node| *node != first),
+    ));
+    redis.wait_for_record(&format!("primary={first} standbys={standbys} "));
     redis.kill_process();
     assert_eq!((redis.count(), site.primary()), (100, second));
 
@@ -84,8 +99,9 @@ fn redis_fails_over_and_moves_between_the_releases() {
     assert_eq!((redis.count(), site.cluster.fenced()), (300, 0));
 }
 
+/// Later releases promote no copy there.
 #[test]
-#[ignore = "soak: needs a build of the last release"]
+#[ignore = "soak: needs a build of 60233f9a"]
 fn a_primary_on_a_remote_node_hands_over_after_an_upgrade() {
     let lab = ["--guests", "1", "--remotes", "1"];
     let Some(cluster) = of_last_release("remote Redis in an upgrade", &lab) else {

@@ -116,7 +116,7 @@ fn a_command_outlasts_the_daemon_that_has_started_it() {
 }
 
 #[test]
-#[ignore = "soak: needs a build of the last release"]
+#[ignore = "slow: needs a build of the last release"]
 fn nodes_of_two_versions_work_together() {
     let Some(old) = std::env::var_os("SYSTOLE_OLD_BIN").map(PathBuf::from) else {
         return println!(

@@ -1,6 +1,6 @@
 //! A cluster that the last release has made is upgraded node by node while it is in use.
 //!
-//! `SYSTOLE_OLD_BIN` names the executable of that release; `cargo xtask soak` builds it.
+//! `SYSTOLE_OLD_BIN` names the executable of that release; `cargo xtask test --full` builds it.
 
 use serde_json::{Value, json};
 use std::{
@@ -77,11 +77,11 @@ struct Site {
 }
 
 #[test]
-#[ignore = "soak: needs a build of the last release"]
+#[ignore = "slow: needs a build of the last release"]
 fn a_cluster_of_the_last_release_is_upgraded_node_by_node() {
     let Some(old) = std::env::var_os("SYSTOLE_OLD_BIN").map(PathBuf::from) else {
         return println!(
-            "skipped: rolling upgrade: SYSTOLE_OLD_BIN does not name the last release ('cargo xtask soak' sets it)"
+            "skipped: rolling upgrade: SYSTOLE_OLD_BIN does not name the last release ('cargo xtask test --full' sets it)"
         );
     };
     let Some(new) = executable("rolling upgrade") else {

@@ -121,7 +121,7 @@ fn with_and_without_the_recorder() {
 }
 
 #[test]
-#[ignore = "soak: slow"]
+#[ignore = "slow: needs a lab"]
 fn no_acknowledged_change_is_lost() {
     let Some(lab) = Lab::up("the record under load") else {
         return;

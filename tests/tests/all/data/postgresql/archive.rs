@@ -83,7 +83,7 @@ fn three_files(database: &mut Database) -> [String; 3] {
 }
 
 #[test]
-#[ignore = "soak: slow"]
+#[ignore = "slow: needs a lab"]
 fn a_move_names_the_slots_that_it_loses_and_waits_for_no_consumer() {
     let logical =
         |cluster: &Cluster| configure(cluster, "wal_level = logical\nwal_sender_timeout = 0");
@@ -117,7 +117,7 @@ fn a_move_names_the_slots_that_it_loses_and_waits_for_no_consumer() {
 }
 
 #[test]
-#[ignore = "soak: slow"]
+#[ignore = "slow: needs a lab"]
 fn a_slot_for_failover_follows_the_primary_with_its_changes() {
     let test = "PostgreSQL with a slot for failover";
     if postgresql_version() < 17 {

@@ -35,7 +35,7 @@ fn an_asynchronous_standby_serves_readers_and_is_never_promoted() {
 }
 
 #[test]
-#[ignore = "soak: slow"]
+#[ignore = "slow: needs a lab"]
 fn new_copies_keep_their_log_on_its_own_disk() {
     let disk = "/run/node/log-disk";
     let move_log = |cluster: &Cluster| {

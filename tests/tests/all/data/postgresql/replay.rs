@@ -111,7 +111,7 @@ fn a_stopped_replay_is_shown_and_holds_up_neither_commits_nor_a_promotion() {
 }
 
 #[test]
-#[ignore = "soak: slow"]
+#[ignore = "slow: needs a lab"]
 fn the_copy_that_replays_is_preferred_and_a_delayed_one_still_takes_over() {
     let Some(mut database) = Database::up("PostgreSQL with a delayed standby", "") else {
         return;
@@ -135,7 +135,7 @@ fn the_copy_that_replays_is_preferred_and_a_delayed_one_still_takes_over() {
 }
 
 #[test]
-#[ignore = "soak: slow"]
+#[ignore = "slow: needs a lab"]
 fn a_copy_that_has_lost_a_part_of_its_log_gets_no_address() {
     let Some(mut database) = Database::up("PostgreSQL with a gap in a standby's log", "") else {
         return;

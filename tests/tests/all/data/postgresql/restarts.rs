@@ -114,7 +114,7 @@ fn a_primary_that_comes_back_as_a_snapshot_is_not_promoted() {
 }
 
 #[test]
-#[ignore = "soak: slow"]
+#[ignore = "slow: needs a lab"]
 fn a_recovery_that_makes_progress_is_not_begun_again() {
     let Some(mut database) = Database::up("PostgreSQL in a long recovery", "") else {
         return;

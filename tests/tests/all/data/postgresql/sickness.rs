@@ -50,7 +50,7 @@ fn a_primary_whose_disk_hangs_is_replaced_and_a_full_disk_is_named() {
 }
 
 #[test]
-#[ignore = "soak: slow"]
+#[ignore = "slow: needs a lab"]
 fn a_lost_standby_is_released_without_a_free_connection() {
     let few = |cluster: &Cluster| {
         cluster.run(&format!(
@@ -92,7 +92,7 @@ fn a_lost_standby_is_released_without_a_free_connection() {
 }
 
 #[test]
-#[ignore = "soak: slow"]
+#[ignore = "slow: needs a lab"]
 fn the_primary_leaves_a_node_whose_cable_is_pulled() {
     let needs = [
         &format!("{}/pg_ctl", postgresql_programs()),

@@ -28,7 +28,7 @@ const OUTPOSTS: &str = r#"<resources><primitive id="remote1" class="ocf" provide
     <operations><op id="vm-monitor" name="monitor" interval="2s"/></operations></primitive></resources>"#;
 
 #[test]
-#[ignore = "soak: needs a build of the last release"]
+#[ignore = "slow: needs a build of the last release"]
 fn a_site_of_the_last_release_is_upgraded_with_failovers_in_both_directions() {
     if !Path::new(&postgresql_programs()).join("pg_ctl").exists() {
         return println!("skipped: {TEST}: needs PostgreSQL");

@@ -1,0 +1,32 @@
+name: Full tests
+
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  full:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 240
+    # As in ci.yml, which says why.
+    container:
+      image: rust:1.95-bookworm
+      options: --privileged --init
+      volumes: [/tmp]
+    env:
+      CARGO_INCREMENTAL: "0"
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          # The last release is built from the history, and upgraded.
+          fetch-depth: 0
+          persist-credentials: false
+      # The clone belongs to another user than the container's, so git would not read it.
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: rustup component add clippy rustfmt
+      - run: echo 0 >/proc/sys/kernel/apparmor_restrict_unprivileged_userns
+      - run: cargo xtask test --full

@@ -1,0 +1,81 @@
+//! The simulated clusters that `test` plays. `soak` plays more, and proves that their checkers can fail.
+
+use crate::{
+    programs::executable,
+    simulate::{LARGE_SIZES, SMALL_SIZES},
+    testing::{Job, Lane, Selection, Tier, kept_file},
+};
+use std::{fs, process::Command, time::SystemTime};
+
+/// The steps of the scripts that are enumerated. With the chores of the administrator there would be far more, so those are sampled.
+const OUTAGES: &str =
+    "shutdown,stop,crash,boot,cut,heal,standby,online,maintain,resume,change,revoke,confirm,lift";
+
+/// Series that begin with seed 1, so that the verdict on a commit can be repeated.
+const FIXED: [(&str, &str); 5] = [
+    ("sim", "--runs 200"),
+    ("sim", "--runs 16 --twist SlowOperations"),
+    ("sim-shell", "--runs 4"),
+    ("sim-shell", "--runs 2 --twice"),
+    ("sim-shell", "--runs 1 --damage"),
+];
+
+/// Series of `--full`, which begin with a new seed each time.
+const NEW: [(&str, &str); 4] = [
+    ("sim", "--runs 200"),
+    ("sim", "--runs 100 --twist Administrator"),
+    ("sim", "--runs 100 --remotes"),
+    ("sim-shell", "--runs 4"),
+];
+
+/// Returns the runs of the simulators in a selection's tier.
+pub(crate) fn jobs(selection: &Selection) -> Vec<Job> {
+    let mut jobs = Vec::from_iter(FIXED.map(|(program, words)| job(program, words, words)));
+    for size in SMALL_SIZES {
+        let name = format!("--nodes {size} --enumerate 2");
+        jobs.push(job("sim", &name, &format!("{name} --verbs {OUTAGES}")));
+    }
+    for size in SMALL_SIZES.iter().chain(&LARGE_SIZES) {
+        let words = format!("--nodes {size} --sample 10 --runs 8");
+        jobs.push(job("sim", &words, &words));
+    }
+    if selection.tier >= Tier::Full {
+        let seed = new_seed(selection);
+        println!("The new seeds begin with {seed}.");
+        jobs.extend(NEW.map(|(program, words)| {
+            let name = format!("{words} with new seeds");
+            job(program, &name, &format!("{words} --seed {seed}"))
+        }));
+    }
+    jobs
+}
+
+fn job(program: &str, name: &str, words: &str) -> Job {
+    let mut command = Command::new(executable("dev").with_file_name(program));
+    command.args(words.split(' '));
+    Job {
+        name: format!("{program}::{name}"),
+        command,
+        // A run of the shells has a limit in real time.
+        lane: match program {
+            "sim-shell" => Lane::Timed,
+            _ => Lane::Idle,
+        },
+        is_test: false,
+    }
+}
+
+/// Returns a seed that no run has begun with. A run that repeats failures gets that of the last run.
+fn new_seed(selection: &Selection) -> u64 {
+    let file = kept_file("seed.txt");
+    let last = fs::read_to_string(&file)
+        .ok()
+        .and_then(|it| it.parse().ok());
+    let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+    let seed = last
+        .filter(|_| selection.repeats_failures())
+        .unwrap_or(now.as_secs() * 1000);
+    // Without the file, a failure can still be replayed by the command that the simulator prints.
+    let _ = fs::write(file, seed.to_string());
+    seed
+}

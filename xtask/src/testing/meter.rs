@@ -1,0 +1,65 @@
+//! Measures the processor time of a test with a control group.
+//!
+//! The kernel's count for a child would miss most of it: the daemons of a lab are nobody's children, and those of a node that is
+//! switched off are never waited for.
+
+use std::{
+    fs,
+    path::PathBuf,
+    process::{self, Command},
+    sync::atomic::{AtomicU64, Ordering},
+    thread,
+    time::Duration,
+};
+
+/// Where version 2 of the control groups is mounted: beside version 1, or alone.
+const MOUNTS: [&str; 2] = ["/sys/fs/cgroup/unified", "/sys/fs/cgroup"];
+
+/// Joins the group that is its first argument, and becomes the program that follows.
+const JOIN: &str = r#"echo $$ >"$0/cgroup.procs"; exec "$@""#;
+
+/// A control group without limits, below our own. It is removed when this value is dropped.
+pub(super) struct Meter(PathBuf);
+
+impl Meter {
+    /// Returns `None` if no group can be created, as for most users but root.
+    pub(super) fn new() -> Option<Self> {
+        static GROUPS: AtomicU64 = AtomicU64::new(0);
+        let groups = fs::read_to_string("/proc/self/cgroup").ok()?;
+        let own = groups.lines().find_map(|line| line.strip_prefix("0::"))?;
+        let mut places = MOUNTS
+            .map(|it| PathBuf::from(format!("{it}{own}")))
+            .into_iter();
+        let own = places.find(|place| place.join("cgroup.controllers").exists())?;
+        let number = GROUPS.fetch_add(1, Ordering::Relaxed);
+        let group = own.join(format!("systole-xtask-{}-{number}", process::id()));
+        fs::create_dir(&group).ok().map(|()| Self(group))
+    }
+
+    /// Returns a command that runs its further arguments in the group.
+    pub(super) fn launcher(&self) -> Command {
+        let mut shell = Command::new("sh");
+        shell.args(["-c", JOIN]).arg(&self.0);
+        shell
+    }
+
+    pub(super) fn processor_s(&self) -> Option<f64> {
+        let counters = fs::read_to_string(self.0.join("cpu.stat")).ok()?;
+        let mut lines = counters.lines();
+        let used = lines.find_map(|line| line.strip_prefix("usage_usec "))?;
+        Some(used.parse::<f64>().ok()? / 1e6)
+    }
+}
+
+impl Drop for Meter {
+    fn drop(&mut self) {
+        // A group is busy until its last process has ended, which may be just after the test.
+        for _ in 0..20 {
+            if fs::remove_dir(&self.0).is_ok() {
+                return;
+            }
+            thread::sleep(Duration::from_millis(100));
+        }
+        println!("processes are left in {}", self.0.display());
+    }
+}
