@@ -19,6 +19,7 @@ jobs:
       volumes: [/tmp]
     env:
       CARGO_INCREMENTAL: "0"
+      CARGO_PROFILE_DEV_CODEGEN_UNITS: "1"
     steps:
       - uses: actions/checkout@v4
         with:
