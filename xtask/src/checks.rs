@@ -58,8 +58,7 @@ pub fn test(tier: Tier, choice: &Choice, mut tally: Tally) -> Tally {
 pub fn prepare(tier: Tier, checks_form: bool, mut tally: Tally) -> Tally {
     if tier >= Tier::Test {
         tally.group("packages");
-        packages::install(packages::TOOLS, &mut tally);
-        packages::install(&packages::available(packages::FENCE_AGENTS), &mut tally);
+        packages::install_for_tests(&mut tally);
         sshd::provide(&mut tally);
     }
     if checks_form {

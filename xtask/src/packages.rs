@@ -4,7 +4,7 @@ use crate::{
     run::{self, Show},
     tally::Tally,
 };
-use std::{fs, path::Path, process::Command, time::Duration};
+use std::{collections::BTreeSet, fs, path::Path, process::Command, time::Duration};
 
 const DEADLINE: Duration = Duration::from_secs(20 * 60);
 
@@ -24,7 +24,10 @@ pub const TOOLS: &[&str] = &[
     "iproute2",
     "iputils-ping",
     "keepalived",
+    "libnfs-utils",
     "libxml2-utils",
+    "nfs-ganesha",
+    "nfs-ganesha-vfs",
     "nftables",
     "nginx",
     "openipmi",
@@ -32,6 +35,7 @@ pub const TOOLS: &[&str] = &[
     "pgbackrest",
     "postgresql",
     "procps",
+    "redis-server",
     "redis-tools",
     "resource-agents",
     "rpm",
@@ -39,11 +43,24 @@ pub const TOOLS: &[&str] = &[
     "systemd",
 ];
 
-/// Packages that Debian 13 has split off from `fence-agents`. They are installed where they exist.
-pub(crate) const FENCE_AGENTS: &[&str] = &["fence-agents-ipmilan", "fence-agents-sbd"];
+/// What `test` also installs, each group only where it exists and replaces no other package.
+const WHERE_POSSIBLE: [&[&str]; 2] = [
+    // Debian 13 has split these off from `fence-agents`.
+    &["fence-agents-ipmilan", "fence-agents-sbd"],
+    // Their qemu conflicts with the tools of another version, such as a backport.
+    &[
+        "libvirt-clients",
+        "libvirt-daemon",
+        "libvirt-daemon-driver-qemu",
+        "qemu-system-x86",
+    ],
+];
 
-/// Packages that enable a server of the same name. It is disabled again if we have installed it.
-const SERVERS: [&str; 2] = ["apache2", "nginx"];
+/// Where a package enables its servers.
+const ENABLED: [&str; 2] = [
+    "/etc/systemd/system/multi-user.target.wants",
+    "/etc/systemd/system/sockets.target.wants",
+];
 
 /// Installs those that are missing, as root on Debian, and says so first. Tests that miss one are skipped.
 pub fn install(packages: &[&str], tally: &mut Tally) {
@@ -55,8 +72,11 @@ pub fn install(packages: &[&str], tally: &mut Tally) {
     if !can_install() {
         return println!("Some tests will be skipped without these Debian packages: {names}");
     }
-    println!("Installing these Debian packages, without starting their services: {names}");
+    println!(
+        "Installing these Debian packages, without starting or enabling their services: {names}"
+    );
     update();
+    let enabled_before = enabled_servers();
     let keeps_database_away = missing.contains(&"postgresql");
     if keeps_database_away {
         let file = Path::new(NO_DATABASE);
@@ -78,23 +98,37 @@ pub fn install(packages: &[&str], tally: &mut Tally) {
         );
     }
     tally.check("the packages are installed", done.ok);
-    let is_new = |server: &&str| missing.contains(server) && installed(server);
-    for server in SERVERS.into_iter().filter(is_new) {
-        let disabled = run::output(Command::new("update-rc.d").args([server, "disable"]));
-        tally.check(
-            &format!("{server} does not start at a boot"),
-            disabled.is_ok(),
-        );
+    let enabled = enabled_servers();
+    let new = Vec::from_iter(enabled.difference(&enabled_before));
+    if !new.is_empty() {
+        let mut disable = Command::new("systemctl");
+        disable.arg("disable").args(new).env("SYSTEMD_OFFLINE", "1");
+        let disabled = run::run(&mut disable, Show::OnlyFailure, DEADLINE);
+        tally.check("their servers do not start at a boot", disabled.ok);
     }
 }
 
-/// Returns those of the packages that this release of Debian has.
-pub(crate) fn available<'a>(packages: &[&'a str]) -> Vec<&'a str> {
-    let exists = |package: &&str| {
-        let shown = run::output(Command::new("apt-cache").args(["show", package]));
-        installed(package) || shown.is_ok_and(|text| !text.is_empty())
-    };
-    packages.iter().copied().filter(exists).collect()
+fn enabled_servers() -> BTreeSet<String> {
+    let links = ENABLED
+        .into_iter()
+        .flat_map(fs::read_dir)
+        .flatten()
+        .flatten();
+    let units = links.filter_map(|link| link.file_name().into_string().ok());
+    units
+        .filter(|unit| unit.ends_with(".service") || unit.ends_with(".socket"))
+        .collect()
+}
+
+/// Installs all that `test` needs.
+pub(crate) fn install_for_tests(tally: &mut Tally) {
+    install(TOOLS, tally);
+    for group in WHERE_POSSIBLE {
+        let mut trial = apt(&["install", "--simulate", "--no-remove"]);
+        if !group.iter().all(|it| installed(it)) && run::output(trial.args(group)).is_ok() {
+            install(group, tally);
+        }
+    }
 }
 
 pub(crate) fn can_install() -> bool {

@@ -28,7 +28,6 @@ const SERVERS_AND_PEERS: &[&str] = &[
     "patch",
     "pcs",
     "prometheus-hacluster-exporter",
-    "redis-server",
     "xmlstarlet",
 ];
 
