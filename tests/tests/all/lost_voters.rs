@@ -472,6 +472,7 @@ fn a_hold_of_the_last_release_outlasts_an_upgrade_and_a_failover() {
             "db-clone is not promoted, because gamma",
         )
     };
+    cluster.let_last_man_stand();
     cluster.add(DATABASE);
     cluster.rest();
     leave(&cluster, &NODES, &[]);
