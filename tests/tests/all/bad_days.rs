@@ -304,7 +304,7 @@ fn clocks_that_jump_change_nothing() {
 }
 
 #[test]
-#[ignore = "needs a lab"]
+#[ignore = "slow: needs a lab"]
 fn a_node_that_comes_back_late_catches_up_by_snapshot() {
     let Some(program) = executable("a node that comes back late") else {
         return;

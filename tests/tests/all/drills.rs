@@ -38,7 +38,7 @@ fn every_drill_finds_what_it_expects() {
 
 /// Drills that need a different lab create it themselves.
 #[test]
-#[ignore = "needs a lab"]
+#[ignore = "slow: needs a lab"]
 fn drills_make_the_lab_they_need() {
     let Some(program) = executable("drills with a lab of their own") else {
         return;

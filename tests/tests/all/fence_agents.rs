@@ -228,7 +228,7 @@ fn a_pair_says_what_keeps_it_from_fencing() {
 }
 
 #[test]
-#[ignore = "needs a lab"]
+#[ignore = "slow: needs a lab"]
 fn a_real_agent_is_left_to_itself_and_a_sound_one_is_verified() {
     if let Some(guests) = Guests::with_real_agents("two real agents", 3) {
         guests.fail_over_with("fence_virt");

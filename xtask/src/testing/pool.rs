@@ -16,8 +16,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// The share of the processors that timed jobs may need on average. The rest is for their peaks, such as the boot of a lab.
-const TIMED_SHARE: f64 = 0.75;
+/// The share of the processors that timed jobs may need on average. The rest is for their peaks, such as the boot of a lab, and for
+/// a machine that is slower than the one whose times were recorded.
+const TIMED_SHARE: f64 = 0.65;
 
 /// No timed job counts for less than this share of a processor.
 const LEAST_WEIGHT: f64 = 0.125;

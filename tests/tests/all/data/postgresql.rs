@@ -38,6 +38,11 @@ fn lab(test: &str) -> Option<Cluster> {
     Site::empty(test, [&format!("{programs}/pg_ctl"), "/usr/bin/psql"])
 }
 
+/// The client itself. Debian's `psql` is a script in Perl, which costs more than most questions.
+fn psql() -> String {
+    format!("{}/psql", postgresql_programs())
+}
+
 impl Database {
     fn up(test: &str, options: &str) -> Option<Self> {
         Self::prepared(test, options, |_| ())
@@ -90,13 +95,13 @@ impl Database {
 
     fn sql(&self, statement: &str) -> String {
         let server = format!("host={ADDRESS} user=postgres connect_timeout=2");
-        let psql = format!("timeout 30 psql '{server}' -Atc \"{statement}\"");
+        let psql = format!("timeout 30 {} '{server}' -Atc \"{statement}\"", psql());
         self.site.client(&psql).trim().to_owned()
     }
 
     /// Asks the server on one node.
     fn ask(&self, node: &str, statement: &str) -> String {
-        let psql = format!("timeout 3 psql -U postgres -Atc \"{statement}\"");
+        let psql = format!("timeout 3 {} -U postgres -Atc \"{statement}\"", psql());
         self.site.cluster.lab.sh(node, &psql).text.trim().to_owned()
     }
 

@@ -158,7 +158,7 @@ fn a_slot_for_failover_follows_the_primary_with_its_changes() {
 }
 
 #[test]
-#[ignore = "needs a lab"]
+#[ignore = "slow: needs a lab"]
 fn a_former_primary_rejoins_although_the_archive_has_the_timeline_that_left_it() {
     let archive = |cluster: &Cluster| {
         cluster.run(&format!("install -d -o postgres {ARCHIVE}"));

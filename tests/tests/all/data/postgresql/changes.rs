@@ -4,7 +4,7 @@ use super::{DATA, Database};
 use tests::assert_has;
 
 #[test]
-#[ignore = "needs a lab"]
+#[ignore = "slow: needs a lab"]
 fn commits_that_wait_in_maintenance_are_predicted_and_shown() {
     let Some(mut database) = Database::up("PostgreSQL without a standby in maintenance", "") else {
         return;
@@ -33,7 +33,7 @@ fn commits_that_wait_in_maintenance_are_predicted_and_shown() {
 }
 
 #[test]
-#[ignore = "needs a lab"]
+#[ignore = "slow: needs a lab"]
 fn a_change_that_ends_the_replication_is_undone_unless_the_primary_has_moved() {
     let Some(mut database) = Database::up("PostgreSQL with a wrong parameter", "") else {
         return;
@@ -62,7 +62,7 @@ fn a_change_that_ends_the_replication_is_undone_unless_the_primary_has_moved() {
 }
 
 #[test]
-#[ignore = "needs a lab"]
+#[ignore = "slow: needs a lab"]
 fn a_restore_after_a_removal_says_how_to_go_on_with_the_last_primary() {
     let Some(mut database) = Database::up("PostgreSQL that is removed and restored", "") else {
         return;

@@ -87,7 +87,7 @@ fn the_manual_leads_from_a_database_to_a_drill() {
 }
 
 #[test]
-#[ignore = "needs a lab"]
+#[ignore = "slow: needs a lab"]
 fn the_manual_leads_from_a_backup_to_a_point_in_time() {
     let test = "the page on backups";
     if !Path::new("/usr/bin/pgbackrest").exists() {

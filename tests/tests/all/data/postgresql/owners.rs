@@ -4,7 +4,7 @@ use super::{DATA, Database};
 use tests::{assert_has, debian::postgresql_programs};
 
 #[test]
-#[ignore = "needs a lab"]
+#[ignore = "slow: needs a lab"]
 fn a_setting_that_locks_clients_out_is_undone_and_others_do_not_disturb_the_agent() {
     let Some(mut database) = Database::up("settings that harm PostgreSQL", "") else {
         return;
@@ -25,7 +25,7 @@ fn a_setting_that_locks_clients_out_is_undone_and_others_do_not_disturb_the_agen
 }
 
 #[test]
-#[ignore = "needs a lab"]
+#[ignore = "slow: needs a lab"]
 fn a_removed_node_loses_its_slot_and_a_removed_service_the_agents_settings() {
     let Some(database) = Database::up("leftovers of PostgreSQL", "") else {
         return;

@@ -78,7 +78,7 @@ fn a_restores_target_does_not_outlive_the_restore() {
 }
 
 #[test]
-#[ignore = "needs a lab"]
+#[ignore = "slow: needs a lab"]
 fn a_stopped_replay_is_shown_and_holds_up_neither_commits_nor_a_promotion() {
     let Some(mut database) = Database::up("PostgreSQL with a stopped replay", "") else {
         return;

@@ -32,7 +32,7 @@ fn a_restart_keeps_the_primary_its_timeline_and_its_unlogged_tables() {
 }
 
 #[test]
-#[ignore = "needs a lab"]
+#[ignore = "slow: needs a lab"]
 fn every_copy_gets_the_settings_of_the_service() {
     let Some(database) = Database::up("settings of PostgreSQL", "") else {
         return;

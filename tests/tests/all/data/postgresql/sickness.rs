@@ -17,7 +17,7 @@ impl Drop for Frozen<'_> {
 }
 
 #[test]
-#[ignore = "needs a lab"]
+#[ignore = "slow: needs a lab"]
 fn a_primary_whose_disk_hangs_is_replaced_and_a_full_disk_is_named() {
     let test = "PostgreSQL on a bad disk";
     if !std::path::Path::new("/dev/loop-control").exists() {
